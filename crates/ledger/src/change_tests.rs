@@ -31,6 +31,11 @@ impl Sample {
         self.verify(&bundle).unwrap_err()
     }
 
+    #[track_caller]
+    fn refuses(&self, why: ChangeError, change: impl FnOnce(&mut ChangeConsensusResultBundle)) {
+        assert_eq!(self.error(change), why);
+    }
+
     /// The error after a change of the request, signed again by `signer`.
     fn request_error(
         &self,
@@ -73,8 +78,7 @@ fn a_success_makes_a_view() {
 fn an_owner_in_the_list_answers_once_with_key_material() {
     let mut world = GroupFixture::new();
     let members = vec![member(20), world.owner.clone()];
-    let req = world.request(&members, 1);
-    let (bundle, _) = world.answers(&req, &members);
+    let bundle = world.success(&members, 1);
     let change = verify_bundle(&bundle, &world.owner.public(), world.group).unwrap();
     assert_eq!(change.responders.len(), 2);
     assert_eq!(change.dealer_logs.len(), 2);
@@ -85,6 +89,8 @@ fn defects_of_a_request_are_found() {
     let sample = sample();
     let owner = &sample.world.owner;
     let error = |change: fn(&mut ChangeConsensusReq)| sample.request_error(owner, change);
+    let is_of_list =
+        |change: fn(&mut ChangeConsensusReq)| matches!(error(change), ChangeError::Producers(_));
     assert_eq!(error(|r| r.group_id.clear()), ChangeError::Group);
     let other = member(20);
     assert_eq!(
@@ -92,15 +98,9 @@ fn defects_of_a_request_are_found() {
         ChangeError::NotOwner
     );
     assert_eq!(sample.request_error(&other, |_| ()), ChangeError::Signature("request"));
-    assert!(matches!(error(|r| r.producer_pubkey_list.clear()), ChangeError::Producers(_)));
-    assert!(matches!(
-        error(|r| r.producer_pubkey_list[1] = r.producer_pubkey_list[0].clone()),
-        ChangeError::Producers(_)
-    ));
-    assert!(matches!(
-        error(|r| r.producer_pubkey_list = vec![String::new(); MAX_PRODUCERS + 1]),
-        ChangeError::Producers(_)
-    ));
+    assert!(is_of_list(|r| r.producer_pubkey_list.clear()));
+    assert!(is_of_list(|r| r.producer_pubkey_list[1] = r.producer_pubkey_list[0].clone()));
+    assert!(is_of_list(|r| r.producer_pubkey_list = vec![String::new(); MAX_PRODUCERS + 1]));
     assert_eq!(
         error(|r| r.producer_pubkey_list[1] = "key".to_owned()),
         ChangeError::Field("ProducerPubkeyList")
@@ -121,50 +121,30 @@ fn defects_of_a_request_are_found() {
 fn defects_of_responses_are_found() {
     let sample = sample();
     let owner = sample.world.owner.public();
-    assert_eq!(
-        sample.error(|b| {
-            b.resps.pop();
-            b.responsed_producers.pop();
-        }),
-        ChangeError::Unanswered(owner)
-    );
-    let first = sample.members[0].public();
-    assert_eq!(
-        sample.error(|b| {
-            b.resps[1] = b.resps[0].clone();
-            b.responsed_producers[1] = b.responsed_producers[0].clone();
-        }),
-        ChangeError::Twice(first)
-    );
-    assert_eq!(sample.error(|b| b.responsed_producers.swap(0, 1)), ChangeError::Responders);
-    assert_eq!(
-        sample.error(|b| {
-            b.resps.push(b.resps[0].clone());
-        }),
-        ChangeError::Field("Resps")
-    );
-    let stranger = member(99);
-    assert_eq!(
-        sample.error(|b| {
-            b.resps[0].sender_pubkey = stranger.public().to_string();
-            resign(&mut b.resps[0], &stranger);
-        }),
-        ChangeError::NotParticipant(stranger.public().to_string())
-    );
-    assert_eq!(
-        sample.error(|b| {
-            b.resps[0].req.as_mut().unwrap().nonce = 9;
-            resign(&mut b.resps[0], &sample.members[0]);
-        }),
-        ChangeError::OtherRequest(first)
-    );
-    assert_eq!(sample.error(|b| b.resps[0].resp_id = id(99).to_string()), {
-        ChangeError::Hash("response")
+    sample.refuses(ChangeError::Unanswered(owner), |b| {
+        b.resps.pop();
+        b.responsed_producers.pop();
     });
-    assert_eq!(
-        sample.error(|b| resign(&mut b.resps[0], &sample.members[1])),
-        ChangeError::Signature("response")
-    );
+    let first = sample.members[0].public();
+    sample.refuses(ChangeError::Twice(first), |b| {
+        b.resps[1] = b.resps[0].clone();
+        b.responsed_producers[1] = b.responsed_producers[0].clone();
+    });
+    assert_eq!(sample.error(|b| b.responsed_producers.swap(0, 1)), ChangeError::Responders);
+    sample.refuses(ChangeError::Field("Resps"), |b| b.resps.push(b.resps[0].clone()));
+    let stranger = member(99);
+    sample.refuses(ChangeError::NotParticipant(stranger.public().to_string()), |b| {
+        b.resps[0].sender_pubkey = stranger.public().to_string();
+        resign(&mut b.resps[0], &stranger);
+    });
+    sample.refuses(ChangeError::OtherRequest(first), |b| {
+        b.resps[0].req.as_mut().unwrap().nonce = 9;
+        resign(&mut b.resps[0], &sample.members[0]);
+    });
+    sample.refuses(ChangeError::Hash("response"), |b| b.resps[0].resp_id = id(99).to_string());
+    sample.refuses(ChangeError::Signature("response"), |b| {
+        resign(&mut b.resps[0], &sample.members[1])
+    });
     assert_eq!(sample.error(|b| b.req = None), ChangeError::Field("Req"));
     assert_eq!(sample.error(|b| b.result = 3), ChangeError::Field("Result"));
 }
@@ -188,21 +168,18 @@ fn key_material_is_covered_by_the_hash_and_demanded() {
     assert_eq!(signed(|m| m.view_key.push(0)), wrong);
     assert_eq!(signed(|m| m.view_key.clear()), wrong);
     assert_eq!(signed(|m| m.dealer_log = vec![0; MAX_DEALER_LOG + 1]), wrong);
-    let absent = sample.error(|b| {
+    sample.refuses(wrong, |b| {
         b.resps[0].key_material = None;
         resign(&mut b.resps[0], &sample.members[0]);
     });
-    assert_eq!(absent, wrong);
-    let copied = sample.error(|b| {
+    sample.refuses(ChangeError::KeyMaterial(sample.members[1].public()), |b| {
         b.resps[1].key_material = b.resps[0].key_material.clone();
         resign(&mut b.resps[1], &sample.members[1]);
     });
-    assert_eq!(copied, ChangeError::KeyMaterial(sample.members[1].public()));
-    let unlisted = sample.error(|b| {
+    sample.refuses(ChangeError::KeyMaterial(sample.world.owner.public()), |b| {
         b.resps[4].key_material = b.resps[0].key_material.clone();
         resign(&mut b.resps[4], &sample.world.owner);
     });
-    assert_eq!(unlisted, ChangeError::KeyMaterial(sample.world.owner.public()));
     // Without key material the signatures still say what quorum asks of them.
     let mut bare = sample.bundle.clone();
     bare.resps[0].key_material = None;
@@ -267,11 +244,9 @@ fn the_genesis_bundle_is_the_owners_alone() {
     let change = verify(good).unwrap();
     assert_eq!((change.request.nonce, change.request.epoch_tick_ms), (0, GENESIS_TICK_MS));
     assert_eq!(good.responsed_producers, [owner.public().to_string()]);
-    let later = world.request(std::slice::from_ref(&owner), 1);
-    let (bundle, _) = world.answers(&later, std::slice::from_ref(&owner));
+    let bundle = world.success(std::slice::from_ref(&owner), 1);
     assert_eq!(verify(&bundle), Err(ChangeError::Field("Nonce")));
-    let foreign = world.request(&[member(20)], 0);
-    let (bundle, _) = world.answers(&foreign, &[member(20)]);
+    let bundle = world.success(&[member(20)], 0);
     assert!(matches!(verify(&bundle), Err(ChangeError::Producers(_))));
     let mut failed = world.documents.bundle.clone();
     failed.result = ChangeConsensusResult::Timeout as i32;

@@ -233,6 +233,12 @@ impl GroupFixture {
         (change::build_bundle(ChangeResult::Success, req, resps), keys)
     }
 
+    /// The successful result of a new request.
+    pub fn success(&mut self, members: &[MemberKey], nonce: u64) -> ChangeConsensusResultBundle {
+        let req = self.request(members, nonce);
+        self.answers(&req, members).0
+    }
+
     /// The receipt of a trx in a block of its own.
     pub fn receipt(&mut self, sender: &MemberKey, kind: TrxType, payload: &[u8]) -> Receipt {
         let trx = self.trx(sender, kind, payload);

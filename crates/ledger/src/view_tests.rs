@@ -1,11 +1,12 @@
 use quorate_crypto::bls::BlsGeneration;
+use quorate_crypto::member::MemberKey;
 
 use super::*;
 use crate::change::Contract;
 use crate::proto::TrxType;
 use crate::test_support::{GroupFixture, check_codec, member};
 
-fn members(range: std::ops::Range<u64>) -> Vec<quorate_crypto::member::MemberKey> {
+fn members(range: std::ops::Range<u64>) -> Vec<MemberKey> {
     range.map(member).collect()
 }
 
@@ -58,11 +59,7 @@ fn views_links_and_chains_have_one_encoding() {
 }
 
 /// A change to these members, of whom the first knows format 1 alone if `old`; the view's format.
-fn changed(
-    world: &mut GroupFixture,
-    old: bool,
-    members: &[quorate_crypto::member::MemberKey],
-) -> u8 {
+fn changed(world: &mut GroupFixture, old: bool, members: &[MemberKey]) -> u8 {
     world.known = if old { vec![Format::FIRST] } else { Vec::new() };
     world.change(members);
     world.view().format.0
@@ -102,8 +99,7 @@ fn the_format_never_goes_back() {
     let owner = world.owner.clone();
     let next = [member(30)];
     world.known = vec![Format::WITH_RESULTS];
-    let req = world.request(&next, 3);
-    let (bundle, _) = world.answers(&req, &next);
+    let bundle = world.success(&next, 3);
     let error = ChangeError::Format { member: next[0].public(), format: Format::NEWEST };
     let expected = ChainError::Change { view: ViewNumber(3), error };
     assert_eq!(link_error(&mut world, &owner, TrxType::Consensus, bundle), expected);
@@ -116,8 +112,7 @@ fn a_change_to_another_protocol_needs_participants_that_know_it() {
     world.contract = Contract { protocol: Some(Protocol::Bft), format: Some(Format::FIRST) };
     world.known = vec![Format::WITH_RESULTS];
     let next = [member(30)];
-    let req = world.request(&next, 1);
-    let (bundle, _) = world.answers(&req, &next);
+    let bundle = world.success(&next, 1);
     let error = ChangeError::Format { member: next[0].public(), format: Format::WITH_NEXT_VIEW };
     let expected = ChainError::Change { view: ViewNumber(1), error };
     assert_eq!(link_error(&mut world, &owner, TrxType::Consensus, bundle), expected);
@@ -179,15 +174,12 @@ fn a_changed_chain_is_refused() {
 /// The error of a link whose handover block holds this trx.
 fn link_error(
     world: &mut GroupFixture,
-    signer: &quorate_crypto::member::MemberKey,
+    signer: &MemberKey,
     kind: TrxType,
     bundle: ChangeConsensusResultBundle,
 ) -> ChainError {
     let payload = prost::Message::encode_to_vec(&bundle);
-    let trx = world.trx(signer, kind, &payload);
-    let id = trx.id().unwrap();
-    let (block, certificate) = world.block(vec![trx]);
-    let receipt = Receipt::new(&block, &certificate, id).unwrap();
+    let receipt = world.receipt(signer, kind, &payload);
     let (owner, cipher) = (world.owner.public(), world.cipher.clone());
     ViewLink { bundle, receipt }.verify::<BlsGeneration>(world.view(), &owner, &cipher).unwrap_err()
 }
@@ -198,8 +190,7 @@ fn a_link_needs_the_owners_trx_with_a_newer_success() {
     let owner = world.owner.clone();
     let wrong = |why| ChainError::Trx { view: ViewNumber(3), why };
     let next = [member(30)];
-    let req = world.request(&next, 3);
-    let (bundle, _) = world.answers(&req, &next);
+    let bundle = world.success(&next, 3);
     let other_type = link_error(&mut world, &owner, TrxType::Post, bundle.clone());
     assert_eq!(other_type, wrong("the trx is not of type CONSENSUS"));
     let other_sender = link_error(&mut world, &member(22), TrxType::Consensus, bundle.clone());
@@ -208,8 +199,7 @@ fn a_link_needs_the_owners_trx_with_a_newer_success() {
     timeout.result = crate::proto::ChangeConsensusResult::Timeout as i32;
     let no_success = link_error(&mut world, &owner, TrxType::Consensus, timeout);
     assert_eq!(no_success, wrong("the change did not succeed"));
-    let req = world.request(&next, 2);
-    let (old, _) = world.answers(&req, &next);
+    let old = world.success(&next, 2);
     let replayed = link_error(&mut world, &owner, TrxType::Consensus, old);
     assert_eq!(replayed, wrong("the change is older than the view"));
 }

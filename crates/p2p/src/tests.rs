@@ -4,6 +4,7 @@ mod returning;
 use std::sync::Arc;
 use std::time::Duration;
 
+use libp2p::Multiaddr;
 use parking_lot::Mutex;
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::ids::GroupId;
@@ -24,23 +25,32 @@ fn group() -> GroupId {
     GroupId(Uuid::from_u128(7))
 }
 
+fn settings(listen: Vec<Multiaddr>, bootstrap: Vec<Multiaddr>) -> Settings {
+    Settings {
+        name: "test".to_owned(),
+        version: env!("CARGO_PKG_VERSION"),
+        listen,
+        external: Vec::new(),
+        bootstrap,
+        max_peers: 50,
+        mdns: false,
+        relay: false,
+        relays: Vec::new(),
+        closed: false,
+    }
+}
+
+fn anywhere() -> Vec<Multiaddr> {
+    vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")]
+}
+
 async fn start(n: u8, bootstrap: &[&Network]) -> Network {
     start_with(n, bootstrap, false).await
 }
 
 async fn start_with(n: u8, bootstrap: &[&Network], closed: bool) -> Network {
-    let settings = Settings {
-        name: "test".to_owned(),
-        version: env!("CARGO_PKG_VERSION"),
-        listen: vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")],
-        external: Vec::new(),
-        bootstrap: bootstrap.iter().flat_map(|b| b.listen_addresses()).collect(),
-        max_peers: 50,
-        mdns: false,
-        relay: false,
-        relays: Vec::new(),
-        closed,
-    };
+    let bootstrap = bootstrap.iter().flat_map(|b| b.listen_addresses()).collect();
+    let settings = Settings { closed, ..settings(anywhere(), bootstrap) };
     Network::start(settings, &key(n)).await.expect("the network starts")
 }
 
@@ -49,7 +59,9 @@ enum Got {
     Connected,
 }
 
-fn sink() -> (Sink, mpsc::UnboundedReceiver<Got>) {
+type Inbox = mpsc::UnboundedReceiver<Got>;
+
+fn sink() -> (Sink, Inbox) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let sink: Sink = Arc::new(move |delivery| {
         let got = match delivery {
@@ -64,12 +76,36 @@ fn sink() -> (Sink, mpsc::UnboundedReceiver<Got>) {
     (sink, receiver)
 }
 
-async fn connected(receiver: &mut mpsc::UnboundedReceiver<Got>) {
+async fn connected(receiver: &mut Inbox) {
     let wait = async { while !matches!(receiver.recv().await, Some(Got::Connected)) {} };
     timeout(DEADLINE, wait).await.expect("a peer of the group connects");
 }
 
-async fn packet(receiver: &mut mpsc::UnboundedReceiver<Got>) -> (Vec<u8>, crate::PacketSource) {
+/// Joins the group as the member of node `n`.
+async fn join(network: &Network, n: u8) -> Inbox {
+    let (sink, inbox) = sink();
+    network.join(group(), key(10 + n), sink).await.expect("joined");
+    inbox
+}
+
+/// Lets nodes 2 and 3 join the group, and waits until they are connected in it.
+async fn join_both(a: &Network, b: &Network) -> (Inbox, Inbox) {
+    let (mut at_a, mut at_b) = (join(a, 2).await, join(b, 3).await);
+    connected(&mut at_a).await;
+    connected(&mut at_b).await;
+    (at_a, at_b)
+}
+
+async fn until(what: &str, holds: impl Fn() -> bool) {
+    let wait = async {
+        while !holds() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    timeout(DEADLINE, wait).await.expect(what);
+}
+
+async fn packet(receiver: &mut Inbox) -> (Vec<u8>, crate::PacketSource) {
     let wait = async {
         loop {
             if let Some(Got::Packet(bytes, source)) = receiver.recv().await {
@@ -85,12 +121,7 @@ async fn two_nodes_find_each_other_through_a_bootstrap_node_and_talk() {
     let bootstrap = start(1, &[]).await;
     let a = start(2, &[&bootstrap]).await;
     let b = start(3, &[&bootstrap]).await;
-    let (sink_a, mut at_a) = sink();
-    let (sink_b, mut at_b) = sink();
-    a.join(group(), key(12), sink_a).await.expect("joined");
-    b.join(group(), key(13), sink_b).await.expect("joined");
-    connected(&mut at_a).await;
-    connected(&mut at_b).await;
+    let (mut at_a, mut at_b) = join_both(&a, &b).await;
 
     a.send_to_member(group(), &key(13).public(), b"to a member"[..].into());
     let (bytes, source) = packet(&mut at_b).await;
@@ -122,36 +153,16 @@ async fn a_group_joined_before_the_bootstrap_node_is_up_is_found_later() {
     let address = early.listen_addresses();
     early.stop().await;
     drop(early);
-    let settings = |n: u8, listen: &str| {
-        (
-            Settings {
-                name: "test".to_owned(),
-                version: env!("CARGO_PKG_VERSION"),
-                listen: vec![listen.parse().expect("an address")],
-                external: Vec::new(),
-                bootstrap: if n == 1 { Vec::new() } else { address.clone() },
-                max_peers: 50,
-                mdns: false,
-                relay: false,
-                relays: Vec::new(),
-                closed: false,
-            },
-            key(n),
-        )
-    };
     let mut nodes = Vec::new();
     let mut inboxes = Vec::new();
     for n in [2, 3] {
-        let (settings, identity) = settings(n, "/ip4/127.0.0.1/tcp/0");
-        let node = Network::start(settings, &identity).await.expect("started");
-        let (sink, inbox) = sink();
-        node.join(group(), key(10 + n), sink).await.expect("joined");
+        let node =
+            Network::start(settings(anywhere(), address.clone()), &key(n)).await.expect("started");
+        inboxes.push(join(&node, n).await);
         nodes.push(node);
-        inboxes.push(inbox);
     }
-    let bare = crate::swarm::split_peer(&address[0]).0.to_string();
-    let (late, identity) = settings(1, &bare);
-    let late = Network::start(late, &identity).await.expect("started");
+    let bare = crate::swarm::split_peer(&address[0]).0;
+    let late = Network::start(settings(vec![bare], Vec::new()), &key(1)).await.expect("started");
     for inbox in &mut inboxes {
         connected(inbox).await;
     }
@@ -185,12 +196,7 @@ async fn a_peer_that_sends_rubbish_is_banned() {
     for n in 0..8_u8 {
         b.send_to_member(group(), &key(12).public(), vec![n].into());
     }
-    let gone = async {
-        while !a.peers().is_empty() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(DEADLINE, gone).await.expect("the peer is disconnected");
+    until("the peer is disconnected", || a.peers().is_empty()).await;
     assert!(*judged.lock() >= 4);
     a.stop().await;
     b.stop().await;
@@ -207,8 +213,7 @@ async fn what_is_said_to_a_node_before_its_groups_are_open_waits_for_them() {
     for n in 0..count {
         early.send_to_peer(group(), &there, n.to_be_bytes()[..].into());
     }
-    let (sink, mut inbox) = sink();
-    late.join(group(), key(12), sink).await.expect("joined");
+    let mut inbox = join(&late, 2).await;
     late.open();
     for n in 0..count {
         assert_eq!(packet(&mut inbox).await.0, n.to_be_bytes());
@@ -224,8 +229,7 @@ async fn every_member_reaches_every_other_though_all_know_the_bootstrap_node_onl
     let mut nodes = Vec::new();
     for n in 2..7 {
         let node = start(n, &[&bootstrap]).await;
-        let (sink, inbox) = sink();
-        node.join(group(), key(10 + n), sink).await.expect("joined");
+        let inbox = join(&node, n).await;
         nodes.push((n, node, inbox));
     }
     let members: Vec<u8> = nodes.iter().map(|(n, ..)| *n).collect();

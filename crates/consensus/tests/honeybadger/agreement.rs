@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{Step, Target, Topic};
+use quorate_consensus::honeybadger::message::AgreementMessage::{Aux, BVal, Conf, Share, Term};
 use quorate_consensus::honeybadger::message::{AgreementMessage, Values};
 use quorate_consensus::honeybadger::parts::{
     Agreement, Coin, ESTIMATE, Notes, ParsedNote, SlotContext, Vote, VoteKind,
@@ -127,14 +128,14 @@ impl AgreementHarness {
     /// The coin must not be known before `n - f` members are bound by their CONF.
     fn observe(&mut self, me: NodeIndex, message: &AgreementMessage) {
         match message {
-            AgreementMessage::Conf { round, .. } => {
+            Conf { round, .. } => {
                 self.last_round = self.last_round.max(*round);
                 self.confirmed.entry((me, *round)).or_default().insert(me);
             }
-            AgreementMessage::Term { from, .. } => {
+            Term { from, .. } => {
                 self.terms.entry(me).or_default().push((me, *from));
             }
-            AgreementMessage::Share { round, .. } => {
+            Share { round, .. } => {
                 self.shares += 1;
                 // After a restart it is only said again.
                 if !self.released.insert((me, *round)) {
@@ -154,11 +155,9 @@ impl AgreementHarness {
         let favoured = |Flight { to, message, .. }: &Flight<NodeIndex, AgreementMessage>| {
             let own = to.0 % 2 == 1;
             match message {
-                AgreementMessage::BVal { value, .. }
-                | AgreementMessage::Aux { value, .. }
-                | AgreementMessage::Term { value, .. } => *value == own,
-                AgreementMessage::Conf { values, .. } => *values == Values::one(own),
-                AgreementMessage::Share { .. } | AgreementMessage::Coin { .. } => true,
+                BVal { value, .. } | Aux { value, .. } | Term { value, .. } => *value == own,
+                Conf { values, .. } => *values == Values::one(own),
+                Share { .. } | AgreementMessage::Coin { .. } => true,
             }
         };
         let next = match self.network.flying.iter().position(favoured) {
@@ -167,10 +166,10 @@ impl AgreementHarness {
         };
         let Some(Flight { from, to, message, .. }) = next else { return false };
         match &message {
-            AgreementMessage::Conf { round, .. } => {
+            Conf { round, .. } => {
                 self.confirmed.entry((to, *round)).or_default().insert(from);
             }
-            AgreementMessage::Term { from: first, .. } => {
+            Term { from: first, .. } => {
                 self.terms.entry(to).or_default().push((from, *first));
             }
             _ => {}
@@ -276,22 +275,16 @@ fn liars_cannot_split_it() {
                         let own = to.0 % 2 == 1;
                         let lie = if rng.random_bool(0.8) { own } else { !own };
                         vec![match message {
-                            AgreementMessage::BVal { round, .. } => {
-                                AgreementMessage::BVal { round, value: lie }
-                            }
-                            AgreementMessage::Aux { round, .. } => {
-                                AgreementMessage::Aux { round, value: lie }
-                            }
-                            AgreementMessage::Conf { round, .. } => {
-                                AgreementMessage::Conf { round, values: Values::one(lie) }
-                            }
-                            AgreementMessage::Term { from, .. } => {
+                            BVal { round, .. } => BVal { round, value: lie },
+                            Aux { round, .. } => Aux { round, value: lie },
+                            Conf { round, .. } => Conf { round, values: Values::one(lie) },
+                            Term { from, .. } => {
                                 let from = if rng.random_bool(0.5) { 0 } else { from };
-                                AgreementMessage::Term { value: lie, from }
+                                Term { value: lie, from }
                             }
-                            AgreementMessage::Share { round, mut share } => {
+                            Share { round, mut share } => {
                                 share[0] ^= 1;
-                                AgreementMessage::Share { round, share }
+                                Share { round, share }
                             }
                             coin @ AgreementMessage::Coin { .. } => coin,
                         }]
@@ -333,7 +326,7 @@ fn crashes_change_no_decision() {
 #[test]
 fn term_of_one_correct_member_decides() {
     let mut table = AgreementHarness::new(4, 0, CoinKind::Threshold);
-    let term = AgreementMessage::Term { value: false, from: 5 };
+    let term = Term { value: false, from: 5 };
     let me = NodeIndex(0);
     let mut hear = |from| {
         table.hear(me, NodeIndex(from), term.clone());
@@ -345,25 +338,19 @@ fn term_of_one_correct_member_decides() {
     let said: Vec<AgreementMessage> =
         table.network.flying.iter().map(|Flight { message, .. }| message.clone()).collect();
     assert!(said.contains(&term), "its own TERM counts from the same round on");
-    assert!(said.contains(&AgreementMessage::BVal { round: 0, value: false }));
+    assert!(said.contains(&BVal { round: 0, value: false }));
 }
 
 /// Two different votes of a kind are evidence; the first counts.
 #[test]
 fn a_second_vote_is_evidence() {
     let pairs = [
+        (Aux { round: 1, value: true }, Aux { round: 1, value: false }),
         (
-            AgreementMessage::Aux { round: 1, value: true },
-            AgreementMessage::Aux { round: 1, value: false },
+            Conf { round: 3, values: Values::one(true) },
+            Conf { round: 3, values: Values::one(false) },
         ),
-        (
-            AgreementMessage::Conf { round: 3, values: Values::one(true) },
-            AgreementMessage::Conf { round: 3, values: Values::one(false) },
-        ),
-        (
-            AgreementMessage::Term { value: true, from: 2 },
-            AgreementMessage::Term { value: true, from: 3 },
-        ),
+        (Term { value: true, from: 2 }, Term { value: true, from: 3 }),
     ];
     for (first, second) in pairs {
         let mut table = AgreementHarness::new(4, 0, CoinKind::Threshold);
@@ -380,11 +367,9 @@ fn far_rounds_cost_nothing() {
     let mut table = AgreementHarness::new(4, 0, CoinKind::Threshold);
     for round in [9, 10, 1 << 40, u64::MAX] {
         let agreement = table.members[0].core.as_mut().unwrap();
-        for message in [
-            AgreementMessage::BVal { round, value: true },
-            AgreementMessage::Aux { round, value: true },
-            AgreementMessage::Aux { round, value: false },
-        ] {
+        for message in
+            [BVal { round, value: true }, Aux { round, value: true }, Aux { round, value: false }]
+        {
             let step = agreement.receive(NodeIndex(1), message);
             assert!(step.is_empty(), "not even kept to be compared");
         }
@@ -435,9 +420,9 @@ fn who_has_passed_a_round_still_relays_in_it() {
         for (me, value) in [(a, false), (b, false), (c, true)] {
             table.input(me, value);
         }
-        let bval = |value| AgreementMessage::BVal { round: 0, value };
-        let aux = AgreementMessage::Aux { round: 0, value: false };
-        let conf = AgreementMessage::Conf { round: 0, values: Values::one(false) };
+        let bval = |value| BVal { round: 0, value };
+        let aux = Aux { round: 0, value: false };
+        let conf = Conf { round: 0, values: Values::one(false) };
         let script = [
             (a, c, bval(false)),
             (b, c, bval(false)),
@@ -466,7 +451,7 @@ fn who_has_passed_a_round_still_relays_in_it() {
             }
             table.hear(to, from, message);
         }
-        let next = AgreementMessage::BVal { round: 1, value: false };
+        let next = BVal { round: 1, value: false };
         assert!(find(&table, a, c, &next).is_some(), "the first has passed round 0");
         assert!(find(&table, a, c, &bval(true)).is_none(), "before it heard of a 1");
         if restarts {

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use quorate_consensus::core::Core;
 use quorate_crypto::threshold::NodeIndex;
-use rand::RngExt;
 
 use super::net::Net;
 
@@ -26,9 +25,7 @@ fn only_members_that_have_stopped_are_awaited() {
         for seed in 0..seeds {
             let mut net = Net::of(n, 1_000, seed);
             net.propose_all();
-            for _ in 0..net.network.rng.random_range(0..40 * n) {
-                net.deliver();
-            }
+            net.deliver_fewer_than(40 * n);
             let tolerated = net.committee.faulty();
             let down: BTreeSet<NodeIndex> =
                 net.everybody().into_iter().rev().take(tolerated + 1).collect();

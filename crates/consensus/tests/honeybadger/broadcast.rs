@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::Topic;
 use quorate_consensus::evidence::Fault;
+use quorate_consensus::honeybadger::message::BroadcastMessage::{Echo, Init, Ready};
 use quorate_consensus::honeybadger::message::{BroadcastMessage, Fragment};
 use quorate_consensus::honeybadger::parts::{Broadcast, Delivery, Notes, SlotContext};
 use quorate_consensus::honeybadger::shards;
@@ -80,7 +81,7 @@ fn the_largest_proposal_fits() {
     // A byte more is nobody's proposal: its shards are refused.
     let fragments = shards::split(Committee::new(4), &vec![4; MAX_PROPOSAL + 8]);
     let mut table = BroadcastHarness::new(4, 0);
-    table.hear(1, 0, BroadcastMessage::Init(fragments[1].clone()));
+    table.hear(1, 0, Init(fragments[1].clone()));
     assert_eq!(table.evidence[0].1.fault, Fault::BadShard);
 }
 
@@ -101,9 +102,9 @@ fn either_all_deliver_or_nobody() {
                     _ => continue,
                 };
                 let (init, echo, ready) = (
-                    BroadcastMessage::Init(fragments[to.get()].clone()),
-                    BroadcastMessage::Echo(fragments[0].clone()),
-                    BroadcastMessage::Ready(fragments[0].root),
+                    Init(fragments[to.get()].clone()),
+                    Echo(fragments[0].clone()),
+                    Ready(fragments[0].root),
                 );
                 table.network.send(PROPOSER, to, init);
                 table.network.send(PROPOSER, to, echo);
@@ -127,9 +128,8 @@ fn fragments() -> Vec<Fragment> {
 }
 
 fn ready_said(table: &BroadcastHarness) -> bool {
-    let ready = |Flight { message: m, .. }: &Flight<NodeIndex, BroadcastMessage>| {
-        matches!(m, BroadcastMessage::Ready(_))
-    };
+    let ready =
+        |Flight { message: m, .. }: &Flight<NodeIndex, BroadcastMessage>| matches!(m, Ready(_));
     table.network.flying.iter().any(ready)
 }
 
@@ -137,16 +137,16 @@ fn ready_said(table: &BroadcastHarness) -> bool {
 fn ready_needs_n_minus_f_echo() {
     let mut table = BroadcastHarness::new(4, 0);
     let fragments = fragments();
-    table.hear(1, 2, BroadcastMessage::Echo(fragments[2].clone()));
-    table.hear(1, 2, BroadcastMessage::Echo(fragments[2].clone()));
-    table.hear(1, 3, BroadcastMessage::Echo(fragments[3].clone()));
+    table.hear(1, 2, Echo(fragments[2].clone()));
+    table.hear(1, 2, Echo(fragments[2].clone()));
+    table.hear(1, 3, Echo(fragments[3].clone()));
     assert!(!ready_said(&table), "two senders are not three");
-    table.hear(1, 0, BroadcastMessage::Init(fragments[1].clone()));
+    table.hear(1, 0, Init(fragments[1].clone()));
     assert!(ready_said(&table), "the own ECHO is the third");
     assert_eq!(table.members[1].outputs, []);
-    table.hear(1, 2, BroadcastMessage::Ready(fragments[0].root));
+    table.hear(1, 2, Ready(fragments[0].root));
     assert_eq!(table.members[1].outputs, []);
-    table.hear(1, 3, BroadcastMessage::Ready(fragments[0].root));
+    table.hear(1, 3, Ready(fragments[0].root));
     assert_eq!(table.members[1].outputs.len(), 1, "its own READY is the third");
 }
 
@@ -154,15 +154,15 @@ fn ready_needs_n_minus_f_echo() {
 fn ready_of_one_correct_member_is_amplified() {
     let mut table = BroadcastHarness::new(4, 0);
     let root = fragments()[0].root;
-    table.hear(1, 2, BroadcastMessage::Ready(root));
-    table.hear(1, 2, BroadcastMessage::Ready(root));
+    table.hear(1, 2, Ready(root));
+    table.hear(1, 2, Ready(root));
     assert!(!ready_said(&table));
-    table.hear(1, 3, BroadcastMessage::Ready(root));
+    table.hear(1, 3, Ready(root));
     assert!(ready_said(&table));
     assert_eq!(table.members[1].outputs, [], "n - 2f shards are needed");
-    table.hear(1, 2, BroadcastMessage::Echo(fragments()[2].clone()));
+    table.hear(1, 2, Echo(fragments()[2].clone()));
     assert_eq!(table.members[1].outputs, []);
-    table.hear(1, 3, BroadcastMessage::Echo(fragments()[3].clone()));
+    table.hear(1, 3, Echo(fragments()[3].clone()));
     assert_eq!(table.members[1].outputs.len(), 1);
 }
 
@@ -170,15 +170,11 @@ fn ready_of_one_correct_member_is_amplified() {
 fn a_shard_counts_only_at_its_senders_position() {
     let fragments = fragments();
     let cases: [(u16, BroadcastMessage, Fault); 5] = [
-        (0, BroadcastMessage::Init(fragments[2].clone()), Fault::BadShard),
-        (2, BroadcastMessage::Init(fragments[1].clone()), Fault::Malformed),
-        (2, BroadcastMessage::Echo(fragments[3].clone()), Fault::BadShard),
-        (2, BroadcastMessage::Echo(fragments[1].clone()), Fault::BadShard),
-        (
-            2,
-            BroadcastMessage::Echo(Fragment { path: Vec::new(), ..fragments[2].clone() }),
-            Fault::BadShard,
-        ),
+        (0, Init(fragments[2].clone()), Fault::BadShard),
+        (2, Init(fragments[1].clone()), Fault::Malformed),
+        (2, Echo(fragments[3].clone()), Fault::BadShard),
+        (2, Echo(fragments[1].clone()), Fault::BadShard),
+        (2, Echo(Fragment { path: Vec::new(), ..fragments[2].clone() }), Fault::BadShard),
     ];
     for (from, message, fault) in cases {
         let mut table = BroadcastHarness::new(4, 0);
@@ -193,8 +189,8 @@ fn a_shard_counts_only_at_its_senders_position() {
 fn a_second_vote_is_evidence() {
     let (first, second) = (fragments(), shards::split(Committee::new(4), b"another"));
     let pairs = [
-        (BroadcastMessage::Echo(first[2].clone()), BroadcastMessage::Echo(second[2].clone())),
-        (BroadcastMessage::Ready(first[0].root), BroadcastMessage::Ready(second[0].root)),
+        (Echo(first[2].clone()), Echo(second[2].clone())),
+        (Ready(first[0].root), Ready(second[0].root)),
     ];
     for (one, other) in pairs {
         let mut table = BroadcastHarness::new(4, 0);

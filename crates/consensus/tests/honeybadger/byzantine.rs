@@ -1,6 +1,5 @@
 //! Traitors: two faces, false shards, shards of no proposal, garbage proposals, forged shares.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_consensus::committee::Committee;
@@ -100,8 +99,7 @@ fn run(n: usize, seeds: u64, traitor: impl Fn(Committee) -> TestMangle) -> Vec<N
             let who = NodeIndex(((seed as usize + 2 * i) % n) as u16);
             net.traitors.insert(who, traitor(Committee::new(n)));
         }
-        net.run();
-        net.check();
+        net.run_and_check();
         nets.push(net);
     }
     nets
@@ -240,13 +238,7 @@ fn every_choice_of_shards_gives_the_same_finding() {
 
 #[test]
 fn garbage_proposals() {
-    let mut garbage: BTreeMap<usize, Vec<u8>> = BTreeMap::new();
-    garbage.insert(0, Vec::new());
-    garbage.insert(1, vec![9, 9]);
-    garbage.insert(2, vec![0; MAX_CLEAR + 2]);
-    garbage.insert(3, vec![1]);
-    garbage.insert(4, vec![1; 200]);
-    for value in garbage.into_values() {
+    for value in [Vec::new(), vec![9, 9], vec![0; MAX_CLEAR + 2], vec![1], vec![1; 200]] {
         let nets = run(4, 25, |committee| {
             let value = value.clone();
             own_broadcast(move |_| shards::split(committee, &value), |_| true)

@@ -16,9 +16,7 @@ fn storm(net: &mut Net, crashes: usize, together: bool) {
     let n = net.members.len();
     for _ in 0..crashes {
         net.propose_all();
-        for _ in 0..net.network.rng.random_range(0..60 * n) {
-            net.deliver();
-        }
+        net.deliver_fewer_than(60 * n);
         if net.network.chance(50) {
             let who = NodeIndex(net.network.rng.random_range(0..n) as u16);
             net.tear = Some((who, net.network.rng.random_range(0..5)));
@@ -52,8 +50,7 @@ fn crashes_of_some_members() {
         for seed in 0..seeds {
             let mut net = Net::of(n, 4, seed);
             storm(&mut net, 6, false);
-            net.run();
-            net.check();
+            net.run_and_check();
         }
     }
 }
@@ -64,8 +61,7 @@ fn crashes_of_all_members_at_once() {
         for seed in 0..seeds {
             let mut net = Net::of(n, 4, 1_000 + seed);
             storm(&mut net, 5, true);
-            net.run();
-            net.check();
+            net.run_and_check();
         }
     }
 }
@@ -88,8 +84,7 @@ fn a_crash_of_all_after_every_message() {
             net.crash_all();
             net.network.flying.clear();
             net.start_all();
-            net.run();
-            net.check();
+            net.run_and_check();
             points = point;
             if over {
                 break;
@@ -120,8 +115,7 @@ fn what_one_member_decided_all_decide() {
         net.network.flying.clear();
         net.silence(NodeIndex(3));
         net.start_all();
-        net.run();
-        net.check();
+        net.run_and_check();
     }
     assert!(early > 50, "member 0 decided before the others in {early} runs");
 }
@@ -208,9 +202,7 @@ fn lost_decisions_are_made_again() {
             net.run();
             net.epochs = 6;
             net.propose_all();
-            for _ in 0..net.network.rng.random_range(0..100 * n) {
-                net.deliver();
-            }
+            net.deliver_fewer_than(100 * n);
             let mut before = Vec::new();
             for me in net.everybody() {
                 net.crash(me);
@@ -221,8 +213,7 @@ fn lost_decisions_are_made_again() {
             }
             net.network.flying.clear();
             net.start_all();
-            net.run();
-            net.check();
+            net.run_and_check();
             for (member, before) in net.members.iter().zip(before) {
                 let common = before.len().min(member.outputs.len());
                 assert_eq!(member.outputs[..common], before[..common], "n {n} seed {seed}");

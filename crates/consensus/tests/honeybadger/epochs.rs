@@ -18,8 +18,7 @@ fn committees_of_every_size_agree() {
     for (n, seeds) in [(1, 20), (2, 60), (3, 60), (4, 150), (7, 40), (10, 10)] {
         for seed in 0..seeds {
             let mut net = Net::of(n, 3, seed);
-            net.run();
-            net.check();
+            net.run_and_check();
             assert!(net.evidence.is_empty(), "n {n} seed {seed}: {:?}", net.evidence);
         }
     }
@@ -34,8 +33,7 @@ fn up_to_f_silent_members_stop_nobody() {
                 let who = NodeIndex(((seed as usize + i * 3) % n) as u16);
                 net.silence(who);
             }
-            net.run();
-            net.check();
+            net.run_and_check();
         }
     }
 }
@@ -71,8 +69,7 @@ fn large_batches_arrive_whole() {
     for n in [2, 4] {
         let mut net = Net::of(n, 2, 3);
         net.largest_batch = 700_000;
-        net.run();
-        net.check();
+        net.run_and_check();
     }
 }
 
@@ -82,8 +79,7 @@ fn lost_messages_are_asked_for_again() {
         for seed in 0..30 {
             let mut net = Net::of(n, 3, seed);
             net.network.loss = 25;
-            net.run();
-            net.check();
+            net.run_and_check();
         }
     }
 }
@@ -145,8 +141,7 @@ fn advance_skips_epochs() {
     }
     let common = net.members[0].outputs.clone();
     net.members[slow.get()].outputs = common;
-    net.run();
-    net.check();
+    net.run_and_check();
 }
 
 /// Notes of epochs out of the window are removed, so the journal does not grow.
@@ -220,8 +215,7 @@ fn the_real_threshold_scheme_agrees() {
     for n in [1, 2, 4, 7] {
         for seed in 0..2 {
             let mut net = Net::<BlsGeneration>::new(bls(n), 2, seed);
-            net.run();
-            net.check();
+            net.run_and_check();
             assert!(net.evidence.is_empty());
         }
     }
@@ -238,8 +232,7 @@ fn the_real_threshold_scheme_survives_crashes() {
         net.crash_all();
         net.network.flying.clear();
         net.start_all();
-        net.run();
-        net.check();
+        net.run_and_check();
         assert!(net.evidence.is_empty());
     }
 }

@@ -14,8 +14,7 @@ fn an_epoch_of_four_reads_as_before() {
     for (me, length) in net.everybody().into_iter().zip([186, 277, 0, 264]) {
         net.propose_bytes(me, length);
     }
-    net.run();
-    net.check();
+    net.run_and_check();
     let own = net.trace.iter().filter(|(_, me, _)| *me == NodeIndex(0));
     let lines: Vec<String> = own.map(|(_, _, t)| format!("{:<6} {}\n", t.line, t.text)).collect();
     let text = lines.concat();

@@ -171,6 +171,13 @@ impl<G: KeyGeneration<Keys: Threshold>> Net<G> {
         true
     }
 
+    /// Delivers a random number of messages.
+    pub fn deliver_fewer_than(&mut self, bound: usize) {
+        for _ in 0..self.network.rng.random_range(0..bound) {
+            self.deliver();
+        }
+    }
+
     /// Members that are behind ask all others, as the replica would.
     pub fn ask_again(&mut self) {
         self.network.now = self.network.now.after(1_000);
@@ -191,9 +198,7 @@ impl<G: KeyGeneration<Keys: Threshold>> Net<G> {
     /// Runs until all correct members have decided all epochs.
     pub fn run(&mut self) {
         for _ in 0..200 {
-            for me in self.everybody() {
-                self.propose(me);
-            }
+            self.propose_all();
             let mut left = 400_000;
             while !self.finished() && self.deliver() {
                 left -= 1;
@@ -212,6 +217,11 @@ impl<G: KeyGeneration<Keys: Threshold>> Net<G> {
         }
         let at: Vec<usize> = self.members.iter().map(|m| m.outputs.len()).collect();
         panic!("no end in sight: decisions {at:?} of {}", self.epochs);
+    }
+
+    pub fn run_and_check(&mut self) {
+        self.run();
+        self.check();
     }
 
     /// Agreement, validity, totality, and that no correct member is accused.

@@ -57,6 +57,14 @@ impl ProofHarness {
         true
     }
 
+    /// The tick is over for all.
+    fn give_up_all(&mut self) {
+        for me in self.everybody() {
+            self.step(me, ProofAgreement::give_up);
+        }
+        while self.deliver() {}
+    }
+
     fn ask_again(&mut self) {
         for to in self.everybody() {
             for other in self.everybody() {
@@ -116,10 +124,7 @@ fn a_silent_participant_is_missing_after_the_tick() {
             table.propose_all();
             while table.deliver() {}
             assert_eq!(table.outcome(), None);
-            for me in table.everybody() {
-                table.step(me, ProofAgreement::give_up);
-            }
-            while table.deliver() {}
+            table.give_up_all();
             assert_eq!(table.outcome(), Some(ProofOutcome::Missing(vec![silent])));
         }
     }
@@ -211,10 +216,7 @@ fn a_proof_that_is_no_value_is_missing() {
     );
     table.propose_all();
     while table.deliver() {}
-    for me in table.everybody() {
-        table.step(me, ProofAgreement::give_up);
-    }
-    while table.deliver() {}
+    table.give_up_all();
     assert_eq!(table.outcome(), Some(ProofOutcome::Missing(vec![liar])));
 }
 

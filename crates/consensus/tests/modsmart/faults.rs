@@ -94,8 +94,7 @@ fn everything_is_ordered_though_members_are_cut_off() {
 fn the_next_leader_takes_over_from_a_silent_one() {
     for seed in 0..10 {
         let mut net = Net::new(4, seed);
-        net.submit(0);
-        net.settle(5_000);
+        net.order(0, 5_000);
         net.crash(NodeIndex(0), 0);
         net.submit(1);
         let began = net.network.now;
@@ -113,8 +112,7 @@ fn f_silent_leaders_in_a_row_are_passed() {
     for leader in 0..3 {
         net.crash(NodeIndex(leader), 0);
     }
-    net.submit(1);
-    net.settle(60_000);
+    net.order(1, 60_000);
 }
 
 /// Member 1 has missed the proposal that binds it when it becomes the leader.
@@ -297,8 +295,7 @@ fn a_withheld_sync_leads_to_the_next_leader() {
                 if sync && !(one && to == NodeIndex(2)) { Vec::new() } else { vec![message] }
             })
         });
-        net.submit(0);
-        net.settle(5_000);
+        net.order(0, 5_000);
         // The first leader stops leading, but still votes.
         net.traitors.insert(
             NodeIndex(0),
@@ -307,8 +304,7 @@ fn a_withheld_sync_leads_to_the_next_leader() {
                 _ => vec![message],
             }),
         );
-        net.submit(1);
-        net.settle(PATIENCE_MS);
+        net.order(1, PATIENCE_MS);
         assert!(net.count("SYN-3") >= 6, "two regencies at three members");
     }
 }

@@ -206,12 +206,14 @@ impl Net {
         }
     }
 
+    pub fn order(&mut self, trx: u32, limit: u64) {
+        self.submit(trx);
+        self.settle(limit);
+    }
+
     /// Submits these trxs one by one, and lets the network settle after each.
     pub fn order_each(&mut self, trxs: std::ops::Range<u32>, limit: u64) {
-        for trx in trxs {
-            self.submit(trx);
-            self.settle(limit);
-        }
+        trxs.for_each(|trx| self.order(trx, limit));
     }
 
     /// Whether `n - f` members hold the block of an epoch: it is certified.

@@ -33,8 +33,7 @@ fn committees_of_all_sizes_order_everything_without_a_change() {
 #[test]
 fn an_idle_group_is_silent() {
     let mut net = Net::new(4, 1);
-    net.submit(1);
-    net.settle(5_000);
+    net.order(1, 5_000);
     let before = (net.decided.len(), net.count("SYN-1"));
     net.run_until(10 * MAX_TIMEOUT_MS, |_| false);
     assert_eq!((net.decided.len(), net.count("SYN-1")), before);

@@ -19,8 +19,7 @@ use super::net::Net;
 fn a_crash_of_all_members_at_any_point_loses_nothing() {
     for point in 0..60 {
         let mut net = Net::new(4, point);
-        net.submit(1);
-        net.settle(1_000);
+        net.order(1, 1_000);
         net.submit(2);
         net.run_until(point, |_| false);
         for me in net.everybody() {
@@ -29,8 +28,7 @@ fn a_crash_of_all_members_at_any_point_loses_nothing() {
         for me in net.everybody() {
             net.start(me);
         }
-        net.submit(3);
-        net.settle(20_000);
+        net.order(3, 20_000);
         assert!(net.evidence.is_empty());
     }
 }
@@ -40,8 +38,7 @@ fn a_crash_of_all_members_at_any_point_loses_nothing() {
 fn a_crash_during_a_synchronization_breaks_no_promise() {
     for point in 0..80 {
         let mut net = Net::new(4, point);
-        net.submit(1);
-        net.settle(1_000);
+        net.order(1, 1_000);
         net.crash(NodeIndex(0), 0);
         net.submit(2);
         net.run_until(10_000, |net| net.count("SYN-1") > 0);
@@ -85,8 +82,7 @@ fn a_torn_step_is_taken_up_again() {
 fn the_regency_survives_a_restart_of_all_and_a_jump() {
     let mut net = Net::new(4, 2);
     net.crash(NodeIndex(0), 0);
-    net.submit(1);
-    net.settle(10_000);
+    net.order(1, 10_000);
     net.start(NodeIndex(0));
     net.settle(10_000);
     net.order_each(2..12, 1_000);
@@ -95,8 +91,7 @@ fn the_regency_survives_a_restart_of_all_and_a_jump() {
         net.crash(me, 0);
         net.start(me);
     }
-    net.submit(12);
-    net.settle(1_000);
+    net.order(12, 1_000);
     let leader = net.decided.values().next_back().and_then(|d| d.batches.keys().next().copied());
     assert_eq!(leader, Some(NodeIndex(1)), "the same leader goes on");
     assert_eq!(net.count("SYN-1"), changes);
@@ -130,8 +125,7 @@ fn decisions_that_the_replica_has_not_kept_are_handed_out_again() {
 #[test]
 fn notes_of_an_earlier_view_bind_nobody() {
     let mut net = Net::new(4, 2);
-    net.submit(1);
-    net.settle(1_000);
+    net.order(1, 1_000);
     let me = NodeIndex(3);
     net.crash(me, 0);
     for (key, note) in net.members[3].disk.notes() {
@@ -165,6 +159,5 @@ fn a_regency_that_only_a_restarted_member_knows_begins_for_all() {
     net.crash(NodeIndex(0), 0);
     net.network.cut.clear();
     net.start(NodeIndex(0));
-    net.submit(1);
-    net.settle(60_000);
+    net.order(1, 60_000);
 }

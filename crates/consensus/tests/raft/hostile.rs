@@ -10,7 +10,7 @@ use quorate_consensus::raft::message::{
 };
 use quorate_consensus::raft::*;
 
-use super::net::{Net, id};
+use super::net::id;
 
 fn view() -> impl Strategy<Value = View> {
     prop_oneof![8 => 0..6u64, 1 => Just(MAX_RAFT_VIEW), 1 => Just(u64::MAX)]
@@ -105,13 +105,7 @@ proptest! {
 
     #[test]
     fn lies_neither_panic_nor_take_back_what_is_committed(acts in vec(act(), 0..40)) {
-        let mut net = Net::new();
-        net.start("a");
-        net.sign("a");
-        net.configure("a", &["a", "b", "c"]);
-        net.sign("a");
-        net.settle("a");
-        net.settle("a");
+        let mut net = super::settled_trio();
         let kept: Vec<_> = ["a", "b", "c"].map(|name| net.log(name)[..4].to_vec()).into();
         for act in acts {
             match act {

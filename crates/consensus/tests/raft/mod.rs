@@ -13,12 +13,24 @@ use quorate_consensus::raft::*;
 
 use self::net::{Net, id};
 
-fn trio() -> Net {
+fn lone() -> Net {
     let mut net = Net::new();
     net.start("a");
     net.sign("a");
+    net
+}
+
+fn trio() -> Net {
+    let mut net = lone();
     net.configure("a", &["a", "b", "c"]);
     net.sign("a");
+    net.settle("a");
+    net
+}
+
+/// [`trio`] once the followers know of the commit, too.
+fn settled_trio() -> Net {
+    let mut net = trio();
     net.settle("a");
     net
 }
@@ -54,9 +66,7 @@ fn only_the_entries_of_a_leader_leave_while_the_disk_is_written() {
     let receive = Event::Receive(id("a"), Verified::assume(message));
     assert_eq!(net.ahead(&to, receive), 0, "an acknowledgement is a promise");
 
-    let mut alone = Net::new();
-    alone.start("a");
-    alone.sign("a");
+    let mut alone = lone();
     alone.event("a", Event::Learners(BTreeSet::from([id("b")])));
     alone.append("a", EntryKind::Raw);
     assert_eq!(alone.ahead("a", Event::Flush), 0, "it commits without an answer");
@@ -78,9 +88,7 @@ fn a_step_that_is_held_lets_nothing_leave_ahead() {
 
 #[test]
 fn a_node_ticks_once_a_signature_follows_its_configuration() {
-    let mut net = Net::new();
-    net.start("a");
-    net.sign("a");
+    let mut net = lone();
     net.configure("a", &["a", "b"]);
     net.settle("a");
     net.settle("a");
@@ -96,8 +104,7 @@ fn a_node_ticks_once_a_signature_follows_its_configuration() {
 
 #[test]
 fn flush_sends_only_what_is_new() {
-    let mut net = trio();
-    net.settle("a");
+    let mut net = settled_trio();
     assert_eq!(net.step("a", Event::Flush), 0);
     net.append("a", EntryKind::Raw);
     assert_eq!(net.step("a", Event::Flush), 2);
@@ -177,8 +184,7 @@ fn a_read_waits_for_a_round_that_began_after_it() {
 
 #[test]
 fn a_new_leader_reads_after_its_first_commit() {
-    let mut net = trio();
-    net.settle("a");
+    let mut net = settled_trio();
     net.event("a", Event::Nominate);
     net.deliver_all();
     assert_eq!(net.leader(), "b");
@@ -195,9 +201,7 @@ fn a_new_leader_reads_after_its_first_commit() {
 
 #[test]
 fn a_leader_alone_reads_at_once() {
-    let mut net = Net::new();
-    net.start("a");
-    net.sign("a");
+    let mut net = lone();
     net.event("a", Event::Read(1));
     net.event("a", Event::Flush);
     assert!(net.outputs.contains(&(id("a"), Output::ReadReady { token: 1, seqno: 2 })));
@@ -205,8 +209,7 @@ fn a_leader_alone_reads_at_once() {
 
 #[test]
 fn users_wait_while_too_much_is_pending() {
-    let mut net = trio();
-    net.settle("a");
+    let mut net = settled_trio();
     net.cut("b");
     net.cut("c");
     let limit = net.limit;
@@ -257,8 +260,7 @@ fn entries_that_are_too_large_are_refused() {
 
 #[test]
 fn a_stopped_node_resumes_where_it_was() {
-    let mut net = trio();
-    net.settle("a");
+    let mut net = settled_trio();
     net.append("a", EntryKind::Raw);
     net.settle("a");
     let before = net.raft("b").clone();
@@ -289,8 +291,7 @@ fn a_stopped_node_resumes_where_it_was() {
 /// If the leader kept the suffix, its followers would assign those entries to the wrong view.
 #[test]
 fn a_leader_that_stored_no_commit_index_drops_its_unsigned_suffix() {
-    let mut net = trio();
-    net.settle("a");
+    let mut net = settled_trio();
     net.append("a", EntryKind::Raw);
     net.settle("a");
     net.restart("b", 0);
@@ -326,8 +327,7 @@ fn the_only_node_leads_at_once_also_without_a_signature() {
 
 #[test]
 fn a_vote_survives_a_restart() {
-    let mut net = trio();
-    net.settle("a");
+    let mut net = settled_trio();
     net.cut("a");
     net.wake("b", 5_000);
     net.deliver_all();
@@ -368,8 +368,7 @@ fn what_is_no_log_is_refused() {
 
 #[test]
 fn a_node_joins_with_a_snapshot() {
-    let mut net = trio();
-    net.settle("a");
+    let mut net = settled_trio();
     net.join_with_snapshot("d", "a");
     assert_eq!(net.raft("d").commit_idx(), 4);
     assert_eq!(net.raft("d").startup_seqno(), 4);
@@ -416,8 +415,7 @@ fn an_empty_message_about_what_is_committed_dates_nothing() {
 
 #[test]
 fn timers_are_due_when_they_say() {
-    let mut net = trio();
-    net.settle("a");
+    let mut net = settled_trio();
     let start = net.now("a");
     let due = net.wake_time("a").expect("a leader has a timer");
     assert_eq!(due.0, start.0 + 100);
@@ -433,8 +431,7 @@ fn timers_are_due_when_they_say() {
 
 #[test]
 fn an_election_reads_like_the_protocol_text() {
-    let mut net = trio();
-    net.settle("a");
+    let mut net = settled_trio();
     net.trace.clear();
     net.event("a", Event::Nominate);
     net.deliver_all();

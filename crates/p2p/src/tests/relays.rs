@@ -1,40 +1,18 @@
 //! Nodes that can only be reached through a relay.
 
-use super::{Settings, connected, group, key, packet, sink};
+use super::{Settings, anywhere, group, join_both, key, packet, settings, sink};
 use crate::swarm::SETTLED;
 use crate::{Network, NetworkError, relay_of};
 
 /// A node that other nodes cannot dial directly, because it does not listen.
 async fn behind_nat(n: u8, relay: &Network) -> Network {
-    let settings = Settings {
-        name: "test".to_owned(),
-        version: env!("CARGO_PKG_VERSION"),
-        listen: Vec::new(),
-        external: Vec::new(),
-        bootstrap: relay.listen_addresses(),
-        max_peers: 50,
-        mdns: false,
-        relay: false,
-        relays: Vec::new(),
-        closed: false,
-    };
+    let settings = settings(Vec::new(), relay.listen_addresses());
     Network::start(settings, &key(n)).await.expect("the network starts")
 }
 
 async fn relay(n: u8, serves: bool) -> Network {
-    let settings = Settings {
-        name: "test".to_owned(),
-        version: env!("CARGO_PKG_VERSION"),
-        listen: vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")],
-        external: Vec::new(),
-        bootstrap: Vec::new(),
-        // The places of a relay come on top of this.
-        max_peers: 1,
-        mdns: false,
-        relay: serves,
-        relays: Vec::new(),
-        closed: false,
-    };
+    // The places of a relay come on top of `max_peers`.
+    let settings = Settings { max_peers: 1, relay: serves, ..settings(anywhere(), Vec::new()) };
     Network::start(settings, &key(n)).await.expect("the network starts")
 }
 
@@ -48,12 +26,7 @@ async fn two_nodes_without_listeners_talk_through_a_relay() {
     let address = a.listen_addresses()[0].to_string();
     assert!(address.ends_with(&format!("/p2p-circuit/p2p/{}", a.peer_id())), "{address}");
 
-    let (sink_a, mut at_a) = sink();
-    let (sink_b, mut at_b) = sink();
-    a.join(group(), key(12), sink_a).await.expect("joined");
-    b.join(group(), key(13), sink_b).await.expect("joined");
-    connected(&mut at_a).await;
-    connected(&mut at_b).await;
+    let (mut at_a, mut at_b) = join_both(&a, &b).await;
     b.send_to_member(group(), &key(12).public(), b"through the relay"[..].into());
     assert_eq!(packet(&mut at_a).await.0, b"through the relay");
     a.send_to_member(group(), &key(13).public(), b"and back"[..].into());

@@ -9,32 +9,15 @@ use std::time::Duration;
 use libp2p::Multiaddr;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::{DEADLINE, Got, connected, group, key, sink};
+use super::{DEADLINE, Got, Inbox, anywhere, group, join_both, key, settings, until};
 use crate::swarm::SETTLED;
 use crate::{Network, NetworkError, Settings, Unreachable};
 
-type Inbox = mpsc::UnboundedReceiver<Got>;
-
-fn settings(listen: Vec<Multiaddr>, bootstrap: Vec<Multiaddr>) -> Settings {
-    Settings {
-        name: "test".to_owned(),
-        version: env!("CARGO_PKG_VERSION"),
-        listen,
-        external: Vec::new(),
-        bootstrap,
-        max_peers: 50,
-        mdns: false,
-        relay: false,
-        relays: Vec::new(),
-        closed: false,
-    }
-}
-
-fn anywhere() -> Vec<Multiaddr> {
-    vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")]
+fn two_dirs() -> [tempfile::TempDir; 2] {
+    [(); 2].map(|()| tempfile::tempdir().expect("a directory"))
 }
 
 /// The addresses without the peer id, to listen on them again.
@@ -46,12 +29,6 @@ async fn start(n: u8, listen: Vec<Multiaddr>, bootstrap: Vec<Multiaddr>, dir: &P
     let network = Network::start(settings(listen, bootstrap), &key(n)).await.expect("started");
     network.remember(dir).await.expect("running");
     network
-}
-
-async fn join(network: &Network, n: u8) -> Inbox {
-    let (sink, inbox) = sink();
-    network.join(group(), key(10 + n), sink).await.expect("joined");
-    inbox
 }
 
 /// Gossips until the other node has received it: the protocols above retransmit, too.
@@ -73,15 +50,12 @@ async fn hears(from: &Network, to: &mut Inbox, word: u8) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restarted_nodes_meet_again_without_their_bootstrap_node() {
-    let dirs =
-        [tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory")];
+    let dirs = two_dirs();
     let bootstrap = super::start(1, &[]).await;
     let meet = bootstrap.listen_addresses();
     let a = start(2, anywhere(), meet.clone(), dirs[0].path()).await;
     let b = start(3, anywhere(), meet.clone(), dirs[1].path()).await;
-    let (mut at_a, mut at_b) = (join(&a, 2).await, join(&b, 3).await);
-    connected(&mut at_a).await;
-    connected(&mut at_b).await;
+    let _inboxes = join_both(&a, &b).await;
     let places = [bare(&a), bare(&b)];
     for network in [bootstrap, a, b] {
         network.stop().await;
@@ -91,18 +65,12 @@ async fn restarted_nodes_meet_again_without_their_bootstrap_node() {
     let b = start(3, place_b, meet, dirs[1].path()).await;
     let before = b.reachability(group(), &key(12).public());
     assert_eq!(before.reason, Some(Unreachable::NotHeardOf), "the group is not joined yet");
-    let (mut at_a, mut at_b) = (join(&a, 2).await, join(&b, 3).await);
-    connected(&mut at_a).await;
-    connected(&mut at_b).await;
+    let _inboxes = join_both(&a, &b).await;
     let reach = b.reachability(group(), &key(12).public());
     assert_eq!((reach.connected, reach.peer), (true, Some(a.peer_id())));
     a.stop().await;
-    let wait = async {
-        while b.reachability(group(), &key(12).public()).reason != Some(Unreachable::Refused) {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    timeout(DEADLINE, wait).await.expect("the reason is known");
+    let reason = || b.reachability(group(), &key(12).public()).reason;
+    until("the reason is known", || reason() == Some(Unreachable::Refused)).await;
     assert!(b.reachability(group(), &key(12).public()).last_seen.is_some());
     b.stop().await;
 }
@@ -111,18 +79,12 @@ async fn restarted_nodes_meet_again_without_their_bootstrap_node() {
 async fn who_leaves_a_group_is_not_looked_for_in_it() {
     let a = super::start(2, &[]).await;
     let b = super::start(3, &[&a]).await;
-    let (mut at_a, mut at_b) = (join(&a, 2).await, join(&b, 3).await);
-    connected(&mut at_a).await;
-    connected(&mut at_b).await;
-    let known = async |wanted: bool| {
-        let here = || a.reachability(group(), &key(13).public());
-        while (here().reason != Some(Unreachable::NotHeardOf)) != wanted {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    timeout(DEADLINE, known(true)).await.expect("it says where its member is");
+    let _inboxes = join_both(&a, &b).await;
+    let known =
+        || a.reachability(group(), &key(13).public()).reason != Some(Unreachable::NotHeardOf);
+    until("it says where its member is", known).await;
     b.leave(group()).await.expect("left");
-    timeout(DEADLINE, known(false)).await.expect("the others notice");
+    until("the others notice", || !known()).await;
     a.stop().await;
     b.stop().await;
 }
@@ -207,9 +169,7 @@ async fn over_a_cable(dirs: [&Path; 2]) -> (Network, Network, TcpProxy, Inbox, I
     let a = start(2, anywhere(), Vec::new(), dirs[0]).await;
     let cable = TcpProxy::to(socket(&a)).await;
     let b = start(3, anywhere(), vec![cable.multiaddr()], dirs[1]).await;
-    let (mut at_a, mut at_b) = (join(&a, 2).await, join(&b, 3).await);
-    connected(&mut at_a).await;
-    connected(&mut at_b).await;
+    let (mut at_a, mut at_b) = join_both(&a, &b).await;
     hears(&a, &mut at_b, 1).await;
     hears(&b, &mut at_a, 2).await;
     (a, b, cable, at_a, at_b)
@@ -217,8 +177,7 @@ async fn over_a_cable(dirs: [&Path; 2]) -> (Network, Network, TcpProxy, Inbox, I
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_line_that_falls_silent_is_replaced() {
-    let dirs =
-        [tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory")];
+    let dirs = two_dirs();
     let (a, b, cable, mut at_a, mut at_b) = over_a_cable([dirs[0].path(), dirs[1].path()]).await;
     cable.silent.send_replace(true);
     // Each node knows the address at which the other listens, so they can connect without the cable.
@@ -232,18 +191,12 @@ async fn a_line_that_falls_silent_is_replaced() {
 /// connection when the second one dials again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_comes_back_while_its_old_connection_is_still_held_hears_gossip_again() {
-    let dirs =
-        [tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory")];
+    let dirs = two_dirs();
     let (a, b, cable, mut at_a, mut at_b) = over_a_cable([dirs[0].path(), dirs[1].path()]).await;
     // Before that, a second connection may be one of several made at once.
     tokio::time::sleep(SETTLED).await;
     cable.cut.send_replace(true);
-    let gone = async {
-        while b.peers().contains_key(&a.peer_id()) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    timeout(DEADLINE, gone).await.expect("the second node notices at once");
+    until("the second node notices at once", || !b.peers().contains_key(&a.peer_id())).await;
     hears(&a, &mut at_b, 3).await;
     hears(&b, &mut at_a, 4).await;
     assert_eq!(b.group_peers(group()), [a.peer_id()]);
@@ -253,8 +206,7 @@ async fn who_comes_back_while_its_old_connection_is_still_held_hears_gossip_agai
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_that_say_nothing_do_not_keep_members_out() {
-    let dirs =
-        [tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory")];
+    let dirs = two_dirs();
     let a = start(2, anywhere(), Vec::new(), dirs[0].path()).await;
     let to = socket(&a);
     let mut idle = VecDeque::new();
@@ -270,9 +222,7 @@ async fn connections_that_say_nothing_do_not_keep_members_out() {
         }
     });
     let b = start(3, anywhere(), a.listen_addresses(), dirs[1].path()).await;
-    let (mut at_a, mut at_b) = (join(&a, 2).await, join(&b, 3).await);
-    connected(&mut at_a).await;
-    connected(&mut at_b).await;
+    let _inboxes = join_both(&a, &b).await;
     crowd.abort();
     a.stop().await;
     b.stop().await;
@@ -298,12 +248,7 @@ async fn a_port_of_another_node_is_refused_and_free_after_its_stop() {
     // When a connection ends, its port stays in TIME_WAIT.
     let other = Network::start(settings(anywhere(), first.listen_addresses()), &key(3)).await;
     let other = other.expect("started");
-    let met = async {
-        while first.peers().is_empty() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    timeout(DEADLINE, met).await.expect("they meet");
+    until("they meet", || !first.peers().is_empty()).await;
     first.stop().await;
     let again = Network::start(settings(taken, Vec::new()), &key(1)).await.expect("free again");
     again.stop().await;
@@ -317,20 +262,13 @@ async fn it_is_said_why_a_peer_cannot_be_reached() {
     let foreign = Network::start(foreign, &key(2)).await.expect("started");
     let stranger =
         Network::start(settings(anywhere(), Vec::new()), &key(3)).await.expect("started");
-    let until = |peer: libp2p::PeerId, reason: Unreachable| {
-        let here = here.clone();
-        async move {
-            let wait = async {
-                while here.reachability_of(&peer.to_bytes()).reason.as_ref() != Some(&reason) {
-                    tokio::time::sleep(Duration::from_millis(10)).await;
-                }
-            };
-            timeout(DEADLINE, wait).await.unwrap_or_else(|_| panic!("{reason:?}"));
-        }
+    let told = async |peer: libp2p::PeerId, reason: Unreachable| {
+        let known = || here.reachability_of(&peer.to_bytes()).reason.as_ref() == Some(&reason);
+        until(&format!("{reason:?}"), known).await;
     };
     let added = here.add_peer(foreign.listen_addresses()[0].clone(), DEADLINE).await;
     assert_eq!((added.peer, added.kept), (Some(foreign.peer_id()), true));
-    until(foreign.peer_id(), Unreachable::OtherNetwork("other".to_owned())).await;
+    told(foreign.peer_id(), Unreachable::OtherNetwork("other".to_owned())).await;
     assert!(here.remove_peer(foreign.peer_id()).await);
     assert!(!here.kept_peers().contains_key(&foreign.peer_id()));
 
@@ -339,7 +277,7 @@ async fn it_is_said_why_a_peer_cannot_be_reached() {
     let address = bare(&stranger)[0].clone().with(libp2p::multiaddr::Protocol::P2p(gone));
     let added = here.add_peer(address, DEADLINE).await;
     assert!(added.kept && added.error.is_some(), "{added:?}");
-    until(gone, Unreachable::WrongPeer(stranger.peer_id())).await;
+    told(gone, Unreachable::WrongPeer(stranger.peer_id())).await;
     for network in [here, foreign, stranger] {
         network.stop().await;
     }

@@ -159,6 +159,22 @@ impl Fixture {
         self.state.apply(&planned.writes);
     }
 
+    fn order(&mut self, key: &MemberKey, kind: TrxType, payload: &[u8]) {
+        let trx = self.trx(key, kind, payload);
+        self.apply(&[trx]);
+    }
+
+    fn announce(&mut self, key: &MemberKey, kind: AnnounceType, action: ActionType) {
+        let trx = self.announcement(key, kind, action);
+        self.apply(&[trx]);
+    }
+
+    /// Why a trx with this payload is refused.
+    fn bad_payload(&mut self, key: &MemberKey, kind: TrxType, payload: &[u8]) -> String {
+        let trx = self.trx(key, kind, payload);
+        payload_refused(self.admit(&trx))
+    }
+
     /// The result of a change whose only producer is the owner.
     fn bundle(&mut self, nonce: u64, result: ChangeResult) -> ChangeConsensusResultBundle {
         let (owner, group) = (self.owner().clone(), self.descriptor().id);
@@ -186,6 +202,11 @@ impl Fixture {
         let material = KeyMaterial { view_key: view_key.public().0.to_vec(), dealer_log: log };
         let resp = ledger_change::build_response(&owner, resp_id, &req, Some(material));
         ledger_change::build_bundle(result, &req, vec![resp])
+    }
+
+    fn change(&mut self, nonce: u64, result: ChangeResult) -> Trx {
+        let bundle = self.bundle(nonce, result);
+        self.result(&bundle)
     }
 
     fn result(&mut self, bundle: &ChangeConsensusResultBundle) -> Trx {

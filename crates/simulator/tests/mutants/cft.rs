@@ -3,10 +3,10 @@
 //!
 //! `cargo nextest run --workspace --test simulation mutants::cft --no-capture`
 
-use quorate_ledger::mutants::{Mutant, activate};
+use quorate_ledger::mutants::Mutant;
 use quorate_simulator::cft::keys::KeyScheme;
 use quorate_simulator::faults::{self, Faults};
-use quorate_simulator::world::{CftWorld, Plan, SeedResult};
+use quorate_simulator::world::{CftWorld, Plan};
 use quorate_simulator::{Options, Protocol, guarded, plan};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -25,28 +25,11 @@ fn seed_plan(faults: Option<&Faults>, nodes: usize, seed: u64) -> Plan {
     plan
 }
 
-fn run(plan: &Plan, seed: u64) -> SeedResult {
-    guarded(|| CftWorld::new(seed, plan.clone(), KeyScheme::Hashed).run())
-}
-
 fn hunt(mutant: Mutant, faults: Option<&Faults>, caught_by: &[&str]) {
-    for seed in 1..=SEEDS {
+    super::hunt(mutant, SEEDS, caught_by, |seed| {
         let plan = seed_plan(faults, 3, seed);
-        let outcome = {
-            let _awake = activate(mutant);
-            run(&plan, seed)
-        };
-        let Some(violation) = outcome.violation else { continue };
-        eprintln!(
-            "{mutant:?}: {} after {seed} seeds\n    {}",
-            violation.property, violation.detail
-        );
-        let known = caught_by.contains(&violation.property);
-        assert!(known, "{mutant:?} was caught by something else: {violation:?}");
-        assert_eq!(run(&plan, seed).violation, None, "seed {seed} fails without {mutant:?}, too");
-        return;
-    }
-    panic!("{mutant:?} was not caught by {SEEDS} seeds");
+        guarded(|| CftWorld::new(seed, plan, KeyScheme::Hashed).run())
+    });
 }
 
 fn crashes() -> Faults {

@@ -54,17 +54,9 @@ fn every_mutant_of_parallel_chains_is_caught() {
     }
 }
 
-/// Runs seeds until one fails with the bug. It must fail by `property`, and hold without the bug.
 fn hunt(mutant: Mutant, protocol: Protocol, property: &str) {
     let options = scenarios::options(protocol, 200);
-    let caught = (1..=options.seeds).find_map(|seed| {
-        let _awake = activate(mutant);
-        Some((seed, run_seed(&options, seed).violation?))
-    });
-    let (seed, violation) = caught.expect("a seed catches the bug");
-    eprintln!("{mutant:?}: {} after {seed} seeds", violation.property);
-    assert_eq!(violation.property, property, "seed {seed}: {violation}");
-    assert_eq!(run_seed(&options, seed).violation, None, "seed {seed} fails without the bug");
+    super::hunt(mutant, options.seeds, &[property], |seed| run_seed(&options, seed));
 }
 
 #[test]

@@ -4,9 +4,7 @@
 //!
 //! `cargo nextest run --workspace --test simulation mutants:: --no-capture`
 
-use std::time::Instant;
-
-use quorate_ledger::mutants::{Mutant, activate};
+use quorate_ledger::mutants::Mutant;
 use quorate_simulator::faults::{self, Faults};
 use quorate_simulator::traitor::{Attack, BlockTraitor, ObservedCore, PoaTraitor};
 use quorate_simulator::world::{Plan, PoaWorld, SeedResult};
@@ -15,8 +13,6 @@ use quorate_testbed::keyed::KeyedGeneration;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-/// The first seed to try.
-const FIRST: u64 = 1;
 /// The properties that may fail when a mutant splits a committee, which then forks, stalls or never
 /// terminates.
 const SAFETY: &[&str] = &[
@@ -129,25 +125,6 @@ impl MutantTest {
     }
 }
 
-fn hunt(mutant: Mutant, hunt: &MutantTest) {
-    let began = Instant::now();
-    for seed in FIRST..FIRST + hunt.seeds {
-        let outcome = {
-            let _awake = activate(mutant);
-            hunt.run(seed)
-        };
-        let Some(violation) = outcome.violation else { continue };
-        let (tried, seconds) = (seed + 1 - FIRST, began.elapsed().as_secs_f64());
-        eprintln!("{mutant:?}: {} after {tried} seeds, {seconds:.1} s", violation.property);
-        eprintln!("    {}", violation.detail);
-        let known = hunt.caught_by.contains(&violation.property);
-        assert!(known, "{mutant:?} was caught by something else: {violation:?}");
-        assert_eq!(hunt.run(seed).violation, None, "seed {seed} fails without {mutant:?}, too");
-        return;
-    }
-    panic!("{mutant:?} was not caught by {} seeds", hunt.seeds);
-}
-
 /// The mutants that have their own tests, because seeds rarely expose them. `StatusUnasked` needs a
 /// producer that loses its notes and the end of its ledger at once, and then receives old statuses.
 /// The others need a member that is cut off just when it alone has decided, and a traitor as the
@@ -166,7 +143,8 @@ macro_rules! hunts {
             #[test]
             $(#[$meta])*
             fn $name() {
-                hunt(Mutant::$mutant, &$hunt);
+                let test = $hunt;
+                super::hunt(Mutant::$mutant, test.seeds, test.caught_by, |seed| test.run(seed));
             }
         )*
 

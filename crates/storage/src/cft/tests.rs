@@ -43,6 +43,17 @@ fn open(disk: &MemDisk, seed: u64) -> Result<(CftLog<MemDisk>, Recovered), OpenE
     CftLog::open(disk.clone(), options(seed))
 }
 
+fn new_log() -> (MemDisk, CftLog<MemDisk>) {
+    let disk = MemDisk::default();
+    let (log, _) = open(&disk, 1).expect("opens");
+    (disk, log)
+}
+
+/// The first `count` entries, of `len` bytes each; every `chunk`-th ends a chunk.
+fn in_chunks(count: u64, chunk: u64, len: usize) -> Vec<LogRecord> {
+    (1..=count).map(|seqno| framed(seqno, 2, u8::from(seqno.is_multiple_of(chunk)), len)).collect()
+}
+
 /// What a log must hold.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Model {
@@ -161,8 +172,7 @@ fn random_records(rng: &mut ChaCha20Rng, model: &Model) -> Vec<LogRecord> {
 
 #[test]
 fn the_doctor_reads_a_chunk_that_was_completed_after_the_last_checkpoint() {
-    let disk = MemDisk::default();
-    let (mut log, _) = open(&disk, 1).expect("opens");
+    let (disk, mut log) = new_log();
     log.append(&[vote(2, "n0"), framed(1, 2, 0, 40)]).expect("appends");
     log.checkpoint().expect("there is room");
     log.append(&[framed(2, 2, 1, 50)]).expect("appends");
@@ -225,8 +235,7 @@ fn an_append_syncs_once() {
 
 #[test]
 fn live_followers_cost_no_read_and_older_ranges_one_for_each_chunk() {
-    let disk = MemDisk::default();
-    let (mut log, _) = open(&disk, 1).expect("opens");
+    let (disk, mut log) = new_log();
     for seqno in 1..=60 {
         log.append(&[framed(seqno, 2, u8::from(seqno % 20 == 0), 50)]).expect("appends");
     }
@@ -382,11 +391,8 @@ fn nodes_with_the_same_entries_make_their_checkpoints_at_different_times() {
 
 #[test]
 fn a_complete_chunk_is_opened_again_when_entries_are_taken_back() {
-    let disk = MemDisk::default();
-    let (mut log, _) = open(&disk, 1).expect("opens");
-    let records: Vec<_> =
-        (1..=7).map(|seqno| framed(seqno, 2, u8::from(seqno % 3 == 0), 40)).collect();
-    log.append(&records).expect("appends");
+    let (disk, mut log) = new_log();
+    log.append(&in_chunks(7, 3, 40)).expect("appends");
     let names = || ledger(&disk).into_keys().collect::<Vec<_>>();
     assert_eq!(names(), ["ledger/ledger_1-3", "ledger/ledger_4-6", "ledger/ledger_7"]);
     log.append(&[LogRecord::Truncate { after: 5 }]).expect("truncates");
@@ -410,11 +416,8 @@ fn what_is_committed_is_never_taken_back() {
 /// commit would wait for their votes.
 #[test]
 fn a_commit_that_is_a_record_is_durable_by_itself() {
-    let disk = MemDisk::default();
-    let (mut log, _) = open(&disk, 1).expect("opens");
-    let records: Vec<_> =
-        (1..=6).map(|seqno| framed(seqno, 2, u8::from(seqno % 3 == 0), 40)).collect();
-    log.write_ahead(&records).expect("appends");
+    let (disk, mut log) = new_log();
+    log.write_ahead(&in_chunks(6, 3, 40)).expect("appends");
     log.write_ahead(&[LogRecord::Commit(3)]).expect("appends");
     assert_eq!(log.stats().commit_idx, 3);
     disk.crash(&mut rng(1));
@@ -448,8 +451,7 @@ fn only_what_there_is_can_be_committed() {
 
 #[test]
 fn a_log_may_begin_after_a_snapshot() {
-    let disk = MemDisk::default();
-    let (mut log, _) = open(&disk, 1).expect("opens");
+    let (disk, mut log) = new_log();
     let name = SnapshotName { seqno: 500, evidence: 502, committed: true };
     log.write_snapshot(name, b"state").expect("writes");
     log.begin_after(500).expect("begins");
@@ -468,10 +470,7 @@ fn a_log_may_begin_after_a_snapshot() {
 #[test]
 fn a_log_that_begins_again_after_a_snapshot_is_the_old_one_or_the_new_one() {
     let name = SnapshotName { seqno: 6, evidence: 8, committed: true };
-    let old: Vec<_> = [vote(3, "n")]
-        .into_iter()
-        .chain((1..=9).map(|seqno| framed(seqno, 2, u8::from(seqno % 4 == 0), 40)))
-        .collect();
+    let old = [vec![vote(3, "n")], in_chunks(9, 4, 40)].concat();
     let before = Model { commit: 4, ..Model::default().after(&old) };
     let fresh = Model { base: 6, commit: 6, entries: Vec::new(), ..before.clone() };
     let (mut kept, mut replaced) = (0, 0);
@@ -512,8 +511,7 @@ fn a_log_that_begins_again_after_a_snapshot_is_the_old_one_or_the_new_one() {
 
 #[test]
 fn snapshots_are_whole_or_absent_and_pruned() {
-    let disk = MemDisk::default();
-    let (mut log, _) = open(&disk, 1).expect("opens");
+    let (disk, mut log) = new_log();
     let name = |seqno| SnapshotName { seqno, evidence: seqno + 2, committed: false };
     for seqno in [10, 20, 9] {
         log.write_snapshot(name(seqno), &[seqno as u8; 50]).expect("writes");
@@ -566,8 +564,7 @@ fn a_member_finds_the_first_snapshot_of_its_log_and_the_latest() {
 
 #[test]
 fn secrets_are_sealed_replaced_and_erased() {
-    let disk = MemDisk::default();
-    let (mut log, _) = open(&disk, 1).expect("opens");
+    let (disk, mut log) = new_log();
     assert_eq!(log.secret("node-key"), Ok(None));
     log.set_secret("node-key", b"first first first").expect("sets");
     for call in 0..6 {

@@ -32,17 +32,6 @@ fn group() -> (MemDisk, Model) {
     (disk, model)
 }
 
-fn copy(disk: &MemDisk) -> MemDisk {
-    let mut new = MemDisk::default();
-    for (path, bytes) in disk.files() {
-        new.write(&path, 0, &bytes).expect("writes");
-        new.sync(&path).expect("syncs");
-    }
-    new.sync_dir("").expect("syncs");
-    new.sync_dir("vault").expect("syncs");
-    new
-}
-
 /// Opens a repaired group, brings back from the model what is missing, and compares.
 fn heal(disk: &MemDisk, model: &Model, context: &str) -> Recovered {
     let report = check(disk).expect("reads");
@@ -81,7 +70,7 @@ fn a_flipped_bit_at_every_byte_of_a_closed_chunk_is_named_and_healed() {
     let slots = original[table..].as_chunks::<4>().0;
     let starts: Vec<usize> = slots.iter().map(|s| u32::from_le_bytes(*s) as usize).collect();
     for at in 0..original.len() {
-        let disk = copy(&sound);
+        let disk = sound.copy();
         disk.tamper(name, |bytes| bytes[at] ^= 1 << (at % 8));
         let report = check(&disk).expect("reads");
         let problem = &report.problems[0];
@@ -117,14 +106,12 @@ fn a_flipped_bit_at_every_byte_of_a_closed_chunk_is_named_and_healed() {
 fn a_flipped_bit_at_every_byte_of_an_open_chunk_is_named_and_healed() {
     let (sound, model) = group();
     let mut store = open(&sound).expect("opens").0;
-    store
-        .append(&[block(13, 2, 60), certificate(13), block(14, 2, 60), certificate(14)])
-        .expect("appends");
-    let model =
-        model.after(&[block(13, 2, 60), certificate(13), block(14, 2, 60), certificate(14)]);
+    let more = [block(13, 2, 60), certificate(13), block(14, 2, 60), certificate(14)];
+    store.append(&more).expect("appends");
+    let model = model.after(&more);
     let (name, len) = ("ledger_13", 8 + 2 * (16 + 93));
     for at in 8..len {
-        let disk = copy(&sound);
+        let disk = sound.copy();
         disk.tamper(name, |bytes| bytes[at] ^= 1 << (at % 8));
         let id = if at < 8 + 16 + 93 { 13 } else { 14 };
         match open(&disk) {
@@ -149,9 +136,9 @@ fn a_flipped_bit_in_the_journal_is_amnesia_after_repair() {
     let end = original.iter().rposition(|b| *b != 0).expect("not empty") + 1;
     let mut damaged = 0;
     for at in 0..end {
-        let disk = copy(&sound);
+        let disk = sound.copy();
         disk.tamper(&name, |bytes| bytes[at] ^= 1 << (at % 8));
-        match open(&copy(&disk)) {
+        match open(&disk.copy()) {
             Err(OpenError::Corrupt(c)) => assert_eq!(c.file, name, "byte {at}: {c}"),
             other => panic!("byte {at}: {:?}", other.map(|_| ())),
         }
@@ -181,7 +168,7 @@ fn a_journal_that_lost_its_end_is_amnesia_unless_the_witness_is_lost_too() {
     let (name, original) = journal.expect("there is one");
     let end = original.iter().rposition(|b| *b != 0).expect("not empty") + 1;
     for len in [end - 1, end - 70, 200] {
-        let disk = copy(&sound);
+        let disk = sound.copy();
         disk.tamper(&name, |bytes| bytes.truncate(len));
         assert!(matches!(open(&disk), Err(OpenError::Corrupt(c)) if c.file == name), "{len}");
         assert!(repair(&mut disk.clone()).expect("repairs").amnesia);
@@ -192,7 +179,7 @@ fn a_journal_that_lost_its_end_is_amnesia_unless_the_witness_is_lost_too() {
         assert!(open(&disk).expect("opens").1.notes.iter().any(|note| note.1 == b"n"));
     }
     // Nothing is left to tell it from an append that never returned.
-    let disk = copy(&sound);
+    let disk = sound.copy();
     disk.tamper(&name, |bytes| bytes.truncate(end - 1));
     disk.lose(crate::witness::FILE);
     let (store, recovered) = open(&disk).expect("opens");
@@ -205,7 +192,7 @@ fn a_bad_secret_is_named_and_dropped() {
     let (sound, model) = group();
     let name = sound.files().into_keys().find(|n| n.starts_with("vault/")).expect("one");
     for at in 0..sound.files()[&name].len() {
-        let disk = copy(&sound);
+        let disk = sound.copy();
         disk.tamper(&name, |bytes| bytes[at] ^= 1);
         match open(&disk) {
             Err(OpenError::Corrupt(c)) => assert_eq!(c.file, name),
@@ -222,7 +209,7 @@ fn a_bad_secret_is_named_and_dropped() {
 fn missing_files_are_named_and_healed() {
     let (sound, model) = group();
     let lost = |name: &str, kept: u64| {
-        let disk = copy(&sound);
+        let disk = sound.copy();
         disk.lose(name);
         assert!(matches!(open(&disk), Err(OpenError::Corrupt(_))), "{name}");
         let report = check(&disk).expect("reads");
@@ -239,7 +226,7 @@ fn missing_files_are_named_and_healed() {
     let names: Vec<_> =
         sound.files().into_keys().filter(|n| n.starts_with("certificates_")).collect();
     assert!(names.len() > 1);
-    let disk = copy(&sound);
+    let disk = sound.copy();
     disk.lose(&names[0]);
     repair(&mut disk.clone()).expect("repairs");
     assert_eq!(heal(&disk, &model, "certificates").last_certificate, BlockId(0));
@@ -252,12 +239,12 @@ fn without_a_journal_damage_is_told_from_a_torn_end() {
     let journal = sound.files().into_keys().find(|n| n.starts_with("journal_")).expect("one");
     sound.lose(&journal);
     // The last block: taken for a torn end.
-    let disk = copy(&sound);
+    let disk = sound.copy();
     disk.tamper("ledger_13", |bytes| bytes[8 + 16 + 93 + 40] ^= 1);
     let (_, recovered) = open(&disk).expect("opens");
     assert_eq!((recovered.last_block, recovered.amnesia), (BlockId(13), true));
     // One with a good block behind it: damage.
-    let disk = copy(&sound);
+    let disk = sound.copy();
     disk.tamper("ledger_13", |bytes| bytes[60] ^= 1);
     assert!(matches!(open(&disk), Err(OpenError::Corrupt(c)) if c.id == Some(13)));
     assert!(repair(&mut disk.clone()).expect("repairs").amnesia);
@@ -270,7 +257,7 @@ fn a_repair_cut_short_by_a_crash_can_be_run_again() {
     let name = sound.files().into_keys().find(|n| n.starts_with("journal_")).expect("one");
     let end = sound.files()[&name].iter().rposition(|b| *b != 0).expect("not empty");
     for n in 0..60 {
-        let disk = copy(&sound);
+        let disk = sound.copy();
         disk.tamper("ledger_4-6.committed", |bytes| bytes[200] ^= 1);
         disk.tamper(&name, |bytes| bytes[end - 200] ^= 1);
         disk.fault(n, crate::testing::Fault::Crash);

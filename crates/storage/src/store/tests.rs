@@ -16,6 +16,16 @@ fn open(disk: &MemDisk) -> (GroupStore<MemDisk>, Recovered) {
     GroupStore::open(disk.clone(), options(1)).expect("opens")
 }
 
+fn new_store() -> (MemDisk, GroupStore<MemDisk>) {
+    let disk = MemDisk::default();
+    let (store, _) = open(&disk);
+    (disk, store)
+}
+
+fn snapshot(id: u64) -> Record {
+    Record::Snapshot { id: BlockId(id), state: Model::state(id) }
+}
+
 /// Opens after a crash, perhaps with further crashes while opening.
 fn reopen(disk: &MemDisk, rng: &mut ChaCha20Rng) -> (GroupStore<MemDisk>, Recovered) {
     disk.crash(rng);
@@ -37,8 +47,7 @@ fn reopen(disk: &MemDisk, rng: &mut ChaCha20Rng) -> (GroupStore<MemDisk>, Recove
 /// Random appends, errors and crashes: what was acknowledged is there, an append is whole or absent.
 fn run_history(seed: u64) {
     let mut rng = rng(seed);
-    let disk = MemDisk::default();
-    let (mut store, _) = open(&disk);
+    let (disk, mut store) = new_store();
     let mut model = Model::default();
     // What a crash may bring: the appends that failed since the last one that counted.
     let mut failed: Vec<Model> = Vec::new();
@@ -97,8 +106,7 @@ fn write_sets_are_kept_from_the_block_on_that_begins_them() {
     let kept = |store: &GroupStore<MemDisk>| -> Vec<u64> {
         (1..=20).filter(|id| store.writes(BlockId(*id)).expect("reads").is_some()).collect()
     };
-    let disk = MemDisk::default();
-    let (mut store, _) = open(&disk);
+    let (disk, mut store) = new_store();
     // As an earlier release leaves a ledger.
     store.append(&[block(1, 1, 100), block(2, 1, 100)]).expect("appends");
     store.append(&all(3..=9)).expect("appends");
@@ -129,7 +137,7 @@ fn busy(disk: &MemDisk) -> (GroupStore<MemDisk>, Model, Vec<Record>) {
         note(Topic::Vote, "1/a", "one"),
         note(Topic::Vote, "2/a", "two"),
         secret("view-1", Some("old secret")),
-        Record::Snapshot { id: BlockId(1), state: Model::state(1) },
+        snapshot(1),
     ];
     store.append(&first).expect("appends");
     let model = Model::default().after(&first);
@@ -144,7 +152,7 @@ fn busy(disk: &MemDisk) -> (GroupStore<MemDisk>, Model, Vec<Record>) {
         note(Topic::Pool, "p", "z"),
         secret("view-1", None),
         secret("view-2", Some("new secret")),
-        Record::Snapshot { id: BlockId(3), state: Model::state(3) },
+        snapshot(3),
     ];
     (store, model, last)
 }
@@ -224,8 +232,7 @@ fn another_append_may_follow_a_failed_one() {
 #[test]
 fn a_compaction_survives_a_crash_at_each_call() {
     for n in 0..40 {
-        let disk = MemDisk::default();
-        let (mut store, _) = open(&disk);
+        let (disk, mut store) = new_store();
         let mut model = Model::default();
         let first = [note(Topic::Vote, "a", &"a".repeat(585)), secret("view-1", Some("s"))];
         for records in [&first[..], &first[..1], &[note(Topic::Vote, "b", "b")]] {
@@ -259,8 +266,7 @@ fn the_same_blocks_make_the_same_ledger_files() {
     let ledger = |disk: &MemDisk| -> Vec<(String, Vec<u8>)> {
         disk.files().into_iter().filter(|(name, _)| name.starts_with("ledger_")).collect()
     };
-    let one = MemDisk::default();
-    let (mut store, _) = open(&one);
+    let (one, mut store) = new_store();
     for block in &blocks {
         store.append(std::slice::from_ref(block)).expect("appends");
         store.append(&[note(Topic::Vote, "n", "own")]).expect("appends");
@@ -284,8 +290,7 @@ fn the_same_blocks_make_the_same_ledger_files() {
 
 #[test]
 fn each_touched_file_is_synced_once() {
-    let disk = MemDisk::default();
-    let (mut store, _) = open(&disk);
+    let (disk, mut store) = new_store();
     store.append(&[block(1, 1, 1), certificate(1), note(Topic::Vote, "a", "a")]).expect("appends");
     let before = disk.syncs();
     store.append(&[note(Topic::Vote, "b", "b"), note(Topic::Pool, "c", "c")]).expect("appends");
@@ -308,8 +313,7 @@ fn vault_file(disk: &MemDisk) -> Vec<u8> {
 
 #[test]
 fn an_erased_secret_leaves_no_byte() {
-    let disk = MemDisk::default();
-    let (mut store, _) = open(&disk);
+    let (disk, mut store) = new_store();
     store.append(&[secret("view-1", Some("the key of view 1"))]).expect("appends");
     let sealed = vault_file(&disk);
     assert!(disk.holds(&sealed[24..40]) && !disk.holds(b"the key of view 1"));
@@ -325,8 +329,7 @@ fn an_erased_secret_leaves_no_byte() {
 #[test]
 fn an_erasure_that_a_crash_cut_short_is_finished() {
     for n in 0..10 {
-        let disk = MemDisk::default();
-        let (mut store, _) = open(&disk);
+        let (disk, mut store) = new_store();
         store.append(&[secret("view-1", Some("the key of view 1"))]).expect("appends");
         let sealed = vault_file(&disk);
         disk.fault(n, Fault::Crash);
@@ -352,8 +355,7 @@ fn a_wrong_sealing_key_is_not_damage() {
 
 #[test]
 fn a_block_again_is_passed_over_and_another_one_stops_the_node() {
-    let disk = MemDisk::default();
-    let (mut store, _) = open(&disk);
+    let (disk, mut store) = new_store();
     store.append(&[block(1, 1, 1), certificate(1)]).expect("appends");
     let other = Record::Certificate { id: BlockId(1), bytes: b"other signers".as_slice().into() };
     store.append(&[block(1, 1, 1), other, block(2, 0, 0), block(2, 0, 0)]).expect("appends");
@@ -374,8 +376,7 @@ fn a_block_again_is_passed_over_and_another_one_stops_the_node() {
 #[test]
 fn a_ledger_may_begin_anywhere() {
     for first in [0, 1, 1000] {
-        let disk = MemDisk::default();
-        let (mut store, _) = open(&disk);
+        let (disk, mut store) = new_store();
         for id in first..first + 12 {
             store.append(&[block(id, 1, 60), certificate(id)]).expect("appends");
         }
@@ -392,8 +393,7 @@ fn a_ledger_may_begin_anywhere() {
 
 #[test]
 fn a_lost_index_is_built_again_and_a_bad_page_is_worked_around() {
-    let disk = MemDisk::default();
-    let (mut store, _) = open(&disk);
+    let (disk, mut store) = new_store();
     let mut model = Model::default();
     for id in 1..30 {
         let records = [block(id, 3, 50)];
@@ -422,8 +422,7 @@ fn a_lost_index_is_built_again_and_a_bad_page_is_worked_around() {
 
 #[test]
 fn a_full_disk_does_not_keep_a_store_from_opening() {
-    let disk = MemDisk::default();
-    let (mut store, _) = open(&disk);
+    let (disk, mut store) = new_store();
     let mut model = Model::default();
     for id in 1..10 {
         store.append(&[block(id, 2, 150)]).expect("appends");
@@ -439,11 +438,9 @@ fn a_full_disk_does_not_keep_a_store_from_opening() {
 
 #[test]
 fn a_bad_snapshot_is_passed_over() {
-    let disk = MemDisk::default();
-    let (mut store, _) = open(&disk);
+    let (disk, mut store) = new_store();
     for id in 1..5 {
-        let snapshot = Record::Snapshot { id: BlockId(id), state: Model::state(id) };
-        store.append(&[block(id, 0, 0), snapshot]).expect("appends");
+        store.append(&[block(id, 0, 0), snapshot(id)]).expect("appends");
     }
     let count = |disk: &MemDisk| disk.files().keys().filter(|n| n.starts_with("snapshot")).count();
     assert_eq!(count(&disk), 2);
@@ -464,7 +461,7 @@ fn a_lost_journal_is_amnesia_until_cleared() {
         block(2, 1, 10),
         certificate(1),
         secret("view-1", Some("s")),
-        Record::Snapshot { id: BlockId(1), state: Model::state(1) },
+        snapshot(1),
     ];
     store.append(&all).expect("appends");
     disk.lose("journal_1");
@@ -513,11 +510,9 @@ fn the_real_disk_keeps_what_the_model_says() {
 
 #[test]
 fn a_snapshot_written_aside_counts_although_nothing_follows() {
-    let disk = MemDisk::default();
-    let (mut store, _) = open(&disk);
+    let (disk, mut store) = new_store();
     store.write_snapshots_aside(disk.clone());
-    let snapshot = Record::Snapshot { id: BlockId(1), state: Model::state(1) };
-    store.append(&[block(1, 0, 0), snapshot]).expect("appends");
+    store.append(&[block(1, 0, 0), snapshot(1)]).expect("appends");
     while !disk.files().contains_key("snapshot_1") {
         std::thread::yield_now();
     }
@@ -530,12 +525,10 @@ fn a_snapshot_written_aside_counts_although_nothing_follows() {
 
 #[test]
 fn a_snapshot_that_comes_while_another_is_written_follows_it() {
-    let disk = MemDisk::default();
-    let (mut store, _) = open(&disk);
+    let (disk, mut store) = new_store();
     store.write_snapshots_aside(disk.clone());
     for id in 1..=3 {
-        let snapshot = Record::Snapshot { id: BlockId(id), state: Model::state(id) };
-        store.append(&[block(id, 0, 0), snapshot]).expect("appends");
+        store.append(&[block(id, 0, 0), snapshot(id)]).expect("appends");
     }
     let end = std::time::Instant::now() + std::time::Duration::from_secs(60);
     while store.checkpoints().expect("reads").last().map(|(id, _)| *id) != Some(BlockId(3)) {
@@ -551,7 +544,7 @@ fn long(disk: &MemDisk) -> GroupStore<MemDisk> {
     for id in 1..40 {
         let mut records = vec![block(id, 2, 90), writes(id), certificate(id)];
         if id == 20 || id == 30 {
-            records.push(Record::Snapshot { id: BlockId(id), state: Model::state(id) });
+            records.push(snapshot(id));
         }
         store.append(&records).expect("appends");
     }
@@ -612,10 +605,8 @@ fn blocks_are_removed_also_if_a_crash_cuts_it_short() {
 
 #[test]
 fn a_late_ledger_without_its_journal_is_put_aside() {
-    let disk = MemDisk::default();
-    let (mut store, _) = open(&disk);
-    let state = Record::Snapshot { id: BlockId(500), state: Model::state(500) };
-    store.append(&[block(500, 1, 9), certificate(500), state]).expect("appends");
+    let (disk, mut store) = new_store();
+    store.append(&[block(500, 1, 9), certificate(500), snapshot(500)]).expect("appends");
     assert_eq!(open(&disk).1.snapshot, Some((BlockId(500), Model::snapshot(500))));
     disk.lose("journal_1");
     let (mut store, recovered) = open(&disk);
@@ -625,8 +616,8 @@ fn a_late_ledger_without_its_journal_is_put_aside() {
 
 #[test]
 fn a_ledger_skips_to_a_later_block_also_if_a_crash_cuts_it_short() {
-    let state = Record::Snapshot { id: BlockId(500), state: Model::state(500) };
-    let skip = [Record::Skip { to: BlockId(500) }, block(500, 1, 9), certificate(500), state];
+    let skip =
+        [Record::Skip { to: BlockId(500) }, block(500, 1, 9), certificate(500), snapshot(500)];
     for n in 0..200 {
         let disk = MemDisk::default();
         let mut store = long(&disk);
@@ -653,8 +644,7 @@ fn a_ledger_skips_to_a_later_block_also_if_a_crash_cuts_it_short() {
 fn a_late_ledger_takes_the_ids_that_a_pruned_one_has_kept() {
     let mut pruned = long(&MemDisk::default());
     pruned.append(&[Record::Prune { before: BlockId(20) }]).expect("appends");
-    let disk = MemDisk::default();
-    let (mut late, _) = open(&disk);
+    let (disk, mut late) = new_store();
     late.append(&[Record::Skip { to: BlockId(40) }, block(40, 2, 9), certificate(40)])
         .expect("appends");
     for (first, last) in [(1, 7), (8, 39)].map(|(first, last)| (BlockId(first), BlockId(last))) {

@@ -73,9 +73,7 @@ fn the_new_view_has_the_newest_format_that_all_participants_know() {
         if let Some(old) = old {
             world.nodes[old].knows = Format::FIRST;
         }
-        let (promised, req_id) = world.start(listed).expect("started");
-        world.run();
-        assert_eq!(world.result(&req_id), Some((promised, ChangeResult::Success)));
+        assert_eq!(world.complete(listed), ChangeResult::Success);
         let of = |node: &world::Node<Hashed>| node.views.get(&1).map(|(view, ..)| view.format.0);
         world.nodes.iter().map(of).collect::<Vec<_>>()
     };
@@ -122,9 +120,7 @@ fn an_absent_producer_times_the_change_out_and_nothing_else_happens() {
         world.cut.insert(3);
         let began = world.now;
         let (promised, req_id) = world.start(&all(4)).expect("started");
-        while world.pending.is_empty() {
-            assert!(world.turn());
-        }
+        world.run_while(|world| world.pending.is_empty());
         assert_eq!(world.now.0 - began.0, TICK * COUNT, "after the last tick, not earlier");
         world.run();
         let (trx_id, result) = world.result(&req_id).expect("a result");
@@ -142,9 +138,7 @@ fn a_producer_that_comes_late_is_waited_for() {
         let mut world = World::<Hashed>::new(seed, 4);
         world.cut.insert(2);
         let (promised, req_id) = world.start(&all(4)).expect("started");
-        while world.now.0 < 1_000_000 + 3 * TICK + 100 * seed {
-            assert!(world.turn());
-        }
+        world.run_while(|world| world.now.0 < 1_000_000 + 3 * TICK + 100 * seed);
         assert_eq!(world.result(&req_id), None);
         world.cut.clear();
         world.run();
@@ -159,9 +153,7 @@ fn attempts_grow_until_slow_participants_agree() {
     for (seed, n, delay) in [(1, 2, 700), (2, 4, 400), (3, 4, 1_000), (4, 7, 500)] {
         let mut world = World::<Hashed>::new(seed, n);
         world.delay = delay + 1..=delay + 20;
-        let (promised, req_id) = world.start(&all(n)).expect("started");
-        world.run();
-        assert_eq!(world.result(&req_id), Some((promised, ChangeResult::Success)), "seed {seed}");
+        assert_eq!(world.complete(&all(n)), ChangeResult::Success, "seed {seed}");
         world.assert_keys(1, &all(n));
         world.assert_clean();
     }
@@ -174,9 +166,7 @@ fn slow_participants_follow_one_whose_attempts_were_shorter() {
     world.filter = Some(Box::new(|from, to, _| (from, to) != (3, 2)));
     let healed = world.now.after(6 * TICK);
     let (promised, req_id) = world.start(&all(4)).expect("started");
-    while world.now < healed {
-        assert!(world.turn());
-    }
+    world.run_while(|world| world.now < healed);
     world.filter = None;
     world.run();
     assert_eq!(world.result(&req_id), Some((promised, ChangeResult::Success)));
@@ -188,9 +178,7 @@ fn a_response_in_a_false_name_fails_the_change() {
         let mut world = World::<Hashed>::new(seed, 4);
         let (promised, req_id) = world.start(&all(4)).expect("started");
         // After the beginning, the faulty node signs with a key that is not its own.
-        while world.nodes[2].disk.secrets.is_empty() {
-            assert!(world.turn());
-        }
+        world.run_while(|world| world.nodes[2].disk.secrets.is_empty());
         world.nodes[2].false_key = Some(MemberKey::generate(&mut ChaCha20Rng::seed_from_u64(9)));
         world.run();
         let (trx_id, result) = world.result(&req_id).expect("a result");
@@ -209,8 +197,7 @@ fn a_response_in_a_false_name_fails_the_change() {
 #[test]
 fn a_proof_that_makes_no_view_fails_the_change() {
     let mut world = World::<Hashed>::new(1, 5);
-    world.start(&[1, 2, 3, 4]).expect("started");
-    world.run();
+    world.complete(&[1, 2, 3, 4]);
     let (_, bundle) = world.chain[0].clone();
     let request = bundle.req.expect("a request");
     let ctx = world.ctx(0);
@@ -260,8 +247,7 @@ fn a_proof_that_makes_no_view_fails_the_change() {
 #[test]
 fn responses_too_large_for_a_block_fail_the_change() {
     let mut world = World::<Hashed>::new(1, 7);
-    world.start(&all(7)).expect("started");
-    world.run();
+    world.complete(&all(7));
     let (_, bundle) = world.chain[0].clone();
     let request = bundle.req.expect("a request");
     let ctx = world.ctx(0);
@@ -313,9 +299,7 @@ fn a_published_success_survives_a_newer_request() {
         let mut world = World::<Hashed>::new(seed, 4);
         world.ordering = false;
         let (promised, first) = world.start(&all(4)).expect("started");
-        while world.pending.is_empty() {
-            assert!(world.turn());
-        }
+        world.run_while(|world| world.pending.is_empty());
         let (second_promised, second) = world.start(&all(3)).expect("started");
         while world.turn() {}
         assert_eq!(world.pending.len(), 1, "the second result waits for the first");
@@ -335,9 +319,7 @@ fn a_published_success_may_raise_the_format_before_the_next_change() {
     world.nodes[3].knows = Format::FIRST;
     world.ordering = false;
     let (promised, first) = world.start(&all(3)).expect("started");
-    while world.pending.is_empty() {
-        assert!(world.turn());
-    }
+    world.run_while(|world| world.pending.is_empty());
     let (_, second) = world.start(&all(4)).expect("started");
     while world.turn() {}
     world.ordering = true;
@@ -414,11 +396,7 @@ fn an_owner_that_is_down_too_long_ends_with_a_timeout() {
     world.cut.insert(3);
     let down = TICK * COUNT * 2;
     world.crash = Some(Crash { node: 0, step: 4, durable: true, down });
-    let (promised, req_id) = world.start(&all(4)).expect("started");
-    world.run();
-    let (trx_id, result) = world.result(&req_id).expect("a defined result");
-    assert_eq!(result, ChangeResult::Timeout);
-    assert_ne!(trx_id, promised);
+    assert_eq!(world.complete(&all(4)), ChangeResult::Timeout);
     world.assert_clean();
 }
 
@@ -429,10 +407,7 @@ fn lost_and_doubled_messages_are_healed() {
             let mut world = World::<Hashed>::new(seed, n);
             world.loss = 25;
             world.duplication = 25;
-            let (promised, req_id) = world.start(&all(n)).expect("started");
-            world.run();
-            let result = world.result(&req_id);
-            assert_eq!(result, Some((promised, ChangeResult::Success)), "n = {n}, seed {seed}");
+            assert_eq!(world.complete(&all(n)), ChangeResult::Success, "n = {n}, seed {seed}");
             world.assert_keys(1, &all(n));
             world.assert_clean();
         }
@@ -449,9 +424,7 @@ fn a_player_whose_dealings_were_revealed_has_its_share() {
         }));
         let began = world.now;
         let (promised, req_id) = world.start(&all(4)).expect("started");
-        while world.result(&req_id).is_none() {
-            assert!(world.turn());
-        }
+        world.run_while(|world| world.result(&req_id).is_none());
         assert_eq!(world.result(&req_id), Some((promised, ChangeResult::Success)));
         let took = world.now.0 - began.0;
         assert!((TICK / 2..TICK).contains(&took), "after half a tick, in the first: {took} ms");
@@ -469,10 +442,7 @@ fn two_players_without_dealings_are_too_many() {
     world.filter = Some(Box::new(|_, to, message| {
         to < 2 || !matches!(message, ChangeMessage::Dealing { .. })
     }));
-    let (_, req_id) = world.start(&all(4)).expect("started");
-    world.run();
-    let (_, result) = world.result(&req_id).expect("a result");
-    assert_eq!(result, ChangeResult::Timeout);
+    assert_eq!(world.complete(&all(4)), ChangeResult::Timeout);
     world.assert_clean();
 }
 

@@ -24,6 +24,10 @@ fn make(number: u64, size: usize, expires: i64) -> (TrxId, CheckedTrx) {
     (id, CheckedTrx::assume(trx))
 }
 
+fn add_own(pool: &mut Pool, (id, trx): (TrxId, CheckedTrx)) -> Result<Added, PoolFull> {
+    pool.add_own(START, id, trx)
+}
+
 fn small(trxs: usize, bytes: usize) -> Pool {
     Pool::new(PoolLimits { trxs, bytes })
 }
@@ -32,15 +36,17 @@ fn small(trxs: usize, bytes: usize) -> Pool {
 fn an_accepted_trx_is_never_evicted() {
     let mut pool = small(8, 1 << 20);
     for number in 0..8 {
-        let (id, trx) = make(number, 10, 0);
-        assert_eq!(pool.add_own(START, id, trx), Ok(Added::New));
+        assert_eq!(add_own(&mut pool, make(number, 10, 0)), Ok(Added::New));
     }
     let (id, trx) = make(8, 10, 0);
     assert_eq!(pool.add_own(START, id, trx.clone()), Err(PoolFull));
     assert_eq!(pool.add_gossiped(START, id, trx), Err(PoolFull));
     assert_eq!(pool.len(), 8);
-    let (id, trx) = make(3, 10, 0);
-    assert_eq!(pool.add_own(START, id, trx), Ok(Added::Known), "no room needed for what is there");
+    assert_eq!(
+        add_own(&mut pool, make(3, 10, 0)),
+        Ok(Added::Known),
+        "no room needed for what is there"
+    );
     assert_eq!(pool.own().count(), 8);
 }
 
@@ -54,8 +60,7 @@ fn others_take_three_quarters_at_most() {
     }
     assert_eq!(taken, 6);
     for number in 10..12 {
-        let (id, trx) = make(number, 10, 0);
-        assert_eq!(pool.add_own(START, id, trx), Ok(Added::New), "room for own clients");
+        assert_eq!(add_own(&mut pool, make(number, 10, 0)), Ok(Added::New), "room for own clients");
     }
     assert_eq!(pool.len(), 8);
 }
@@ -63,11 +68,7 @@ fn others_take_three_quarters_at_most() {
 #[test]
 fn bytes_are_bounded_too() {
     let mut pool = small(100, 4_000);
-    let mut taken = 0;
-    for number in 0..10 {
-        let (id, trx) = make(number, 800, 0);
-        taken += usize::from(pool.add_own(START, id, trx).is_ok());
-    }
+    let taken = (0..10).filter(|number| add_own(&mut pool, make(*number, 800, 0)).is_ok()).count();
     assert!(pool.bytes() <= 4_000);
     assert_eq!(taken, pool.len());
     let ids: Vec<_> = pool.own().copied().collect();
@@ -212,8 +213,7 @@ fn gossiped_trxs_are_dropped_in_the_end() {
 fn little_is_proposed_whole_much_is_drawn() {
     let mut pool = Pool::new(PoolLimits::default());
     for number in 0..1_000 {
-        let (id, trx) = make(number, 200, 0);
-        pool.add_own(START, id, trx).expect("room");
+        add_own(&mut pool, make(number, 200, 0)).expect("room");
     }
     let mut proposed = std::collections::BTreeMap::new();
     for me in 0..10 {
@@ -234,8 +234,7 @@ fn little_is_proposed_whole_much_is_drawn() {
     );
     let mut few = Pool::new(PoolLimits::default());
     for number in 0..50 {
-        let (id, trx) = make(number, 200, 0);
-        few.add_own(START, id, trx).expect("room");
+        add_own(&mut few, make(number, 200, 0)).expect("room");
     }
     assert_eq!(few.select(&mut rng(), lot(0, 10), 0).len(), 50, "little is proposed whole");
 }
@@ -244,8 +243,7 @@ fn little_is_proposed_whole_much_is_drawn() {
 fn the_window_is_bounded_and_skips_what_has_expired() {
     let mut pool = Pool::new(PoolLimits::default());
     for number in 0..6_000 {
-        let (id, trx) = make(number, 20, if number == 0 { 10 } else { 0 });
-        pool.add_own(START, id, trx).expect("room");
+        add_own(&mut pool, make(number, 20, if number == 0 { 10 } else { 0 })).expect("room");
     }
     let all = pool.select(&mut rng(), lot(0, 1), 20);
     let bytes: usize = all.iter().map(|trx| trx.bytes.len()).sum();
@@ -254,10 +252,8 @@ fn the_window_is_bounded_and_skips_what_has_expired() {
     let mut big = Pool::new(PoolLimits::default());
     let mut data = vec![0; 700 * 1024];
     rng().fill_bytes(&mut data);
-    let (id, trx) = make(1, data.len(), 0);
-    big.add_own(START, id, trx).expect("room");
-    let (id, trx) = make(2, data.len(), 0);
-    big.add_own(START, id, trx).expect("room");
+    add_own(&mut big, make(1, data.len(), 0)).expect("room");
+    add_own(&mut big, make(2, data.len(), 0)).expect("room");
     assert_eq!(big.select(&mut rng(), lot(0, 1), 0).len(), 1, "one always goes");
 }
 

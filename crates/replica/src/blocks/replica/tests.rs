@@ -25,16 +25,17 @@ use quorate_ledger::certificate::{BlockVote, Certificate};
 use quorate_ledger::change::ChangeResult;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::{BlockId, TrxId, ViewNumber};
-use quorate_ledger::proto::{AnnounceType, ChangeConsensusResult, MapWrite, MapWriteBatch};
+use quorate_ledger::proto::{AnnounceType, ChangeConsensusResult, MapWrite, MapWriteBatch, Trx};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::trx::{self, TrxType};
+use quorate_ledger::view::View;
 
 use super::OpenError;
 use crate::api::QueryError;
 use crate::blocks::api::{Command, CommandError, Input, Reply};
 use crate::blocks::query::Certified;
 use crate::blocks::{block_maker, wire};
-use crate::testing::{MemoryJournal, Net, peer};
+use crate::testing::{MemoryJournal, Net, Node, env, member, peer};
 
 fn texts(numbers: std::ops::Range<u32>) -> Vec<String> {
     numbers.map(|n| format!("{{\"n\":{n}}}")).collect()
@@ -47,6 +48,82 @@ fn post_all(net: &mut Net, index: usize, numbers: std::ops::Range<u32>) -> Vec<T
 fn ordered(net: &mut Net, posts: &[TrxId]) {
     net.run_until("ordered everywhere", |net| posts.iter().all(|id| net.everywhere(id)));
     net.assert_agreement();
+}
+
+impl Net {
+    /// Posts [`texts`] at a node, and runs until all nodes have them and agree.
+    fn order_posts(&mut self, index: usize, numbers: std::ops::Range<u32>) -> Vec<TrxId> {
+        let posts = post_all(self, index, numbers);
+        ordered(self, &posts);
+        posts
+    }
+
+    fn order_post(&mut self, index: usize, text: &str) {
+        let id = self.post(index, text);
+        ordered(self, &[id]);
+    }
+
+    /// The answer to a command that is answered at once.
+    fn ask(&mut self, index: usize, command: Command) -> Result<Reply, CommandError> {
+        let ticket = self.command(index, command);
+        self.reply(index, ticket)
+    }
+
+    fn submit(
+        &mut self,
+        index: usize,
+        kind: TrxType,
+        payload: Vec<u8>,
+    ) -> Result<TrxId, CommandError> {
+        match self.ask(index, Command::Submit { kind, payload })? {
+            Reply::Accepted { trx_id } => Ok(trx_id),
+            other => panic!("not the answer to a trx: {other:?}"),
+        }
+    }
+
+    /// A post that a client without a node has signed.
+    fn foreign_post(&self, id: TrxId, stamp: i64, expires: i64) -> Trx {
+        let (group, mut rng) = (&self.nodes[0].config.descriptor, env(9, self.now).rng);
+        let data = trx::encrypt_payload(&group.cipher_key, &mut rng, b"{}");
+        trx::build(&member(9), group.id, TrxType::Post, data, id, stamp, expires)
+    }
+
+    fn gossip(&mut self, from: usize, to: usize, trx: &Trx) {
+        let group = self.nodes[0].config.descriptor.id;
+        self.deliver(from, to, wire::encode_trxs(&group, &[trx.encode_to_vec().into()]).bytes());
+    }
+
+    fn restart(&mut self, index: usize) {
+        self.kill(index);
+        self.start(index);
+    }
+
+    fn restart_without_snapshot(&mut self, index: usize) {
+        self.kill(index);
+        self.nodes[index].journal.drop_snapshot();
+        self.start(index);
+    }
+
+    /// Runs until the owner knows this many members that have announced themselves as producers.
+    fn await_candidates(&mut self, count: usize) {
+        let known = |net: &Self| net.nodes[0].ledger().announced(AnnounceType::AsProducer);
+        self.run_until("announced", |net| known(net).is_ok_and(|all| all.len() == count));
+    }
+
+    /// Runs until all running nodes are in such a view.
+    fn await_view(&mut self, what: &str, wanted: impl Fn(&View) -> bool) {
+        self.run_until(what, |net| {
+            let mut running = net.nodes.iter().filter_map(|node| node.driver.as_ref());
+            running.all(|driver| driver.replica().view().is_some_and(|view| wanted(view)))
+        });
+    }
+}
+
+impl Node {
+    /// The views of the node's ledger, verified offline.
+    fn proven_views(&self) -> Vec<View> {
+        self.ledger().view_chain().expect("readable").verify::<BlsGeneration>().expect("holds")
+    }
 }
 
 #[test]
@@ -87,8 +164,7 @@ fn a_sole_producer_makes_a_lost_block_again_after_epochs_that_it_has_forgotten()
 #[test]
 fn four_producers_order_posts_of_a_user() {
     let mut net = Net::with_committee(5, 4, 2);
-    let posts = post_all(&mut net, 4, 0..10);
-    ordered(&mut net, &posts);
+    net.order_posts(4, 0..10);
     for node in &net.nodes {
         assert_eq!(node.posts(), texts(0..10), "each once, in order");
     }
@@ -102,8 +178,7 @@ fn four_producers_order_posts_of_a_user() {
 fn committees_of_two_three_and_seven_work() {
     for n in [2, 3, 7] {
         let mut net = Net::with_committee(n, n, n as u64);
-        let posts = post_all(&mut net, n - 1, 0..3);
-        ordered(&mut net, &posts);
+        net.order_posts(n - 1, 0..3);
         assert_eq!(net.nodes[0].posts(), texts(0..3));
     }
 }
@@ -112,17 +187,14 @@ fn committees_of_two_three_and_seven_work() {
 fn one_dead_of_four_does_not_stop_the_group() {
     let mut net = Net::with_committee(4, 4, 3);
     net.kill(2);
-    let posts = post_all(&mut net, 0, 0..5);
-    ordered(&mut net, &posts);
-    let more = post_all(&mut net, 3, 5..8);
-    ordered(&mut net, &more);
+    net.order_posts(0, 0..5);
+    let more = net.order_posts(3, 5..8);
     net.start(2);
     net.run_until("the dead one is back", |net| net.everywhere(&more[0]));
     assert_eq!(net.nodes[2].posts(), texts(0..8));
     // It takes part again, so the group can order when another producer dies.
     net.kill(1);
-    let last = post_all(&mut net, 0, 8..10);
-    ordered(&mut net, &last);
+    net.order_posts(0, 8..10);
 }
 
 #[test]
@@ -161,8 +233,7 @@ fn posts_are_ordered_though_gossip_of_their_node_reaches_nobody() {
         if let Some(dead) = dead {
             net.kill(dead);
         }
-        let posts = post_all(&mut net, n, 0..10);
-        ordered(&mut net, &posts);
+        net.order_posts(n, 0..10);
         assert_eq!(net.nodes[0].posts(), texts(0..10), "each once, in order");
     }
 }
@@ -184,15 +255,10 @@ fn posts_of_a_node_that_was_cut_off_are_ordered_soon_after_it_is_back() {
 #[test]
 fn restart_of_all_loses_nothing_that_was_accepted() {
     let mut net = Net::with_committee(4, 4, 6);
-    let before = post_all(&mut net, 1, 0..3);
-    ordered(&mut net, &before);
+    net.order_posts(1, 0..3);
     let accepted = post_all(&mut net, 2, 3..6);
-    for index in 0..4 {
-        net.kill(index);
-    }
-    for index in 0..4 {
-        net.start(index);
-    }
+    (0..4).for_each(|index| net.kill(index));
+    (0..4).for_each(|index| net.start(index));
     ordered(&mut net, &accepted);
     for node in &net.nodes {
         assert_eq!(node.posts(), texts(0..6), "each once");
@@ -223,8 +289,7 @@ fn restarts_in_the_middle_of_everything() {
 #[test]
 fn an_uncertified_block_is_certified_after_a_restart() {
     let mut net = Net::with_committee(4, 4, 7);
-    let posts = post_all(&mut net, 0, 0..2);
-    ordered(&mut net, &posts);
+    let posts = net.order_posts(0, 0..2);
     let head = net.nodes[1].driver().status().head;
     // This is the state after all nodes have crashed between the block and its certificate.
     for index in 0..4 {
@@ -287,8 +352,7 @@ fn documents_and_proofs_are_the_same_everywhere() {
     for node in &net.nodes {
         let others = node.ledger().proofs().expect("readable");
         assert_eq!(proofs, others);
-        let chain = node.ledger().view_chain().expect("readable");
-        let views = chain.verify::<BlsGeneration>().expect("verifies offline");
+        let views = node.proven_views();
         assert_eq!(views.last(), node.driver().replica().view().map(Arc::as_ref));
         let info = node.ledger().consensus().expect("readable");
         assert_eq!(info.producers.len(), 4);
@@ -300,8 +364,7 @@ fn documents_and_proofs_are_the_same_everywhere() {
 #[test]
 fn receipts_verify_offline() {
     let mut net = Net::with_committee(4, 4, 10);
-    let posts = post_all(&mut net, 3, 0..3);
-    ordered(&mut net, &posts);
+    let posts = net.order_posts(3, 0..3);
     let chain = net.nodes[1].ledger().view_chain().expect("readable");
     let receipt = net.nodes[2].ledger().receipt(posts[1]).expect("readable");
     receipt.verify_among(&chain.verify::<BlsGeneration>().expect("holds")).expect("verifies");
@@ -313,9 +376,7 @@ fn producers_hand_over_to_a_disjoint_committee() {
     for index in [2, 3] {
         net.announce(index, AnnounceType::AsProducer);
     }
-    net.run_until("announced", |net| {
-        matches!(net.nodes[0].ledger().announced(AnnounceType::AsProducer), Ok(all) if all.len() == 4)
-    });
+    net.await_candidates(4);
     let promised = net.change(vec![2, 3], 10_000);
     net.run_until("the change is final", |net| net.everywhere(&promised));
     for (index, node) in net.nodes.iter().enumerate() {
@@ -328,21 +389,16 @@ fn producers_hand_over_to_a_disjoint_committee() {
         let expected: &[&str] = if index >= 2 { &["view-2"] } else { &[] };
         assert_eq!(kept, expected, "keys of ended views are erased");
     }
-    let posts = post_all(&mut net, 0, 0..3);
-    ordered(&mut net, &posts);
+    net.order_posts(0, 0..3);
     // The new view does not need the producers of the old one.
     net.kill(1);
-    let more = post_all(&mut net, 0, 3..5);
-    ordered(&mut net, &more);
+    net.order_posts(0, 3..5);
     // All nodes can be opened again in the new view.
     for index in [0, 2, 3] {
         net.kill(index);
     }
-    for index in 0..4 {
-        net.start(index);
-    }
-    let last = post_all(&mut net, 1, 5..6);
-    ordered(&mut net, &last);
+    (0..4).for_each(|index| net.start(index));
+    net.order_posts(1, 5..6);
     assert_eq!(net.nodes[2].posts(), texts(0..6));
 }
 
@@ -350,9 +406,7 @@ fn producers_hand_over_to_a_disjoint_committee() {
 fn a_change_that_times_out_changes_nothing_but_the_history() {
     let mut net = Net::with_committee(4, 2, 12);
     net.announce(2, AnnounceType::AsProducer);
-    net.run_until("announced", |net| {
-        matches!(net.nodes[0].ledger().announced(AnnounceType::AsProducer), Ok(all) if all.len() == 3)
-    });
+    net.await_candidates(3);
     net.kill(2);
     let promised = net.change(vec![0, 1, 2], 1);
     net.run_until(
@@ -363,8 +417,7 @@ fn a_change_that_times_out_changes_nothing_but_the_history() {
     assert_eq!(proofs[2].result(), ChangeConsensusResult::from(ChangeResult::Timeout));
     assert!(!net.nodes[0].has(&promised), "the promised id is for success only");
     assert_eq!(net.nodes[0].driver().status().view, ViewNumber(1));
-    let posts = post_all(&mut net, 3, 0..2);
-    ordered(&mut net, &posts);
+    net.order_posts(3, 0..2);
 }
 
 #[test]
@@ -374,15 +427,13 @@ fn a_producer_without_its_keys_follows() {
     net.nodes[3].journal.remove_secret("view-1");
     net.start(3);
     assert!(!net.nodes[3].driver().status().producing);
-    let posts = post_all(&mut net, 3, 0..3);
-    ordered(&mut net, &posts);
+    net.order_posts(3, 0..3);
 }
 
 #[test]
 fn a_wiped_producer_comes_back_as_a_follower() {
     let mut net = Net::with_committee(4, 4, 14);
-    let posts = post_all(&mut net, 0, 0..3);
-    ordered(&mut net, &posts);
+    let posts = net.order_posts(0, 0..3);
     net.kill(2);
     net.nodes[2].journal = MemoryJournal::default();
     net.nodes[2].committed.clear();
@@ -395,8 +446,7 @@ fn a_wiped_producer_comes_back_as_a_follower() {
 #[test]
 fn a_producer_with_amnesia_waits_before_it_speaks() {
     let mut net = Net::with_committee(4, 4, 15);
-    let posts = post_all(&mut net, 0, 0..2);
-    ordered(&mut net, &posts);
+    net.order_posts(0, 0..2);
     net.kill(1);
     let mut recovered = net.nodes[1].journal.recover();
     recovered.notes.retain(|(topic, ..)| *topic == Topic::Group);
@@ -412,8 +462,7 @@ fn a_producer_with_amnesia_waits_before_it_speaks() {
     });
     // Now the others need it for a quorum.
     net.kill(3);
-    let more = post_all(&mut net, 0, 2..4);
-    ordered(&mut net, &more);
+    net.order_posts(0, 2..4);
 }
 
 /// With an old status the producer could begin in an epoch in which it has already voted.
@@ -441,29 +490,29 @@ fn an_unreadable_journal_delays_a_decision() {
 fn trxs_signed_elsewhere_are_taken_once() {
     let mut net = Net::new(2, 17);
     net.run_until("ready", |net| net.nodes[1].driver().status().ready);
-    let client = crate::testing::member(77);
+    let client = member(77);
     let group = net.nodes[0].config.descriptor.id;
     let cipher = net.nodes[0].config.descriptor.cipher_key.clone();
-    let mut rng = crate::testing::env(5, net.now).rng;
+    let mut rng = env(5, net.now).rng;
     let data = trx::encrypt_payload(&cipher, &mut rng, b"{}");
-    let id = TrxId(super::commands::fresh_uuid(&mut crate::testing::env(6, net.now)));
+    let id = TrxId(super::commands::fresh_uuid(&mut env(6, net.now)));
     let stamp = super::nanoseconds(net.now);
     let signed = trx::build(&client, group, TrxType::Post, data.clone(), id, stamp, 0);
-    let submit = |trx: &quorate_ledger::proto::Trx| Command::SubmitSigned(Box::new(trx.clone()));
+    let submit = |trx: &Trx| Command::SubmitSigned(Box::new(trx.clone()));
     let first = net.command(1, submit(&signed));
     let again = net.command(1, submit(&signed));
     assert_eq!(net.reply(1, first), Ok(Reply::Accepted { trx_id: id }));
     assert_eq!(net.reply(1, again), net.reply(1, first), "accepted again");
     let other = trx::build(&client, group, TrxType::Post, data, id, stamp + 1, 0);
-    let clash = net.command(1, submit(&other));
-    assert!(matches!(net.reply(1, clash), Err(CommandError::Invalid(_))));
+    assert!(matches!(net.ask(1, submit(&other)), Err(CommandError::Invalid(_))));
     let mut forged = signed.clone();
     forged.time_stamp += 1;
-    let ticket = net.command(1, submit(&forged));
-    assert!(matches!(net.reply(1, ticket), Err(CommandError::Invalid(_))));
+    assert!(matches!(net.ask(1, submit(&forged)), Err(CommandError::Invalid(_))));
     ordered(&mut net, &[id]);
-    let late = net.command(1, submit(&signed));
-    assert!(matches!(net.reply(1, late), Err(CommandError::Invalid(_))), "it is on the ledger");
+    assert!(
+        matches!(net.ask(1, submit(&signed)), Err(CommandError::Invalid(_))),
+        "it is on the ledger"
+    );
 }
 
 #[test]
@@ -472,8 +521,7 @@ fn a_post_has_a_limit() {
     let limit = trx::MAX_TRX_DATA - quorate_crypto::cipher::OVERHEAD;
     for (size, good) in [(limit, true), (limit + 1, false)] {
         let payload = vec![b'x'; size];
-        let ticket = net.command(0, Command::Submit { kind: TrxType::Post, payload });
-        match net.reply(0, ticket) {
+        match net.ask(0, Command::Submit { kind: TrxType::Post, payload }) {
             Ok(Reply::Accepted { trx_id }) if good => {
                 net.run_until("ordered", |net| net.everywhere(&trx_id));
             }
@@ -482,11 +530,9 @@ fn a_post_has_a_limit() {
         }
     }
     let change = Command::Submit { kind: TrxType::Consensus, payload: Vec::new() };
-    let ticket = net.command(0, change);
-    assert!(matches!(net.reply(0, ticket), Err(CommandError::Invalid(_))));
+    assert!(matches!(net.ask(0, change), Err(CommandError::Invalid(_))));
     let foreign = Command::Submit { kind: TrxType::ReqBlock, payload: Vec::new() };
-    let ticket = net.command(0, foreign);
-    assert!(matches!(net.reply(0, ticket), Err(CommandError::Invalid(_))));
+    assert!(matches!(net.ask(0, foreign), Err(CommandError::Invalid(_))));
 }
 
 #[test]
@@ -512,8 +558,7 @@ fn map_writes_are_executed_and_read() {
     };
     for entry in [write(b"1", None), write(b"9", None), write(b"2", Some(b"1"))] {
         let payload = MapWriteBatch { entries: vec![entry] }.encode_to_vec();
-        let ticket = net.command(0, Command::Submit { kind: TrxType::MapWrite, payload });
-        let Ok(Reply::Accepted { trx_id }) = net.reply(0, ticket) else { panic!("refused") };
+        let trx_id = net.submit(0, TrxType::MapWrite, payload).expect("accepted");
         net.run_until("ordered", |net| net.everywhere(&trx_id));
     }
     let value = net.nodes[0].ledger().state().expect("ready").get("counters", b"a").cloned();
@@ -526,8 +571,7 @@ fn commands_before_genesis_are_refused() {
     net.cut.insert(1);
     let joiner = net.join();
     let submit = Command::Submit { kind: TrxType::Post, payload: b"{}".to_vec() };
-    let ticket = net.command(joiner, submit);
-    assert_eq!(net.reply(joiner, ticket), Err(CommandError::NotReady));
+    assert_eq!(net.ask(joiner, submit), Err(CommandError::NotReady));
     let info = net.nodes[joiner].ledger().consensus().expect("readable");
     assert_eq!(info.view.interval_ms, 1_000);
     assert_eq!(info.producers[0].producer_pubkey, net.nodes[0].key().to_string());
@@ -540,8 +584,7 @@ fn commands_before_genesis_are_refused() {
 fn the_same_seed_gives_the_same_blocks() {
     let run = || {
         let mut net = Net::with_committee(4, 4, 21);
-        let posts = post_all(&mut net, 2, 0..5);
-        ordered(&mut net, &posts);
+        net.order_posts(2, 0..5);
         let head = net.nodes[0].driver().status();
         (head.head, head.head_hash)
     };
@@ -551,8 +594,7 @@ fn the_same_seed_gives_the_same_blocks() {
 #[test]
 fn served_blocks_are_what_was_certified() {
     let mut net = Net::with_committee(4, 4, 22);
-    let posts = post_all(&mut net, 2, 0..2);
-    ordered(&mut net, &posts);
+    net.order_posts(2, 0..2);
     let Certified { block, certificate, view } =
         net.nodes[1].ledger().block(BlockId(1)).expect("readable");
     certificate.certifies(&block.header, &view).expect("by the view that made it");
@@ -597,11 +639,7 @@ fn a_block_further_ahead_is_no_answer_of_whoever_was_asked() {
 }
 
 /// The certificate that the first three of four producers could give any block.
-fn certified_by_three(
-    net: &Net,
-    view: &quorate_ledger::view::View,
-    block: &quorate_ledger::block::Block,
-) -> Certificate {
+fn certified_by_three(net: &Net, view: &View, block: &quorate_ledger::block::Block) -> Certificate {
     let votes: Vec<BlockVote> = (0..3_u16)
         .map(|index| {
             let node = &net.nodes[usize::from(index)];
@@ -619,12 +657,11 @@ fn certified_by_three(
 #[test]
 fn a_fetched_block_with_a_bad_trx_is_refused_and_its_signers_are_accused() {
     let mut net = Net::with_committee(5, 4, 31);
-    let posts = post_all(&mut net, 0, 0..3);
-    ordered(&mut net, &posts);
+    net.order_posts(0, 0..3);
     let group = net.nodes[4].config.descriptor.id;
     let chain = net.nodes[4].driver().replica().ledger.chain().expect("a chain");
     let (head, view) = (chain.head, Arc::clone(chain.view()));
-    let mut rng = crate::testing::env(9, net.now).rng;
+    let mut rng = env(9, net.now).rng;
     let data = trx::encrypt_payload(&net.nodes[4].config.descriptor.cipher_key, &mut rng, b"{}");
     let id = TrxId(uuid::Uuid::from_u128(0x8000_4000_8000_0000_0000_0099));
     let key = &net.nodes[4].config.member;

@@ -1,6 +1,6 @@
 //! The ledger gets the new address when clients reach a node at another one.
 
-use super::world::{World, quiet};
+use super::world::{World, other_than, quiet};
 use crate::cft::api::Config;
 
 /// The address of node `of` for clients, as node `at` reports it from its committed state.
@@ -31,9 +31,8 @@ fn a_lone_node_writes_its_new_address_down() {
 
 #[test]
 fn a_follower_has_the_leader_write_its_new_address_down() {
-    let mut world = World::three(62, quiet);
-    let leader = world.leader().expect("one leads");
-    let other = ["a", "b", "c"].into_iter().find(|name| *name != leader).expect("two follow");
+    let (mut world, leader) = World::led(62, quiet);
+    let other = other_than(&leader);
     world.kill(other);
     world.settings = moved;
     world.resume(other);
@@ -43,6 +42,5 @@ fn a_follower_has_the_leader_write_its_new_address_down() {
     assert_eq!(members, 1, "it is the same configuration");
     assert_eq!(address(&world, other, &leader), Some(format!("{leader}:80")));
     world.put(&leader, "k", "v");
-    world.run(500);
-    world.assert_alike(&[]);
+    world.assert_alike_after(500);
 }

@@ -5,15 +5,8 @@ use crate::cft::api::{Command, MemberChange, NodeStatus};
 use crate::cft::limits::{ANSWER_MS, PENDING_SILENT_MS};
 use crate::kv::Code;
 
-fn status(world: &World, of: &str) -> Option<NodeStatus> {
-    let nodes = world.driver("a").ledger().nodes().expect("readable");
-    nodes.into_iter().find(|node| node.node_id == world.id(of)).map(|node| node.status)
-}
-
 fn change(world: &mut World, change: MemberChange) -> Result<(), Code> {
-    let ticket = world.command("a", Command::Member(change));
-    world.run(50);
-    world.replies[&ticket].result.as_ref().map(|_| ()).map_err(|error| error.code)
+    world.answer_after(50, "a", Command::Member(change)).map(|_| ()).map_err(|error| error.code)
 }
 
 /// A group of one node, which the named nodes have asked to join.
@@ -24,7 +17,7 @@ fn asked_by(seed: u64, names: &[&str]) -> World {
     }
     world.run(1_500);
     for name in names {
-        assert_eq!(status(&world, name), Some(NodeStatus::Pending));
+        assert_eq!(world.node_status("a", name), Some(NodeStatus::Pending));
     }
     world
 }
@@ -35,8 +28,10 @@ fn a_joiner_that_died_keeps_nobody_out() {
     world.kill("dead");
     let joins = vec![world.id("dead"), world.id("well")];
     assert_eq!(change(&mut world, MemberChange::Replace { joins, leaves: vec![] }), Ok(()));
-    world.run_until(ANSWER_MS + 1_000, |world| status(world, "well") == Some(NodeStatus::Trusted));
-    assert_eq!(status(&world, "dead"), Some(NodeStatus::Pending));
+    world.run_until(ANSWER_MS + 1_000, |world| {
+        world.node_status("a", "well") == Some(NodeStatus::Trusted)
+    });
+    assert_eq!(world.node_status("a", "dead"), Some(NodeStatus::Pending));
     world.put("well", "k", "v");
     // The plan warns the operator that the node is silent.
     let plan = MemberChange::Add(world.id("dead"));
@@ -51,7 +46,7 @@ fn a_joiner_that_died_keeps_nobody_out() {
     assert_eq!(change(&mut world, MemberChange::Abort), Err(Code::ResourceNotFound));
     // The operator refuses the node.
     assert_eq!(change(&mut world, MemberChange::Remove(dead)), Ok(()));
-    assert_eq!(status(&world, "dead"), None);
+    assert_eq!(world.node_status("a", "dead"), None);
 }
 
 #[test]
@@ -73,7 +68,7 @@ fn nobody_leaves_for_a_joiner_that_died() {
     let (joins, leaves) = (vec![world.id("dead")], vec![world.id("a")]);
     assert_eq!(change(&mut world, MemberChange::Replace { joins, leaves }), Ok(()));
     world.run(ANSWER_MS + 1_000);
-    assert_eq!(status(&world, "a"), Some(NodeStatus::Trusted));
+    assert_eq!(world.node_status("a", "a"), Some(NodeStatus::Trusted));
     assert_eq!(change(&mut world, MemberChange::Abort), Err(Code::ResourceNotFound));
     world.put("a", "k", "v");
 }
@@ -83,10 +78,13 @@ fn a_joiner_that_died_is_forgotten_and_may_ask_again() {
     let mut world = asked_by(62, &["dead", "well"]);
     let host = world.hosts.remove("dead").expect("a host");
     world.run(PENDING_SILENT_MS + 2_000);
-    assert_eq!((status(&world, "dead"), status(&world, "well")), (None, Some(NodeStatus::Pending)));
+    assert_eq!(
+        (world.node_status("a", "dead"), world.node_status("a", "well")),
+        (None, Some(NodeStatus::Pending))
+    );
     world.hosts.insert("dead".to_owned(), host);
     world.run(2_000);
-    assert_eq!(status(&world, "dead"), Some(NodeStatus::Pending));
+    assert_eq!(world.node_status("a", "dead"), Some(NodeStatus::Pending));
 }
 
 #[test]
@@ -95,7 +93,7 @@ fn a_joiner_that_the_operator_refuses_does_not_come_back() {
     let b = world.id("b");
     assert_eq!(change(&mut world, MemberChange::Remove(b)), Ok(()));
     world.run(2_000);
-    assert_eq!(status(&world, "b"), None);
+    assert_eq!(world.node_status("a", "b"), None);
     let reason = world.hosts["b"].stopped.as_deref().expect("it is told so");
     assert!(reason.contains("has been removed"), "{reason}");
 }
@@ -113,7 +111,7 @@ fn a_learner_whose_change_was_given_up_can_be_added_later() {
         return;
     }
     world.run(PENDING_SILENT_MS + 60_000);
-    assert_eq!(status(&world, "b"), Some(NodeStatus::Pending));
+    assert_eq!(world.node_status("a", "b"), Some(NodeStatus::Pending));
     assert_eq!(change(&mut world, MemberChange::Add(b)), Ok(()));
-    world.run_until(5_000, |world| status(world, "b") == Some(NodeStatus::Trusted));
+    world.run_until(5_000, |world| world.node_status("a", "b") == Some(NodeStatus::Trusted));
 }

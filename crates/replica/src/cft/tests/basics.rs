@@ -4,7 +4,7 @@ use quorate_consensus::raft::Role;
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::cft::stamp::Caller;
 
-use super::world::{World, committed, put, quiet, write};
+use super::world::{World, committed, other_than, put, quiet, write};
 use crate::cft::api::{Command, Reply, TxStatus};
 use crate::kv::{Code, Consistency, Op, OpResult, Wait};
 
@@ -31,33 +31,24 @@ fn a_lone_node_opens_its_service_and_commits_at_once() {
 
 #[test]
 fn an_early_answer_comes_before_the_commit() {
-    let mut world = World::three(2, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(2, quiet);
     let early = world.command(&leader, write(vec![put("k", "1")], Wait::Response));
     let late = world.command(&leader, write(vec![put("l", "1")], committed(1_000)));
     world.run(0);
-    let (tx, status) = match &world.replies[&early].result {
-        Ok(Reply::Written { tx, status, .. }) => (*tx, *status),
-        other => panic!("{other:?}"),
-    };
+    let (tx, status) = world.written(early);
     assert_eq!(status, TxStatus::Pending);
     assert!(!world.replies.contains_key(&late), "not committed yet");
     assert_eq!(world.value(&leader, "k"), None, "committed state does not see it");
     world.run(10);
-    assert!(matches!(
-        &world.replies[&late].result,
-        Ok(Reply::Written { status: TxStatus::Committed, .. })
-    ));
+    assert_eq!(world.written(late).1, TxStatus::Committed);
     let status = world.member(&leader).map(|member| member.status(tx));
     assert_eq!(status, Some(TxStatus::Committed));
-    world.run(200);
-    world.assert_alike(&[]);
+    world.assert_alike_after(200);
 }
 
 #[test]
 fn a_lone_write_is_signed_at_once_and_an_idle_group_signs_nothing() {
-    let mut world = World::three(3, |config| config.settings.signature_delay_ms = 1_000);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(3, |config| config.settings.signature_delay_ms = 1_000);
     world.run(500);
     let before = (world.driver(&leader).log().entries.len(), world.env.now.0);
     world.put(&leader, "k", "v");
@@ -69,8 +60,7 @@ fn a_lone_write_is_signed_at_once_and_an_idle_group_signs_nothing() {
 
 #[test]
 fn under_load_there_are_far_fewer_signatures_than_writes() {
-    let mut world = World::three(4, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(4, quiet);
     let before = signatures(&world, &leader);
     let mut tickets = Vec::new();
     for round in 0..100 {
@@ -84,12 +74,9 @@ fn under_load_there_are_far_fewer_signatures_than_writes() {
     let made = signatures(&world, &leader) - before;
     assert!(made <= 102, "{made} signatures for 5000 writes");
     for ticket in tickets {
-        assert!(matches!(
-            &world.replies[&ticket].result,
-            Ok(Reply::Written { status: TxStatus::Committed, .. })
-        ));
+        assert_eq!(world.written(ticket).1, TxStatus::Committed);
     }
-    world.assert_alike(&[]);
+    world.assert_alike();
 }
 
 #[test]
@@ -109,23 +96,19 @@ fn the_plain_rule_signs_by_count_and_age() {
     }
     world.run(20);
     assert_eq!(signatures(&world, &leader) - before.0, 5);
-    world.run(1_000);
-    world.assert_alike(&[]);
+    world.assert_alike_after(1_000);
 }
 
 #[test]
 fn reads_see_what_they_promise() {
-    let mut world = World::three(6, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(6, quiet);
     world.put(&leader, "k", "1");
     let get = || vec![Op::Get { map: "records".into(), key: b"k".to_vec() }];
     let read = |consistency| Command::Read { ops: get(), consistency, session: None };
     // A linearizable read through any node sees everything that was committed before it was
     // requested.
     for name in ["a", "b", "c"] {
-        let ticket = world.command(name, read(Consistency::Linearizable));
-        world.run_until(1_000, |world| world.replies.contains_key(&ticket));
-        match &world.replies[&ticket].result {
+        match &world.answer_within(1_000, name, read(Consistency::Linearizable)) {
             Ok(Reply::Read { results, .. }) => {
                 assert_eq!(results[..], [OpResult::Value(Some(b"1"[..].into()))]);
             }
@@ -142,7 +125,7 @@ fn reads_see_what_they_promise() {
     let weak = world.command(&leader, read(Consistency::Committed));
     let strong = world.command(&leader, read(Consistency::Linearizable));
     world.run(100);
-    let value = |world: &World, ticket| match &world.replies[&ticket].result {
+    let value = |world: &World, ticket| match &world.replies[&ticket] {
         Ok(Reply::Read { results, .. }) => results[0].clone(),
         other => panic!("{other:?}"),
     };
@@ -152,14 +135,13 @@ fn reads_see_what_they_promise() {
     world.heal();
     world.run(5_000);
     assert!(world.replies.contains_key(&strong));
-    world.assert_alike(&[]);
+    world.assert_alike();
 }
 
 #[test]
 fn writes_on_a_follower_are_forwarded_and_done_once() {
-    let mut world = World::three(7, quiet);
-    let leader = world.leader().expect("one leads");
-    let follower = ["a", "b", "c"].into_iter().find(|name| *name != leader).expect("two follow");
+    let (mut world, leader) = World::led(7, quiet);
+    let follower = other_than(&leader);
     let begin = world.env.now.0;
     let tx = world.put(follower, "k", "v");
     assert!(world.env.now.0 - begin < 20, "the leader tells when it is committed");
@@ -174,24 +156,19 @@ fn writes_on_a_follower_are_forwarded_and_done_once() {
     };
     let mut seen = Vec::new();
     for name in [follower, &leader, follower] {
-        let ticket = world.command(name, keyed("1"));
-        world.run_until(1_000, |world| world.replies.contains_key(&ticket));
-        match &world.replies[&ticket].result {
+        match &world.answer_within(1_000, name, keyed("1")) {
             Ok(Reply::Written { tx, repeated, .. }) => seen.push((*tx, *repeated)),
             other => panic!("{other:?}"),
         }
     }
     assert_eq!(seen, [(seen[0].0, false), (seen[0].0, true), (seen[0].0, true)]);
-    let ticket = world.command(&leader, keyed("2"));
-    world.run(10);
-    let refused = world.replies[&ticket].result.as_ref().expect_err("another request");
+    let refused = world.answer_after(10, &leader, keyed("2")).expect_err("another request");
     assert_eq!(refused.code, Code::IdempotencyKeyReused);
 }
 
 #[test]
 fn comparisons_decide_by_the_newest_state() {
-    let mut world = World::three(8, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(8, quiet);
     let cas = |expected: Option<&str>, value: &str| {
         let bytes = |text: &str| text.as_bytes().into();
         let op = Op::CompareAndSet {
@@ -204,17 +181,15 @@ fn comparisons_decide_by_the_newest_state() {
     };
     let tickets: Vec<_> = ["a", "b", "c"].map(|name| world.command(name, cas(None, name))).into();
     world.run(1_000);
-    let won = tickets.iter().filter(|ticket| world.replies[ticket].result.is_ok()).count();
+    let won = tickets.iter().filter(|ticket| world.replies[ticket].is_ok()).count();
     assert_eq!(won, 1);
     for ticket in tickets {
-        if let Err(error) = &world.replies[&ticket].result {
+        if let Err(error) = &world.replies[&ticket] {
             assert_eq!(error.code, Code::PreconditionFailed);
         }
     }
     let now = world.value(&leader, "k").expect("one won");
-    let ticket = world.command("b", cas(Some(&now), "next"));
-    world.run(100);
-    assert!(world.replies[&ticket].result.is_ok());
+    assert!(world.answer_after(100, "b", cas(Some(&now), "next")).is_ok());
 }
 
 #[test]
@@ -230,15 +205,14 @@ fn without_followers_writes_are_refused_until_they_come_back() {
         .collect();
     world.run(10);
     let refused = tickets.iter().filter(|ticket| {
-        let result = &world.replies[ticket].result;
+        let result = &world.replies[ticket];
         matches!(result, Err(error) if error.code == Code::TooManyPendingTransactions)
     });
     assert!(refused.count() >= 100);
     world.heal();
     world.run(1_000);
     world.put(&leader, "after", "v");
-    world.run(200);
-    world.assert_alike(&[]);
+    world.assert_alike_after(200);
 }
 
 #[test]
@@ -257,24 +231,23 @@ fn receipts_are_made_from_the_log() {
 
 #[test]
 fn a_full_disk_stalls_and_nothing_leaves_before_it_has_room() {
-    let mut world = World::three(11, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(11, quiet);
     let full = world.driver(&leader).log().full.clone();
     full.set(true);
     let kept = world.command(&leader, write(vec![put("k", "v")], Wait::Response));
     world.run(1);
     assert!(!world.replies.contains_key(&kept), "it is not durable");
-    let refused = world.command(&leader, write(vec![put("l", "v")], Wait::Response));
-    world.run(1);
-    let error = world.replies[&refused].result.as_ref().expect_err("no room");
+    let error = world
+        .answer_after(1, &leader, write(vec![put("l", "v")], Wait::Response))
+        .expect_err("no room");
     assert_eq!(error.code, Code::NodeCannotHandleRequest);
     assert!(world.driver(&leader).stats().failures > 0);
     full.set(false);
     world.run(600);
-    assert!(world.replies[&kept].result.is_ok());
+    assert!(world.replies[&kept].is_ok());
     world.put(&leader, "m", "v");
     world.run(500);
     assert_eq!(world.value("b", "k").as_deref(), Some("v"));
     assert_eq!(world.value("b", "l"), None);
-    world.assert_alike(&[]);
+    world.assert_alike();
 }

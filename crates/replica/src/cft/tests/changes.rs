@@ -4,32 +4,24 @@ use quorate_consensus::raft::{Phase, Role};
 
 use quorate_ledger::ccf::Notary as _;
 
-use super::world::{HashKeys, World, committed, peer, put, quiet, write};
+use super::world::{HashKeys, World, committed, other_than, peer, put, quiet, write};
 use crate::cft::api::{Command, Input, MemberChange, NodeStatus, Removable, Reply, TxStatus};
 use crate::cft::keys::Keys as _;
 use crate::cft::wire::{Introduction, Packet};
 use crate::kv::{Code, Wait};
 
-fn status(world: &World, name: &str, of: &str) -> Option<NodeStatus> {
-    let nodes = world.driver(name).ledger().nodes().expect("readable");
-    nodes.into_iter().find(|node| node.node_id == world.id(of)).map(|node| node.status)
-}
-
 #[test]
 fn a_node_joins_a_group_of_one() {
     let mut world = World::lone(20, quiet);
-    for n in 0..30 {
-        world.put("a", &n.to_string(), "v");
-    }
+    world.fill("a", 30, "v");
     world.join("b", false);
     world.run(1_500);
-    assert_eq!(status(&world, "a", "b"), Some(NodeStatus::Pending));
+    assert_eq!(world.node_status("a", "b"), Some(NodeStatus::Pending));
     assert!(world.member("b").is_none(), "not before the operator adds it");
     world.add("b");
-    assert_eq!(status(&world, "a", "b"), Some(NodeStatus::Trusted));
+    assert_eq!(world.node_status("a", "b"), Some(NodeStatus::Trusted));
     world.put("b", "k", "v");
-    world.run(500);
-    world.assert_alike(&[]);
+    world.assert_alike_after(500);
     let members = world.member("b").expect("it is one").raft_state().configurations().to_vec();
     assert_eq!(members[0].nodes.len(), 2);
 }
@@ -59,24 +51,17 @@ fn the_node_of_a_group_of_one_is_replaced() {
     world.kill("a");
     world.put("b", "k", "2");
     let forget = Command::Member(MemberChange::Forget(world.id("a")));
-    let ticket = world.command("b", forget.clone());
-    world.run(50);
-    assert!(world.replies[&ticket].result.is_ok());
-    assert_eq!(status(&world, "b", "a"), None);
-    let ticket = world.command("b", forget);
-    world.run(50);
-    let gone = world.replies[&ticket].result.as_ref().expect_err("it is forgotten");
+    assert!(world.answer_after(50, "b", forget.clone()).is_ok());
+    assert_eq!(world.node_status("b", "a"), None);
+    let gone = world.answer_after(50, "b", forget).expect_err("it is forgotten");
     assert_eq!(gone.code, Code::ResourceNotFound);
 }
 
 #[test]
 fn a_member_cannot_be_forgotten_nor_the_last_quorum_removed() {
-    let mut world = World::three(22, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(22, quiet);
     let code = |world: &mut World, change| {
-        let ticket = world.command(&leader, Command::Member(change));
-        world.run(20);
-        world.replies[&ticket].result.as_ref().map_err(|error| error.code).cloned()
+        world.answer_after(20, &leader, Command::Member(change)).map_err(|error| error.code)
     };
     let [a, b, c] = ["a", "b", "c"].map(|name| world.id(name));
     let forget = code(&mut world, MemberChange::Forget(b));
@@ -104,25 +89,21 @@ fn a_member_cannot_be_forgotten_nor_the_last_quorum_removed() {
 
 #[test]
 fn a_change_that_cannot_finish_is_aborted() {
-    let mut world = World::three(23, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(23, quiet);
     world.join("d", false);
     world.run(1_500);
     world.kill("d");
     let d = world.id("d");
-    let ticket = world.command(&leader, Command::Member(MemberChange::Add(d)));
-    world.run(500);
-    assert!(world.replies[&ticket].result.is_ok());
+    assert!(world.answer_after(500, &leader, Command::Member(MemberChange::Add(d))).is_ok());
     let again = world.command(&leader, Command::Member(MemberChange::Add(d)));
     let ticket = world.command(&leader, Command::Member(MemberChange::Abort));
     world.run(500);
-    let busy = world.replies[&again].result.as_ref().expect_err("one at a time");
+    let busy = world.replies[&again].as_ref().expect_err("one at a time");
     assert_eq!(busy.code, Code::ChangeInProgress);
-    assert!(world.replies[&ticket].result.is_ok());
+    assert!(world.replies[&ticket].is_ok());
     world.put(&leader, "k", "v");
-    assert_eq!(status(&world, &leader, "d"), Some(NodeStatus::Pending));
-    world.run(200);
-    world.assert_alike(&[]);
+    assert_eq!(world.node_status(&leader, "d"), Some(NodeStatus::Pending));
+    world.assert_alike_after(200);
 }
 
 #[test]
@@ -157,19 +138,18 @@ fn all_three_nodes_are_replaced_under_load() {
                 break;
             }
         }
-        assert!(world.replies[&ticket].result.is_ok(), "{:?}", world.replies[&ticket]);
+        assert!(world.replies[&ticket].is_ok(), "{:?}", world.replies[&ticket]);
         assert!(world.hosts[out].retired, "{out} has retired");
         world.run(200);
         world.kill(out);
         load(&mut world, &mut n, &mut tickets, 500);
     }
-    world.run(5_000);
-    world.assert_alike(&[]);
+    world.assert_alike_after(5_000);
     let joined_late = world.member("f").expect("a member").raft_state().startup_seqno();
     assert!(joined_late > 0, "it began with a snapshot");
     let mut places = std::collections::BTreeMap::new();
     for (n, ticket) in tickets {
-        match &world.replies.get(&ticket).map(|done| &done.result) {
+        match &world.replies.get(&ticket) {
             Some(Ok(Reply::Written { tx, status: TxStatus::Committed, .. })) => {
                 assert!(places.insert(*tx, n).is_none(), "one transaction each");
                 let value = world.value("e", &format!("key-{n:05}"));
@@ -185,8 +165,7 @@ fn all_three_nodes_are_replaced_under_load() {
 
 #[test]
 fn a_planned_retirement_of_the_leader_fails_no_write() {
-    let mut world = World::three(25, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(25, quiet);
     let node = world.id(&leader);
     world.command(&leader, Command::Member(MemberChange::Remove(node)));
     let mut tickets = Vec::new();
@@ -200,10 +179,7 @@ fn a_planned_retirement_of_the_leader_fails_no_write() {
         tickets.push(ticket);
     }
     for ticket in tickets {
-        assert!(matches!(
-            &world.replies[&ticket].result,
-            Ok(Reply::Written { status: TxStatus::Committed, .. })
-        ));
+        assert_eq!(world.written(ticket).1, TxStatus::Committed);
     }
     assert!(world.hosts[&leader].retired);
     assert!(longest < 100, "{longest} ms");
@@ -211,17 +187,15 @@ fn a_planned_retirement_of_the_leader_fails_no_write() {
 
 #[test]
 fn a_nominated_follower_leads_at_once() {
-    let mut world = World::three(26, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(26, quiet);
     let ticket = world.command(&leader, Command::Nominate);
     let begin = world.env.now.0;
     world.run_until(500, |world| world.leader().is_some_and(|now| now != leader));
     assert!(world.env.now.0 - begin < 50);
-    assert_eq!(world.replies[&ticket].result, Ok(Reply::Nominated));
+    assert_eq!(world.replies[&ticket], Ok(Reply::Nominated));
     let leader = world.leader().expect("another leads");
     world.put(&leader, "k", "v");
-    world.run(200);
-    world.assert_alike(&[]);
+    world.assert_alike_after(200);
 }
 
 #[test]
@@ -236,20 +210,16 @@ fn a_joiner_begins_with_a_snapshot() {
     let start = world.member("b").expect("a member").raft_state().startup_seqno();
     assert!(start > 100, "{start}");
     world.put("b", "k", "v");
-    world.run(500);
-    world.assert_alike(&[]);
+    world.assert_alike_after(500);
     assert_eq!(world.value("b", "7").as_deref(), Some("7"), "from before the snapshot");
     // The node resumes from its snapshot. A third node cannot get anything older from it.
-    world.kill("b");
-    world.resume("b");
+    world.restart("b");
     world.run(5_000);
     let leader = world.leader().expect("one leads");
     world.command(&leader, Command::Nominate);
     world.run(500);
-    world.join("c", false);
-    world.add("c");
-    world.run(500);
-    world.assert_alike(&[]);
+    world.grow(["c"]);
+    world.assert_alike_after(500);
 }
 
 /// The transactions at which a node has taken its snapshots.
@@ -260,13 +230,10 @@ fn taken(world: &World, name: &str) -> Vec<u64> {
 #[test]
 fn a_larger_state_has_fewer_snapshots() {
     // Many chunks end because they are full.
-    let mut world = World::three(31, |config| {
+    let (mut world, leader) = World::led(31, |config| {
         (config.settings.snapshot_tx_count, config.settings.chunk_size) = (10, 500);
     });
-    let leader = world.leader().expect("one leads");
-    for n in 0..300 {
-        world.put(&leader, &n.to_string(), "v");
-    }
+    world.fill(&leader, 300, "v");
     let before = taken(&world, &leader).len();
     assert!(before > 1, "a state that only grows has snapshots too");
     for _ in 0..1_200 {
@@ -282,15 +249,13 @@ fn a_larger_state_has_fewer_snapshots() {
 
 #[test]
 fn few_transactions_with_many_bytes_make_a_snapshot_on_all_nodes() {
-    let mut world = World::three(32, |_| {});
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(32, |_| {});
     let follower = if leader == "a" { "b" } else { "a" };
     let value = "x".repeat(900_000);
     for n in 0..crate::limits::SNAPSHOT_BACKLOG / 900_000 + 8 {
         world.put(&leader, &(n % 3).to_string(), &value);
         if n == 5 {
-            world.kill(follower);
-            world.resume(follower);
+            world.restart(follower);
             world.run(500);
         }
     }
@@ -308,9 +273,7 @@ fn snapshots_are_taken_by_time_too() {
         config.settings.snapshot_min_tx_count = 20;
     });
     let leader = world.leader().expect("one leads");
-    for n in 0..40 {
-        world.put(&leader, &n.to_string(), "v");
-    }
+    world.fill(&leader, 40, "v");
     assert!(taken(&world, &leader).is_empty(), "the time is not over");
     world.run(12_000);
     assert!(taken(&world, &leader).is_empty(), "an idle group signs nothing");
@@ -320,14 +283,10 @@ fn snapshots_are_taken_by_time_too() {
     let first = taken(&world, &leader);
     assert_eq!(first.len(), 1);
     world.run(12_000);
-    for n in 0..5 {
-        world.put(&leader, &n.to_string(), "w");
-    }
+    world.fill(&leader, 5, "w");
     world.run(1_000);
     assert_eq!(taken(&world, &leader), first, "too few transactions since");
-    for n in 0..20 {
-        world.put(&leader, &n.to_string(), "x");
-    }
+    world.fill(&leader, 20, "x");
     world.run(1_000);
     let second = taken(&world, &leader);
     assert_eq!(second.len(), 2);
@@ -339,9 +298,8 @@ fn snapshots_are_taken_by_time_too() {
 
 #[test]
 fn a_removed_node_does_not_come_back() {
-    let mut world = World::three(28, quiet);
-    let leader = world.leader().expect("one leads");
-    let out = ["a", "b", "c"].into_iter().find(|name| *name != leader).expect("a follower");
+    let (mut world, leader) = World::led(28, quiet);
+    let out = other_than(&leader);
     let node = world.id(out);
     world.command(&leader, Command::Member(MemberChange::Remove(node)));
     world.run(1_000);
@@ -353,21 +311,17 @@ fn a_removed_node_does_not_come_back() {
     let reason = world.hosts[out].stopped.clone().expect("it is told so");
     assert!(reason.contains("removed"), "{reason}");
     let early = write(vec![put("k", "v")], Wait::Response);
-    let ticket = world.command(out, early);
-    world.run(10);
-    let error = world.replies[&ticket].result.as_ref().expect_err("no member");
+    let error = world.answer_after(10, out, early).expect_err("no member");
     assert_eq!(error.code, Code::NodeCannotHandleRequest);
 }
 
 #[test]
 fn a_member_that_was_down_learns_of_a_new_leader() {
     let mut world = World::three(29, quiet);
-    world.run_until(5_000, |world| world.leader().is_some());
-    let leader = world.leader().expect("one leads");
-    let old = ["a", "b", "c"].into_iter().find(|name| *name != leader).expect("two follow");
+    let leader = world.await_leader(5_000);
+    let old = other_than(&leader);
     world.kill(old);
-    world.join("d", false);
-    world.add("d");
+    world.grow(["d"]);
     for _ in 0..50 {
         let leader = world.leader().expect("one leads");
         if leader == "d" {
@@ -382,7 +336,7 @@ fn a_member_that_was_down_learns_of_a_new_leader() {
     world.put(old, "k", "v");
     world.run(1_000);
     assert_eq!(world.leader().as_deref(), Some("d"), "it was not disturbed");
-    world.assert_alike(&[]);
+    world.assert_alike();
 }
 
 #[test]
@@ -416,32 +370,25 @@ fn only_who_the_service_has_endorsed_is_introduced() {
 /// A member was disconnected. All nodes that had the entries it needs next are gone, and those that
 /// are left have joined with a snapshot.
 fn behind(seed: u64) -> World {
-    let mut world = World::lone(seed, |config| config.settings.snapshot_tx_count = 50);
-    for name in ["b", "c"] {
-        world.join(name, false);
-        world.add(name);
-    }
+    let mut world = World::three(seed, |config| config.settings.snapshot_tx_count = 50);
     world.put("c", "before", "1");
     world.isolate("c");
-    for n in 0..150 {
-        world.put("a", &n.to_string(), "v");
-    }
+    world.fill("a", 150, "v");
     for name in ["d", "e"] {
         world.join(name, true);
         world.isolate("c");
         world.add(name);
     }
     for name in ["a", "b"] {
-        world.run_until(10_000, |world| world.leader().is_some());
-        let leader = world.leader().expect("one leads");
+        let leader = world.await_leader(10_000);
         let node = world.id(name);
-        let ticket = world.command(&leader, Command::Member(MemberChange::Remove(node)));
-        world.run_until(10_000, |world| world.replies.contains_key(&ticket));
-        world.replies[&ticket].result.as_ref().expect("it may leave");
+        world
+            .answer_within(10_000, &leader, Command::Member(MemberChange::Remove(node)))
+            .expect("it may leave");
         world.run_until(10_000, |world| world.hosts[name].retired);
         world.kill(name);
     }
-    world.run_until(10_000, |world| world.leader().is_some());
+    world.await_leader(10_000);
     world
 }
 
@@ -461,7 +408,7 @@ fn a_member_that_needs_what_nobody_has_begins_again_after_a_snapshot() {
     });
     world.run(200);
     assert!(world.member("c").expect("a member").raft_state().startup_seqno() >= begins);
-    let answer = world.replies[&waiting].result.as_ref();
+    let answer = world.replies[&waiting].as_ref();
     match answer {
         Ok(Reply::Written { status: TxStatus::Committed, .. }) => {
             assert_eq!(world.value("c", "lost").as_deref(), Some("1"));
@@ -472,19 +419,16 @@ fn a_member_that_needs_what_nobody_has_begins_again_after_a_snapshot() {
     world.put("c", "after", "2");
     assert_eq!(world.value("c", "before").as_deref(), Some("1"));
     assert_eq!(world.value("c", "7").as_deref(), Some("v"));
-    world.run(200);
-    world.assert_alike(&[]);
+    world.assert_alike_after(200);
     // The member counts again: without it there is no quorum.
     let other = ["d", "e"].into_iter().find(|name| *name != leader).expect("two");
     world.kill(other);
     world.put("c", "more", "3");
     // It can also be restarted in this state.
-    world.kill("c");
-    world.resume("c");
+    world.restart("c");
     world.put("c", "again", "4");
     world.resume(other);
-    world.run(2_000);
-    world.assert_alike(&[]);
+    world.assert_alike_after(2_000);
 }
 
 #[test]
@@ -505,5 +449,5 @@ fn an_offer_that_cannot_be_met_makes_no_storm() {
     world.driver("c").log().full.set(false);
     world.run(3_000);
     assert!(peers.contains(&leader.as_str()));
-    world.assert_alike(&[]);
+    world.assert_alike();
 }

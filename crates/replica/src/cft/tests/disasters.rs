@@ -3,48 +3,36 @@
 use quorate_consensus::raft::Role;
 use quorate_ledger::ccf::maps::ServiceStatus;
 
-use super::world::{HashKeys, World, committed, put, quiet, secret, write};
-use crate::cft::api::{Begin, Command, MemberChange, Reply, TxStatus};
+use super::world::{HashKeys, World, committed, other_than, put, quiet, secret, write};
+use crate::cft::api::{Begin, Command, MemberChange, TxStatus};
 use crate::kv::Wait;
 
 #[test]
 fn all_nodes_stop_and_resume() {
-    let mut world = World::three(40, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(40, quiet);
     world.put(&leader, "k", "1");
-    for name in ["a", "b", "c"] {
-        world.kill(name);
-    }
-    for name in ["a", "b", "c"] {
-        world.resume(name);
-    }
-    world.run_until(10_000, |world| world.leader().is_some());
-    let leader = world.leader().expect("one leads");
+    world.kill_all(["a", "b", "c"]);
+    world.resume_all(["a", "b", "c"]);
+    let leader = world.await_leader(10_000);
     world.put(&leader, "l", "2");
     world.run(500);
     assert_eq!(world.value(&leader, "k").as_deref(), Some("1"));
-    world.assert_alike(&[]);
+    world.assert_alike();
 }
 
 #[test]
 fn a_lost_group_is_recovered_from_one_ledger() {
-    let mut world = World::three(41, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(41, quiet);
     let old = world.put(&leader, "k", "1");
     world.run(200);
     world.isolate(&leader);
     let lost = world.command(&leader, write(vec![put("lost", "1")], Wait::Response));
     world.run(0);
-    let lost = match &world.replies[&lost].result {
-        Ok(Reply::Written { tx, .. }) => *tx,
-        other => panic!("{other:?}"),
-    };
+    let (lost, _) = world.written(lost);
     let before = world.member(&leader).expect("a member").raft_state().view();
-    for name in ["a", "b", "c"] {
-        world.kill(name);
-    }
+    world.kill_all(["a", "b", "c"]);
     world.heal();
-    let follower = ["a", "b", "c"].into_iter().find(|name| *name != leader).expect("two");
+    let follower = other_than(&leader);
     let log = world.hosts[follower].log.clone();
     world.hosts.clear();
     let begin = Begin::Recover {
@@ -70,36 +58,26 @@ fn a_lost_group_is_recovered_from_one_ledger() {
     let receipt = world.driver("r").ledger().receipt(new).expect("readable");
     assert!(!receipt.contains("service_endorsements"));
     // The recovered group gets more members.
-    for name in ["s", "t"] {
-        world.join(name, false);
-        world.add(name);
-    }
+    world.grow(["s", "t"]);
     world.put("t", "k", "3");
-    world.run(500);
-    world.assert_alike(&[]);
-    world.kill("s");
-    world.resume("s");
+    world.assert_alike_after(500);
+    world.restart("s");
     world.put("s", "k", "4");
-    world.run(500);
-    world.assert_alike(&[]);
+    world.assert_alike_after(500);
 }
 
 /// The nodes from before the recovery are lost. If the group waited for their votes, it would never
 /// have a leader.
 #[test]
 fn a_recovered_group_waits_for_no_node_of_before_whatever_its_disks_forget() {
-    let mut world = World::three(43, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(43, quiet);
     let old = world.put(&leader, "k", "1");
     world.run(200);
-    for name in ["a", "b", "c"] {
-        world.kill(name);
-    }
+    world.kill_all(["a", "b", "c"]);
     let log = world.hosts["a"].log.clone();
     let stored = 2;
     world.hosts.clear();
-    let begin = Begin::Recover { secret: secret(), endorsement: "link".to_owned(), handover: None };
-    world.open("r", HashKeys::founder("r", b"another service key"), log, begin);
+    world.recover(log);
     world.run(50);
     // The commit index is not synced when it is stored, so a node may find a very old one.
     let forget = |world: &mut World, name: &str| {
@@ -108,25 +86,19 @@ fn a_recovered_group_waits_for_no_node_of_before_whatever_its_disks_forget() {
     };
     forget(&mut world, "r");
     world.resume("r");
-    world.run_until(10_000, |world| world.leader().is_some());
+    world.await_leader(10_000);
     assert_eq!(world.member("r").expect("a member").status(old), TxStatus::Committed);
     world.put("r", "k", "2");
-    for name in ["s", "t"] {
-        world.join(name, false);
-        world.add(name);
-    }
+    world.grow(["s", "t"]);
     world.run(500);
     // Nodes that have not recovered anything must not wait either.
     for name in ["r", "s", "t"] {
         forget(&mut world, name);
     }
-    for name in ["r", "s", "t"] {
-        world.resume(name);
-    }
-    world.run_until(20_000, |world| world.leader().is_some());
+    world.resume_all(["r", "s", "t"]);
+    world.await_leader(20_000);
     world.put("s", "k", "3");
-    world.run(500);
-    world.assert_alike(&[]);
+    world.assert_alike_after(500);
 }
 
 #[test]
@@ -138,26 +110,18 @@ fn nothing_is_said_to_nodes_of_before_a_recovery() {
     let joiner = world.id("d");
     world.kill("d");
     let leader = world.leader().expect("one leads");
-    let change = world.command(&leader, Command::Member(MemberChange::Add(joiner)));
-    world.run(2_000);
-    assert!(world.replies[&change].result.is_ok());
-    for name in ["a", "b", "c"] {
-        world.kill(name);
-    }
+    assert!(world.answer_after(2_000, &leader, Command::Member(MemberChange::Add(joiner))).is_ok());
+    world.kill_all(["a", "b", "c"]);
     let log = world.hosts[&leader].log.clone();
     world.hosts.clear();
-    let begin = Begin::Recover { secret: secret(), endorsement: "link".to_owned(), handover: None };
-    world.open("r", HashKeys::founder("r", b"another service key"), log, begin);
+    world.recover(log);
     let raft = |world: &World, name: &str| {
         let raft = world.member(name).expect("a member").raft_state();
         (raft.learners().clone(), raft.peers().keys().copied().collect::<Vec<_>>())
     };
     assert_eq!(raft(&world, "r"), (Default::default(), Vec::new()));
     world.run(200);
-    for name in ["s", "t"] {
-        world.join(name, false);
-        world.add(name);
-    }
+    world.grow(["s", "t"]);
     world.put("r", "k", "1");
     // A node that joined after the recovery becomes the leader.
     world.isolate("r");
@@ -174,9 +138,7 @@ fn nothing_is_said_to_nodes_of_before_a_recovery() {
 #[test]
 fn nodes_can_join_a_group_recovered_from_a_ledger_without_its_beginning() {
     let mut world = World::lone(45, |config| config.settings.snapshot_tx_count = 50);
-    for n in 0..120 {
-        world.put("a", &n.to_string(), "v");
-    }
+    world.fill("a", 120, "v");
     world.join("b", true);
     world.add("b");
     world.put("b", "k", "v");
@@ -188,16 +150,14 @@ fn nodes_can_join_a_group_recovered_from_a_ledger_without_its_beginning() {
     world.hosts.clear();
     // With this setting no snapshot is ever due because of the number of transactions.
     world.settings = |config| config.settings.snapshot_tx_count = 0;
-    let begin = Begin::Recover { secret: secret(), endorsement: "link".to_owned(), handover: None };
-    world.open("r", HashKeys::founder("r", b"another service key"), log, begin);
+    world.recover(log);
     world.run(200);
     for (name, from_snapshot) in [("s", true), ("t", false)] {
         world.join(name, from_snapshot);
         world.add(name);
     }
     world.put("t", "k", "w");
-    world.run(500);
-    world.assert_alike(&[]);
+    world.assert_alike_after(500);
     let entries = world.driver("r").log().entries.len();
     world.run(5_000);
     assert_eq!(world.driver("r").log().entries.len(), entries, "one snapshot is enough");
@@ -206,9 +166,7 @@ fn nodes_can_join_a_group_recovered_from_a_ledger_without_its_beginning() {
 #[test]
 fn a_ledger_that_was_tampered_with_is_refused() {
     let mut world = World::lone(42, quiet);
-    for n in 0..20 {
-        world.put("a", &n.to_string(), "v");
-    }
+    world.fill("a", 20, "v");
     world.kill("a");
     let host = world.hosts.remove("a").expect("a host");
     let secret = host.secret.expect("a service");
@@ -243,23 +201,19 @@ fn a_ledger_that_was_tampered_with_is_refused() {
 fn a_group_of_one_resumes_with_its_last_writes() {
     let mut world = World::lone(43, quiet);
     let tx = world.put("a", "k", "v");
-    world.kill("a");
-    world.resume("a");
+    world.restart("a");
     world.run_until(5_000, |world| world.role("a") == Some(Role::Leader));
-    let ticket = world.command("a", write(vec![put("l", "w")], committed(1_000)));
-    world.run(50);
-    assert!(world.replies[&ticket].result.is_ok());
+    assert!(world.answer_after(50, "a", write(vec![put("l", "w")], committed(1_000))).is_ok());
     let status = world.member("a").map(|member| member.status(tx));
     assert_eq!(status, Some(TxStatus::Committed));
 }
 
 #[test]
 fn a_changed_bit_of_the_last_signature_is_refused() {
-    let mut world = World::three(46, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(46, quiet);
     world.put(&leader, "k", "1");
     world.run(500);
-    let name = ["a", "b", "c"].into_iter().find(|name| *name != leader).expect("two follow");
+    let name = other_than(&leader);
     world.kill(name);
     let (keys, whole) = (world.hosts[name].keys.clone(), world.hosts[name].log.clone());
     let begin = || Begin::Resume { secret: secret() };

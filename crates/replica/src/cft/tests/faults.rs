@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rand_core::Rng as _;
 
-use super::world::{World, committed, peer, put, quiet, write};
+use super::world::{World, committed, compare, other_than, peer, put, quiet, write};
 use crate::cft::api::{Caller, Command, Input, MemberChange, Reply, Ticket, TxStatus};
 use crate::cft::limits::READ_BACK_BYTES;
 use crate::cft::wire::Packet;
@@ -12,17 +12,14 @@ use crate::kv::{Code, Op, OpResult, Wait};
 
 #[test]
 fn an_unsent_suffix_goes_from_pending_to_invalid() {
-    let mut world = World::three(60, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(60, quiet);
     let session = world.put(&leader, "k", "1");
     world.isolate(&leader);
     let early = world.command(&leader, write(vec![put("k", "2")], Wait::Response));
     let late = world.command(&leader, write(vec![put("l", "2")], committed(60_000)));
     world.run(1);
-    let lost = match &world.replies[&early].result {
-        Ok(Reply::Written { tx, status: TxStatus::Pending, .. }) => *tx,
-        other => panic!("{other:?}"),
-    };
+    let (lost, status) = world.written(early);
+    assert_eq!(status, TxStatus::Pending);
     world.run_until(20_000, |world| world.leader().is_some_and(|now| now != leader));
     let other = world.leader().expect("another leads");
     let status = |world: &World, name: &str| world.member(name).map(|member| member.status(lost));
@@ -33,11 +30,8 @@ fn an_unsent_suffix_goes_from_pending_to_invalid() {
     world.heal();
     world.run(3_000);
     assert_eq!(status(&world, &leader), Some(TxStatus::Invalid));
-    assert!(matches!(
-        &world.replies[&late].result,
-        Ok(Reply::Written { status: TxStatus::Invalid, .. })
-    ));
-    world.assert_alike(&[]);
+    assert_eq!(world.written(late).1, TxStatus::Invalid);
+    world.assert_alike();
     // A session that has seen the lost transaction gets an error. One that has seen only committed
     // transactions continues.
     let read = |session| Command::Read {
@@ -48,9 +42,9 @@ fn an_unsent_suffix_goes_from_pending_to_invalid() {
     let broken = world.command(&leader, read(lost));
     let whole = world.command(&leader, read(session));
     world.run(50);
-    let error = world.replies[&broken].result.as_ref().expect_err("rolled back");
+    let error = world.replies[&broken].as_ref().expect_err("rolled back");
     assert_eq!(error.code, Code::SessionConsistencyLost);
-    match &world.replies[&whole].result {
+    match &world.replies[&whole] {
         Ok(Reply::Read { results, .. }) => {
             assert_eq!(results[..], [OpResult::Value(Some(b"3"[..].into()))]);
         }
@@ -60,8 +54,7 @@ fn an_unsent_suffix_goes_from_pending_to_invalid() {
 
 #[test]
 fn an_isolated_leader_steps_down_and_answers_truthfully() {
-    let mut world = World::three(61, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(61, quiet);
     let view = world.member(&leader).expect("a member").raft_state().view();
     world.isolate(&leader);
     let late = world.command(&leader, write(vec![put("k", "1")], committed(3_000)));
@@ -71,19 +64,15 @@ fn an_isolated_leader_steps_down_and_answers_truthfully() {
     assert_eq!(member.raft_state().view(), view, "in the same view");
     let refused = world.command(&leader, write(vec![put("l", "1")], Wait::Response));
     world.run(1_500);
-    match &world.replies[&late].result {
-        Ok(Reply::Written { status: TxStatus::Pending, .. }) => {}
-        other => panic!("{other:?}"),
-    }
+    assert_eq!(world.written(late).1, TxStatus::Pending);
     world.run(3_000);
-    let error = world.replies[&refused].result.as_ref().expect_err("nobody leads here");
+    let error = world.replies[&refused].as_ref().expect_err("nobody leads here");
     assert_eq!(error.code, Code::PrimaryNotFound);
 }
 
 #[test]
 fn a_thousand_waiters_are_told_the_truth_when_the_leader_dies() {
-    let mut world = World::three(62, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(62, quiet);
     let followers: Vec<_> = ["a", "b", "c"].into_iter().filter(|name| *name != leader).collect();
     let mut tickets: BTreeMap<Ticket, String> = BTreeMap::new();
     for n in 0..1_000 {
@@ -101,7 +90,7 @@ fn a_thousand_waiters_are_told_the_truth_when_the_leader_dies() {
     let survivor = world.leader().expect("one leads");
     for (ticket, key) in tickets {
         let there = world.value(&survivor, &key).is_some();
-        let kind = match &world.replies[&ticket].result {
+        let kind = match &world.replies[&ticket] {
             Ok(Reply::Written { status: TxStatus::Committed, .. }) => {
                 assert!(there, "{key} is committed");
                 "committed"
@@ -120,16 +109,14 @@ fn a_thousand_waiters_are_told_the_truth_when_the_leader_dies() {
     assert!(counts["committed"] > 500, "{counts:?}");
     assert!(!counts.contains_key("open"), "{counts:?}");
     world.resume(&leader);
-    world.run(3_000);
-    world.assert_alike(&[]);
+    world.assert_alike_after(3_000);
 }
 
 #[test]
 fn a_retry_after_the_leader_died_is_not_done_twice() {
     for seed in 0..10 {
-        let mut world = World::three(100 + seed, quiet);
-        let leader = world.leader().expect("one leads");
-        let follower = ["a", "b", "c"].into_iter().find(|n| *n != leader).expect("two follow");
+        let (mut world, leader) = World::led(100 + seed, quiet);
+        let follower = other_than(&leader);
         let add = |key: u8| Command::Write {
             caller: Caller::Local,
             ops: vec![Op::Put { map: "log".into(), key: vec![key], value: vec![key].into() }],
@@ -143,7 +130,7 @@ fn a_retry_after_the_leader_died_is_not_done_twice() {
         world.run(10_000);
         let mut found = BTreeMap::new();
         for (key, ticket) in (0u8..).zip(&tickets) {
-            match &world.replies[ticket].result {
+            match &world.replies[ticket] {
                 Ok(Reply::Written { tx, status: TxStatus::Committed, .. }) => {
                     found.insert(key, *tx);
                 }
@@ -154,9 +141,7 @@ fn a_retry_after_the_leader_died_is_not_done_twice() {
         // The caller repeats its requests with the same keys.
         let now = world.leader().expect("one leads");
         for key in 0..20 {
-            let ticket = world.command(&now, add(key));
-            world.run_until(1_000, |world| world.replies.contains_key(&ticket));
-            match &world.replies[&ticket].result {
+            match &world.answer_within(1_000, &now, add(key)) {
                 Ok(Reply::Written { tx, repeated, .. }) => {
                     assert_eq!(found.contains_key(&key), *repeated, "key {key}");
                     assert!(found.get(&key).is_none_or(|before| before == tx), "key {key}");
@@ -198,30 +183,21 @@ fn nothing_committed_is_lost_under_faults() {
                 _ => {}
             }
             if round % 5 == 4 {
-                for name in names {
-                    if world.hosts[name].driver.is_none() {
-                        world.resume(name);
-                    }
-                }
+                resume_dead(&mut world);
             }
         }
         world.heal();
         (world.network.loss, world.network.delay) = (0, 1..=1);
-        for name in ["a", "b", "c"] {
-            if world.hosts[name].driver.is_none() {
-                world.resume(name);
-            }
-        }
+        resume_dead(&mut world);
         world.run(20_000);
         let leader = world.leader().expect("one leads");
         world.put(&leader, "last", "v");
-        world.run(500);
-        world.assert_alike(&[]);
+        world.assert_alike_after(500);
         let mut done = 0;
         for (ticket, n) in tickets {
             let Some(reply) = world.replies.get(&ticket) else { continue };
             let value = world.value(&leader, &n.to_string());
-            match &reply.result {
+            match reply {
                 Ok(Reply::Written { status: TxStatus::Committed, .. }) => {
                     assert_eq!(value, Some(n.to_string()), "seed {seed}");
                     done += 1;
@@ -236,6 +212,14 @@ fn nothing_committed_is_lost_under_faults() {
     }
 }
 
+fn resume_dead(world: &mut World) {
+    for name in ["a", "b", "c"] {
+        if world.hosts[name].driver.is_none() {
+            world.resume(name);
+        }
+    }
+}
+
 fn world_random(world: &mut World) -> u64 {
     world.env.rng.next_u64()
 }
@@ -243,52 +227,33 @@ fn world_random(world: &mut World) -> u64 {
 #[test]
 fn a_joiner_whose_disk_fails_stalls_and_goes_on_when_it_has_room() {
     let mut world = World::lone(63, |config| config.settings.snapshot_tx_count = 50);
-    for n in 0..120 {
-        world.put("a", &n.to_string(), "v");
-    }
+    world.fill("a", 120, "v");
     world.join("b", true);
     let full = world.driver("b").log().full.clone();
     full.set(true);
     world.run(1_000);
     let node = world.id("b");
-    let ticket = world.command("a", Command::Member(MemberChange::Add(node)));
-    world.run(3_000);
-    assert!(world.replies[&ticket].result.is_ok());
+    assert!(world.answer_after(3_000, "a", Command::Member(MemberChange::Add(node))).is_ok());
     assert!(world.driver("b").stats().failures > 1, "it tries again");
     assert_eq!(world.hosts["b"].stopped, None, "it has not given up");
     assert!(world.driver("b").status().joining);
-    let refused = world.command("b", write(vec![put("k", "v")], Wait::Response));
-    world.run(1);
-    let error = world.replies[&refused].result.as_ref().expect_err("no room");
+    let error = world
+        .answer_after(1, "b", write(vec![put("k", "v")], Wait::Response))
+        .expect_err("no room");
     assert!(error.message.contains("no space left"), "{error:?}");
     full.set(false);
     world.run(5_000);
     assert!(world.member("b").is_some_and(|member| member.raft_state().startup_seqno() >= 50));
     world.put("b", "k", "v");
-    world.run(500);
-    world.assert_alike(&[]);
-}
-
-fn from_to(from: &str, to: &str) -> Command {
-    let (map, key) = ("records".into(), b"k".to_vec());
-    let (expected, value) = (Some(from.as_bytes().into()), Some(to.as_bytes().into()));
-    let ops = vec![Op::CompareAndSet { map, key, expected, value }];
-    Command::Write {
-        caller: Caller::Local,
-        ops,
-        idempotency: Some(vec![7]),
-        wait: committed(5_000),
-        session: None,
-    }
+    world.assert_alike_after(500);
 }
 
 #[test]
 fn a_copy_of_a_refused_write_is_not_done_later() {
-    let mut world = World::three(64, quiet);
-    let leader = world.leader().expect("one leads");
-    let follower = ["a", "b", "c"].into_iter().find(|n| *n != leader).expect("two follow");
+    let (mut world, leader) = World::led(64, quiet);
+    let follower = other_than(&leader);
     world.put(&leader, "k", "1");
-    let forward = || Packet::Forward(vec![(5, from_to("2", "3"))]);
+    let forward = || Packet::Forward(vec![(5, compare(7, "2", "3"))]);
     let give = |world: &mut World| {
         let host = world.hosts.get_mut(&leader).expect("a host");
         host.inputs.push(Input::Packet(peer(follower), forward()));
@@ -308,22 +273,19 @@ fn a_copy_of_a_refused_write_is_not_done_later() {
 
 #[test]
 fn a_refusal_is_believed_only_of_a_write_that_was_sent_once() {
-    let mut world = World::three(65, quiet);
-    let leader = world.leader().expect("one leads");
-    let follower = ["a", "b", "c"].into_iter().find(|n| *n != leader).expect("two follow");
+    let (mut world, leader) = World::led(65, quiet);
+    let follower = other_than(&leader);
     world.put(&leader, "k", "1");
-    let once = world.command(follower, from_to("2", "3"));
-    world.run(500);
-    let refusal = world.replies[&once].result.as_ref().expect_err("it is not 2");
+    let refusal = world.answer_after(500, follower, compare(7, "2", "3")).expect_err("it is not 2");
     assert_eq!(refusal.code, Code::PreconditionFailed);
     // The leader receives the request, but nobody receives the leader any more.
     for other in ["a", "b", "c"].into_iter().filter(|other| *other != leader) {
         world.network.cut_links.insert((leader.clone(), other.to_owned()));
     }
-    let twice = world.command(follower, from_to("2", "4"));
+    let twice = world.command(follower, compare(7, "2", "4"));
     world.run(20_000);
     assert_ne!(world.leader().as_ref(), Some(&leader));
-    let doubt = world.replies[&twice].result.as_ref().expect_err("it is not 2");
+    let doubt = world.replies[&twice].as_ref().expect_err("it is not 2");
     assert_eq!(doubt.code, Code::TransactionReplicationFailed);
 }
 
@@ -333,13 +295,10 @@ fn one_far_behind(
     seed: u64,
     settings: fn(&mut crate::cft::api::Config),
 ) -> (World, String, String) {
-    let mut world = World::three(seed, settings);
-    let leader = world.leader().expect("one leads");
-    let follower = ["a", "b", "c"].into_iter().find(|name| *name != leader).expect("three");
+    let (mut world, leader) = World::led(seed, settings);
+    let follower = other_than(&leader);
     world.kill(follower);
-    for n in 0..60 {
-        world.put(&leader, &n.to_string(), "v");
-    }
+    world.fill(&leader, 60, "v");
     (world, leader, follower.to_owned())
 }
 
@@ -360,8 +319,7 @@ fn a_leader_that_cannot_read_its_log_lets_another_lead() {
     world.run_until(5_000, |world| world.leader().is_some_and(|now| now != leader));
     let next = world.leader().expect("another leads");
     assert!(next != leader && next != follower);
-    world.run(1_000);
-    world.assert_alike(&[]);
+    world.assert_alike_after(1_000);
     // The node still counts for a quorum.
     world.kill(&follower);
     world.put(&next, "more", "1");
@@ -383,8 +341,7 @@ fn a_leader_that_cannot_read_its_log_offers_a_snapshot() {
     let member = world.member(&follower).expect("a member");
     assert!(member.raft_state().startup_seqno() > 0, "it began again after a snapshot");
     world.put(&leader, "more", "1");
-    world.run(200);
-    world.assert_alike(&[]);
+    world.assert_alike_after(200);
 }
 
 #[test]
@@ -418,8 +375,7 @@ fn a_leader_with_damage_that_nobody_needs_leads_on() {
     let view = |world: &World| world.member(&leader).expect("a member").raft_state().view();
     let before = view(&world);
     world.resume(&follower);
-    world.run(5_000);
-    world.assert_alike(&[]);
+    world.assert_alike_after(5_000);
     assert_eq!((world.leader().as_ref(), view(&world)), (Some(&leader), before));
     assert_eq!(world.driver(&leader).stats().unreadable, 0);
 }
@@ -445,10 +401,7 @@ fn a_leader_that_learns_in_one_turn_that_another_leads_sends_no_entry_as_its_own
     world.put(&next, "k", "3");
     world.paused = None;
     world.run(3_000);
-    assert!(matches!(
-        &world.replies[&lost].result,
-        Ok(Reply::Written { status: TxStatus::Pending, .. })
-    ));
+    assert_eq!(world.written(lost).1, TxStatus::Pending);
     assert_eq!(world.value(&former, "k").as_deref(), Some("3"));
-    world.assert_alike(&[]);
+    world.assert_alike();
 }

@@ -80,7 +80,7 @@ impl Fixture {
             ParallelItem { members, empty_block_interval: 100, ..item(ParallelAction::Create) };
         let ticket = play.submit("a", &super::world::owner(), item, committed(1_000));
         play.world.run(100);
-        assert!(play.world.replies[&ticket].result.is_ok(), "{:?}", play.world.replies[&ticket]);
+        assert!(play.world.replies[&ticket].is_ok(), "{:?}", play.world.replies[&ticket]);
         let config = |key: MemberPublicKey| Config {
             rules: Rules { title: title(), interval: 100 },
             start: 1,
@@ -211,10 +211,7 @@ fn a_trx_that_the_rules_forbid_writes_nothing() {
     let refused = |play: &mut Fixture, key: MemberKey, item: ParallelItem| {
         let ticket = play.submit("a", &key, item, committed(1_000));
         play.world.run(100);
-        match &play.world.replies[&ticket].result {
-            Err(error) => error.code,
-            Ok(reply) => panic!("{reply:?}"),
-        }
+        play.world.replies[&ticket].as_ref().expect_err("refused").code
     };
     let stranger = MemberKey::from_bytes(&[77; 32]).expect("a key");
     let create = ParallelItem {
@@ -244,14 +241,12 @@ fn a_trx_that_is_signed_twice_is_written_once() {
     let first = play.put("b", "1", committed(1_000));
     let id = play.trxs;
     play.run(200);
-    assert!(play.world.replies[&first].result.is_ok());
+    assert!(play.world.replies[&first].is_ok());
     play.trxs = id - 1;
     let again = play.put("c", "1", committed(1_000));
     play.run(200);
-    match &play.world.replies[&again].result {
-        Err(error) => assert_eq!(error.code, Code::IdempotencyKeyReused),
-        Ok(reply) => panic!("{reply:?}"),
-    }
+    let error = play.world.replies[&again].as_ref().expect_err("refused");
+    assert_eq!(error.code, Code::IdempotencyKeyReused);
     assert_eq!(play.members[0].status().produced, 1);
 }
 
@@ -273,7 +268,7 @@ fn a_commit_for_a_block_of_a_lost_leader_is_refused() {
             for item in [&lost, &far] {
                 let ticket = play.submit("b", &key, item.clone(), committed(1_000));
                 play.world.run(200);
-                let error = play.world.replies[&ticket].result.as_ref().expect_err("refused");
+                let error = play.world.replies[&ticket].as_ref().expect_err("refused");
                 assert!(error.message.contains("that the group does not have"), "{error:?}");
             }
         }

@@ -2,37 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use super::world::{World, committed, put, quiet, write};
-use crate::cft::api::{Caller, Command, MemberChange, Reply, Ticket, TxId, TxStatus};
-use crate::kv::{Code, Error, Op, Wait};
+use super::world::{World, compare, other_than, put, quiet, write};
+use crate::cft::api::{Command, MemberChange, Reply, Ticket, TxId, TxStatus};
+use crate::kv::{Code, Error, Wait};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
-
-/// Sets `k` if it has a value, once, under an idempotency key.
-fn compare(key: u8, from: &str, to: &str) -> Command {
-    let (expected, value) = (Some(from.as_bytes().into()), Some(to.as_bytes().into()));
-    let op = Op::CompareAndSet { map: "records".into(), key: b"k".to_vec(), expected, value };
-    let (idempotency, wait) = (Some(vec![key]), committed(5_000));
-    Command::Write { caller: Caller::Local, ops: vec![op], idempotency, wait, session: None }
-}
-
-fn other_than(leader: &str) -> &'static str {
-    NAMES.into_iter().find(|name| *name != leader).expect("three")
-}
-
-fn answer(world: &mut World, name: &str, command: Command) -> Result<Reply, Error> {
-    let ticket = world.command(name, command);
-    world.run_until(20_000, |world| world.replies.contains_key(&ticket));
-    world.replies[&ticket].result.clone()
-}
 
 /// Stops the leader and starts it again. Returns the next leader.
 fn restart_leader(world: &mut World) -> String {
     let leader = world.leader().expect("one leads");
-    world.kill(&leader);
-    world.resume(&leader);
-    world.run_until(20_000, |world| world.leader().is_some());
-    world.leader().expect("just seen")
+    world.restart(&leader);
+    world.await_leader(20_000)
 }
 
 #[test]
@@ -41,7 +21,7 @@ fn a_refusal_holds_for_the_moment_and_is_forgotten_with_the_leader() {
     let mut leader = world.leader().expect("one leads");
     world.put(&leader, "k", "1");
     let refused = |world: &mut World, leader: &str| {
-        let reply = answer(world, other_than(leader), compare(7, "2", "3"));
+        let reply = world.answer_within(20_000, other_than(leader), compare(7, "2", "3"));
         assert_eq!(reply.expect_err("it is not 2").code, Code::PreconditionFailed);
     };
     refused(&mut world, &leader);
@@ -49,7 +29,7 @@ fn a_refusal_holds_for_the_moment_and_is_forgotten_with_the_leader() {
     // The ledger has nothing about this key, so no node treats it as used.
     refused(&mut world, &leader);
     world.put(&leader, "k", "2");
-    let reply = answer(&mut world, other_than(&leader), compare(7, "2", "3"));
+    let reply = world.answer_within(20_000, other_than(&leader), compare(7, "2", "3"));
     let Ok(Reply::Written { tx, status: TxStatus::Committed, repeated: false, .. }) = reply else {
         panic!("{reply:?}");
     };
@@ -57,13 +37,13 @@ fn a_refusal_holds_for_the_moment_and_is_forgotten_with_the_leader() {
     // so, too.
     leader = restart_leader(&mut world);
     for name in [leader.as_str(), other_than(&leader)] {
-        let reply = answer(&mut world, name, compare(7, "2", "3"));
+        let reply = world.answer_within(20_000, name, compare(7, "2", "3"));
         let Ok(Reply::Written { tx: again, repeated: true, .. }) = reply else {
             panic!("{reply:?}");
         };
         assert_eq!(again, tx);
     }
-    let reused = answer(&mut world, &leader, compare(7, "3", "4"));
+    let reused = world.answer_within(20_000, &leader, compare(7, "3", "4"));
     assert_eq!(reused.expect_err("another request").code, Code::IdempotencyKeyReused);
     assert_eq!(world.value(&leader, "k").as_deref(), Some("3"));
 }
@@ -71,8 +51,7 @@ fn a_refusal_holds_for_the_moment_and_is_forgotten_with_the_leader() {
 #[test]
 fn a_write_whose_first_copy_may_come_back_with_its_leader_is_done_once() {
     for seed in 0..12 {
-        let mut world = World::three(320 + seed, quiet);
-        let leader = world.leader().expect("one leads");
+        let (mut world, leader) = World::led(320 + seed, quiet);
         world.put(&leader, "k", "1");
         // The leader receives the request, but nobody receives the leader. So only its disk has the
         // first copy.
@@ -97,15 +76,14 @@ fn a_write_whose_first_copy_may_come_back_with_its_leader_is_done_once() {
             Err(error) if error.code == Code::TransactionReplicationFailed => {}
             other => panic!("seed {seed}: {other:?}"),
         };
-        note(&world.replies[&first].result);
+        note(&world.replies[&first]);
         for name in NAMES {
-            let reply = answer(&mut world, name, compare(9, "1", "2"));
+            let reply = world.answer_within(20_000, name, compare(9, "1", "2"));
             note(&reply);
         }
         assert_eq!(done.len(), 1, "seed {seed}: {done:?}");
         assert_eq!(world.value(&leader, "k").as_deref(), Some("2"), "seed {seed}");
-        world.run(500);
-        world.assert_alike(&[]);
+        world.assert_alike_after(500);
     }
 }
 
@@ -136,9 +114,7 @@ fn members_restart_in_any_order_with_disks_that_forget_fail_and_are_lost() {
                     ticket
                 })
                 .collect();
-            for name in NAMES {
-                world.kill(name);
-            }
+            world.kill_all(NAMES);
             world.hosts.remove(lost);
             world.hosts.get_mut(forgets).expect("a host").log.commit_idx = 0;
             let disk = world.hosts[full].log.full.clone();
@@ -152,16 +128,16 @@ fn members_restart_in_any_order_with_disks_that_forget_fail_and_are_lost() {
             assert_eq!(world.leader(), None, "one of three is no quorum");
             let ticket = world.command(full, write(vec![put("k", "v")], Wait::Response));
             world.run(1);
-            let error = world.replies[&ticket].result.as_ref().expect_err("it cannot write");
+            let error = world.replies[&ticket].as_ref().expect_err("it cannot write");
             assert!(error.message.contains("no space left"), "{error:?}");
             disk.set(false);
-            world.run_until(20_000, |world| world.leader().is_some());
+            world.await_leader(20_000);
             world.join("d", false);
             world.run(1_000);
             let (joins, leaves) = (vec![world.id("d")], vec![world.id(lost)]);
             let leader = world.leader().expect("one leads");
             let replace = Command::Member(MemberChange::Replace { joins, leaves });
-            answer(&mut world, &leader, replace).expect("it is replaced");
+            world.answer_within(20_000, &leader, replace).expect("it is replaced");
             world.run(5_000);
             world.put("d", "last", "v");
             world.run(500);
@@ -176,9 +152,7 @@ fn members_restart_in_any_order_with_disks_that_forget_fail_and_are_lost() {
                 // be right.
                 for (n, ticket) in open.iter().enumerate() {
                     // Some nodes were killed before they had answered.
-                    let Some(Ok(Reply::Written { tx, .. })) =
-                        world.replies.get(ticket).map(|done| &done.result)
-                    else {
+                    let Some(Ok(Reply::Written { tx, .. })) = world.replies.get(ticket) else {
                         continue;
                     };
                     let there = world.value(name, &format!("open {n}")).is_some();
@@ -187,7 +161,7 @@ fn members_restart_in_any_order_with_disks_that_forget_fail_and_are_lost() {
                     assert_ne!(status, TxStatus::Pending);
                 }
             }
-            world.assert_alike(&[]);
+            world.assert_alike();
         }
     }
 }
@@ -196,10 +170,9 @@ fn members_restart_in_any_order_with_disks_that_forget_fail_and_are_lost() {
 /// earlier entries to a member that lacks them, so that this one keeps the whole ledger.
 #[test]
 fn members_resume_with_their_latest_snapshots_and_keep_the_whole_ledger() {
-    let mut world = World::three(360, |config| {
+    let (mut world, leader) = World::led(360, |config| {
         (config.recent_entries, config.settings.snapshot_tx_count) = (16, 20);
     });
-    let leader = world.leader().expect("one leads");
     let behind = other_than(&leader);
     world.kill(behind);
     for value in 0..60 {
@@ -212,12 +185,12 @@ fn members_resume_with_their_latest_snapshots_and_keep_the_whole_ledger() {
         let member = world.member(name).expect("a member");
         assert!(member.raft_state().startup_seqno() > 20, "{name} begins with a snapshot");
     }
-    world.run_until(20_000, |world| world.leader().is_some());
+    world.await_leader(20_000);
     world.resume(behind);
     world.run(10_000);
     assert_eq!(world.member(behind).expect("a member").raft_state().startup_seqno(), 0);
     assert_eq!(world.value(behind, "k").as_deref(), Some("59"));
-    world.assert_alike(&[]);
+    world.assert_alike();
 }
 
 /// Who reads the ledger waits for these moments instead of giving up.
@@ -227,8 +200,7 @@ fn a_member_says_that_it_still_examines_its_earlier_entries() {
     for value in 0..60 {
         world.put("a", "k", &value.to_string());
     }
-    world.kill("a");
-    world.resume("a");
+    world.restart("a");
     let ask = |world: &World, first| {
         world.hosts["a"].driver.as_ref().expect("it runs").ledger().entries(first)
     };

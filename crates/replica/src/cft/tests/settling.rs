@@ -45,8 +45,7 @@ fn loses_its_founder(seed: u64, after_ms: u64, asked: &str) {
     });
     world.run(after_ms);
     world.kill("a");
-    world.run_until(20_000, |world| world.leader().is_some());
-    let leader = world.leader().expect("one of the others leads");
+    let leader = world.await_leader(20_000);
     world.network.loss = 0;
     world.put(&leader, "k", "2");
 }
@@ -106,8 +105,7 @@ fn the_end_of_a_change_is_in_the_ledger_once() {
     world.resume("b");
     assert_eq!(consensus(&world, "b").configs.len(), 1);
     world.resume("c");
-    world.run_until(10_000, |world| world.leader().is_some());
-    let leader = world.leader().expect("one leads");
+    let leader = world.await_leader(10_000);
     world.put(&leader, "k", "1");
     assert_eq!(
         world.member(&leader).map(|m| m.store().committed().get(SETTLED, &SINGLE).cloned()),
@@ -138,8 +136,7 @@ fn an_old_copy_of_a_ledger_writes_no_second_history() {
     assert!(error.to_string().contains("quorate recover"), "{error}");
     // The operator may still start a new service from the old copy. Later restarts then ignore the longer
     // copy of the files.
-    let begin = Begin::Recover { secret: secret(), endorsement: "link".into(), handover: None };
-    world.open("r", HashKeys::founder("r", b"another service key"), copy, begin);
+    world.recover(copy);
     world.run(50);
     assert!(world.member("r").expect("a member").raft_state().view() > last.view);
     world.put("r", "k", "new");
@@ -155,21 +152,14 @@ fn members_that_are_restored_from_old_copies_wait_for_one_that_has_the_rest() {
     let mut world = World::three(51, |_| {});
     world.put("a", "k", "1");
     world.run(500);
-    for name in ["b", "c"] {
-        world.kill(name);
-    }
+    world.kill_all(["b", "c"]);
     let old = ["b", "c"].map(|name| world.hosts[name].log.clone());
-    for name in ["b", "c"] {
-        world.resume(name);
-    }
-    world.run_until(10_000, |world| world.leader().is_some());
-    let leader = world.leader().expect("one leads");
+    world.resume_all(["b", "c"]);
+    let leader = world.await_leader(10_000);
     let tx = world.put(&leader, "k", "2");
     world.run(500);
     let last = world.member("a").expect("a member").committed_tx();
-    for name in ["a", "b", "c"] {
-        world.kill(name);
-    }
+    world.kill_all(["a", "b", "c"]);
     for (name, mut log) in ["b", "c"].into_iter().zip(old) {
         log.beyond = Some((last.view, last.seqno));
         world.hosts.get_mut(name).expect("a host").log = log;
@@ -178,13 +168,13 @@ fn members_that_are_restored_from_old_copies_wait_for_one_that_has_the_rest() {
     world.run(10_000);
     assert_eq!(world.leader(), None, "what is committed would be lost");
     world.resume("a");
-    world.run_until(10_000, |world| world.leader().is_some());
+    world.await_leader(10_000);
     assert_eq!(world.leader().as_deref(), Some("a"));
     world.put("a", "l", "3");
     world.run(500);
     assert_eq!(world.value("b", "k").as_deref(), Some("2"));
     assert!(world.member("c").expect("a member").committed_tx() > tx);
-    world.assert_alike(&[]);
+    world.assert_alike();
 }
 
 #[test]

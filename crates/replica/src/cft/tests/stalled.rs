@@ -12,11 +12,8 @@ fn read(
     session: Option<TxId>,
 ) -> Result<Option<String>, Error> {
     let ops = vec![Op::Get { map: "records".into(), key: key.into() }];
-    let ticket = world.command(name, Command::Read { ops, consistency, session });
-    world.run(1);
-    let Reply::Read { results, .. } = world.replies[&ticket].result.clone()? else {
-        panic!("a read is answered as one")
-    };
+    let reply = world.answer_after(1, name, Command::Read { ops, consistency, session })?;
+    let Reply::Read { results, .. } = reply else { panic!("a read is answered as one") };
     let [OpResult::Value(value)] = &results[..] else { panic!("one value") };
     Ok(value.as_ref().map(|value| String::from_utf8_lossy(value).into_owned()))
 }
@@ -45,13 +42,13 @@ fn a_lone_node_shows_what_was_committed_before_its_disk_was_full() {
     let (ops, consistency) = (vec![range], Consistency::Committed);
     let ticket = world.command("a", Command::Read { ops, consistency, session: None });
     world.run(1);
-    let Ok(Reply::Read { tx, results }) = &world.replies[&ticket].result else { panic!("rows") };
+    let Ok(Reply::Read { tx, results }) = &world.replies[&ticket] else { panic!("rows") };
     assert!(matches!(&results[..], [OpResult::Range(rows, false)] if rows.len() == 2));
     assert!(*tx > before);
 
-    let refused = world.command("a", write(vec![put("n", "v")], Wait::Response));
-    world.run(1);
-    let error = world.replies[&refused].result.clone().expect_err("nothing can be written");
+    let error = world
+        .answer_after(1, "a", write(vec![put("n", "v")], Wait::Response))
+        .expect_err("nothing can be written");
     assert_eq!(error.code, Code::NodeCannotHandleRequest);
     assert!(error.message.contains("no space left"), "{error}");
 
@@ -82,15 +79,14 @@ fn a_lone_node_shows_what_was_committed_before_its_disk_was_full() {
 
     full.set(false);
     world.run(600);
-    assert!(world.replies[&kept].result.is_ok(), "it goes on by itself");
+    assert!(world.replies[&kept].is_ok(), "it goes on by itself");
     assert_eq!(world.value("a", "k").as_deref(), Some("new"));
     assert_eq!(world.value("a", "l"), None);
 }
 
 #[test]
 fn who_may_not_lead_any_more_answers_no_linearizable_read() {
-    let mut world = World::three(72, quiet);
-    let leader = world.leader().expect("one leads");
+    let (mut world, leader) = World::led(72, quiet);
     let tx = world.put(&leader, "k", "v");
     world.run(200);
     world.driver(&leader).log().full.set(true);

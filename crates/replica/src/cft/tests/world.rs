@@ -22,8 +22,8 @@ pub use quorate_testbed::notary::HashKeys;
 use quorate_testbed::notary::proves;
 
 use crate::cft::api::{
-    Address, Begin, Command, Config, Input, MemberChange, Notice, Output, PeerRef, Reply, Ticket,
-    TxStatus,
+    Address, Begin, Command, Config, Input, MemberChange, NodeStatus, Notice, Output, PeerRef,
+    Reply, Ticket, TxStatus,
 };
 use crate::cft::driver::OpenError;
 use crate::cft::keys::Keys;
@@ -200,11 +200,6 @@ pub struct Host {
     pub stopped: Option<String>,
 }
 
-#[derive(Clone, Debug)]
-pub struct Done {
-    pub result: Result<Reply, Error>,
-}
-
 /// The state of a node: name, last transaction, committed transaction, digest of the state, root,
 /// last entries.
 type Seen = (String, TxId, TxId, Digest, Digest, Vec<Arc<[u8]>>);
@@ -215,7 +210,7 @@ pub struct World {
     pub network: Network<String, Arc<[u8]>>,
     /// This node takes no turns. Everything that it receives waits, and is one turn afterwards.
     pub paused: Option<String>,
-    pub replies: BTreeMap<Ticket, Done>,
+    pub replies: BTreeMap<Ticket, Result<Reply, Error>>,
     next_ticket: u64,
     /// Every transaction that was reported as final, with its status.
     pub finals: BTreeMap<TxId, TxStatus>,
@@ -249,6 +244,18 @@ pub fn write(ops: Vec<Op>, wait: Wait) -> Command {
     Command::Write { caller: Caller::Local, ops, idempotency: None, wait, session: None }
 }
 
+/// Sets `k` if it has a value, once, under an idempotency key.
+pub fn compare(key: u8, from: &str, to: &str) -> Command {
+    let (expected, value) = (Some(from.as_bytes().into()), Some(to.as_bytes().into()));
+    let op = Op::CompareAndSet { map: "records".into(), key: b"k".to_vec(), expected, value };
+    let (idempotency, wait) = (Some(vec![key]), committed(5_000));
+    Command::Write { caller: Caller::Local, ops: vec![op], idempotency, wait, session: None }
+}
+
+pub fn other_than(leader: &str) -> &'static str {
+    ["a", "b", "c"].into_iter().find(|name| *name != leader).expect("three")
+}
+
 impl World {
     pub fn new(seed: u64) -> Self {
         let now = Time(1_000_000);
@@ -280,11 +287,15 @@ impl World {
     /// A service of three nodes "a", "b" and "c". Node "a" leads.
     pub fn three(seed: u64, settings: fn(&mut Config)) -> Self {
         let mut world = Self::lone(seed, settings);
-        for name in ["b", "c"] {
-            world.join(name, false);
-            world.add(name);
-        }
+        world.grow(["b", "c"]);
         world
+    }
+
+    /// [`Self::three`] and its leader.
+    pub fn led(seed: u64, settings: fn(&mut Config)) -> (Self, String) {
+        let world = Self::three(seed, settings);
+        let leader = world.leader().expect("one leads");
+        (world, leader)
     }
 
     pub fn config(&self, name: &str) -> Config {
@@ -346,9 +357,8 @@ impl World {
         let node = self.id(name);
         self.run(1_000);
         let leader = self.leader().expect("a leader");
-        let ticket = self.command(&leader, Command::Member(MemberChange::Add(node)));
-        self.run(100);
-        self.replies[&ticket].result.as_ref().expect("it is added");
+        self.answer_after(100, &leader, Command::Member(MemberChange::Add(node)))
+            .expect("it is added");
         for _ in 0..100 {
             self.run(100);
             let configurations =
@@ -358,6 +368,20 @@ impl World {
             }
         }
         panic!("{name} has not become a member");
+    }
+
+    /// Makes new nodes members, one after the other.
+    pub fn grow<const N: usize>(&mut self, names: [&str; N]) {
+        for name in names {
+            self.join(name, false);
+            self.add(name);
+        }
+    }
+
+    /// Begins a new service of one node, "r", from this log.
+    pub fn recover(&mut self, log: MemoryLog) {
+        let begin = Begin::Recover { secret: secret(), endorsement: "link".into(), handover: None };
+        self.open("r", HashKeys::founder("r", b"another service key"), log, begin);
     }
 
     pub fn id(&self, name: &str) -> NodeId {
@@ -384,6 +408,11 @@ impl World {
         leaders.max_by_key(|name| self.member(name).map(|m| m.raft_state().view()))
     }
 
+    pub fn await_leader(&mut self, ms: u64) -> String {
+        self.run_until(ms, |world| world.leader().is_some());
+        self.leader().expect("just seen")
+    }
+
     pub fn command(&mut self, name: &str, command: Command) -> Ticket {
         self.next_ticket += 1;
         let ticket = Ticket(self.next_ticket);
@@ -393,11 +422,35 @@ impl World {
         ticket
     }
 
+    /// Lets exactly `ms` pass, by when the command must be answered.
+    pub fn answer_after(&mut self, ms: u64, name: &str, command: Command) -> Result<Reply, Error> {
+        let ticket = self.command(name, command);
+        self.run(ms);
+        self.replies[&ticket].clone()
+    }
+
+    /// Runs only until the command is answered.
+    pub fn answer_within(&mut self, ms: u64, name: &str, command: Command) -> Result<Reply, Error> {
+        let ticket = self.command(name, command);
+        self.run_until(ms, |world| world.replies.contains_key(&ticket));
+        self.replies[&ticket].clone()
+    }
+
+    pub fn written(&self, ticket: Ticket) -> (TxId, TxStatus) {
+        match &self.replies[&ticket] {
+            Ok(Reply::Written { tx, status, .. }) => (*tx, *status),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// Commits a value under the keys "0", "1" and so on.
+    pub fn fill(&mut self, name: &str, keys: u32, value: &str) {
+        (0..keys).for_each(|key| _ = self.put(name, &key.to_string(), value));
+    }
+
     /// Writes a value, and waits until it is committed.
     pub fn put(&mut self, name: &str, key: &str, value: &str) -> TxId {
-        let ticket = self.command(name, write(vec![put(key, value)], committed(5_000)));
-        self.run_until(10_000, |world| world.replies.contains_key(&ticket));
-        match &self.replies[&ticket].result {
+        match &self.answer_within(10_000, name, write(vec![put(key, value)], committed(5_000))) {
             Ok(Reply::Written { tx, status: TxStatus::Committed, .. }) => *tx,
             other => panic!("{key}: {other:?}"),
         }
@@ -416,6 +469,19 @@ impl World {
         let host = self.hosts.remove(name).expect("a host");
         let secret = host.secret.expect("it is part of the service");
         self.open(name, host.keys, host.log, Begin::Resume { secret });
+    }
+
+    pub fn restart(&mut self, name: &str) {
+        self.kill(name);
+        self.resume(name);
+    }
+
+    pub fn kill_all<const N: usize>(&mut self, names: [&str; N]) {
+        names.into_iter().for_each(|name| self.kill(name));
+    }
+
+    pub fn resume_all<const N: usize>(&mut self, names: [&str; N]) {
+        names.into_iter().for_each(|name| self.resume(name));
     }
 
     pub fn isolate(&mut self, name: &str) {
@@ -511,8 +577,7 @@ impl World {
                 Output::Send { to, .. } => panic!("nobody is called {to:?}"),
                 Output::Reply(ticket, result) => {
                     self.note_final(&result);
-                    let done = Done { result };
-                    assert!(self.replies.insert(ticket, done).is_none(), "answered twice");
+                    assert!(self.replies.insert(ticket, result).is_none(), "answered twice");
                 }
                 Output::Notice(Notice::Admitted(admission)) => {
                     let host = self.hosts.get_mut(name).expect("a host");
@@ -558,14 +623,10 @@ impl World {
         self.network.send(from.to_owned(), to, packet);
     }
 
-    /// Checks that all members except the named ones have the same ledger, state and tree, and that
-    /// nothing is in progress.
-    pub fn assert_alike(&self, except: &[&str]) {
+    /// Checks that all members have the same ledger, state and tree, and that nothing is in progress.
+    pub fn assert_alike(&self) {
         let mut first: Option<Seen> = None;
         for name in self.running() {
-            if except.contains(&name.as_str()) {
-                continue;
-            }
             let member = self.member(&name).unwrap_or_else(|| panic!("{name} is a member"));
             assert_eq!(member.stopped(), None, "{name} goes on");
             let state = member.store().committed().digest();
@@ -585,6 +646,17 @@ impl World {
             assert_eq!(tail(&other.5), tail(&entries), "{} and {name}", other.0);
         }
         assert!(first.is_some(), "somebody runs");
+    }
+
+    pub fn assert_alike_after(&mut self, ms: u64) {
+        self.run(ms);
+        self.assert_alike();
+    }
+
+    /// The status of node `of` in the ledger of node `at`.
+    pub fn node_status(&self, at: &str, of: &str) -> Option<NodeStatus> {
+        let nodes = self.driver(at).ledger().nodes().expect("readable");
+        nodes.into_iter().find(|node| node.node_id == self.id(of)).map(|node| node.status)
     }
 
     pub fn role(&self, name: &str) -> Option<Role> {

@@ -23,8 +23,7 @@ fn a_success_ends_the_view_and_is_last() {
     assert_eq!((last_nonce(&world.state), views(&world.state).count()), (1, 2));
     let again = world.result(&bundle);
     assert!(world.plan(&[&[again]]).trxs.is_empty(), "its request is known");
-    let older = world.bundle(1, ChangeResult::Success);
-    let older = world.result(&older);
+    let older = world.change(1, ChangeResult::Success);
     assert!(world.plan(&[&[older]]).trxs.is_empty(), "its nonce is known");
 }
 
@@ -56,8 +55,7 @@ fn failures_only_add_to_the_history() {
     let nonces: Vec<_> = proofs(&world.state).map(|(nonce, _)| nonce).collect();
     assert_eq!(nonces, [0, 2, 3], "in nonce order");
     assert_eq!(views(&world.state).count(), 1);
-    let old = world.bundle(1, ChangeResult::Success);
-    let trx = world.result(&old);
+    let trx = world.change(1, ChangeResult::Success);
     assert!(world.plan(&[&[trx]]).trxs.is_empty(), "a success must be newer than all results");
     let (one, other) =
         (world.bundle(4, ChangeResult::Timeout), world.bundle(4, ChangeResult::Failed));
@@ -183,21 +181,18 @@ fn what_does_not_fit_waits() {
     assert!(planned.writes.len() <= MAX_WRITES && !planned.trxs.is_empty());
 }
 
+fn write(op: i32, key: &str, value: &[u8], expected: Option<&[u8]>) -> MapWrite {
+    let expected = expected.map(<[u8]>::to_vec);
+    MapWrite { map: "m".to_owned(), key: key.into(), op, value: value.to_vec(), expected }
+}
+
 #[test]
 fn map_batches_are_all_or_nothing() {
     let mut world = world();
     let key = member(5);
-    let write = |op: i32, name: &str, value: &[u8], expected: Option<&[u8]>| MapWrite {
-        map: "m".to_owned(),
-        key: name.as_bytes().to_vec(),
-        op,
-        value: value.to_vec(),
-        expected: expected.map(<[u8]>::to_vec),
-    };
     let run = |world: &mut Fixture, entries: Vec<MapWrite>| {
         let batch = MapWriteBatch { entries }.encode_to_vec();
-        let trx = world.trx(&key, TrxType::MapWrite, &batch);
-        world.apply(&[trx]);
+        world.order(&key, TrxType::MapWrite, &batch);
     };
     let get = |world: &Fixture, name: &str| {
         world.state.get("m", name.as_bytes()).map(|value| value.to_vec())
@@ -215,8 +210,7 @@ fn map_batches_are_all_or_nothing() {
 /// A world in a view that a change of the consensus made: its blocks have format 2.
 fn newer_world() -> Fixture {
     let mut world = world();
-    let bundle = world.bundle(1, ChangeResult::Success);
-    let trx = world.result(&bundle);
+    let trx = world.change(1, ChangeResult::Success);
     let planned = world.plan(&[&[trx]]);
     assert_eq!(world.block(&planned).header.format(), Format::FIRST, "the old view's last block");
     world.state.apply(&planned.writes);
@@ -229,19 +223,13 @@ fn newer_world() -> Fixture {
 fn blocks_of_format_2_tell_whose_condition_failed() {
     let mut world = newer_world();
     let key = member(5);
-    let set = |expected: Option<&[u8]>| MapWrite {
-        map: "m".to_owned(),
-        key: b"k".to_vec(),
-        op: 2,
-        value: b"1".to_vec(),
-        expected: expected.map(<[u8]>::to_vec),
-    };
+    let set = |expected| write(2, "k", b"1", expected);
     let put = MapWrite { op: 0, ..set(None) };
     let mut batch = |entries: Vec<MapWrite>, stamp| {
         let batch = MapWriteBatch { entries }.encode_to_vec();
         world.trx_at(&key, TrxType::MapWrite, &batch, stamp)
     };
-    let trxs = [batch(vec![set(None)], NOW), batch(vec![put, set(Some(b"2"))], NOW + 1)];
+    let trxs = [batch(vec![set(None)], NOW), batch(vec![put, set(Some(&b"2"[..]))], NOW + 1)];
     let planned = world.plan(&[&trxs]);
     let failed = TrxResult::ConditionFailed { write: 1 };
     assert_eq!(planned.results, [TrxResult::Done, failed]);

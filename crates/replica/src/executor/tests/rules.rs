@@ -76,8 +76,7 @@ fn trx_4_allow_deny_and_mode() {
             ..ChainConfigItem::default()
         };
         sign_chain_config(&owner, &mut item);
-        let trx = world.trx(&owner, TrxType::ChainConfig, &item.encode_to_vec());
-        world.apply(&[trx]);
+        world.order(&owner, TrxType::ChainConfig, &item.encode_to_vec());
     };
     let rule = |key: &MemberKey, action: ActionType| {
         let rule = ChainSendTrxRuleListItem {
@@ -148,13 +147,11 @@ fn trx_6_payloads_open_and_decode() {
         (TrxType::MapWrite, &key),
     ];
     for (kind, sender) in cases {
-        let trx = world.trx(sender, kind, &[0xff, 0xff, 0xff]);
-        payload_refused(world.admit(&trx));
+        world.bad_payload(sender, kind, &[0xff, 0xff, 0xff]);
     }
     let write = MapWrite { map: "quorate.proofs".to_owned(), ..MapWrite::default() };
     let batch = MapWriteBatch { entries: vec![write] }.encode_to_vec();
-    let trx = world.trx(&key, TrxType::MapWrite, &batch);
-    assert!(payload_refused(world.admit(&trx)).contains("system"));
+    assert!(world.bad_payload(&key, TrxType::MapWrite, &batch).contains("system"));
 }
 
 #[test]
@@ -173,14 +170,12 @@ fn trx_7_announcements_are_by_their_sender() {
     let stolen = world.trx(&bob, TrxType::Announce, &item.encode_to_vec());
     assert!(payload_refused(world.admit(&stolen)).contains("itself"));
     item.signature[3] ^= 1;
-    let forged = world.trx(&alice, TrxType::Announce, &item.encode_to_vec());
-    payload_refused(world.admit(&forged));
+    world.bad_payload(&alice, TrxType::Announce, &item.encode_to_vec());
     world.apply(&[good]);
     assert!(announced_producer(&world.state, &alice.public()).is_some());
     assert!(announced_user(&world.state, &alice.public()).is_none());
     assert_eq!(announced(&world.state, AnnounceType::AsProducer).count(), 2, "and the owner");
-    let gone = world.announcement(&alice, AnnounceType::AsProducer, ActionType::Remove);
-    world.apply(&[gone]);
+    world.announce(&alice, AnnounceType::AsProducer, ActionType::Remove);
     assert!(announced_producer(&world.state, &alice.public()).is_none());
 }
 
@@ -196,22 +191,22 @@ fn trx_7_settings_are_signed_by_the_owner() {
         ..AppConfigItem::default()
     };
     assert!(sign_app_config(&owner, &mut item));
-    let good = world.trx(&owner, TrxType::AppConfig, &item.encode_to_vec());
-    world.apply(&[good]);
+    world.order(&owner, TrxType::AppConfig, &item.encode_to_vec());
     assert_eq!(app_config(&world.state).next().expect("set").value, "red");
     let mut forged = item.clone();
     forged.value = "blue".to_owned();
-    let trx = world.trx(&owner, TrxType::AppConfig, &forged.encode_to_vec());
-    assert!(payload_refused(world.admit(&trx)).contains("signature"));
+    assert!(
+        world
+            .bad_payload(&owner, TrxType::AppConfig, &forged.encode_to_vec())
+            .contains("signature")
+    );
     let mut foreign = item.clone();
     foreign.group_id = Uuid::nil().to_string();
     sign_app_config(&owner, &mut foreign);
-    let trx = world.trx(&owner, TrxType::AppConfig, &foreign.encode_to_vec());
-    payload_refused(world.admit(&trx));
+    world.bad_payload(&owner, TrxType::AppConfig, &foreign.encode_to_vec());
     item.action = ActionType::Remove as i32;
     sign_app_config(&owner, &mut item);
-    let trx = world.trx(&owner, TrxType::AppConfig, &item.encode_to_vec());
-    world.apply(&[trx]);
+    world.order(&owner, TrxType::AppConfig, &item.encode_to_vec());
     assert_eq!(app_config(&world.state).count(), 0);
     let mode = |kind: TrxType| SetTrxAuthModeItem { r#type: kind as i32, mode: 0 };
     for kind in [TrxType::Consensus, TrxType::AppConfig] {
@@ -221,8 +216,10 @@ fn trx_7_settings_are_signed_by_the_owner() {
             ..ChainConfigItem::default()
         };
         sign_chain_config(&owner, &mut item);
-        let trx = world.trx(&owner, TrxType::ChainConfig, &item.encode_to_vec());
-        assert_eq!(payload_refused(world.admit(&trx)), "this trx type can not be configured");
+        assert_eq!(
+            world.bad_payload(&owner, TrxType::ChainConfig, &item.encode_to_vec()),
+            "this trx type can not be configured"
+        );
     }
     let mut item = ChainConfigItem {
         group_id: group,
@@ -234,6 +231,9 @@ fn trx_7_settings_are_signed_by_the_owner() {
     let trx = world.trx(&owner, TrxType::ChainConfig, &item.encode_to_vec());
     assert!(world.admit(&trx).is_ok(), "quorum sets the time after signing");
     item.data = mode(TrxType::Announce).encode_to_vec();
-    let trx = world.trx(&owner, TrxType::ChainConfig, &item.encode_to_vec());
-    assert!(payload_refused(world.admit(&trx)).contains("signature"));
+    assert!(
+        world
+            .bad_payload(&owner, TrxType::ChainConfig, &item.encode_to_vec())
+            .contains("signature")
+    );
 }

@@ -54,8 +54,7 @@ fn only_the_owner_changes_users_and_only_in_private_groups() {
     assert!(refusal.to_string().ends_with("Group is not private"), "{refusal}");
 
     let mut world = private();
-    let announce = world.announcement(&alice, AnnounceType::AsUser, ActionType::Add);
-    world.apply(&[announce]);
+    world.announce(&alice, AnnounceType::AsUser, ActionType::Add);
     for sender in [&alice, &bob] {
         let trx = change(&mut world, sender, &alice, ActionType::Add);
         assert_eq!(refused_everywhere(&world, &trx), Refusal::NotOwner);
@@ -99,8 +98,7 @@ fn posts_of_private_groups_are_age_files_of_permitted_senders() {
         ..ChainConfigItem::default()
     };
     sign_chain_config(&owner, &mut deny);
-    let deny = world.trx(&owner, TrxType::ChainConfig, &deny.encode_to_vec());
-    world.apply(&[deny]);
+    world.order(&owner, TrxType::ChainConfig, &deny.encode_to_vec());
     assert_eq!(refused_everywhere(&world, &good), Refusal::Forbidden("POST"));
 }
 
@@ -112,8 +110,7 @@ fn a_change_that_has_become_impossible_is_ordered_and_changes_nothing() {
     let may = |world: &Fixture, action| users::admit(&world.ground(), &item(world, &alice, action));
     assert_eq!(may(&world, ActionType::Add), Err(UserError::NotAnnounced(key)));
     assert_eq!(may(&world, ActionType::Remove), Err(UserError::NotApproved(key)));
-    let announce = world.announcement(&alice, AnnounceType::AsUser, ActionType::Add);
-    world.apply(&[announce]);
+    world.announce(&alice, AnnounceType::AsUser, ActionType::Add);
     assert_eq!(may(&world, ActionType::Add), Ok(()));
 
     let withdraw = world.announcement(&alice, AnnounceType::AsUser, ActionType::Remove);
@@ -131,8 +128,7 @@ fn a_change_that_has_become_impossible_is_ordered_and_changes_nothing() {
 fn the_number_of_users_is_limited() {
     let mut world = private();
     let (owner, alice) = (world.owner().clone(), member(5));
-    let announce = world.announcement(&alice, AnnounceType::AsUser, ActionType::Add);
-    world.apply(&[announce]);
+    world.announce(&alice, AnnounceType::AsUser, ActionType::Add);
     let mut others = WriteSet::new();
     for n in 0..MAX_USERS {
         others.put(layout::USERS, n.to_be_bytes(), Vec::<u8>::new()).expect("short");
@@ -157,8 +153,7 @@ fn an_announcement_without_an_encryption_key_is_not_approved() {
         memo: String::new(),
     };
     let announced = announce::build(&alice, world.descriptor().id, &announcement);
-    let trx = world.trx(&alice, TrxType::Announce, &announced.encode_to_vec());
-    world.apply(&[trx]);
+    world.order(&alice, TrxType::Announce, &announced.encode_to_vec());
     let add = item(&world, &alice, ActionType::Add);
     let refused = users::admit(&world.ground(), &add);
     assert_eq!(refused, Err(UserError::NoEncryptionKey(alice.public())));

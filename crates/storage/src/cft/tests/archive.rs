@@ -35,12 +35,10 @@ fn ledger() -> Vec<LogRecord> {
     entries.collect()
 }
 
-/// A directory with the first two chunks of [`ledger`], and all its entries.
-fn archived() -> (MemDisk, Vec<Arc<[u8]>>) {
-    let (disk, mut archive) = (MemDisk::default(), MemDisk::default());
-    let (mut log, _) = open(&disk, 1).expect("new");
-    for record in ledger() {
-        let LogRecord::Append(Entry { seqno, .. }) = record else { unreachable!("an append") };
+/// Commits these entries, and copies the first two chunks: the log's disk, the archive, the log.
+fn with_archive(records: Vec<LogRecord>) -> (MemDisk, MemDisk, CftLog<MemDisk>) {
+    let ((disk, mut log), mut archive) = (new_log(), MemDisk::default());
+    for (seqno, record) in (1..).zip(records) {
         log.append(&[record]).expect("appended");
         log.note_commit(seqno);
     }
@@ -48,6 +46,12 @@ fn archived() -> (MemDisk, Vec<Arc<[u8]>>) {
     for name in ["ledger_1-4.committed", "ledger_5-8.committed"] {
         archive.write(name, 0, &disk.files()[&format!("ledger/{name}")]).expect("room");
     }
+    (disk, archive, log)
+}
+
+/// A directory with the first two chunks of [`ledger`], and all its entries.
+fn archived() -> (MemDisk, Vec<Arc<[u8]>>) {
+    let (_, archive, log) = with_archive(ledger());
     (archive, log.entries(1..=12, usize::MAX).expect("reads"))
 }
 
@@ -62,18 +66,8 @@ fn after_8(archive: &MemDisk) -> CftLog<MemDisk> {
 /// A log of 12 entries in chunks of 4, all in the files and committed; its first two chunks are in
 /// the archive too.
 fn written() -> (MemDisk, MemDisk) {
-    let (disk, mut archive) = (MemDisk::default(), MemDisk::default());
-    let (mut log, _) = open(&disk, 1).expect("new");
-    for seqno in 1..=12 {
-        let ends = u8::from(seqno % 4 == 0);
-        log.append(&[framed(seqno, 1, ends, SIZE)]).expect("appended");
-        log.note_commit(seqno);
-    }
-    log.checkpoint().expect("the files are durable");
-    for name in ["ledger_1-4.committed", "ledger_5-8.committed"] {
-        let bytes = disk.files().remove(&format!("ledger/{name}")).expect("committed");
-        archive.write(name, 0, &bytes).expect("room");
-    }
+    let records = (1..=12).map(|seqno| framed(seqno, 1, u8::from(seqno % 4 == 0), SIZE));
+    let (disk, archive, _) = with_archive(records.collect());
     (disk, archive)
 }
 
@@ -229,8 +223,7 @@ fn a_log_that_is_shorter_than_the_archive_is_told_so() {
         opened.expect("opens").1.beyond
     };
     assert_eq!(beyond(&MemDisk::default(), &archive), Some((1, 8)));
-    let disk = MemDisk::default();
-    let (mut log, _) = open(&disk, 1).expect("new");
+    let (disk, mut log) = new_log();
     log.append(&ledger()[..6]).expect("appended");
     drop(log);
     assert_eq!(beyond(&disk, &archive), Some((1, 8)));

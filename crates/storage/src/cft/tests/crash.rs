@@ -39,16 +39,15 @@ fn history() -> Vec<Act> {
     ]
 }
 
-fn finished() -> (Model, u64) {
-    let (mut model, mut calls) = (Model::default(), 0);
+fn finished() -> Model {
+    let mut model = Model::default();
     for act in history() {
-        calls += 1;
         match act {
             Act::Append(records) => model = model.after(&records),
             Act::Commit(commit) => model.commit = commit,
         }
     }
-    (model, calls)
+    model
 }
 
 /// Runs the history from act `from` on; the first act that failed.
@@ -72,8 +71,7 @@ fn run(log: &mut CftLog<MemDisk>, model: &mut Model, from: usize) -> Option<usiz
 }
 
 fn changes_of_history() -> u64 {
-    let disk = MemDisk::default();
-    let (mut log, _) = open(&disk, 1).expect("opens");
+    let (disk, mut log) = new_log();
     assert_eq!(run(&mut log, &mut Model::default(), 0), None);
     assert!(log.stats().checkpoints >= 1, "the history has a checkpoint: {:?}", log.stats());
     disk.changes()
@@ -120,7 +118,7 @@ fn crash_at(call: u64, again: Option<u64>, seed: u64) {
     if let Some(next) = next {
         assert_eq!(run(&mut log, &mut model, next), None, "{context}");
     }
-    let (expected, _) = finished();
+    let expected = finished();
     log.append(&[vote(expected.view, "a")]).expect("a good disk");
     assert_eq!(ledger(&disk), expected.files(40), "{context}");
 }
@@ -159,7 +157,7 @@ fn what_failed_is_appended_again() {
             assert!(model.reads_as(&log), "{fault:?} at {call}");
             // A disk that becomes full after the last write.
             disk.no_fault();
-            let (expected, _) = finished();
+            let expected = finished();
             log.append(&[vote(expected.view, "a")]).expect("a good disk");
             assert_eq!(ledger(&disk), expected.files(40), "{fault:?} at {call}");
             disk.crash(&mut rng(call));
@@ -171,8 +169,7 @@ fn what_failed_is_appended_again() {
 
 #[test]
 fn a_full_disk_stops_the_chunk_files_first_and_then_appends() {
-    let disk = MemDisk::default();
-    let (mut log, _) = open(&disk, 1).expect("opens");
+    let (disk, mut log) = new_log();
     let mut model = Model::default();
     let mut refused = 0;
     for seqno in 1..=400 {

@@ -7,8 +7,7 @@ use crate::disk::SECTOR;
 use crate::error::Corruption;
 
 fn filled() -> (MemDisk, Model) {
-    let disk = MemDisk::default();
-    let (mut log, _) = open(&disk, 1).expect("opens");
+    let (disk, mut log) = new_log();
     let mut model = Model::default();
     let mut append = |log: &mut CftLog<MemDisk>, records: &[LogRecord]| {
         log.append(records).expect("appends");
@@ -167,11 +166,8 @@ fn the_open_chunk_is_written_again_from_the_journal() {
 /// Others read the table from the file, so it must be correct there and not only in memory.
 #[test]
 fn the_table_of_the_last_chunk_is_made_again() {
-    let disk = MemDisk::default();
-    let (mut log, _) = open(&disk, 1).expect("opens");
-    let records: Vec<_> =
-        (1..=6).map(|seqno| framed(seqno, 2, u8::from(seqno % 3 == 0), 40)).collect();
-    log.append(&records).expect("appends");
+    let (disk, mut log) = new_log();
+    log.append(&in_chunks(6, 3, 40)).expect("appends");
     drop(log);
     // With a checkpoint, so the journal has no entry any more.
     let (log, _) = open(&disk, 2).expect("opens");
@@ -190,11 +186,8 @@ fn the_table_of_the_last_chunk_is_made_again() {
 #[test]
 fn a_flipped_flag_of_the_last_entry_before_a_checkpoint_is_refused() {
     for (count, flip, what) in [(10, 1, "ends no chunk"), (12, 1, "ends one")] {
-        let disk = MemDisk::default();
-        let (mut log, _) = open(&disk, 1).expect("opens");
-        let records: Vec<_> =
-            (1..=count).map(|seqno| framed(seqno, 2, u8::from(seqno % 5 == 0), 60)).collect();
-        log.append(&records).expect("appends");
+        let (disk, mut log) = new_log();
+        log.append(&in_chunks(count, 5, 60)).expect("appends");
         drop(log);
         // Opening makes a checkpoint: from here on the chunk files alone have the entries.
         drop(open(&disk, 2).expect("opens"));
@@ -211,8 +204,7 @@ fn a_flipped_flag_of_the_last_entry_before_a_checkpoint_is_refused() {
 
 /// A log with chunks that are committed, complete and open, of which little is in memory.
 fn in_files() -> (MemDisk, Model, CftLog<MemDisk>) {
-    let disk = MemDisk::default();
-    let (mut log, _) = open(&disk, 1).expect("opens");
+    let (disk, mut log) = new_log();
     let mut model = Model::default();
     for seqno in 1..=60 {
         let record = [framed(seqno, 2, u8::from(seqno % 7 == 0), 60)];

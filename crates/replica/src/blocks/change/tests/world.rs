@@ -113,6 +113,22 @@ quorate_testbed::deref_to!(World<G: Scheme>, network: Network<usize, ChangeMessa
 pub const TICK: u64 = 1_000;
 pub const COUNT: u64 = 10;
 
+/// The context of a node. A method would borrow the node's change and generator, too.
+macro_rules! context {
+    ($world:ident, $node:ident) => {
+        ChangeContext {
+            group: $world.group,
+            descriptor: &$world.descriptor,
+            member: &$node.key,
+            encrypt: &$node.encrypt,
+            state: &$node.state,
+            last_nonce: $node.last_nonce,
+            format: Format::FIRST,
+            knows: $node.knows,
+        }
+    };
+}
+
 impl<G: Scheme> World<G> {
     /// `size` members, all announced; 0 is the owner.
     pub fn new(seed: u64, size: usize) -> Self {
@@ -193,16 +209,7 @@ impl<G: Scheme> World<G> {
     /// The context of a node's change.
     pub fn ctx(&self, index: usize) -> ChangeContext<'_> {
         let node = &self.nodes[index];
-        ChangeContext {
-            group: self.group,
-            descriptor: &self.descriptor,
-            member: &node.key,
-            encrypt: &node.encrypt,
-            state: &node.state,
-            last_nonce: node.last_nonce,
-            format: Format::FIRST,
-            knows: node.knows,
-        }
+        context!(self, node)
     }
 
     /// Makes one call of a node's change: first its records are durable, then its outputs are sent,
@@ -212,19 +219,11 @@ impl<G: Scheme> World<G> {
         index: usize,
         call: impl FnOnce(&mut Change<G>, &mut Env, &ChangeContext<'_>) -> (T, ChangeStep),
     ) -> (T, StepResult) {
-        let (group, now) = (self.group, self.now);
+        let now = self.now;
         let node = &mut self.nodes[index];
         node.env.now = now;
-        let ctx = ChangeContext {
-            group,
-            descriptor: &self.descriptor,
-            member: node.false_key.as_ref().unwrap_or(&node.key),
-            encrypt: &node.encrypt,
-            state: &node.state,
-            last_nonce: node.last_nonce,
-            format: Format::FIRST,
-            knows: node.knows,
-        };
+        let member = node.false_key.as_ref().unwrap_or(&node.key);
+        let ctx = ChangeContext { member, ..context!(self, node) };
         let change = node.change.as_mut().expect("the node is up");
         let (value, step) = call(change, &mut node.env, &ctx);
         (value, self.dispatch(index, step))
@@ -316,19 +315,10 @@ impl<G: Scheme> World<G> {
 
     /// Starts the node from its disk alone.
     pub fn restart(&mut self, index: usize) {
-        let (group, now) = (self.group, self.now);
+        let now = self.now;
         let node = &mut self.nodes[index];
         node.env.now = now;
-        let ctx = ChangeContext {
-            group,
-            descriptor: &self.descriptor,
-            member: &node.key,
-            encrypt: &node.encrypt,
-            state: &node.state,
-            last_nonce: node.last_nonce,
-            format: Format::FIRST,
-            knows: node.knows,
-        };
+        let ctx = context!(self, node);
         let (notes, secrets) = (node.disk.notes(), node.disk.secrets.clone());
         let (change, step) = Change::restore(&mut node.env, &ctx, notes, &secrets);
         node.change = Some(change);
@@ -434,6 +424,21 @@ impl<G: Scheme> World<G> {
         }
         let last = self.trace.len().saturating_sub(50);
         panic!("still busy:\n{}", self.trace[last..].join("\n"));
+    }
+
+    pub fn run_while(&mut self, waits: impl Fn(&Self) -> bool) {
+        while waits(self) {
+            assert!(self.turn(), "nothing more happens");
+        }
+    }
+
+    /// Runs a whole change to these members.
+    pub fn complete(&mut self, producers: &[usize]) -> ChangeResult {
+        let (promised, req_id) = self.start(producers).expect("started");
+        self.run();
+        let (trx_id, result) = self.result(&req_id).expect("a result");
+        assert_eq!(trx_id == promised, result == ChangeResult::Success, "the promised id");
+        result
     }
 
     /// The result that the ledger has for a request.

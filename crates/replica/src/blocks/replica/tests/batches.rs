@@ -65,8 +65,10 @@ fn trxs_of_a_batch_are_ordered_and_proved_one_by_one() {
 fn older_formats_take_no_batch_signature() {
     let mut net = led_in(Format::WITH_NEXT_VIEW, 5, 4, 71);
     let trxs = signed_together(&net, 4, 2);
-    let ticket = net.command(4, Command::SubmitChecked(trxs[0].clone()));
-    assert!(matches!(net.reply(4, ticket), Err(CommandError::Invalid(_))));
+    assert!(matches!(
+        net.ask(4, Command::SubmitChecked(trxs[0].clone())),
+        Err(CommandError::Invalid(_))
+    ));
     let packet = wire::encode_checked(&net.nodes[0].config.descriptor.id, &trxs);
     net.deliver(4, LEADER, packet.bytes());
     assert_eq!(net.nodes[LEADER].driver().status().pool, 0);

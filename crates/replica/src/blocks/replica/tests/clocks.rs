@@ -2,10 +2,9 @@
 
 use quorate_consensus::core::Time;
 use quorate_ledger::proto::Trx;
-use quorate_ledger::trx::{self, TrxType};
 
 use super::{ordered, post_all, texts};
-use crate::blocks::api::{Command, CommandError, Reply};
+use crate::blocks::api::{Command, CommandError};
 use crate::testing::Net;
 
 const HOUR: i64 = 3_600_000;
@@ -31,14 +30,12 @@ fn sent(net: &Net, id: &quorate_ledger::ids::TrxId) -> Trx {
 fn members_whose_clocks_are_a_day_wrong_can_post() {
     for ahead in [-DAY, -45_000, 600_000, DAY] {
         let mut net = Net::with_committee(5, 4, 40);
-        let first = post_all(&mut net, 0, 0..1);
-        ordered(&mut net, &first);
+        net.order_posts(0, 0..1);
         // After idle days, the time of the last block says nothing about the present time.
         skip(&mut net, 5 * DAY);
         set_clock(&mut net, 4, ahead);
         let start = net.now;
-        let posts = post_all(&mut net, 4, 1..4);
-        ordered(&mut net, &posts);
+        net.order_posts(4, 1..4);
         assert!(net.now.0 < start.0 + 2_000, "at once, not when it is sent again ({ahead})");
         assert_eq!(net.nodes[1].posts(), texts(0..4));
     }
@@ -49,12 +46,10 @@ fn a_producer_whose_clock_is_a_day_wrong_is_one_of_four() {
     for ahead in [-DAY, DAY] {
         let mut net = Net::with_committee(5, 4, 41);
         set_clock(&mut net, 1, ahead);
-        let posts = post_all(&mut net, 4, 0..3);
-        ordered(&mut net, &posts);
+        net.order_posts(4, 0..3);
         // With node 3 down, the group has no quorum without node 1.
         net.kill(3);
-        let more = post_all(&mut net, 1, 3..6);
-        ordered(&mut net, &more);
+        net.order_posts(1, 3..6);
         let time = net.nodes[0].committed.last().expect("a block").1.header.timestamp;
         let now = i64::try_from(net.now.0).expect("fits") * 1_000_000;
         assert!((now - time).abs() < 60_000_000_000, "the others say what time it is");
@@ -67,8 +62,7 @@ fn a_group_goes_on_after_its_producer_was_ahead_for_a_while() {
         let mut net = Net::new(2, 42);
         set_clock(&mut net, 0, ahead);
         net.run_until("ready", |net| net.nodes.iter().all(|node| node.driver().status().ready));
-        let first = post_all(&mut net, 0, 0..1);
-        ordered(&mut net, &first);
+        net.order_posts(0, 0..1);
         // The member restarts with the right time.
         set_clock(&mut net, 0, 0);
         let start = net.now;
@@ -82,10 +76,8 @@ fn a_group_goes_on_after_its_producer_was_ahead_for_a_while() {
 fn a_reply_is_never_older_than_what_it_replies_to() {
     let mut net = Net::with_committee(2, 1, 43);
     set_clock(&mut net, 1, -DAY);
-    let question = post_all(&mut net, 0, 0..1);
-    ordered(&mut net, &question);
-    let answer = post_all(&mut net, 1, 1..2);
-    ordered(&mut net, &answer);
+    let question = net.order_posts(0, 0..1);
+    let answer = net.order_posts(1, 1..2);
     assert!(sent(&net, &answer[0]).time_stamp >= sent(&net, &question[0]).time_stamp);
 }
 
@@ -112,14 +104,9 @@ fn a_trx_that_waits_for_days_is_signed_again() {
 #[test]
 fn a_clients_trx_that_has_expired_is_refused_at_once() {
     let mut net = Net::new(1, 45);
-    let node = &net.nodes[0];
-    let (group, key) = (node.config.descriptor.clone(), crate::testing::member(9));
     let now = i64::try_from(net.now.0).expect("fits") * 1_000_000;
-    let mut rng = crate::testing::env(9, net.now).rng;
-    let data = trx::encrypt_payload(&group.cipher_key, &mut rng, b"{}");
     let id = quorate_ledger::ids::TrxId(uuid::Uuid::from_u128(0x8000_4000_8000_0000_0000_0098));
-    let old = trx::build(&key, group.id, TrxType::Post, data, id, now - 60_000_000_000, now - 1);
-    let ticket = net.command(0, Command::SubmitSigned(Box::new(old)));
-    let refused: Result<Reply, CommandError> = net.reply(0, ticket);
+    let old = net.foreign_post(id, now - 60_000_000_000, now - 1);
+    let refused = net.ask(0, Command::SubmitSigned(Box::new(old)));
     assert!(matches!(refused, Err(CommandError::Invalid(why)) if why.contains("expired")));
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use quorate_ledger::format::Format;
 use quorate_ledger::proto::{
-    ActionType, Admission, ChainConfigItem, ChainConfigType, ChainSendTrxRuleListItem,
-    CommitteeAction, CommitteeItem,
+    ActionType, Admission, ChainConfigType, ChainSendTrxRuleListItem, CommitteeAction,
+    CommitteeItem,
 };
 use quorate_ledger::view::{Link, Protocol, View};
 
@@ -41,9 +41,7 @@ pub(super) fn led_in(format: Format, size: usize, n: usize, seed: u64) -> Net {
     for index in 1..size {
         net.announce(index, AnnounceType::AsProducer);
     }
-    net.run_until("announced", |net| {
-        matches!(net.nodes[0].ledger().announced(AnnounceType::AsProducer), Ok(all) if all.len() == size)
-    });
+    net.await_candidates(size);
     net.change_to((0..n).collect(), 1, Some(Protocol::Bft));
     in_view(&mut net, 1);
     net
@@ -51,18 +49,11 @@ pub(super) fn led_in(format: Format, size: usize, n: usize, seed: u64) -> Net {
 
 /// Runs until all running nodes are in this view.
 fn in_view(net: &mut Net, number: u64) {
-    net.run_until("the next view is in force", |net| {
-        let running = net.nodes.iter().filter(|node| node.driver.is_some());
-        running
-            .into_iter()
-            .all(|node| node.driver().replica().view().is_some_and(|view| view.number.0 == number))
-    });
+    net.await_view("the next view is in force", |view| view.number.0 == number);
 }
 
-fn say(net: &mut Net, index: usize, item: &CommitteeItem) -> Result<Reply, CommandError> {
-    let payload = item.encode_to_vec();
-    let ticket = net.command(index, Command::Submit { kind: TrxType::Committee, payload });
-    net.reply(index, ticket)
+fn say(net: &mut Net, index: usize, item: &CommitteeItem) -> Result<TrxId, CommandError> {
+    net.submit(index, TrxType::Committee, item.encode_to_vec())
 }
 
 fn about(net: &Net, action: CommitteeAction, member: usize) -> CommitteeItem {
@@ -75,17 +66,14 @@ fn about(net: &Net, action: CommitteeAction, member: usize) -> CommitteeItem {
 fn vote(net: &mut Net, voters: &[usize], item: &CommitteeItem) {
     let enough = voters.len() - (voters.len() - 1) / 3;
     for voter in &voters[..enough] {
-        let Reply::Accepted { trx_id } = say(net, *voter, item).expect("a vote") else {
-            panic!("a trx")
-        };
+        let trx_id = say(net, *voter, item).expect("a vote");
         net.run_until("the vote is ordered", |net| net.everywhere(&trx_id));
     }
 }
 
-fn still_orders(net: &mut Net, number: u32) {
-    let posts = post_all(net, 0, number..number + 3);
-    net.run_until("ordered", |net| posts.iter().all(|id| net.everywhere(id)));
-    net.assert_agreement();
+fn vote_on(net: &mut Net, voters: &[usize], action: CommitteeAction, member: usize) {
+    let item = about(net, action, member);
+    vote(net, voters, &item);
 }
 
 /// Checks that the views verify offline, and that no node has a key of an old view.
@@ -107,23 +95,21 @@ fn a_group_of_one_grows_by_votes_and_shrinks_again() {
     for next in 1..5 {
         let voters = committee(&net);
         let number = view(&net, 0).number.0;
-        let add = about(&net, CommitteeAction::Add, next);
-        vote(&mut net, &voters, &add);
+        vote_on(&mut net, &voters, CommitteeAction::Add, next);
         if next < 4 {
             in_view(&mut net, number + 1);
             assert_eq!(committee(&net), (0..=next).collect::<Vec<_>>());
         }
-        still_orders(&mut net, 10 * next as u32);
+        net.order_posts(0, 10 * next as u32..10 * next as u32 + 3);
     }
     // Five members still tolerate one fault: the fifth waits for its turn.
     assert_eq!((committee(&net), roster(&net, 2).members.len()), (vec![0, 1, 2, 3], 5));
     is_sound(&net, 3);
     // A member leaves, and the one that has waited takes its place.
-    let leave = about(&net, CommitteeAction::Remove, 3);
-    vote(&mut net, &[3], &leave);
+    vote_on(&mut net, &[3], CommitteeAction::Remove, 3);
     in_view(&mut net, 5);
     assert_eq!(committee(&net), [0, 1, 2, 4]);
-    still_orders(&mut net, 60);
+    net.order_posts(0, 60..63);
     is_sound(&net, 4);
 }
 
@@ -140,7 +126,7 @@ fn too_few_votes_exclude_nobody() {
     vote(&mut net, &[1, 2], &exclude);
     in_view(&mut net, 2);
     assert_eq!(committee(&net), [0, 1, 2]);
-    still_orders(&mut net, 0);
+    net.order_posts(0, 0..3);
     // It is no producer any more, so it has no vote.
     let back = about(&net, CommitteeAction::Add, 3);
     assert!(say(&mut net, 3, &back).is_err());
@@ -150,8 +136,7 @@ fn too_few_votes_exclude_nobody() {
 fn a_member_that_names_no_key_is_passed_over() {
     let mut net = led(6, 4, 63);
     for next in 4..6 {
-        let add = about(&net, CommitteeAction::Add, next);
-        vote(&mut net, &[0, 1, 2], &add);
+        vote_on(&mut net, &[0, 1, 2], CommitteeAction::Add, next);
     }
     // Members 4 and 5 are down when the ledger elects them.
     (4..6).for_each(|node| net.kill(node));
@@ -168,15 +153,14 @@ fn a_member_that_names_no_key_is_passed_over() {
     }
     in_view(&mut net, number + 1);
     assert_eq!(committee(&net), [0, 1, 2, 3]);
-    still_orders(&mut net, 0);
+    net.order_posts(0, 0..3);
 }
 
 #[test]
 fn committees_change_by_themselves_while_clients_post() {
     let mut net = led(6, 4, 64);
     for next in 4..6 {
-        let add = about(&net, CommitteeAction::Add, next);
-        vote(&mut net, &[0, 1, 2], &add);
+        vote_on(&mut net, &[0, 1, 2], CommitteeAction::Add, next);
     }
     let settings = item(&view(&net, 0), CommitteeAction::Settings);
     vote(&mut net, &[0, 1, 2], &CommitteeItem { rotate_after: 5, ..settings });
@@ -201,8 +185,7 @@ fn committees_change_by_themselves_while_clients_post() {
 fn a_group_that_leaves_the_protocol_forgets_the_deadline_of_its_next_committee() {
     let election = |seed| {
         let mut net = led(5, 4, seed);
-        let add = about(&net, CommitteeAction::Add, 4);
-        vote(&mut net, &[0, 1, 2], &add);
+        vote_on(&mut net, &[0, 1, 2], CommitteeAction::Add, 4);
         net.kill(3);
         net.kill(4);
         let rotate = item(&view(&net, 0), CommitteeAction::Rotate);
@@ -244,7 +227,7 @@ fn the_settings_say_who_lets_a_member_in() {
     // The owner can still change everything.
     net.change_to(vec![0, 4, 5], 1, Some(Protocol::Poa));
     in_view(&mut net, 2);
-    still_orders(&mut net, 0);
+    net.order_posts(0, 0..3);
     let exclude = about(&net, CommitteeAction::Remove, 4);
     assert!(say(&mut net, 0, &exclude).is_err(), "in poa the owner alone changes the committee");
 }
@@ -265,16 +248,7 @@ fn members_on_the_allow_list_add_themselves() {
         pubkey: net.nodes[4].key().to_string(),
         r#type: vec![TrxType::Committee as i32],
     };
-    let mut allowed = ChainConfigItem {
-        group_id: net.nodes[0].config.descriptor.id.to_string(),
-        r#type: ChainConfigType::UpdAlwList as i32,
-        data: rule.encode_to_vec(),
-        ..ChainConfigItem::default()
-    };
-    crate::executor::sign_chain_config(&net.nodes[0].config.member, &mut allowed);
-    let payload = allowed.encode_to_vec();
-    let ticket = net.command(0, Command::Submit { kind: TrxType::ChainConfig, payload });
-    let Ok(Reply::Accepted { trx_id }) = net.reply(0, ticket) else { panic!("refused") };
+    let trx_id = refusal::set(&mut net, ChainConfigType::UpdAlwList, rule.encode_to_vec());
     net.run_until("allowed", |net| net.everywhere(&trx_id));
     vote(&mut net, &[4], &add);
     assert_eq!(roster(&net, 0).members.len(), 5);
@@ -285,8 +259,7 @@ fn an_election_that_lacks_members_makes_no_blocks_and_ends_when_they_are_back() 
     for size in [4, 5] {
         let mut net = led(size, 4, 68);
         if size == 5 {
-            let add = about(&net, CommitteeAction::Add, 4);
-            vote(&mut net, &[0, 1, 2], &add);
+            vote_on(&mut net, &[0, 1, 2], CommitteeAction::Add, 4);
         }
         (3..size).for_each(|node| net.kill(node));
         let rotate = item(&view(&net, 0), CommitteeAction::Rotate);
@@ -334,11 +307,9 @@ fn a_change_by_the_owner_keeps_what_it_does_not_name() {
     in_view(&mut net, 3);
     expected.members.remove(&net.nodes[3].key());
     expected.members.insert(net.nodes[5].key(), 1);
-    net.kill(4);
-    net.nodes[4].journal.drop_snapshot();
-    net.start(4);
+    net.restart_without_snapshot(4);
     assert_eq!(roster(&net, 4), expected);
-    still_orders(&mut net, 0);
+    net.order_posts(0, 0..3);
 }
 
 #[test]
@@ -373,8 +344,7 @@ fn producers_call_off_an_election_and_the_next_rotation_counts_from_then() {
     net.run_for(30_000);
     assert_eq!((roster(&net, 3).elected, view(&net, 3).number.0), (None, 1));
     for _ in 0..2 {
-        let post = net.post(0, "{}");
-        ordered(&mut net, &[post]);
+        net.order_post(0, "{}");
     }
     in_view(&mut net, 2);
     is_sound(&net, 1);
@@ -384,8 +354,7 @@ fn producers_call_off_an_election_and_the_next_rotation_counts_from_then() {
 fn producers_cannot_call_off_the_election_by_which_a_member_leaves() {
     let mut net = led(4, 4, 72);
     net.kill(3);
-    let leave = about(&net, CommitteeAction::Remove, 2);
-    vote(&mut net, &[2], &leave);
+    vote_on(&mut net, &[2], CommitteeAction::Remove, 2);
     let cancel = item(&view(&net, 0), CommitteeAction::Cancel);
     assert!(
         say(&mut net, 0, &cancel).expect_err("needed").to_string().contains("no member any more")

@@ -14,14 +14,6 @@ use crate::testing::member;
 /// The node that is no producer.
 const USER: usize = 4;
 
-fn accepted(net: &mut Net, index: usize, command: Command) -> TrxId {
-    let ticket = net.command(index, command);
-    match net.reply(index, ticket) {
-        Ok(Reply::Accepted { trx_id }) => trx_id,
-        other => panic!("{other:?}"),
-    }
-}
-
 fn transfer(net: &mut Net, from: usize, action: ParallelAction, to: usize) -> TrxId {
     let item = ParallelItem {
         group_id: net.nodes[0].config.descriptor.id.to_string(),
@@ -31,7 +23,7 @@ fn transfer(net: &mut Net, from: usize, action: ParallelAction, to: usize) -> Tr
         amount: 10,
         ..ParallelItem::default()
     };
-    accepted(net, from, Command::Submit { kind: TrxType::Parallel, payload: item.encode_to_vec() })
+    net.submit(from, TrxType::Parallel, item.encode_to_vec()).expect("accepted")
 }
 
 fn fund(net: &mut Net, index: usize) {
@@ -49,12 +41,6 @@ fn dropped(net: &Net, index: usize, id: TrxId) -> Option<Arc<Dropped>> {
 
 fn waiting(net: &Net, index: usize, id: TrxId) -> Trx {
     net.nodes[index].driver().replica().pool.get(&id).expect("it waits").trx.clone()
-}
-
-fn gossip(net: &mut Net, to: usize, trx: &Trx) {
-    let packet =
-        wire::encode_trxs(&net.nodes[0].config.descriptor.id, &[trx.encode_to_vec().into()]);
-    net.deliver(USER, to, packet.bytes());
 }
 
 fn deny_posts(net: &mut Net, action: ActionType) {
@@ -106,11 +92,9 @@ fn blocks_hold_a_hundred_payments_without_cover_with_the_reason_and_for_good() {
     assert_eq!(all.iter().filter(|id| result(&net, USER, **id) == refused).count(), 100);
     assert!(all.iter().all(|id| dropped(&net, USER, *id).is_none()));
     // A restarted node executes the refusals again, and a saved copy cannot spend new money.
-    net.kill(USER);
-    net.nodes[USER].journal.drop_snapshot();
-    net.start(USER);
+    net.restart_without_snapshot(USER);
     fund(&mut net, USER);
-    copies.iter().for_each(|copy| gossip(&mut net, 0, copy));
+    copies.iter().for_each(|copy| net.gossip(USER, 0, copy));
     assert_idle(&mut net);
     let last = pay(&mut net, USER);
     ordered(&mut net, &[last]);
@@ -129,8 +113,7 @@ fn older_formats_drop_a_hundred_payments_without_cover_and_slow_nothing_down() {
     assert_idle(&mut net);
     let after = median_latency(&mut net);
     assert!(after <= before * 5 / 4, "{before} virtual ms, then {after}");
-    net.kill(0);
-    net.start(0);
+    net.restart(0);
     fund(&mut net, 0);
     net.run_for(60_000);
     for id in others {
@@ -146,16 +129,15 @@ fn a_copy_that_arrives_after_the_refusal_does_not_wait_for_new_money() {
     let (first, second) = (pay(&mut net, 0), pay(&mut net, 0));
     let copy = waiting(&net, 0, second);
     ordered(&mut net, &[first]);
-    (0..USER).for_each(|node| gossip(&mut net, node, &copy));
+    (0..USER).for_each(|node| net.gossip(USER, node, &copy));
     fund(&mut net, 0);
     assert_idle(&mut net);
     assert!(!net.nodes[0].has(&second));
     // The signature is still valid. If a block takes a copy, the node says so.
-    gossip(&mut net, 0, &copy);
+    net.gossip(USER, 0, &copy);
     ordered(&mut net, &[second]);
     assert_eq!(dropped(&net, 0, second), None);
-    net.kill(0);
-    net.start(0);
+    net.restart(0);
     assert_eq!(dropped(&net, 0, second), None);
 }
 
@@ -168,7 +150,7 @@ fn a_producer_keeps_a_payment_that_arrives_before_the_block_with_its_money() {
     net.cut = [USER].into();
     let id = pay(&mut net, USER);
     let trx = waiting(&net, USER, id);
-    gossip(&mut net, 3, &trx);
+    net.gossip(USER, 3, &trx);
     assert_eq!(net.nodes[3].driver().status().pool, 0);
     net.input(0, Input::Connected(peer(3)));
     net.run_until("caught up", |net| net.nodes[3].has(&issue));
@@ -191,8 +173,7 @@ fn a_post_made_offline_is_dropped_only_if_its_author_is_still_denied() {
             deny_posts(&mut net, ActionType::Remove);
         }
         net.cut.clear();
-        net.kill(USER);
-        net.start(USER);
+        net.restart(USER);
         net.run_until("ended", |net| net.nodes[USER].driver().status().pool == 0);
         assert_eq!(net.nodes[USER].has(&id), lifted);
         assert_eq!(dropped(&net, USER, id).is_none(), lifted);
@@ -220,13 +201,13 @@ fn a_ledger_that_has_lost_its_end_drops_nothing_that_the_lost_blocks_allowed() {
 fn a_trx_that_expires_on_its_way_ends_everywhere() {
     let mut net = led(5, 4, 85);
     net.run_for(1_000);
-    let group = net.nodes[0].config.descriptor.clone();
     let now = crate::blocks::replica::nanoseconds(net.now);
-    let data =
-        trx::encrypt_payload(&group.cipher_key, &mut crate::testing::env(9, net.now).rng, b"{}");
     let id = TrxId::from_random([3; 16]);
-    let trx = trx::build(&member(9), group.id, TrxType::Post, data, id, now, now + 1);
-    accepted(&mut net, USER, Command::SubmitSigned(Box::new(trx)));
+    let trx = net.foreign_post(id, now, now + 1);
+    assert!(matches!(
+        net.ask(USER, Command::SubmitSigned(Box::new(trx))),
+        Ok(Reply::Accepted { .. })
+    ));
     assert_idle(&mut net);
     assert!(dropped(&net, USER, id).expect("a record").expired);
 }

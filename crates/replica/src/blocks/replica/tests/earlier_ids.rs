@@ -17,10 +17,7 @@ fn let_ids_expire(net: &mut Net) {
 
 /// A post of a light client, without an expiry.
 fn timeless(net: &Net, id: TrxId) -> Trx {
-    let group = &net.nodes[0].config.descriptor;
-    let data =
-        trx::encrypt_payload(&group.cipher_key, &mut crate::testing::env(9, net.now).rng, b"{}");
-    trx::build(&crate::testing::member(9), group.id, TrxType::Post, data, id, 1, 0)
+    net.foreign_post(id, 1, 0)
 }
 
 fn knows(net: &Net, index: usize, id: &TrxId) -> bool {
@@ -37,19 +34,14 @@ pub(super) fn make_only_producer(net: &mut Net, index: usize) {
     ordered(net, &[announced]);
     let changed = net.change(vec![index], 1);
     ordered(net, &[changed]);
-    net.kill(index);
-    net.start(index);
+    net.restart(index);
     let mut ids = all_ids(net);
     for id in &ids {
         let trx = timeless(net, *id);
-        let packet =
-            wire::encode_trxs(&net.nodes[0].config.descriptor.id, &[trx.encode_to_vec().into()]);
-        net.deliver(0, index, packet.bytes());
-        let ticket = net.command(index, Command::SubmitSigned(Box::new(trx)));
-        net.reply(index, ticket).expect_err("the id is used up");
+        net.gossip(0, index, &trx);
+        net.ask(index, Command::SubmitSigned(Box::new(trx))).expect_err("the id is used up");
     }
-    let posts = post_all(net, 0, 50..51);
-    ordered(net, &posts);
+    let posts = net.order_posts(0, 50..51);
     ids.extend(posts);
     assert_eq!(all_ids(net), ids);
 }
@@ -63,8 +55,7 @@ fn a_group_in_which_all_nodes_prune_grows_and_the_newcomer_needs_no_expired_ids(
     let_ids_expire(&mut net);
     let mut net = with_states(net);
     for index in 0..2 {
-        let ticket = net.command(index, Command::Prune { up_to: BlockId(u64::MAX) });
-        net.reply(index, ticket).expect("it prunes");
+        net.ask(index, Command::Prune { up_to: BlockId(u64::MAX) }).expect("it prunes");
     }
     let late = net.join_late();
     follows(&mut net, late);
@@ -76,14 +67,11 @@ fn a_group_in_which_all_nodes_prune_grows_and_the_newcomer_needs_no_expired_ids(
 #[test]
 fn one_of_four_producers_cannot_hide_ids() {
     let mut net = group(72);
-    for index in 0..3 {
-        net.kill(index);
-    }
+    (0..3).for_each(|index| net.kill(index));
     let late = net.join_late();
     let head = net.nodes[3].driver().status().head;
     net.run_until("it follows", |net| net.nodes[late].driver().status().head == head);
-    net.kill(late);
-    net.start(late);
+    net.restart(late);
     let status = net.nodes[late].driver().status();
     assert!(status.lacks_ids > 0 && status.lacks_ids == status.first.0 - 1);
     let secret = net.nodes[0].journal.secret("view-1").expect("it is a producer");

@@ -6,19 +6,10 @@ use super::*;
 
 /// A trx that writes a value, and expects that there is none yet.
 fn create(net: &mut Net, index: usize, key: &str) -> TrxId {
-    let write = MapWrite {
-        map: "m".to_owned(),
-        key: key.as_bytes().to_vec(),
-        op: 2,
-        value: b"1".to_vec(),
-        expected: None,
-    };
+    let (map, value) = ("m".to_owned(), b"1".to_vec());
+    let write = MapWrite { map, key: key.into(), op: 2, value, expected: None };
     let payload = MapWriteBatch { entries: vec![write] }.encode_to_vec();
-    let ticket = net.command(index, Command::Submit { kind: TrxType::MapWrite, payload });
-    match net.reply(index, ticket) {
-        Ok(Reply::Accepted { trx_id }) => trx_id,
-        other => panic!("refused: {other:?}"),
-    }
+    net.submit(index, TrxType::MapWrite, payload).expect("accepted")
 }
 
 #[test]
@@ -31,8 +22,7 @@ fn a_change_raises_the_format_and_everything_still_verifies() {
         results.push((trx, expected));
     }
     // A node that was down, and a node that joins later, receive blocks of both formats.
-    net.kill(3);
-    net.start(3);
+    net.restart(3);
     net.join();
     ordered(&mut net, &results.iter().map(|(trx, _)| *trx).collect::<Vec<_>>());
     let formats: Vec<_> =
@@ -40,8 +30,7 @@ fn a_change_raises_the_format_and_everything_still_verifies() {
     assert!(formats.is_sorted(), "{formats:?}");
     assert_eq!((formats.first(), formats.last()), (Some(&Format(1)), Some(&Format::NEWEST)));
     for node in &net.nodes {
-        let chain = node.ledger().view_chain().expect("readable");
-        let views = chain.verify::<BlsGeneration>().expect("holds");
+        let views = node.proven_views();
         assert_eq!(views.iter().map(|view| view.format.0).collect::<Vec<_>>(), [1, 4]);
         for (trx, expected) in &results {
             let receipt = node.ledger().receipt(*trx).expect("readable");
@@ -54,8 +43,7 @@ fn a_change_raises_the_format_and_everything_still_verifies() {
 #[test]
 fn a_group_can_have_the_newest_format_from_its_first_block_on() {
     let mut net = Net::with_newest_format(2, 13);
-    let posts = post_all(&mut net, 0, 0..1);
-    ordered(&mut net, &posts);
+    let posts = net.order_posts(0, 0..1);
     let ledger = net.nodes[1].ledger();
     let views = ledger.view_chain().expect("readable").verify::<BlsGeneration>().expect("holds");
     assert_eq!(views.iter().map(|view| view.format).collect::<Vec<_>>(), [Format::NEWEST]);

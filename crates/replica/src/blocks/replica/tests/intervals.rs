@@ -11,12 +11,7 @@ const WEEK_MS: u64 = 604_800_000;
 fn change_interval(net: &mut Net, n: usize, interval_ms: u64) -> u64 {
     let start = net.now;
     net.change_with((0..n).collect(), 1, None, interval_ms);
-    net.run_until("the interval is changed", |net| {
-        let running = net.nodes.iter().filter_map(|node| node.driver.as_ref());
-        running.into_iter().all(|driver| {
-            driver.replica().view().is_some_and(|view| view.interval_ms == interval_ms)
-        })
-    });
+    net.await_view("the interval is changed", |view| view.interval_ms == interval_ms);
     net.now.0 - start.0
 }
 
@@ -32,8 +27,7 @@ fn a_change_corrects_an_interval_of_a_week_at_once() {
         assert_eq!(net.nodes[0].driver().status().epoch, epoch, "{n} producers: nothing is due");
         let took = change_interval(&mut net, n, 1_000);
         assert!(took < 10_000, "{n} producers needed {took} ms");
-        let post = net.post(n, "{\"n\":1}");
-        ordered(&mut net, &[post]);
+        net.order_post(n, "{\"n\":1}");
     }
 }
 
@@ -49,12 +43,7 @@ fn a_change_corrects_the_interval_though_a_producer_is_dead_or_messages_are_lost
     net.run_for(5_000);
     net.cut.clear();
     net.kill(3);
-    net.run_until("the interval is changed", |net| {
-        (0..3).all(|index| {
-            let view = net.nodes[index].driver().replica().view();
-            view.is_some_and(|view| view.interval_ms == 1_000)
-        })
-    });
+    net.await_view("the interval is changed", |view| view.interval_ms == 1_000);
 }
 
 #[test]
@@ -73,8 +62,7 @@ fn an_owner_that_restarts_still_removes_a_dead_producer() {
         let mut net = Net::with_committee(2, 2, 77);
         change_interval(&mut net, 2, interval_ms);
         net.kill(1);
-        net.kill(0);
-        net.start(0);
+        net.restart(0);
         net.run_for(30_000);
         assert!(net.nodes[0].driver().status().silence.is_some(), "REC-1: it waits for an answer");
         change_interval(&mut net, 1, 2_000);

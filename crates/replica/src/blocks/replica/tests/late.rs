@@ -20,12 +20,10 @@ pub(super) fn group(seed: u64) -> Net {
 pub(super) fn with_states(mut net: Net) -> Net {
     for index in 0..net.nodes.len() {
         net.nodes[index].config.snapshot_blocks = 4;
-        net.kill(index);
-        net.start(index);
+        net.restart(index);
     }
     for number in 0..10 {
-        let posts = post_all(&mut net, 1, number..number + 1);
-        ordered(&mut net, &posts);
+        net.order_posts(1, number..number + 1);
     }
     net
 }
@@ -52,16 +50,14 @@ fn a_late_node_takes_the_state_and_follows_from_there() {
     let first = net.nodes[late].driver().status().first;
     assert!(first > BlockId(4), "it begins with block {first}");
     assert!(has(&net, late, first) && !has(&net, late, BlockId(first.0 - 1)));
-    let posts = post_all(&mut net, late, 100..103);
-    ordered(&mut net, &posts);
+    net.order_posts(late, 100..103);
     net.kill(late);
     let missed = post_all(&mut net, 2, 200..203);
     net.run_until("ordered", |net| missed.iter().all(|id| net.nodes[0].has(id)));
     net.start(late);
     follows(&mut net, late);
     assert_eq!(net.nodes[late].driver().status().first, first);
-    let chain = net.nodes[late].ledger().view_chain().expect("readable");
-    assert_eq!(chain.verify::<BlsGeneration>().expect("the chain holds").len(), 2);
+    assert_eq!(net.nodes[late].proven_views().len(), 2);
 }
 
 #[test]
@@ -74,8 +70,7 @@ fn a_late_node_becomes_a_producer_only_from_format_4_on() {
         kind: AnnounceType::AsProducer,
         memo: String::new(),
     };
-    let ticket = net.command(late, announce);
-    let refused = net.nodes[late].replies[&ticket].clone().expect_err("it is refused");
+    let refused = net.ask(late, announce).expect_err("it is refused");
     assert!(refused.to_string().contains("begins with block"), "{refused}");
     net.change(vec![0], 1);
     net.run_until("it has the ids", |net| net.nodes[late].driver().status().lacks_ids == 0);
@@ -110,8 +105,7 @@ fn a_state_that_only_one_of_four_producers_names_is_not_taken() {
 #[test]
 fn a_late_node_begins_with_the_first_block_if_no_state_is_stored() {
     let mut net = Net::with_committee(4, 4, 64);
-    let posts = post_all(&mut net, 1, 0..3);
-    ordered(&mut net, &posts);
+    net.order_posts(1, 0..3);
     let late = net.join_late();
     follows(&mut net, late);
     assert_eq!(net.nodes[late].driver().status().first, BlockId(1));
@@ -122,20 +116,19 @@ fn a_late_node_begins_with_the_first_block_if_no_state_is_stored() {
 fn a_producer_removes_old_blocks_and_still_proves_views_and_refuses_old_trxs() {
     let mut net = group(65);
     let old = net.nodes[1].committed[0].1.trxs[0].clone();
-    let refused = net.command(1, Command::Prune { up_to: BlockId(1) });
-    assert!(net.nodes[1].replies[&refused].is_err(), "the archive lacks some of the blocks");
+    assert!(
+        net.ask(1, Command::Prune { up_to: BlockId(1) }).is_err(),
+        "the archive lacks some of the blocks"
+    );
     assert!(has(&net, 1, BlockId(1)));
     let up_to = BlockId(u64::MAX);
     let ticket = net.command(1, Command::Prune { up_to });
     let Ok(Reply::Pruned { first }) = net.nodes[1].replies[&ticket] else { panic!("it prunes") };
     assert!(first > BlockId(4) && !has(&net, 1, BlockId(first.0 - 1)) && has(&net, 1, first));
-    let again = net.command(1, Command::Prune { up_to });
-    assert!(net.nodes[1].replies[&again].is_err(), "there is nothing more to remove");
-    net.kill(1);
-    net.start(1);
+    assert!(net.ask(1, Command::Prune { up_to }).is_err(), "there is nothing more to remove");
+    net.restart(1);
     assert_eq!(net.nodes[1].driver().status().first, first);
-    let chain = net.nodes[1].ledger().view_chain().expect("readable");
-    assert_eq!(chain.verify::<BlsGeneration>().expect("the chain holds").len(), 2);
+    assert_eq!(net.nodes[1].proven_views().len(), 2);
     let head = net.nodes[0].driver().status().head;
     net.command(1, Command::SubmitSigned(Box::new(old)));
     net.run_for(5_000);
@@ -149,8 +142,7 @@ fn a_producer_removes_old_blocks_and_still_proves_views_and_refuses_old_trxs() {
 #[test]
 fn one_follower_is_enough_also_beside_a_peer_that_sends_a_false_state() {
     let mut net = with_states(Net::with_committee(4, 2, 66));
-    let posts = post_all(&mut net, 0, 10..11);
-    ordered(&mut net, &posts);
+    net.order_posts(0, 10..11);
     // Node 3 offers the latest state of all, with a true header and one more key.
     let id = net.nodes[3].driver().status().head;
     let honest = net.nodes[2].ledger().checkpoints().expect("readable")[1].block;
@@ -160,9 +152,7 @@ fn one_follower_is_enough_also_beside_a_peer_that_sends_a_false_state() {
     writes.put("m", b"forged", b"1".to_vec()).expect("small");
     state.apply(&writes);
     net.nodes[3].journal.append(&[Record::Snapshot { id, state }]).expect("stored");
-    for index in 0..3 {
-        net.kill(index);
-    }
+    (0..3).for_each(|index| net.kill(index));
     let late = net.join_late();
     net.run_until("it finds the lie", |net| {
         net.nodes[late].trace.iter().any(|line| line.contains("not sent the certified state"))
@@ -179,8 +169,7 @@ fn a_node_that_took_an_old_state_takes_a_later_one_if_no_peer_has_the_blocks_bet
     let old = net.nodes[2].driver().status().head;
     net.kill(2);
     for number in 10..22 {
-        let posts = post_all(&mut net, 0, number..number + 1);
-        ordered(&mut net, &posts);
+        net.order_posts(0, number..number + 1);
     }
     for index in 0..2 {
         net.command(index, Command::Prune { up_to: BlockId(u64::MAX) });
@@ -209,8 +198,7 @@ fn a_state_replaces_a_first_block_without_a_certificate() {
     net.start(late);
     follows(&mut net, late);
     assert!(net.nodes[late].driver().status().first > BlockId(1));
-    let posts = post_all(&mut net, late, 10..11);
-    ordered(&mut net, &posts);
+    net.order_posts(late, 10..11);
 }
 
 /// The blocks after which a node has stored its state.
@@ -223,8 +211,7 @@ fn stored_at(net: &Net, index: usize) -> Vec<BlockId> {
 fn with_large_blocks(mut net: Net, blocks: u32, mut between: impl FnMut(&mut Net, u32)) -> Net {
     for index in 0..net.nodes.len() {
         net.nodes[index].config.snapshot_blocks = 16;
-        net.kill(index);
-        net.start(index);
+        net.restart(index);
     }
     let text = format!("{{\"text\":\"{}\"}}", "x".repeat(250_000));
     for number in 0..blocks {
@@ -239,8 +226,7 @@ fn with_large_blocks(mut net: Net, blocks: u32, mut between: impl FnMut(&mut Net
 fn producers_store_the_same_state_after_many_bytes_whenever_they_have_started() {
     let mut net = with_large_blocks(Net::with_committee(2, 2, 67), 4, |net, number| {
         if number == 1 {
-            net.kill(1);
-            net.start(1);
+            net.restart(1);
         }
     });
     let stored = stored_at(&net, 0);
@@ -255,8 +241,6 @@ fn producers_store_the_same_state_after_many_bytes_whenever_they_have_started() 
 fn a_start_stores_the_state_that_the_last_run_has_missed() {
     let mut net = with_large_blocks(Net::new(1, 68), 5, |_, _| {});
     let stored = stored_at(&net, 0);
-    net.kill(0);
-    net.nodes[0].journal.drop_snapshot();
-    net.start(0);
+    net.restart_without_snapshot(0);
     assert_eq!((stored.len(), stored_at(&net, 0)), (1, stored));
 }

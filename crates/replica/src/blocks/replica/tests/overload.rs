@@ -24,8 +24,7 @@ fn offer(net: &mut Net, per_second: u64, seconds: u64) -> (Vec<TrxId>, usize) {
         net.run_for(at.0.saturating_sub(net.now.0));
         let payload = format!("{{\"n\":{n},\"fill\":\"{}\"}}", "x".repeat(POST));
         let command = Command::Submit { kind: TrxType::Post, payload: payload.into_bytes() };
-        let ticket = net.command(0, command);
-        match net.reply(0, ticket) {
+        match net.ask(0, command) {
             Ok(Reply::Accepted { trx_id }) => accepted.push(trx_id),
             Err(CommandError::PoolFull { retry_ms }) => {
                 assert!((1..=10_000).contains(&retry_ms), "{retry_ms}");

@@ -33,12 +33,7 @@ fn change(
     user: usize,
     action: ActionType,
 ) -> Result<TrxId, CommandError> {
-    let command = Command::Submit { kind: TrxType::User, payload: item(net, user, action) };
-    let ticket = net.command(node, command);
-    match net.reply(node, ticket)? {
-        Reply::Accepted { trx_id } => Ok(trx_id),
-        other => panic!("not the answer to a trx: {other:?}"),
-    }
+    net.submit(node, TrxType::User, item(net, user, action))
 }
 
 fn approve(net: &mut Net, user: usize) {
@@ -51,18 +46,14 @@ fn approve(net: &mut Net, user: usize) {
 #[test]
 fn the_owner_and_approved_users_read_what_is_posted_meanwhile() {
     let mut net = group(4, 41);
-    let post = |net: &mut Net, index: usize, text: &str| {
-        let id = net.post(index, text);
-        ordered(net, &[id]);
-    };
     approve(&mut net, 1);
-    post(&mut net, 0, "first");
+    net.order_post(0, "first");
     approve(&mut net, 2);
-    post(&mut net, 1, "second");
+    net.order_post(1, "second");
     let removed = change(&mut net, 0, 1, ActionType::Remove).expect("removed");
     ordered(&mut net, &[removed]);
-    post(&mut net, 2, "third");
-    post(&mut net, 3, "of a member who reads nothing else");
+    net.order_post(2, "third");
+    net.order_post(3, "of a member who reads nothing else");
     let no = UNREADABLE;
     let last = "of a member who reads nothing else";
     assert_eq!(net.nodes[0].posts(), ["first", "second", "third", last]);
@@ -75,8 +66,7 @@ fn the_owner_and_approved_users_read_what_is_posted_meanwhile() {
         net.nodes[late].committed.len() == net.nodes[0].committed.len()
     });
     assert_eq!(net.nodes[late].posts(), [no; 4]);
-    net.kill(2);
-    net.start(2);
+    net.restart(2);
     assert_eq!(net.nodes[2].posts(), [no, "second", "third", last], "also after a restart");
     for (_, block) in &net.nodes[0].committed {
         let bytes = block.to_bytes();
@@ -90,8 +80,7 @@ fn the_owner_and_approved_users_read_what_is_posted_meanwhile() {
 #[test]
 fn a_page_decrypts_no_more_posts_than_it_shows() {
     let mut net = group(2, 42);
-    let posts = post_all(&mut net, 0, 0..5);
-    ordered(&mut net, &posts);
+    net.order_posts(0, 0..5);
     let (start, senders) = (None, Vec::new());
     let query = SearchCriteria { num: 2, start, reverse: true, include_start: false, senders };
     // Were posts for others left out, this member would search the whole ledger.
@@ -128,8 +117,7 @@ fn the_pool_of_a_producer_takes_no_forbidden_trxs_from_the_network() {
     let gossip = |net: &mut Net, kind: TrxType, data: Vec<u8>, id: u128| {
         let id = TrxId(uuid::Builder::from_random_bytes(id.to_be_bytes()).into_uuid());
         let trx = trx::build(&stranger, group, kind, data, id, 1, 0);
-        let packet = wire::encode_trxs(&group, &[trx.encode_to_vec().into()]);
-        net.deliver(1, 0, packet.bytes());
+        net.gossip(1, 0, &trx);
         net.nodes[0].driver().status().pool
     };
     let sealed = trx::encrypt_payload(&key, &mut rng, &payload);
@@ -153,8 +141,7 @@ fn the_pool_of_a_producer_takes_no_posts_that_nobody_can_open() {
     for (number, data, pool) in [(1, b"sealed with another key".to_vec(), 0), (2, good, 1)] {
         let id = TrxId(uuid::Builder::from_random_bytes([number; 16]).into_uuid());
         let trx = trx::build(&member, group, TrxType::Post, data, id, 1, 0);
-        let packet = wire::encode_trxs(&group, &[trx.encode_to_vec().into()]);
-        net.deliver(1, 0, packet.bytes());
+        net.gossip(1, 0, &trx);
         assert_eq!(net.nodes[0].driver().status().pool, pool);
     }
 }

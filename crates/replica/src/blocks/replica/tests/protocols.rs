@@ -14,12 +14,7 @@ fn led(n: usize, seed: u64) -> Net {
 /// Changes the protocol, and runs until all nodes are in the new view.
 fn change(net: &mut Net, n: usize, protocol: Protocol) {
     net.change_to((0..n).collect(), 1, Some(protocol));
-    net.run_until("the protocol is changed", |net| {
-        net.nodes.iter().all(|node| {
-            let view = node.driver().replica().view();
-            view.is_some_and(|view| view.protocol == protocol)
-        })
-    });
+    net.await_view("the protocol is changed", |view| view.protocol == protocol);
 }
 
 /// A leader proposes the trxs that it has. So if a client posts faster than the network delivers,
@@ -38,8 +33,7 @@ fn leader(net: &Net, index: usize) -> (usize, u64) {
 fn a_leader_orders_what_others_post_and_rests_while_nothing_waits() {
     for n in [1, 2, 3, 4, 7] {
         let mut net = led(n, 30 + n as u64);
-        let posts = post_all(&mut net, n, 0..10);
-        ordered(&mut net, &posts);
+        net.order_posts(n, 0..10);
         for node in &net.nodes {
             assert_eq!(sorted(node.posts()), texts(0..10), "each once");
         }
@@ -56,16 +50,13 @@ fn a_leader_orders_what_others_post_and_rests_while_nothing_waits() {
 fn a_dead_leader_is_replaced_and_comes_back_as_a_follower() {
     let mut net = led(4, 41);
     net.kill(0);
-    let posts = post_all(&mut net, 4, 0..5);
-    ordered(&mut net, &posts);
+    net.order_posts(4, 0..5);
     assert_eq!(leader(&net, 1), (1, 1));
     net.start(0);
-    let more = post_all(&mut net, 0, 5..8);
-    ordered(&mut net, &more);
+    net.order_posts(0, 5..8);
     assert_eq!(leader(&net, 0), (1, 1));
     net.kill(1);
-    let last = post_all(&mut net, 0, 8..10);
-    ordered(&mut net, &last);
+    net.order_posts(0, 8..10);
     assert_eq!(sorted(net.nodes[4].posts()), texts(0..10));
 }
 
@@ -77,8 +68,7 @@ fn a_whole_committee_that_restarts_goes_on() {
     (0..5).for_each(|node| net.kill(node));
     (0..5).for_each(|node| net.start(node));
     ordered(&mut net, &posts);
-    let more = post_all(&mut net, 2, 3..6);
-    ordered(&mut net, &more);
+    net.order_posts(2, 3..6);
 }
 
 /// Everything that was acknowledged before, during and after the changes is on the ledger once, and
@@ -108,8 +98,7 @@ fn a_group_under_load_changes_its_protocol_and_back() {
     let longest = times.windows(2).map(|pair| pair[1] - pair[0]).max().expect("there are blocks");
     assert!(longest < 2_000_000_000, "clients waited for {longest} ns");
     for node in &net.nodes {
-        let chain = node.ledger().view_chain().expect("readable");
-        let views = chain.verify::<BlsGeneration>().expect("holds");
+        let views = node.proven_views();
         let protocols: Vec<_> = views.iter().map(|view| view.protocol.name()).collect();
         assert_eq!(protocols, ["poa", "poa", "bft", "poa", "bft"]);
         assert_eq!(node.posts().len(), posts.len());

@@ -14,7 +14,7 @@ use crate::testing::peer;
 const LONG: u64 = 60_000;
 
 /// The owner changes a permission.
-pub(super) fn set(net: &mut Net, kind: ChainConfigType, data: Vec<u8>) {
+pub(super) fn set(net: &mut Net, kind: ChainConfigType, data: Vec<u8>) -> TrxId {
     let mut item = ChainConfigItem {
         group_id: net.nodes[0].config.descriptor.id.to_string(),
         r#type: kind as i32,
@@ -22,10 +22,9 @@ pub(super) fn set(net: &mut Net, kind: ChainConfigType, data: Vec<u8>) {
         ..ChainConfigItem::default()
     };
     sign_chain_config(&net.nodes[0].config.member, &mut item);
-    let command = Command::Submit { kind: TrxType::ChainConfig, payload: item.encode_to_vec() };
-    let ticket = net.command(0, command);
-    let Ok(Reply::Accepted { trx_id }) = net.reply(0, ticket) else { panic!("refused") };
+    let trx_id = net.submit(0, TrxType::ChainConfig, item.encode_to_vec()).expect("accepted");
     net.run_until("in force", |net| net.nodes[0].has(&trx_id));
+    trx_id
 }
 
 /// The owner changes the entry of the member that node `index` has or will have.
@@ -50,8 +49,7 @@ fn lacks_blocks(net: &Net, index: usize) -> bool {
 #[test]
 fn a_member_on_the_deny_list_gets_no_blocks_until_it_is_removed() {
     let mut net = Net::new(2, 71);
-    let posts = post_all(&mut net, 0, 0..3);
-    ordered(&mut net, &posts);
+    let posts = net.order_posts(0, 0..3);
     list(&mut net, ChainConfigType::UpdDnyList, ActionType::Add, 2);
     let denied = net.join();
     net.run_for(LONG);
@@ -107,8 +105,7 @@ fn a_producer_on_the_deny_list_catches_up() {
 #[test]
 fn an_unknown_member_gets_blocks_while_nobody_is_excluded() {
     let mut net = Net::new(2, 75);
-    let posts = post_all(&mut net, 0, 0..1);
-    ordered(&mut net, &posts);
+    net.order_posts(0, 0..1);
     let refused = |net: &mut Net| {
         let question = Inbound::FetchBlocks { from: BlockId(1), max: 1, by: None };
         net.input(0, Input::Inbound(peer(1), question));

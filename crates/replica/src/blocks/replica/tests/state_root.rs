@@ -12,15 +12,10 @@ use crate::blocks::replica::Replay;
 const MAP: &str = "public:m";
 
 fn put(net: &mut Net, key: &str, value: &str) {
-    let write = MapWrite {
-        map: MAP.to_owned(),
-        key: key.into(),
-        value: value.into(),
-        ..MapWrite::default()
-    };
+    let (map, key, value) = (MAP.to_owned(), key.into(), value.into());
+    let write = MapWrite { map, key, value, ..MapWrite::default() };
     let payload = MapWriteBatch { entries: vec![write] }.encode_to_vec();
-    let ticket = net.command(0, Command::Submit { kind: TrxType::MapWrite, payload });
-    let Ok(Reply::Accepted { trx_id }) = net.reply(0, ticket) else { panic!("refused") };
+    let trx_id = net.submit(0, TrxType::MapWrite, payload).expect("accepted");
     ordered(net, &[trx_id]);
 }
 
@@ -56,8 +51,7 @@ fn a_group_has_no_tree_before_format_4_and_then_proves_older_values_too() {
     put(&mut net, "new", "2");
     for index in 0..2 {
         assert_eq!(proven(&net, index, "old").as_deref(), Some("1"));
-        net.kill(index);
-        net.start(index);
+        net.restart(index);
         assert_eq!(proven(&net, index, "new").as_deref(), Some("2"));
         assert_eq!(proven(&net, index, "other"), None);
     }

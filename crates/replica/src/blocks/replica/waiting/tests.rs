@@ -25,11 +25,11 @@ fn named(net: &Net, node: usize) -> Option<(Awaited, Vec<usize>, Option<usize>, 
     Some((waiting.what, named.collect(), waiting.there, waiting.needed))
 }
 
-/// Runs the network for a while, during which no node may report a missing member.
+/// Runs the network for a while, during which no running node may report a missing member.
 fn calm(net: &mut Net, ms: u64) {
     let end = net.now.after(ms);
     net.run_until("the end", |net| {
-        for index in 0..net.nodes.len() {
+        for index in (0..net.nodes.len()).filter(|index| net.nodes[*index].driver.is_some()) {
             assert_eq!(named(net, index), None, "node {index} at {:?}", net.now);
         }
         net.now >= end
@@ -72,7 +72,7 @@ fn a_producer_that_the_group_can_spare_is_named_as_unheard() {
 fn two_of_four_producers_gone_are_named_by_the_others() {
     let mut net = Net::with_committee(4, 4, 42);
     net.kill(1);
-    calm_but(&mut net, LONG, 1);
+    calm(&mut net, LONG);
     net.kill(3);
     net.run_for(LONG);
     for left in [0, 2] {
@@ -102,16 +102,6 @@ fn a_producer_that_begins_in_a_later_epoch_does_not_name_itself() {
         "the group is not there yet"
     );
     assert_eq!(named(&net, 1), Some((Awaited::Epoch, vec![2, 3], Some(1), 3)));
-}
-
-/// Like [`calm`], while one node is down.
-fn calm_but(net: &mut Net, ms: u64, down: usize) {
-    let end = net.now.after(ms);
-    net.run_until("the end", |net| {
-        let up = (0..net.nodes.len()).filter(|index| *index != down);
-        up.for_each(|index| assert_eq!(named(net, index), None, "node {index}"));
-        net.now >= end
-    });
 }
 
 #[test]
@@ -215,5 +205,5 @@ fn a_change_names_who_does_not_answer_and_so_does_its_result() {
         net.run_until("the result everywhere", |net| last_proof(net, node).result == timeout);
         assert_eq!(answers(&last_proof(&net, node)), Some(expected.clone()), "node {node}");
     }
-    calm_but(&mut net, 5_000, 2);
+    calm(&mut net, 5_000);
 }
