@@ -43,6 +43,7 @@ NOT_TRIED = [
     ("wire-format.md", "| peers with queues | 512 |", OUTGOING),
     ("wire-format.md", "10 s to open, 30 s to write, 8 streams", OUTGOING),
 ]
+EXEMPT_PAGES = {"ledger-format-5.md": "the format is not built, so no program has its limits"}
 
 
 def untried(text, known):
@@ -62,6 +63,8 @@ class Pages(unittest.TestCase):
 
     def test_each_limit_has_a_case(self):
         for page in sorted(REFERENCE.glob("*.md")):
+            if page.name in EXEMPT_PAGES:
+                continue
             text = " ".join(page.read_text().split())
             known = [words for name, words, *_ in TRIED + NOT_TRIED if name == page.name]
             with self.subTest(page.name):
