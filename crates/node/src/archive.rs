@@ -275,8 +275,8 @@ impl Archive {
         for group in groups.all() {
             let done = match &group {
                 Hosted::Group(group) => send_group(place, group, peer).await,
-                Hosted::Service(service) => {
-                    let last = files::send(place, service.id(), service.dir()).await;
+                Hosted::Cft(cft) => {
+                    let last = files::send(place, cft.id(), cft.dir()).await;
                     last.map(|last| (last, None))
                 }
             };
@@ -367,7 +367,7 @@ pub async fn bring_back(
         if saved.role == GroupRole::OnlyServiceNode {
             saved.ledger = files::bring_back(place, group, last, &dir).await?;
             if saved.ledger.is_some() {
-                crate::backup::service::adopt(&dir, &keystore, group)?;
+                crate::backup::cft::adopt(&dir, &keystore, group)?;
             }
             continue;
         }

@@ -5,17 +5,17 @@
 //! |---|---|
 //! | [`file`] | the format of the file |
 //! | [`save`] | collects: from a running node, or from the data directory of a stopped one |
-//! | `service` | the ledger of a service of one node |
+//! | `cft` | the ledger of a `cft` group of one node |
 //! | [`restore`] | checks the whole file, then makes a data directory |
 //!
 //! A backup never contains the journal notes that bind a producer, because they would soon be
 //! outdated. Instead, a restored producer knows that it may have sent more than its journal holds
 //! (`replica/replica/recall.rs`).
 
+pub(crate) mod cft;
 pub mod file;
 pub mod restore;
 pub mod save;
-pub(crate) mod service;
 
 use std::path::PathBuf;
 

@@ -117,7 +117,7 @@ pub struct GroupKeys {
 
 /// This node's identity in one `cft` group.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServiceKeys {
+pub struct CftKeys {
     /// Its private key (PKCS #8).
     #[serde(with = "hexadecimal")]
     pub node_key: Vec<u8>,
@@ -125,9 +125,9 @@ pub struct ServiceKeys {
     pub membership: Option<Membership>,
 }
 
-impl std::fmt::Debug for ServiceKeys {
+impl std::fmt::Debug for CftKeys {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "ServiceKeys(admitted: {})", self.membership.is_some())
+        write!(f, "CftKeys(admitted: {})", self.membership.is_some())
     }
 }
 
@@ -318,7 +318,7 @@ impl Keystore {
     ///
     /// # Errors
     /// [`KeystoreError`].
-    pub fn service_keys(&self, group: GroupId) -> Result<Option<ServiceKeys>, KeystoreError> {
+    pub fn cft_keys(&self, group: GroupId) -> Result<Option<CftKeys>, KeystoreError> {
         self.read_service(&service_file(group))
     }
 
@@ -327,11 +327,11 @@ impl Keystore {
     ///
     /// # Errors
     /// [`KeystoreError`].
-    pub fn recovering_keys(&self, group: GroupId) -> Result<Option<ServiceKeys>, KeystoreError> {
+    pub fn recovering_keys(&self, group: GroupId) -> Result<Option<CftKeys>, KeystoreError> {
         self.read_service(&recovering_file(group))
     }
 
-    fn read_service(&self, name: &str) -> Result<Option<ServiceKeys>, KeystoreError> {
+    fn read_service(&self, name: &str) -> Result<Option<CftKeys>, KeystoreError> {
         let Some(bytes) = self.read(name)? else { return Ok(None) };
         let keys = serde_json::from_slice(&bytes);
         keys.map(Some).map_err(|_| self.damaged(name))
@@ -341,11 +341,7 @@ impl Keystore {
     ///
     /// # Errors
     /// [`KeystoreError`].
-    pub fn set_service_keys(
-        &self,
-        group: GroupId,
-        keys: &ServiceKeys,
-    ) -> Result<(), KeystoreError> {
+    pub fn set_cft_keys(&self, group: GroupId, keys: &CftKeys) -> Result<(), KeystoreError> {
         let bytes = serde_json::to_vec(keys).expect("texts are JSON");
         self.write(&service_file(group), &bytes)
     }
@@ -355,11 +351,7 @@ impl Keystore {
     ///
     /// # Errors
     /// [`KeystoreError`].
-    pub fn set_recovering_keys(
-        &self,
-        group: GroupId,
-        keys: &ServiceKeys,
-    ) -> Result<(), KeystoreError> {
+    pub fn set_recovering_keys(&self, group: GroupId, keys: &CftKeys) -> Result<(), KeystoreError> {
         let bytes = serde_json::to_vec(keys).expect("texts are JSON");
         self.write(&recovering_file(group), &bytes)
     }
@@ -369,7 +361,7 @@ impl Keystore {
     ///
     /// # Errors
     /// [`KeystoreError`].
-    pub(crate) fn remove_service_keys(&self, group: GroupId) -> Result<(), KeystoreError> {
+    pub(crate) fn remove_cft_keys(&self, group: GroupId) -> Result<(), KeystoreError> {
         self.remove(&service_file(group))
     }
 

@@ -64,7 +64,7 @@ pub use self::pipeline::{Decided, Pipeline};
 pub use self::proof::{Proof, Proved};
 use crate::groups::Hosted;
 use crate::groups::blocks::Group;
-use crate::groups::cft::{Service, unanswered};
+use crate::groups::cft::{CftGroup, unanswered};
 
 /// How long a caller waits for a commit if it does not say, in milliseconds.
 const COMMIT_WAIT_MS: u64 = 10_000;
@@ -151,20 +151,20 @@ impl<C: Caller> Store<C> {
 
     /// Carries out a call. [`Terms`] make one of any operations.
     pub async fn call(&self, call: Call) -> Result<Answer, Error> {
-        let service = match &self.group {
+        let cft = match &self.group {
             // The box keeps this large future out of each request to a `cft` group.
             Hosted::Group(group) => {
                 let permit = &mut blocks::ResultPermit::default();
                 return Box::pin(blocks::call(group, &self.caller, call, permit)).await;
             }
-            Hosted::Service(service) => service,
+            Hosted::Cft(cft) => cft,
         };
         let compared = match call.ops.as_slice() {
             [Op::CompareAndSet { map, key, .. }] => Some((Arc::clone(map), key.clone())),
             _ => None,
         };
         let (wait, limit) = (call.wait(), call.read_limit());
-        let reply = service.command(self.command(call));
+        let reply = cft.command(self.command(call));
         let reply = match limit {
             Some(limit) => {
                 tokio::time::timeout(limit, reply).await.map_err(|_| unanswered(limit))?
@@ -173,7 +173,7 @@ impl<C: Caller> Store<C> {
         };
         match (reply, compared) {
             (Err(error), Some((map, key))) if error.code == Code::PreconditionFailed => {
-                let found = service.read(move |ledger| ledger.local_value(&map, &key)).await;
+                let found = cft.read(move |ledger| ledger.local_value(&map, &key)).await;
                 let current = Some(found.ok().flatten().into());
                 Err(Error::ConditionFailed { message: error.message, ordered: None, current })
             }
@@ -198,7 +198,7 @@ impl<C: Caller> Store<C> {
     /// Whether the group is a `poa` or `bft` group. Such a group decides a write only in its block,
     /// so its writes wait for that by default.
     pub const fn has_blocks(&self) -> bool {
-        self.group.service().is_none()
+        self.group.cft().is_none()
     }
 
     /// Reads the text of a position in this kind of group.
@@ -214,12 +214,12 @@ impl<C: Caller> Store<C> {
     /// read all that was final before.
     pub async fn catch_up(&self, terms: &Terms) -> Result<(), Error> {
         let Terms { consistency, session, timeout_ms, .. } = *terms;
-        let service = match &self.group {
+        let cft = match &self.group {
             Hosted::Group(group) => {
                 let deadline = deadline(timeout_ms);
                 return blocks::catch_up(group, &self.caller, consistency, session, deadline).await;
             }
-            Hosted::Service(service) => service,
+            Hosted::Cft(cft) => cft,
         };
         let mut latest = None;
         if consistency == Some(Consistency::Linearizable) {
@@ -229,7 +229,7 @@ impl<C: Caller> Store<C> {
         }
         for position in [session, latest] {
             if let Some(Position::Entry(tx)) = position {
-                await_commit(service, tx, timeout_ms.unwrap_or(COMMIT_WAIT_MS)).await?;
+                await_commit(cft, tx, timeout_ms.unwrap_or(COMMIT_WAIT_MS)).await?;
             }
         }
         Ok(())
@@ -241,11 +241,11 @@ impl<C: Caller> Store<C> {
             (Hosted::Group(group), Position::Trx(id), _) => {
                 return blocks::status(group, id, wait).await;
             }
-            (Hosted::Service(service), Position::Entry(tx), Wait::Response) => {
-                service.read(move |ledger| ledger.tx_status(tx)).await?
+            (Hosted::Cft(cft), Position::Entry(tx), Wait::Response) => {
+                cft.read(move |ledger| ledger.tx_status(tx)).await?
             }
-            (Hosted::Service(service), Position::Entry(tx), Wait::Committed { timeout_ms }) => {
-                service.write(Command::Await { tx, timeout_ms }).await?.status
+            (Hosted::Cft(cft), Position::Entry(tx), Wait::Committed { timeout_ms }) => {
+                cft.write(Command::Await { tx, timeout_ms }).await?.status
             }
             _ => {
                 return Err(Error::new(
@@ -260,9 +260,8 @@ impl<C: Caller> Store<C> {
     /// Up to `limit` maps that have keys, from the name `from` on, and the position of that state.
     pub async fn maps(&self, from: &str, limit: usize) -> Result<(Maps, Position), Error> {
         let (state, at) = match &self.group {
-            Hosted::Service(service) => {
-                service
-                    .read(|ledger| Ok((ledger.contents()?.0, Position::Entry(ledger.commit()?))))
+            Hosted::Cft(cft) => {
+                cft.read(|ledger| Ok((ledger.contents()?.0, Position::Entry(ledger.commit()?))))
                     .await?
             }
             Hosted::Group(group) => {
@@ -290,14 +289,13 @@ fn deadline(timeout_ms: Option<u64>) -> tokio::time::Instant {
 }
 
 /// Waits until this node knows that a transaction which the caller has seen is committed.
-async fn await_commit(service: &Service, tx: TxId, timeout_ms: u64) -> Result<(), Error> {
-    let (code, why) =
-        match status_of(service.write(Command::Await { tx, timeout_ms }).await?.status) {
-            TxStatus::Committed => return Ok(()),
-            TxStatus::Invalid => (Code::SessionConsistencyLost, "was rolled back"),
-            TxStatus::Pending | TxStatus::Unknown => {
-                (Code::NodeCannotHandleRequest, "is not committed on this node yet")
-            }
-        };
+async fn await_commit(cft: &CftGroup, tx: TxId, timeout_ms: u64) -> Result<(), Error> {
+    let (code, why) = match status_of(cft.write(Command::Await { tx, timeout_ms }).await?.status) {
+        TxStatus::Committed => return Ok(()),
+        TxStatus::Invalid => (Code::SessionConsistencyLost, "was rolled back"),
+        TxStatus::Pending | TxStatus::Unknown => {
+            (Code::NodeCannotHandleRequest, "is not committed on this node yet")
+        }
+    };
     Err(Error::new(code, format!("transaction {tx} {why}")))
 }

@@ -29,11 +29,10 @@ use crate::archive::Archive;
 use crate::config::NodeConfig;
 use crate::data_dir::{self, DataDirError, Files};
 use crate::dropped::Drops;
-pub use crate::groups::Hosted;
 use crate::groups::blocks::{Committed, GroupError, events};
-use crate::groups::cft::{Service, ServiceError};
+use crate::groups::cft::{CftError, CftGroup};
 use crate::groups::parallel::{Followers, Recorder};
-use crate::groups::{Registry, ReservedError};
+use crate::groups::{Hosted, Registry, ReservedError};
 use crate::health::Observer;
 use crate::incident::{Ring, Subject};
 use crate::keystore::{Keystore, KeystoreError, password_of};
@@ -82,7 +81,7 @@ pub enum NodeError {
     Group(#[from] GroupError),
     /// An error of a `cft` group.
     #[error(transparent)]
-    Service(#[from] ServiceError),
+    Cft(#[from] CftError),
     /// A seed is invalid.
     #[error(transparent)]
     Seed(#[from] SeedError),
@@ -131,7 +130,7 @@ pub enum NodeError {
         "cft groups have no users who could be approved: choose consensus_type poa or bft for a \
          private group, or encryption_type public"
     )]
-    PrivateService,
+    PrivateCft,
     /// The node hosts as many groups as it may.
     #[error("this node hosts {MAX_GROUPS} groups already; leave one first")]
     TooManyGroups,
@@ -200,7 +199,7 @@ struct Inner {
     /// Whether a task is trying again to open groups.
     reopens: AtomicBool,
     /// The service at `/node` and `/app`.
-    main: ArcSwapOption<Service>,
+    main: ArcSwapOption<CftGroup>,
 }
 
 /// Handle of a running node. Clones refer to the same node.
@@ -400,7 +399,7 @@ impl Node {
         };
         let denial = match group {
             Hosted::Group(group) => group.permissions().and_then(|lists| lists.latest_denial(None)),
-            Hosted::Service(_) => None,
+            Hosted::Cft(_) => None,
         };
         Ok(ChainUrl { base, jwt: Some(self.inner.tokens.for_seed(group.id(), denial, by)?) })
     }

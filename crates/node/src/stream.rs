@@ -34,7 +34,7 @@ use quorate_replica::kv;
 use quorate_replica::limits::MAX_STREAMED_BLOCKS;
 use quorate_replica::parallel::block::Block as ChainBlock;
 
-use crate::groups::cft::{Ledger, Service};
+use crate::groups::cft::{CftGroup, Ledger};
 use crate::groups::parallel::{Finality, Follower};
 use crate::groups::{AskError, Hosted};
 
@@ -56,7 +56,7 @@ impl StreamedLedger {
     pub fn head(&self) -> u64 {
         match self {
             Self::Group(Hosted::Group(group)) => group.live().status.head.0,
-            Self::Group(Hosted::Service(service)) => service.live().committed().seqno,
+            Self::Group(Hosted::Cft(cft)) => cft.live().committed().seqno,
             Self::Chain(chain) => chain.finality().height(),
         }
     }
@@ -72,7 +72,7 @@ impl StreamedLedger {
     fn is(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Group(Hosted::Group(a)), Self::Group(Hosted::Group(b))) => Arc::ptr_eq(a, b),
-            (Self::Group(Hosted::Service(a)), Self::Group(Hosted::Service(b))) => Arc::ptr_eq(a, b),
+            (Self::Group(Hosted::Cft(a)), Self::Group(Hosted::Cft(b))) => Arc::ptr_eq(a, b),
             (Self::Chain(a), Self::Chain(b)) => Arc::ptr_eq(a, b),
             _ => false,
         }
@@ -236,7 +236,7 @@ async fn first_after(ledger: &StreamedLedger, missing: u64) -> Result<u64, AskEr
 pub fn is_missing(error: &AskError) -> bool {
     match error {
         AskError::Query(QueryError::NotFound(_)) => true,
-        AskError::Service(error) => error.code == kv::Code::ResourceNotFound,
+        AskError::Cft(error) => error.code == kv::Code::ResourceNotFound,
         _ => false,
     }
 }
@@ -259,8 +259,8 @@ async fn read_one(ledger: &StreamedLedger, number: u64) -> Result<Option<FinalEn
             let stored = group.read(move |ledger| ledger.stored_block(BlockId(number))).await?;
             stored.map(|stored| decode_block(group.descriptor(), stored)).transpose()
         }
-        StreamedLedger::Group(Hosted::Service(service)) => {
-            let read = examined(service, move |ledger| ledger.entries_at(&[number])).await?;
+        StreamedLedger::Group(Hosted::Cft(cft)) => {
+            let read = examined(cft, move |ledger| ledger.entries_at(&[number])).await?;
             let bytes = read.entries.iter().flatten().next();
             bytes.map(|bytes| decode_transaction(&read, number, bytes)).transpose()
         }
@@ -310,11 +310,11 @@ fn decode_transaction<E>(
 
 /// Repeats a read until the member has examined the entries that it needs.
 async fn examined<T: Send + 'static>(
-    service: &Service,
+    cft: &CftGroup,
     read: impl FnOnce(&Ledger<'_>) -> Result<Option<T>, kv::Error> + Clone + Send + 'static,
 ) -> Result<T, AskError> {
     loop {
-        match service.read(read.clone()).await? {
+        match cft.read(read.clone()).await? {
             Some(found) => return Ok(found),
             None => tokio::time::sleep(EXAMINING).await,
         }
@@ -327,8 +327,8 @@ async fn read_group(group: &Hosted, next: u64) -> Result<VecDeque<FinalEntry>, A
             let stored = group.read(move |ledger| ledger.stored(BlockId(next))).await?;
             stored.into_iter().map(|stored| decode_block(group.descriptor(), stored)).collect()
         }
-        Hosted::Service(service) => {
-            let read = examined(service, move |ledger| ledger.entries(next)).await?;
+        Hosted::Cft(cft) => {
+            let read = examined(cft, move |ledger| ledger.entries(next)).await?;
             let entries = (next..).zip(&read.entries);
             entries.map(|(seqno, bytes)| decode_transaction(&read, seqno, bytes)).collect()
         }
@@ -342,8 +342,8 @@ async fn write_sets(group: &Hosted, numbers: Vec<u64>) -> Result<Vec<Option<Writ
         Hosted::Group(group) => {
             (group.read(move |ledger| ledger.stored_writes(&wanted)).await?, None)
         }
-        Hosted::Service(service) => {
-            let read = examined(service, move |ledger| ledger.entries_at(&wanted)).await?;
+        Hosted::Cft(cft) => {
+            let read = examined(cft, move |ledger| ledger.entries_at(&wanted)).await?;
             (read.entries, Some(read.secret))
         }
     };
@@ -359,11 +359,11 @@ async fn write_sets(group: &Hosted, numbers: Vec<u64>) -> Result<Vec<Option<Writ
 
 /// What some consecutive entries from `first` on have written. Empty if this node lacks `first`.
 async fn write_sets_from(group: &Hosted, first: u64) -> Result<Vec<WriteSet>, AskError> {
-    let Hosted::Service(service) = group else {
+    let Hosted::Cft(cft) = group else {
         let sets = write_sets(group, (first..).take(MAX_STREAMED_BLOCKS).collect()).await?;
         return Ok(sets.into_iter().map_while(|set| set).collect());
     };
-    let read = match examined(service, move |ledger| ledger.entries(first)).await {
+    let read = match examined(cft, move |ledger| ledger.entries(first)).await {
         Err(error) if is_missing(&error) => return Ok(Vec::new()),
         read => read?,
     };
@@ -380,6 +380,6 @@ pub async fn state(group: &Hosted) -> Result<(State, u64), AskError> {
         Hosted::Group(group) => {
             group.read(|ledger| Ok((ledger.state()?.clone(), ledger.head()?.0))).await
         }
-        Hosted::Service(service) => Ok(service.read(|ledger| ledger.contents()).await?),
+        Hosted::Cft(cft) => Ok(cft.read(|ledger| ledger.contents()).await?),
     }
 }

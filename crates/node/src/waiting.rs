@@ -18,8 +18,8 @@ pub fn of(group: &Hosted, network: &Network) -> Option<Standstill> {
             let find = |member: &_| (network.reachability(group.id(), member), None);
             Some(standstill(group.live().status.waiting_for.as_ref()?, find))
         }
-        Hosted::Service(service) => {
-            let live = service.live();
+        Hosted::Cft(cft) => {
+            let live = cft.live();
             let find = |id: &NodeId| {
                 let node = live.nodes.iter().find(|node| node.node_id == *id);
                 let found = node.map(|node| network.reachability_of(&node.peer.0));

@@ -3,8 +3,9 @@
 use std::sync::{Arc, OnceLock};
 
 use quorate_ledger::ids::GroupId;
+use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
-use quorate_node::node::{Hosted, Node};
+use quorate_node::node::Node;
 use quorate_node::stream::tail::Tails;
 use serde_json::Value;
 
@@ -63,7 +64,7 @@ impl Context {
     pub fn group_of(&self, id: GroupId) -> Result<Arc<Group>, ApiError> {
         match self.node.group(id).ok_or_else(|| groups::not_there(&self.node, id))? {
             Hosted::Group(group) => Ok(group),
-            Hosted::Service(_) => Err(ApiError::wrong_protocol()),
+            Hosted::Cft(_) => Err(ApiError::wrong_protocol()),
         }
     }
 }

@@ -93,7 +93,7 @@ fn of_keystore(dir: &Path, password: &str) -> Secrets {
         if let Some(producer) = keys.producer_keys(group).expect("readable") {
             secrets.push(("view key", producer.secret[..32].to_vec()));
         }
-        if let Some(service) = keys.service_keys(group).expect("readable") {
+        if let Some(service) = keys.cft_keys(group).expect("readable") {
             let given = service.membership.expect("the node is admitted");
             secrets.push(("node key of a service", service.node_key));
             secrets.extend([

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use quorate_ledger::proofs::LedgerSummary;
 use quorate_node::config::{NodeConfig, Overrides};
 use quorate_node::data_dir::lock;
-use quorate_node::groups::cft::{self, Recovered, Recovery, ServiceError};
+use quorate_node::groups::cft::{self, CftError, Recovered, Recovery};
 use quorate_node::keystore::Keystore;
 use quorate_node::node::address_of;
 use serde_json::{Value, json};
@@ -113,7 +113,7 @@ fn recover(config: NodeConfig, group: &str, dir: PathBuf) -> Result<Recovered> {
     cft::recover(recovery).map_err(|e| {
         let hint = match e {
             // This error's message already says what to do.
-            ServiceError::OtherService { .. } => "nothing has changed",
+            CftError::OtherService { .. } => "nothing has changed",
             _ => "nothing is lost: run it again, it goes on where it ended",
         };
         CliError::failed(e.to_string()).hint(hint)

@@ -28,7 +28,7 @@ pub fn health(status: &GroupStatus) -> Health {
     status.health.clone().unwrap_or_else(|| {
         judge(&Facts {
             group: status.group_id.clone(),
-            kind: if status.cft().is_some() { Kind::Service } else { Kind::Blocks },
+            kind: if status.cft().is_some() { Kind::Cft } else { Kind::Blocks },
             forked: !status.forks.is_empty(),
             stopped: status.cft().and_then(|cft| cft.stopped.clone()),
             stalled: status.stalled.clone(),

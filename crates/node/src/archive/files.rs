@@ -10,7 +10,7 @@ use quorate_ledger::ids::GroupId;
 use super::ArchiveError;
 use super::parts::Parts;
 use super::place::ArchiveStore;
-use crate::backup::service::{files, first, is_alone};
+use crate::backup::cft::{files, first, is_alone};
 use crate::groups::cft::files::{LEDGER, committed_chunk};
 
 /// Directory of the files that are not complete yet, of a service that has only one node.

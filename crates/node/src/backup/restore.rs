@@ -24,7 +24,7 @@ use quorate_storage::disk::RealDisk;
 use quorate_storage::store::{GroupStore, Options};
 
 use super::file::{MAX_ITEM, Opener};
-use super::{BackupError, CONTENTS, Contents, FORMAT, io, service};
+use super::{BackupError, CONTENTS, Contents, FORMAT, cft, io};
 use crate::config::Secret;
 use crate::data_dir::{Files, GroupRecord, group_dir, make_private};
 use crate::groups::blocks::{Ordering, trx_ids};
@@ -164,7 +164,7 @@ fn write(file: &Path, password: &Secret, half: &Path) -> Result<(), BackupError>
         }
     }
     for group in services {
-        service::adopt(&group_dir(half, group), keys()?, group)?;
+        cft::adopt(&group_dir(half, group), keys()?, group)?;
     }
     Ok(())
 }

@@ -21,7 +21,7 @@ use quorate_storage::store::{GroupStore, Options};
 
 use super::file::{MAGIC, Sealer};
 use super::{
-    BackupError, CONTENTS, Contents, FORMAT, GroupRole, Ledgers, SETTINGS, Saved, io, service,
+    BackupError, CONTENTS, Contents, FORMAT, GroupRole, Ledgers, SETTINGS, Saved, cft, io,
 };
 use crate::clock::now_ns;
 use crate::config::NodeConfig;
@@ -110,7 +110,7 @@ impl Running {
             loop {
                 match (self.groups.get(id), self.groups.unopened(id)) {
                     (Some(Hosted::Group(group)), _) => return of_running(&runtime, &group),
-                    (Some(Hosted::Service(_)), _) => return Ok(None),
+                    (Some(Hosted::Cft(_)), _) => return Ok(None),
                     // The node may have the only copy of this ledger.
                     (None, Some(group)) => {
                         return Err(format!(
@@ -256,17 +256,17 @@ fn write(
     let mut groups = Vec::new();
     for (id, record, seed) in &from.listed {
         let keys = keystore.producer_keys(*id)?;
-        let cft = seed.group.consensus.is_service();
+        let is_cft = seed.group.consensus.is_service();
         let dir = group_dir(root, *id);
-        let role = match cft {
-            true if service::is_alone(&dir) => GroupRole::OnlyServiceNode,
+        let role = match is_cft {
+            true if cft::is_alone(&dir) => GroupRole::OnlyServiceNode,
             true => GroupRole::Service,
             false => role(keys.as_ref(), (source.producing)(*id)),
         };
         let mut ledger = None;
         let mut last = None;
-        if cft && ledgers.has(role) {
-            last = service::files(&dir, |_, _| Ok(())).map_err(io(dir))?;
+        if is_cft && ledgers.has(role) {
+            last = cft::files(&dir, |_, _| Ok(())).map_err(io(dir))?;
             services.extend(last.map(|_| *id));
         } else if ledgers.has(role) {
             ledger = (source.read)(*id).map_err(of_group(*id))?;
@@ -320,7 +320,7 @@ fn write(
     }
     for id in services {
         let add = |name: &str, bytes: &[u8]| sealer.item(&format!("groups/{id}/{name}"), bytes);
-        service::files(&group_dir(root, id), add).map_err(BackupError::Write)?;
+        cft::files(&group_dir(root, id), add).map_err(BackupError::Write)?;
     }
     sealer.end().map_err(BackupError::Write)
 }

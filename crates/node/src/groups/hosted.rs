@@ -10,7 +10,7 @@ use quorate_storage::keys::KeyIndex;
 use tokio::sync::Mutex;
 
 use crate::groups::blocks::Group;
-use crate::groups::cft::Service;
+use crate::groups::cft::CftGroup;
 use crate::keystore::GroupKeys;
 
 /// A group's index of keys; `None` until a reader opens it, and after a failure.
@@ -22,7 +22,7 @@ pub enum Hosted {
     /// A group with blocks, ordered by producers (`poa`, `bft`).
     Group(Arc<Group>),
     /// A group with signed Raft, ordered by a leader (`cft`).
-    Service(Arc<Service>),
+    Cft(Arc<CftGroup>),
 }
 
 impl Hosted {
@@ -37,7 +37,7 @@ impl Hosted {
     pub fn descriptor(&self) -> &GroupDescriptor {
         match self {
             Self::Group(group) => group.descriptor(),
-            Self::Service(service) => service.descriptor(),
+            Self::Cft(cft) => cft.descriptor(),
         }
     }
 
@@ -46,7 +46,7 @@ impl Hosted {
     pub fn keys(&self) -> &GroupKeys {
         match self {
             Self::Group(group) => group.keys(),
-            Self::Service(service) => service.keys(),
+            Self::Cft(cft) => cft.keys(),
         }
     }
 
@@ -55,7 +55,7 @@ impl Hosted {
     pub fn dir(&self) -> &Path {
         match self {
             Self::Group(group) => group.dir(),
-            Self::Service(service) => service.dir(),
+            Self::Cft(cft) => cft.dir(),
         }
     }
 
@@ -63,7 +63,7 @@ impl Hosted {
     pub(crate) fn key_index(&self) -> &SharedIndex {
         match self {
             Self::Group(group) => &group.key_index,
-            Self::Service(service) => &service.key_index,
+            Self::Cft(cft) => &cft.key_index,
         }
     }
 
@@ -73,11 +73,11 @@ impl Hosted {
         self.keys().member.public() == self.descriptor().owner
     }
 
-    /// The group as a service, if it is one.
+    /// The handle of a `cft` group, if it is one.
     #[must_use]
-    pub const fn service(&self) -> Option<&Arc<Service>> {
+    pub const fn cft(&self) -> Option<&Arc<CftGroup>> {
         match self {
-            Self::Service(service) => Some(service),
+            Self::Cft(cft) => Some(cft),
             Self::Group(_) => None,
         }
     }
@@ -86,7 +86,7 @@ impl Hosted {
     pub(crate) fn is_durable(&self) -> bool {
         match self {
             Self::Group(group) => group.live().status.ready,
-            Self::Service(service) => service.live().status.last.seqno > 0,
+            Self::Cft(cft) => cft.live().status.last.seqno > 0,
         }
     }
 
@@ -94,7 +94,7 @@ impl Hosted {
     pub fn stop(&self) {
         match self {
             Self::Group(group) => group.stop(),
-            Self::Service(service) => service.stop(),
+            Self::Cft(cft) => cft.stop(),
         }
     }
 }

@@ -73,7 +73,7 @@ pub enum AskError {
     Query(#[from] QueryError),
     /// A `cft` group has refused the request, or cannot answer now.
     #[error(transparent)]
-    Service(#[from] quorate_replica::kv::Error),
+    Cft(#[from] quorate_replica::kv::Error),
     /// This machine's clock is so wrong that producers would refuse every trx.
     #[error("{0}")]
     Clock(String),
@@ -91,7 +91,7 @@ impl AskError {
         match self {
             Self::Stopped | Self::Command(CommandError::Unstored { .. }) => true,
             // With these codes a `cft` group refuses the request itself.
-            Self::Service(error) => !matches!(
+            Self::Cft(error) => !matches!(
                 error.code,
                 Code::InvalidInput | Code::PreconditionFailed | Code::RequestBodyTooLarge
             ),

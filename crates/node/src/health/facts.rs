@@ -13,7 +13,7 @@ pub enum Kind {
     #[default]
     Blocks,
     /// The trusted nodes of a `cft` group.
-    Service,
+    Cft,
     /// The members of a parallel chain.
     Chain,
 }
@@ -23,7 +23,7 @@ impl Kind {
     pub(super) fn needed(self, total: usize) -> usize {
         match self {
             Self::Blocks => Committee::new(total).correct(),
-            Self::Service => total / 2 + 1,
+            Self::Cft => total / 2 + 1,
             Self::Chain => total * 2 / 3 + 1,
         }
     }
@@ -32,7 +32,7 @@ impl Kind {
     pub(super) const fn voter(self) -> &'static str {
         match self {
             Self::Blocks => "producer",
-            Self::Service => "node",
+            Self::Cft => "node",
             Self::Chain => "member",
         }
     }

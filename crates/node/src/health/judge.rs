@@ -107,7 +107,7 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
 fn of_lag(facts: &Facts, Behind { own, head, pruned_to }: Behind) -> Finding {
     let unit = match facts.kind {
         Kind::Blocks => "block",
-        Kind::Service => "transaction",
+        Kind::Cft => "transaction",
         Kind::Chain => "main block",
     };
     let has = format!("this node has {unit} {own} of {head}");
@@ -127,7 +127,7 @@ fn of_lag(facts: &Facts, Behind { own, head, pruned_to }: Behind) -> Finding {
         Kind::Blocks => behind.remedy(format!(
             "wait: the node fetches what it lacks. If it makes no progress, {find_blocks}"
         )),
-        Kind::Service | Kind::Chain => behind.remedy("wait: the node fetches what it lacks"),
+        Kind::Cft | Kind::Chain => behind.remedy("wait: the node fetches what it lacks"),
     }
 }
 
@@ -164,7 +164,7 @@ fn of_wait(facts: &Facts, wait: &Wait) -> Finding {
         ),
         Awaited::Commit => ("the commit of transactions", for_nodes()),
         Awaited::Election => ("the election of a leader", for_nodes()),
-        Awaited::Join if facts.kind == Kind::Service => {
+        Awaited::Join if facts.kind == Kind::Cft => {
             ("being let in", "let it in on a node of the group: `quorate member add`".to_owned())
         }
         Awaited::Join => (

@@ -40,7 +40,7 @@ pub struct Own {
 /// What this node lacks, if that is more than a node of a busy group lacks for a moment.
 pub fn behind(own: Own, claims: &[Claim]) -> Option<Behind> {
     let (far, one_correct) = match own.kind {
-        Kind::Service => (MAX_LAG_ENTRIES, 1),
+        Kind::Cft => (MAX_LAG_ENTRIES, 1),
         Kind::Blocks | Kind::Chain => {
             (MAX_LAG_BLOCKS, Committee::new(own.voters.max(1)).one_correct())
         }
@@ -75,7 +75,7 @@ mod tests {
         let pruned = |claim| Claim { first: 512, ..claim };
         let follower = |head, voters| Own { kind: Kind::Blocks, head, voters, votes: false };
         let producer = |head, voters| Own { votes: true, ..follower(head, voters) };
-        let node = Own { kind: Kind::Service, ..producer(10, 3) };
+        let node = Own { kind: Kind::Cft, ..producer(10, 3) };
         let liars = vec![long(peer(u64::MAX)); 9];
         let with = |claims: &[Claim]| [claims, &liars].concat();
         let cases = [

@@ -15,7 +15,7 @@ use quorate_replica::parallel::member::Reason;
 use super::lag::{self, Claim, Own};
 use super::{Absence, Behind, Facts, Kind, Voter, Wait, judge};
 use crate::groups::blocks::Group;
-use crate::groups::cft::Service;
+use crate::groups::cft::CftGroup;
 use crate::groups::parallel::{Followed, Followers};
 use crate::groups::{Hosted, Registry};
 use crate::limits::MAX_LAG_BLOCKS;
@@ -99,8 +99,8 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
     Local { facts, seats: seats.collect(), votes, lacks_ids: status.lacks_ids > 0, report }
 }
 
-fn of_service(service: &Service, network: &Network) -> Local {
-    let live = service.live();
+fn of_cft(cft: &CftGroup, network: &Network) -> Local {
+    let live = cft.live();
     let status = &live.status;
     let trusted = || live.nodes.iter().filter(|node| node.status == NodeStatus::Trusted);
     let seats = trusted().map(|node| Seat {
@@ -109,7 +109,7 @@ fn of_service(service: &Service, network: &Network) -> Local {
         unheard: false,
     });
     let facts = Facts {
-        kind: Kind::Service,
+        kind: Kind::Cft,
         stopped: status.stopped.clone(),
         stalled: live.stalled.clone(),
         joining: status.joining,
@@ -128,7 +128,7 @@ fn observe(Observer { network, forks, parallel }: &Observer, group: &Hosted) -> 
     let id = group.id();
     let Local { mut facts, seats, votes, lacks_ids, mut report } = match group {
         Hosted::Group(group) => of_blocks(group, network),
-        Hosted::Service(service) => of_service(service, network),
+        Hosted::Cft(cft) => of_cft(cft, network),
     };
     let peers = Peers { own: network.peer_id(), said: network.said(id), now: Instant::now() };
     let has_seat = is_at(&seats, peers.own);

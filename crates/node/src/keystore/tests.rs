@@ -1,6 +1,6 @@
 use quorate_ledger::ids::GroupId;
 
-use super::{Keystore, KeystoreError, Membership, ServiceKeys, open_backup_key, password_of};
+use super::{CftKeys, Keystore, KeystoreError, Membership, open_backup_key, password_of};
 use crate::config::{NodeConfig, Secret};
 
 const CHEAP: Option<u8> = Some(2);
@@ -82,9 +82,9 @@ fn who_a_node_is_in_a_service_is_kept_until_it_is_forgotten() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let password = Secret::new("correct horse");
     let keystore = Keystore::open(dir.path(), &password, CHEAP).expect("made");
-    assert_eq!(keystore.service_keys(group(1)).expect("readable"), None);
-    let mut keys = ServiceKeys { node_key: vec![1, 2, 3], membership: None };
-    keystore.set_service_keys(group(1), &keys).expect("kept");
+    assert_eq!(keystore.cft_keys(group(1)).expect("readable"), None);
+    let mut keys = CftKeys { node_key: vec![1, 2, 3], membership: None };
+    keystore.set_cft_keys(group(1), &keys).expect("kept");
     keys.membership = Some(Membership {
         node_certificate: "node".to_owned(),
         service_certificate: "service".to_owned(),
@@ -92,14 +92,14 @@ fn who_a_node_is_in_a_service_is_kept_until_it_is_forgotten() {
         ledger_secret: vec![8; 32],
         began: false,
     });
-    keystore.set_service_keys(group(1), &keys).expect("kept");
+    keystore.set_cft_keys(group(1), &keys).expect("kept");
     let again = Keystore::open(dir.path(), &password, CHEAP).expect("opened");
-    assert_eq!(again.service_keys(group(1)).expect("readable"), Some(keys));
-    assert_eq!(again.service_keys(group(2)).expect("readable"), None);
+    assert_eq!(again.cft_keys(group(1)).expect("readable"), Some(keys));
+    assert_eq!(again.cft_keys(group(2)).expect("readable"), None);
     assert!(again.groups().expect("a list").is_empty());
-    again.remove_service_keys(group(1)).expect("forgotten");
-    again.remove_service_keys(group(1)).expect("nothing to forget");
-    assert_eq!(again.service_keys(group(1)).expect("readable"), None);
+    again.remove_cft_keys(group(1)).expect("forgotten");
+    again.remove_cft_keys(group(1)).expect("nothing to forget");
+    assert_eq!(again.cft_keys(group(1)).expect("readable"), None);
 }
 
 /// The password of a file with these bytes.

@@ -103,9 +103,9 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
 
     /// Gives the added calls to the group.
     pub fn flush(&mut self) {
-        let Some(service) = self.store.group.service() else { return };
+        let Some(cft) = self.store.group.cft() else { return };
         let numbers = self.last + 1 - self.unsent.len() as u64..=self.last;
-        if let Err((taken, error)) = service.submit(std::mem::take(&mut self.unsent), &self.line) {
+        if let Err((taken, error)) = cft.submit(std::mem::take(&mut self.unsent), &self.line) {
             let refused = numbers.skip(taken).filter_map(|number| self.under_way.remove(&number));
             self.decided.extend(refused.map(|call| call.decide(Err(error.clone().into()))));
         }

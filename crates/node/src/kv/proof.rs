@@ -15,7 +15,7 @@ use super::{
     deadline,
 };
 use crate::groups::Hosted;
-use crate::groups::cft::{Service, unexpected};
+use crate::groups::cft::{CftGroup, unexpected};
 use crate::stream::history::{Query, check_name, entries_of};
 use crate::stream::index::first_after;
 use crate::stream::{FinalEntry, StreamedLedger, entry};
@@ -52,10 +52,10 @@ impl<C: Caller> Store<C> {
         let ops = vec![Op::Get { map: Arc::from(map), key: key.clone() }];
         let group = match &self.group {
             Hosted::Group(group) => group,
-            Hosted::Service(service) => {
+            Hosted::Cft(cft) => {
                 let at = self.call(terms.read(ops)).await?.at;
                 let Position::Entry(seen) = at else { return Err(unexpected(&at).into()) };
-                return prove_write(service, seen, map, key).await;
+                return prove_write(cft, seen, map, key).await;
             }
         };
         check_ops(&ops, true, None)?;
@@ -78,7 +78,7 @@ impl<C: Caller> Store<C> {
 
 /// Proves the latest write to a key in a `cft` group, after a read that has seen `seen`.
 async fn prove_write(
-    service: &Arc<Service>,
+    cft: &Arc<CftGroup>,
     seen: TxId,
     map: &str,
     key: Vec<u8>,
@@ -87,8 +87,8 @@ async fn prove_write(
     if !map.starts_with(PUBLIC) {
         return Err(Error::EncryptedMap(map.to_owned()));
     }
-    await_commit(service, seen, COMMIT_WAIT_MS).await?;
-    let group = Hosted::Service(Arc::clone(service));
+    await_commit(cft, seen, COMMIT_WAIT_MS).await?;
+    let group = Hosted::Cft(Arc::clone(cft));
     let query = Query { map: map.to_owned(), key, from: None, newest_first: true, limit: 1 };
     let found = entries_of(&group, &query, seen.seqno).await.map_err(Error::History)?;
     let (numbers, missing) = found.ok_or(Error::Indexing)?;
@@ -100,12 +100,12 @@ async fn prove_write(
         return Err(if first == 1 { Error::NeverWritten } else { Error::WritePruned { first } });
     };
     let tx = transaction.id;
-    let receipt = service.read(move |ledger| ledger.receipt(tx)).await?;
+    let receipt = cft.read(move |ledger| ledger.receipt(tx)).await?;
     Ok(Proved {
         at: seen.into(),
         value: transaction.writes.get(map, &query.key).flatten().cloned().into(),
         proof: Proof::Write(WriteFile {
-            group_id: Some(service.id().to_string()),
+            group_id: Some(cft.id().to_string()),
             key: STANDARD.encode(&query.key),
             map: query.map,
             receipt: serde_json::from_str(&receipt).unwrap_or_default(),

@@ -136,7 +136,7 @@ impl Node {
         self.inner.files.write(id, &record)?;
         let opened = self.open_group(descriptor, true).await;
         if opened.is_err() {
-            let keys = self.inner.keystore.remove_service_keys(id).map_err(NodeError::from);
+            let keys = self.inner.keystore.remove_cft_keys(id).map_err(NodeError::from);
             if let Err(error) = keys.and_then(|()| Ok(self.inner.files.remove(id)?)) {
                 // The node would create this group at its next start, although no caller has received its id.
                 tracing::warn!(%error, "a group that could not be made is still in the data directory");
@@ -261,7 +261,7 @@ impl Node {
             return Err(NodeError::NotFound(id));
         }
         // A member that has lost its log must not return with its old identity.
-        self.inner.keystore.remove_service_keys(id)?;
+        self.inner.keystore.remove_cft_keys(id)?;
         // After this there is nothing to recover. A recovery in progress would keep the group
         // closed.
         self.inner.keystore.remove_recovering_keys(id)?;
@@ -338,7 +338,7 @@ pub(super) fn unsupported() -> NodeError {
 fn supported(consensus: Protocol, encryption: Encryption) -> Result<(), NodeError> {
     match consensus {
         Protocol::Para => Err(unsupported()),
-        Protocol::Cft if encryption == Encryption::Private => Err(NodeError::PrivateService),
+        Protocol::Cft if encryption == Encryption::Private => Err(NodeError::PrivateCft),
         Protocol::Poa | Protocol::Bft | Protocol::Cft => Ok(()),
     }
 }

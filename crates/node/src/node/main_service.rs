@@ -14,13 +14,13 @@ use quorate_ledger::seed::Seed;
 use super::Node;
 use crate::data_dir::NEVER_OPEN;
 use crate::groups::Hosted;
-use crate::groups::cft::Service;
+use crate::groups::cft::CftGroup;
 use crate::groups::cft::files::LEDGER;
 
 impl Node {
     /// The service at `/node` and `/app`.
     #[must_use]
-    pub fn main_service(&self) -> Option<Arc<Service>> {
+    pub fn main_service(&self) -> Option<Arc<CftGroup>> {
         self.inner.main.load_full()
     }
 
@@ -56,9 +56,9 @@ impl Node {
     pub(super) fn choose_main(&self) {
         let id = self.inner.config.service.group.or_else(|| self.oldest_service());
         let group = id.and_then(|id| self.group(id));
-        let service = group.and_then(|group| group.service().cloned());
+        let service = group.and_then(|group| group.cft().cloned());
         let before = self.inner.main.swap(service.clone());
-        let id = |service: &Option<Arc<Service>>| service.as_ref().map(|service| service.id());
+        let id = |service: &Option<Arc<CftGroup>>| service.as_ref().map(|service| service.id());
         if id(&before) != id(&service)
             && let Some(id) = id(&service)
         {
@@ -70,7 +70,7 @@ impl Node {
     /// group that was never open does not count, because it has no clients on this node.
     fn oldest_service(&self) -> Option<GroupId> {
         let groups = self.groups();
-        let open = groups.iter().filter(|group| group.service().is_some()).map(Hosted::id);
+        let open = groups.iter().filter(|group| group.cft().is_some()).map(Hosted::id);
         let unopened = self.all_unopened().into_iter().filter(|group| {
             match &group.descriptor {
                 Some(group) => group.consensus.is_service(),

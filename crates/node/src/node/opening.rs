@@ -11,7 +11,7 @@ use super::groups::{stop_group, unsupported};
 use super::{Node, NodeError};
 use crate::data_dir::{GroupRecord, NEVER_OPEN};
 use crate::groups::blocks::{Group, Opening};
-use crate::groups::cft::{self, Service};
+use crate::groups::cft::{self, CftGroup};
 use crate::groups::parallel::Changes;
 use crate::groups::{Hosted, ends_node, peer_ref};
 
@@ -37,7 +37,7 @@ impl Node {
         self.inner.groups.insert(group.clone());
         let changes = match &group {
             Hosted::Group(_) => Changes::Blocks(self.inner.events.subscribe()),
-            Hosted::Service(service) => Changes::Log(service.parallel_changes()),
+            Hosted::Cft(cft) => Changes::Log(cft.parallel_changes()),
         };
         let key = self.inner.keystore.storage_key(id);
         self.inner.parallel.attach(group.clone(), key, changes);
@@ -93,7 +93,7 @@ impl Node {
                     network,
                     died,
                 };
-                Ok(Hosted::Service(Arc::new(Service::open(opening)?)))
+                Ok(Hosted::Cft(Arc::new(CftGroup::open(opening)?)))
             }
             Protocol::Poa | Protocol::Bft => {
                 let events = inner.events.clone();
@@ -127,11 +127,11 @@ impl Node {
 
     fn sink(&self, group: &Hosted) -> Sink {
         match group {
-            Hosted::Service(service) => {
-                let service = Arc::clone(service);
+            Hosted::Cft(cft) => {
+                let cft = Arc::clone(cft);
                 Arc::new(move |delivery| match delivery {
-                    Delivery::Connected(peer) => service.connected(peer_ref(peer)),
-                    Delivery::Packet(incoming) => service.receive(incoming),
+                    Delivery::Connected(peer) => cft.connected(peer_ref(peer)),
+                    Delivery::Packet(incoming) => cft.receive(incoming),
                 })
             }
             Hosted::Group(group) => {

@@ -16,7 +16,7 @@ use quorate_storage::error::{OpenError, StoreError};
 
 use super::{Node, NodeError};
 use crate::groups::Unopened;
-use crate::groups::cft::ServiceError;
+use crate::groups::cft::CftError;
 
 /// Pause before the node tries again to open groups after an error of the disk. Each further pause
 /// is twice as long, up to [`LAST_RETRY`].
@@ -101,8 +101,8 @@ pub(super) fn reason_of(id: GroupId, error: &NodeError) -> String {
 
 /// Whether a service has its ledger here, and is closed until `quorate recover` gives it keys that fit.
 pub(super) const fn needs_recovery(error: &NodeError) -> bool {
-    use ServiceError::{NoKey, OtherService, Recovering};
-    matches!(error, NodeError::Service(Recovering { .. } | NoKey { .. } | OtherService { .. }))
+    use CftError::{NoKey, OtherService, Recovering};
+    matches!(error, NodeError::Cft(Recovering { .. } | NoKey { .. } | OtherService { .. }))
 }
 
 impl NodeError {
@@ -132,19 +132,19 @@ mod tests {
     use quorate_storage::error::{Corruption, OpenError};
     use uuid::Uuid;
 
-    use super::{NodeError, ServiceError};
+    use super::{CftError, NodeError};
     use crate::data_dir::DataDirError;
 
     #[test]
     fn only_what_the_disk_refused_is_tried_again() {
         let group = GroupId(Uuid::from_u128(1));
-        let log = |source| NodeError::Service(ServiceError::Log { group, source });
+        let log = |source| NodeError::Cft(CftError::Log { group, source });
         let path = "journal".to_owned();
         assert!(log(OpenError::Disk(DiskError::Full { path: path.clone() })).is_of_disk());
         let source = std::io::Error::other("too many open files");
         assert!(NodeError::from(DataDirError::Io { path: path.into(), source }).is_of_disk());
         let damage = Corruption { file: "j".into(), offset: 1, id: None, what: "x".into() };
         assert!(!log(OpenError::Corrupt(damage)).is_of_disk());
-        assert!(!NodeError::Service(ServiceError::NoKey { group }).is_of_disk());
+        assert!(!NodeError::Cft(CftError::NoKey { group }).is_of_disk());
     }
 }

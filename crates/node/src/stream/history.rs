@@ -39,7 +39,7 @@ pub async fn values_before(
     let (mut found, mut numbers) = (BTreeMap::new(), Vec::new());
     for (change, number) in changes.iter().zip(&earlier) {
         // No block has written the genesis state, which has only maps of the system.
-        let may_be_genesis = group.service().is_none() && change.map.starts_with(SYSTEM);
+        let may_be_genesis = group.cft().is_none() && change.map.starts_with(SYSTEM);
         match number {
             Some(number) if numbers.contains(number) => {}
             Some(number) => numbers.push(*number),
@@ -111,7 +111,7 @@ pub async fn entries_of(
     // A file may still have some removed blocks. The history leaves them out, as lists of posts do.
     let removed = match group {
         Hosted::Group(group) => group.live().status.first.0.saturating_sub(1),
-        Hosted::Service(_) => 0,
+        Hosted::Cft(_) => 0,
     };
     let lookup = index.read(move |index| {
         let mut at = from.map_or(if newest_first { head } else { 1 }, |from| from.block.min(head));

@@ -79,7 +79,7 @@ impl Tails {
             StreamedLedger::Group(group @ Hosted::Group(_)) => {
                 CommitSignal::Blocks(group.id(), self.blocks.subscribe())
             }
-            StreamedLedger::Group(Hosted::Service(service)) => CommitSignal::Log(service.commits()),
+            StreamedLedger::Group(Hosted::Cft(cft)) => CommitSignal::Log(cft.commits()),
             StreamedLedger::Chain(chain) => CommitSignal::Chain(chain.finality_changes()),
         };
         let window = Arc::new(Mutex::new(Window { end: ledger.head() + 1, ..Window::default() }));

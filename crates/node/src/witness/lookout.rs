@@ -22,7 +22,7 @@ use super::height;
 use super::records::RecordReader;
 use super::{Forks, Witnesses};
 use crate::groups::blocks::Group;
-use crate::groups::cft::Service;
+use crate::groups::cft::CftGroup;
 use crate::groups::{AskError, Hosted, Registry, Sighting};
 use crate::limits::{MAX_HEADS_AHEAD, MAX_SIGHTED_PEERS};
 use crate::stream::is_missing;
@@ -99,7 +99,7 @@ fn has_caught_up(group: &Hosted) -> bool {
             let status = &group.live().status;
             status.ready && !status.syncing
         }
-        Hosted::Service(service) => !service.live().status.joining,
+        Hosted::Cft(cft) => !cft.live().status.joining,
     }
 }
 
@@ -157,7 +157,7 @@ impl Lookout {
     /// Compares the recorded heads that the ledger has reached meanwhile.
     async fn look_ahead(&mut self, group: &Hosted) {
         // A root of a later view contradicts a committed one also from a lower seqno.
-        let top = if group.service().is_some() { u64::MAX } else { height(group) };
+        let top = if group.cft().is_some() { u64::MAX } else { height(group) };
         loop {
             let first = self.watch(group.id()).ahead.first_entry();
             let Some(claim) =
@@ -175,9 +175,7 @@ impl Lookout {
     async fn compare_or_keep(&mut self, group: &Hosted, claim: Claim) -> bool {
         let verdict = match (group, &claim) {
             (Hosted::Group(group), Claim::Block(block)) => self.compare_block(group, block).await,
-            (Hosted::Service(service), Claim::Root(root)) => {
-                self.compare_root(service, root, None).await
-            }
+            (Hosted::Cft(cft), Claim::Root(root)) => self.compare_root(cft, root, None).await,
             _ => Ok(Verdict::Closed),
         };
         let waits =
@@ -201,12 +199,12 @@ impl Lookout {
                     let _ = self.look_at_peer(group, &peer, &sighting, &mut hashes).await;
                 }
             }
-            Hosted::Service(service) => {
-                for root in service.sightings.take().into_values().filter_map(|seen| seen.root) {
-                    let _ = self.compare_root(service, &root, None).await;
+            Hosted::Cft(cft) => {
+                for root in cft.sightings.take().into_values().filter_map(|seen| seen.root) {
+                    let _ = self.compare_root(cft, &root, None).await;
                 }
-                if let Some((root, tree)) = service.sightings.take_next() {
-                    let _ = self.compare_root(service, &root, Some(&tree)).await;
+                if let Some((root, tree)) = cft.sightings.take_next() {
+                    let _ = self.compare_root(cft, &root, Some(&tree)).await;
                 }
             }
         }
@@ -280,16 +278,16 @@ impl Lookout {
 
     async fn compare_root(
         &self,
-        service: &Service,
+        cft: &CftGroup,
         theirs: &SignedRoot,
         their_tree: Option<&Tree>,
     ) -> Result<Verdict, AskError> {
-        let (group, seqno) = (service.id(), theirs.transaction_id.seqno);
-        let lineage = service.read(|ledger| ledger.lineage()).await?;
+        let (group, seqno) = (cft.id(), theirs.transaction_id.seqno);
+        let lineage = cft.read(|ledger| ledger.lineage()).await?;
         if theirs.verify(group, lineage.service()).is_err() {
             return Ok(Verdict::Closed);
         }
-        let (own, tree) = service.read(move |ledger| ledger.committed_root(seqno)).await?;
+        let (own, tree) = cft.read(move |ledger| ledger.committed_root(seqno)).await?;
         let is_ahead = own.transaction_id.seqno < seqno;
         let fork = match their_tree.filter(|_| is_ahead) {
             Some(tree) => Fork::of_roots(group, &lineage, &own, (theirs, tree)),

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 use super::{Pair, Recorded, Stored, Witnesses, height};
 use crate::clock::now_ms;
 use crate::groups::blocks::Group;
-use crate::groups::cft::Service;
+use crate::groups::cft::CftGroup;
 use crate::groups::{AskError, Hosted};
 use crate::limits::MIN_WITNESS_INTERVAL_MS;
 use crate::stream::{FinalEntry, LedgerCursor, StreamedLedger, is_missing};
@@ -203,7 +203,7 @@ impl Poster {
                 self.waiting = Some((witness.post(record).await.map_err(refused)?, position));
                 self.finish_post(witness).await?;
             }
-            Hosted::Service(witness) => self.write(witness, record, position).await?,
+            Hosted::Cft(witness) => self.write(witness, record, position).await?,
         }
         Ok(if is_partial { Round::MoreViews } else { Round::Done })
     }
@@ -218,9 +218,9 @@ impl Poster {
                 let position = (last.header.id.0, last.hash);
                 Ok((Head::Blocks(blocks), position))
             }
-            Hosted::Service(service) => {
-                let read = service
-                    .read(|ledger| Ok((ledger.committed_root(u64::MAX)?.0, ledger.lineage()?)));
+            Hosted::Cft(cft) => {
+                let read =
+                    cft.read(|ledger| Ok((ledger.committed_root(u64::MAX)?.0, ledger.lineage()?)));
                 let (root, lineage) = read.await?;
                 let position = (root.transaction_id.seqno, root.root);
                 Ok((Head::Service { root: Box::new(root), lineage }, position))
@@ -263,7 +263,7 @@ impl Poster {
 
     async fn write(
         &mut self,
-        witness: &Service,
+        witness: &CftGroup,
         record: Vec<u8>,
         position: Position,
     ) -> Result<(), Failure> {

@@ -11,7 +11,7 @@ use quorate_ledger::witness::{RECORDS, Record};
 
 use super::height;
 use crate::groups::blocks::Group;
-use crate::groups::cft::Service;
+use crate::groups::cft::CftGroup;
 use crate::groups::{AskError, Hosted};
 use crate::limits::{
     MAX_RECORD_LOOKBACK, MAX_RECORD_POSTERS, MAX_RECORD_READS, MAX_RECORDS_AT_ONCE,
@@ -42,7 +42,7 @@ impl RecordReader {
         }
         let mut records = match witness {
             Hosted::Group(group) => self.in_posts(group, top).await?,
-            Hosted::Service(service) => self.in_map(service, about).await?,
+            Hosted::Cft(cft) => self.in_map(cft, about).await?,
         };
         records.retain(|record| about.contains(&record.group_id));
         Ok(records)
@@ -76,10 +76,10 @@ impl RecordReader {
 
     async fn in_map(
         &mut self,
-        service: &Service,
+        cft: &CftGroup,
         about: &BTreeSet<GroupId>,
     ) -> Result<Vec<Record>, AskError> {
-        let (state, top) = service.read(|ledger| ledger.contents()).await?;
+        let (state, top) = cft.read(|ledger| ledger.contents()).await?;
         let (mut values, mut records) = (BTreeSet::new(), Vec::new());
         for group in about.iter().filter(|_| state.len(RECORDS) > 0) {
             let prefix = format!("{group}/").into_bytes();

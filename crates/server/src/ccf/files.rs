@@ -12,7 +12,7 @@ use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::hash::sha256_read;
-use quorate_node::groups::cft::Service;
+use quorate_node::groups::cft::CftGroup;
 use quorate_node::groups::cft::files::{LEDGER, SNAPSHOTS, committed_chunk};
 use quorate_storage::cft::SnapshotName;
 use tower::ServiceExt as _;
@@ -53,7 +53,7 @@ async fn names(directories: Vec<PathBuf>) -> Result<Vec<String>, Refusal> {
 }
 
 /// The directories with committed ledger files. The member's own folder comes first.
-fn chunk_directories(service: &Service) -> Vec<PathBuf> {
+fn chunk_directories(service: &CftGroup) -> Vec<PathBuf> {
     [service.dir().join(LEDGER)].into_iter().chain(service.read_only().iter().cloned()).collect()
 }
 

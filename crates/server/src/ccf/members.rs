@@ -12,7 +12,7 @@ use quorate_client::answers::cft::{
 use quorate_client::answers::error::Cause;
 use quorate_consensus::raft::NodeId;
 use quorate_ledger::ccf::maps::SINGLE;
-use quorate_node::groups::cft::{RequestedChange, Service, member_change};
+use quorate_node::groups::cft::{CftGroup, RequestedChange, member_change};
 use quorate_replica::cft::api::{Command, ConsensusInfo, NodeInfo, NodeStatus};
 use quorate_replica::kv::{Code, Error};
 use serde::Deserialize;
@@ -154,7 +154,7 @@ fn shown(change: &RequestedChange, progress: ChangeProgress) -> MemberChange {
 
 /// The change in progress, whoever has requested it. If there is none, the last one that was
 /// requested on this node.
-async fn current(service: &Service) -> Result<Option<(ChangeProgress, MemberChange)>, Refusal> {
+async fn current(service: &CftGroup) -> Result<Option<(ChangeProgress, MemberChange)>, Refusal> {
     let last = service.change();
     let read = service.read(|ledger| {
         let row = ledger.local_value(MEMBER_CHANGE, &SINGLE)?;
@@ -207,7 +207,7 @@ fn describe(
 
 /// The nodes that a request adds and removes.
 async fn wanted(
-    service: &Service,
+    service: &CftGroup,
     request: Request,
 ) -> Result<(Vec<NodeId>, Vec<NodeId>), Refusal> {
     let body = body_of(request.into_body()).await?;

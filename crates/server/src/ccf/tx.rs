@@ -10,9 +10,9 @@ use axum::response::IntoResponse as _;
 use quorate_client::answers::error::Cause;
 use quorate_client::answers::kv::{Commit, TransactionStatus};
 use quorate_ledger::ids::TrxId;
+use quorate_node::groups::Hosted;
 use quorate_node::groups::cft::Ledger;
 use quorate_node::kv::{self, Code, Local, Position, TxStatus, Wait};
-use quorate_node::node::Hosted;
 use quorate_node::stream::index::first_after;
 use quorate_replica::cft::api::{TxId, View};
 use quorate_replica::kv::Error;
@@ -44,7 +44,7 @@ fn history(params: &Params) -> Result<Option<View>, Refusal> {
 /// `GET /node/commit`, `GET /app/commit`
 pub async fn commit(store: Store, params: Params) -> Result<Json<Commit>, Refusal> {
     let service = match &store.group {
-        Hosted::Service(service) => service,
+        Hosted::Cft(service) => service,
         Hosted::Group(group) => {
             let head = group.read(|ledger| ledger.head()).await?;
             return Ok(Json(Commit {
@@ -137,7 +137,7 @@ async fn serve_receipt(
     read: fn(&Ledger<'_>, TxId) -> Result<Vec<u8>, Error>,
 ) -> Served {
     let (tx, wait) = (transaction(params)?, wait_of(query.as_deref().unwrap_or_default())?);
-    let store = kv::Store { group: Hosted::Service(Arc::clone(&service)), caller: Local };
+    let store = kv::Store { group: Hosted::Cft(Arc::clone(&service)), caller: Local };
     if wait != Wait::Response {
         let found = store.status(tx.into(), wait).await?;
         // For an invalid transaction, the query for the receipt returns the right error.

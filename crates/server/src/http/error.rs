@@ -377,10 +377,10 @@ impl From<AskError> for ApiError {
         match error {
             AskError::Command(error) => error.into(),
             AskError::Query(error) => error.into(),
-            AskError::Service(error) if is_invalid => {
+            AskError::Cft(error) if is_invalid => {
                 Self::invalid(error.message).hint(error.code.hint())
             }
-            AskError::Service(error) => Self {
+            AskError::Cft(error) => Self {
                 trx_id: error.pending.map(|tx| tx.to_string()),
                 ..Self::unavailable(error.code.name(), error.message).hint(error.code.hint())
             },
@@ -449,7 +449,7 @@ impl From<NodeError> for ApiError {
             NodeError::Unsupported(_) => {
                 Self::new(StatusCode::BAD_REQUEST, "not_supported", message)
             }
-            NodeError::PrivateService => {
+            NodeError::PrivateCft => {
                 Self::from(NodeError::Unsupported(message)).cause(Cause::PrivateService)
             }
             NodeError::TooManyGroups => {

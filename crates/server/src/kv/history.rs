@@ -6,8 +6,8 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use percent_encoding::percent_decode_str;
 use quorate_client::stream::{EventKind, Filter, Offset};
+use quorate_node::groups::Hosted;
 use quorate_node::kv::{Code, Error};
-use quorate_node::node::Hosted;
 use quorate_node::stream::StreamedLedger;
 use quorate_node::stream::history::{Page, Query, check_name, page};
 use serde_json::json;
@@ -94,7 +94,7 @@ async fn history(State(context): State<Context>, parts: Parts) -> Served {
     let query = query_of(path, parts.uri.query().unwrap_or_default())?;
     let head = match &group {
         Hosted::Group(group) => group.read(|ledger| ledger.head()).await.map_err(Error::History)?.0,
-        Hosted::Service(service) => service.read(|ledger| ledger.commit()).await?.seqno,
+        Hosted::Cft(service) => service.read(|ledger| ledger.commit()).await?.seqno,
     };
     if query.from.is_some_and(|from| from.block > head) {
         return Err(Refusal::not_found(format!("the ledger ends with {head} on this node"))

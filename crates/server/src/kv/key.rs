@@ -146,7 +146,7 @@ pub fn redirection(context: &Context, store: &Store, parts: &Parts) -> Option<Re
     if !context.node.config().service.redirect {
         return None;
     }
-    let live = store.group.service()?.live();
+    let live = store.group.cft()?.live();
     let address = if live.leads() { None } else { live.leader_address() }?;
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
     let location = HeaderValue::try_from(context.node.url_at(address) + path).ok()?;

@@ -121,7 +121,7 @@ impl Policy {
 
     /// The largest body, in bytes. `gid` is the group that the path names.
     pub fn body_limit(&self, context: &Context, gid: Option<&str>) -> usize {
-        let is_cft = || hosted(context, gid).is_ok_and(|group| group.service().is_some());
+        let is_cft = || hosted(context, gid).is_ok_and(|group| group.cft().is_some());
         if self.is_batch && is_cft() { MAX_BATCH_BODY } else { MAX_BODY }
     }
 

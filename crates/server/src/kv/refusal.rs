@@ -191,7 +191,7 @@ impl From<Error> for Refusal {
             refusal.seen(Position::Trx(id)).details(json!({ "transaction_id": id, "block": block }))
         };
         match error {
-            Error::Request(error) | Error::History(AskError::Service(error)) => error.into(),
+            Error::Request(error) | Error::History(AskError::Cft(error)) => error.into(),
             Error::History(error) => refusal_of(error.into()),
             Error::Group(error @ AskError::Query(QueryError::NoStateRoot { .. })) => {
                 Self::from(error).renamed(StatusCode::CONFLICT, "no_state_root")

@@ -9,10 +9,11 @@ use quorate_client::answers::error::Cause;
 use quorate_ledger::cft::stamp;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::{MapWrite, TrxType};
+use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
-use quorate_node::groups::cft::Service;
+use quorate_node::groups::cft::CftGroup;
 use quorate_node::kv::{self, Caller};
-use quorate_node::node::{Hosted, Node};
+use quorate_node::node::Node;
 use quorate_replica::blocks::api::CommandError;
 
 use super::Refusal;
@@ -64,7 +65,7 @@ pub struct CftTarget {
     /// The node.
     pub node: Node,
     /// The service.
-    pub service: Arc<Service>,
+    pub service: Arc<CftGroup>,
     /// The beginning of the service's paths. Empty for the main service.
     pub root: String,
     parameters: Vec<(String, String)>,
@@ -74,9 +75,9 @@ pub struct CftTarget {
 ///
 /// # Errors
 /// If there is no such service, or the group is of another kind.
-pub fn find(context: &Context, gid: Option<&str>) -> Result<Arc<Service>, Refusal> {
+pub fn find(context: &Context, gid: Option<&str>) -> Result<Arc<CftGroup>, Refusal> {
     match hosted(context, gid)? {
-        Hosted::Service(service) => Ok(service),
+        Hosted::Cft(service) => Ok(service),
         Hosted::Group(_) => Err(Refusal::new(
             StatusCode::BAD_REQUEST,
             "wrong_protocol",
@@ -92,7 +93,7 @@ pub fn find(context: &Context, gid: Option<&str>) -> Result<Arc<Service>, Refusa
 /// If this node has no such group open.
 pub fn hosted(context: &Context, gid: Option<&str>) -> Result<Hosted, Refusal> {
     let Some(gid) = gid else {
-        return context.node.main_service().map(Hosted::Service).ok_or_else(|| {
+        return context.node.main_service().map(Hosted::Cft).ok_or_else(|| {
             Refusal::not_found(context.node.why_no_main_service()).cause(Cause::NoMainService).hint(
                 "create or join a cft group, name one with service.group, or use \
                  /api/v1/group/{group_id}/...",
@@ -137,7 +138,7 @@ impl FromRequestParts<Context> for CftTarget {
 impl CftTarget {
     /// The service's health on this node.
     pub fn health(&self) -> quorate_client::answers::own::Health {
-        self.node.health().of(&Hosted::Service(Arc::clone(&self.service)))
+        self.node.health().of(&Hosted::Cft(Arc::clone(&self.service)))
     }
 
     /// A parameter of the path.

@@ -25,9 +25,9 @@ use quorate_ledger::proto::{
     MapWrite, MapWriteBatch, MapWriteOp, ParallelAction, ParallelItem, ParallelPart, TrxType,
 };
 use quorate_ledger::state::Value as Bytes;
-use quorate_node::groups::AskError;
 use quorate_node::groups::parallel::{self, FollowError, Follower, chains_of, read_main};
-use quorate_node::node::{Hosted, NodeError};
+use quorate_node::groups::{AskError, Hosted};
+use quorate_node::node::NodeError;
 use quorate_node::stream::{StreamedLedger, final_height};
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::executor::parallel::assets::{self, ASSETS};
@@ -207,7 +207,7 @@ async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, ApiError> {
                     .is_some_and(|format| format < Format::WITH_NEXT_VIEW)
                     .then_some(Cause::OldBlockFormat)
             }
-            (_, AskError::Service(error)) if reserved && error.code == Code::InvalidInput => {
+            (_, AskError::Cft(error)) if reserved && error.code == Code::InvalidInput => {
                 Some(Cause::ReservedMap)
             }
             _ => None,
@@ -631,7 +631,7 @@ pub async fn trx(
     let Some(found) = follower.read(move |ledger| ledger.find(id)).await? else {
         let dropped = match &group {
             Hosted::Group(group) => crate::quorum::pubqueue::why_dropped(group, id).await,
-            Hosted::Service(_) => None,
+            Hosted::Cft(_) => None,
         };
         return Err(dropped.unwrap_or_else(|| ApiError::missing("trx not found")));
     };

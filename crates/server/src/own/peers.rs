@@ -11,7 +11,7 @@ use quorate_client::answers::operations::{
     RemovedPeer, UnreachableMember,
 };
 use quorate_crypto::member::MemberPublicKey;
-use quorate_node::node::Hosted;
+use quorate_node::groups::Hosted;
 use quorate_p2p::{Added, Reachability, SeedLookup};
 use tokio::time::timeout;
 
@@ -99,7 +99,7 @@ async fn members(ctx: &Context) -> Vec<KnownMember> {
                     roles.extend(keys.filter_map(Result::ok).map(|key| (key, "producer")));
                 }
             }
-            Hosted::Service(service) if !service.live().nodes.is_empty() => {
+            Hosted::Cft(service) if !service.live().nodes.is_empty() => {
                 for node in service.live().nodes.iter().filter(|node| !node.retired_committed) {
                     let found = network.reachability_of(&node.peer.0);
                     if found.peer != Some(network.peer_id()) {
@@ -110,7 +110,7 @@ async fn members(ctx: &Context) -> Vec<KnownMember> {
                 // twice.
                 continue;
             }
-            Hosted::Service(_) => {}
+            Hosted::Cft(_) => {}
         }
         roles.remove(&own);
         all.extend(roles.into_iter().map(|(member, role)| {

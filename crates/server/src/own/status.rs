@@ -3,7 +3,7 @@
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
 use quorate_client::answers::own::{BlocksStatus, CftStatus, Clock, GroupStatus, KindStatus};
-use quorate_node::node::Hosted;
+use quorate_node::groups::Hosted;
 use quorate_node::{clock, waiting};
 use quorate_p2p::clocks;
 use quorate_replica::blocks::api::{REFUSED, Silence};
@@ -62,7 +62,7 @@ pub async fn status(
                 kind,
             }
         }
-        Hosted::Service(service) => {
+        Hosted::Cft(service) => {
             let live = service.live();
             let status = &live.status;
             let kind = KindStatus::Cft(CftStatus {

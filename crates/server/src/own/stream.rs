@@ -24,9 +24,8 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::changes::Before;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::post::Opener;
-use quorate_node::groups::AskError;
+use quorate_node::groups::{AskError, Hosted};
 use quorate_node::limits::MAX_LOOKUPS;
-use quorate_node::node::Hosted;
 use quorate_node::stream::history::values_before;
 use quorate_node::stream::shared::SharedEntry;
 use quorate_node::stream::subscription::Subscription;
@@ -155,7 +154,7 @@ async fn check_offset(
 fn may_pass(error: &AskError) -> bool {
     match error {
         AskError::Query(QueryError::Storage(_)) | AskError::Command(_) => false,
-        AskError::Service(error) => error.code != kv::Code::InternalError,
+        AskError::Cft(error) => error.code != kv::Code::InternalError,
         _ => true,
     }
 }
@@ -550,7 +549,7 @@ impl StreamState {
                 let mut end =
                     BlockEnd { transaction_id: Some(tx.to_string()), ..BlockEnd::default() };
                 if self.proof
-                    && let StreamedLedger::Group(Hosted::Service(service)) = &self.ledger
+                    && let StreamedLedger::Group(Hosted::Cft(service)) = &self.ledger
                 {
                     let receipt = service.read(move |ledger| ledger.receipt(tx)).await;
                     let receipt = receipt.ok().and_then(|text| serde_json::from_str(&text).ok());

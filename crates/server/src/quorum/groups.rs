@@ -9,9 +9,9 @@ use quorate_ledger::format::Format;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::Protocol;
-use quorate_node::groups::Unopened;
 use quorate_node::groups::parallel::PruneError;
-use quorate_node::node::{Hosted, NewGroup, Node, NodeError};
+use quorate_node::groups::{Hosted, Unopened};
+use quorate_node::node::{NewGroup, Node, NodeError};
 use quorate_node::tokens::Role;
 use serde_json::Value;
 
@@ -158,7 +158,7 @@ fn info(ctx: &Context, pass: &Authorization, group: &Hosted) -> GroupInfo {
             let status = &group.live().status;
             (status.head.0, status.last_update, status.syncing)
         }
-        Hosted::Service(service) => {
+        Hosted::Cft(service) => {
             let live = service.live();
             (live.committed().seqno, live.updated_ns, live.status.joining)
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::view::Protocol;
-use quorate_node::keystore::ServiceKeys;
+use quorate_node::keystore::CftKeys;
 use quorate_node::node::{NewGroup, NodeError};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
@@ -43,7 +43,7 @@ async fn a_service_that_was_cleared_needs_no_recovery() {
     let host = TestNode::start(&[]).await;
     let (gid, seed) = host.create_of("cft").await;
     host.good_post("/api/v1/group/leave", json!({ "group_id": gid })).await;
-    let begun = ServiceKeys { node_key: Vec::new(), membership: None };
+    let begun = CftKeys { node_key: Vec::new(), membership: None };
     let group = gid.parse().expect("an id");
     host.node.keystore().set_recovering_keys(group, &begun).expect("written");
     host.good_post("/api/v1/group/clear", json!({ "group_id": gid })).await;

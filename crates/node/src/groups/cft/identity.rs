@@ -6,7 +6,7 @@ use quorate_ledger::ids::GroupId;
 use quorate_replica::cft::api::Admission;
 
 use super::keys::membership;
-use crate::keystore::{Keystore, KeystoreError, Membership, ServiceKeys};
+use crate::keystore::{CftKeys, Keystore, KeystoreError, Membership};
 
 /// A member's place in the keystore.
 pub struct Identity {
@@ -24,16 +24,16 @@ impl Identity {
     ///
     /// # Errors
     /// An error of the keystore.
-    pub fn read(&self) -> Result<Option<ServiceKeys>, KeystoreError> {
-        self.keystore.service_keys(self.group)
+    pub fn read(&self) -> Result<Option<CftKeys>, KeystoreError> {
+        self.keystore.cft_keys(self.group)
     }
 
     /// Stores the identity durably, in place of the old one.
     ///
     /// # Errors
     /// An error of the keystore.
-    pub fn write(&self, keys: &ServiceKeys) -> Result<(), KeystoreError> {
-        self.keystore.set_service_keys(self.group, keys)
+    pub fn write(&self, keys: &CftKeys) -> Result<(), KeystoreError> {
+        self.keystore.set_cft_keys(self.group, keys)
     }
 
     /// Removes the identity, because this node will be another one.
@@ -41,7 +41,7 @@ impl Identity {
     /// # Errors
     /// An error of the keystore.
     pub fn forget(&self) -> Result<(), KeystoreError> {
-        self.keystore.remove_service_keys(self.group)
+        self.keystore.remove_cft_keys(self.group)
     }
 
     /// Stores durably what the service has given this node.
@@ -62,9 +62,9 @@ impl Identity {
     /// An error of the keystore.
     pub fn began(&self) -> Result<(), KeystoreError> {
         match self.read()? {
-            Some(ServiceKeys { node_key, membership: Some(kept) }) if !kept.began => {
+            Some(CftKeys { node_key, membership: Some(kept) }) if !kept.began => {
                 let membership = Some(Membership { began: true, ..kept });
-                self.write(&ServiceKeys { node_key, membership })
+                self.write(&CftKeys { node_key, membership })
             }
             _ => Ok(()),
         }

@@ -48,8 +48,8 @@ pub(crate) use self::worker::{CommandResult, ReplyChannel};
 use crate::groups::{Busy, Class, Host};
 use crate::groups::{SharedIndex, Sightings, peer_ref, waiting};
 use crate::keystore::GroupKeys;
+pub use open::CftError;
 pub(crate) use open::Opening;
-pub use open::ServiceError;
 pub use recover::{Recovered, Recovery, recover};
 
 /// A command gets an error if it has no answer after this time and the time for which it has asked
@@ -126,7 +126,7 @@ pub struct Written {
 }
 
 /// Handle of a member of a `cft` group.
-pub struct Service {
+pub struct CftGroup {
     descriptor: GroupDescriptor,
     keys: GroupKeys,
     dir: PathBuf,
@@ -143,13 +143,13 @@ pub struct Service {
     pub key_index: SharedIndex,
 }
 
-impl Service {
+impl CftGroup {
     /// Opens a member from its directory and starts its thread. Must be called in a runtime, which
     /// delivers the answers, and on a thread that may block.
     ///
     /// # Errors
-    /// [`ServiceError`].
-    pub(crate) fn open(opening: Opening) -> Result<Self, ServiceError> {
+    /// [`CftError`].
+    pub(crate) fn open(opening: Opening) -> Result<Self, CftError> {
         let (descriptor, keys) = (opening.descriptor.clone(), opening.keys.clone());
         let (dir, network) = (opening.dir.clone(), opening.network.clone());
         let read_only = files::read_only(&opening.config.read_only_directories, descriptor.id);

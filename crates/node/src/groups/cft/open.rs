@@ -31,15 +31,15 @@ use tokio::sync::{mpsc, watch};
 use super::identity::Identity;
 use super::keys::{KeyError, NodeKeys};
 use super::log;
-use super::worker::{self, CftWorker, ServiceMetrics};
+use super::worker::{self, CftMetrics, CftWorker};
 use super::{Live, files, known};
 use crate::config::{Restart, ServiceConfig};
 use crate::groups::{Callers, Died, Host, Timer, rng};
-use crate::keystore::{GroupKeys, Keystore, KeystoreError, Membership, ServiceKeys};
+use crate::keystore::{CftKeys, GroupKeys, Keystore, KeystoreError, Membership};
 
 /// Why a member cannot be opened.
 #[derive(Debug, thiserror::Error)]
-pub enum ServiceError {
+pub enum CftError {
     /// Its directory cannot be used.
     #[error("group {group}: {source}")]
     Disk {
@@ -196,25 +196,24 @@ pub(super) struct Started {
 /// Opens a member and starts its thread.
 ///
 /// # Errors
-/// [`ServiceError`].
-pub(super) fn start(opening: Opening) -> Result<Started, ServiceError> {
+/// [`CftError`].
+pub(super) fn start(opening: Opening) -> Result<Started, CftError> {
     let group = opening.descriptor.id;
     let identity = Identity::new(Arc::clone(&opening.keystore), group);
     end_recovery(&opening.keystore, group)?;
     let kept_keys = leave_old_self(&opening, &identity)?;
-    let disk =
-        RealDisk::open(&opening.dir).map_err(|source| ServiceError::Disk { group, source })?;
+    let disk = RealDisk::open(&opening.dir).map_err(|source| CftError::Disk { group, source })?;
     let options = Options::new(opening.sealing_key.clone(), rng());
     let read_only = read_only(group, &opening.config)?;
     let archived = read_only.iter().map(RealDisk::read_only).collect();
     let kept = opening.config.files_cleanup.max_snapshots;
-    let (mut log, found) = log::open(disk, &read_only, kept, options, ServiceMetrics::syncs(group))
+    let (mut log, found) = log::open(disk, &read_only, kept, options, CftMetrics::syncs(group))
         .map_err(|source| unreadable(group, source))?;
     log.write_snapshots_aside(RealDisk::existing(&opening.dir))
-        .map_err(|source| ServiceError::Thread { group, source })?;
+        .map_err(|source| CftError::Thread { group, source })?;
     let mut timer = Timer::start();
     let (keys, begin) = begin(&opening, &identity, kept_keys, &found, timer.env.now.0)?;
-    let recovered = log.recovered(&found).map_err(|source| ServiceError::Read { group, source })?;
+    let recovered = log.recovered(&found).map_err(|source| CftError::Read { group, source })?;
     let peer = PeerRef(opening.network.peer_id().to_bytes().into());
     let config = Config {
         settings: opening.config.member.clone(),
@@ -222,7 +221,7 @@ pub(super) fn start(opening: Opening) -> Result<Started, ServiceError> {
         ..Config::new(group, peer, opening.rpc_address)
     };
     let (mut driver, first) = CftDriver::open(&mut timer.env, config, begin, keys, recovered, log)
-        .map_err(|source| ServiceError::Member { group, source })?;
+        .map_err(|source| CftError::Member { group, source })?;
     if let Some(sink) = opening.recording {
         driver.record(sink);
     }
@@ -241,7 +240,7 @@ pub(super) fn start(opening: Opening) -> Result<Started, ServiceError> {
         began: false,
         known: opening.dir.join(known::FILE),
         answers,
-        figures: ServiceMetrics::new(group),
+        figures: CftMetrics::new(group),
         callers: Callers::new(),
         unkept: None,
         parallel: changes,
@@ -253,27 +252,26 @@ pub(super) fn start(opening: Opening) -> Result<Started, ServiceError> {
     // there at once.
     worker.dispatch(first);
     let host = Host::new(worker::LIMITS);
-    host.start(group, worker, opening.died)
-        .map_err(|source| ServiceError::Thread { group, source })?;
+    host.start(group, worker, opening.died).map_err(|source| CftError::Thread { group, source })?;
     Ok(Started { host, live, parallel, commits })
 }
 
 /// The error for a log that cannot be opened. An error of the disk does not mean that the log is
 /// damaged, so it must not make the operator replace the node.
-pub(super) fn unreadable(group: GroupId, source: LogError) -> ServiceError {
+pub(super) fn unreadable(group: GroupId, source: LogError) -> CftError {
     match source {
-        LogError::Disk(source) => ServiceError::Disk { group, source },
-        source => ServiceError::Log { group, source },
+        LogError::Disk(source) => CftError::Disk { group, source },
+        source => CftError::Log { group, source },
     }
 }
 
 /// Completes a recovery whose new identity is in use. If it is not, the recovery must be completed
 /// before the node starts.
-fn end_recovery(keystore: &Keystore, group: GroupId) -> Result<(), ServiceError> {
+fn end_recovery(keystore: &Keystore, group: GroupId) -> Result<(), CftError> {
     let Some(begun) = keystore.recovering_keys(group)? else { return Ok(()) };
-    let own = keystore.service_keys(group)?;
+    let own = keystore.cft_keys(group)?;
     if own.is_none_or(|own| own.node_key != begun.node_key) {
-        return Err(ServiceError::Recovering { group });
+        return Err(CftError::Recovering { group });
     }
     Ok(keystore.remove_recovering_keys(group)?)
 }
@@ -282,14 +280,11 @@ fn end_recovery(keystore: &Keystore, group: GroupId) -> Result<(), ServiceError>
 /// or its name is wrong. Without it the log might look damaged.
 ///
 /// # Errors
-/// [`ServiceError::ReadOnly`].
-pub(super) fn read_only(
-    group: GroupId,
-    config: &ServiceConfig,
-) -> Result<Vec<PathBuf>, ServiceError> {
+/// [`CftError::ReadOnly`].
+pub(super) fn read_only(group: GroupId, config: &ServiceConfig) -> Result<Vec<PathBuf>, CftError> {
     for path in &config.read_only_directories {
         if let Err(source) = std::fs::read_dir(path) {
-            return Err(ServiceError::ReadOnly { group, path: path.clone(), source });
+            return Err(CftError::ReadOnly { group, path: path.clone(), source });
         }
     }
     Ok(files::read_only(&config.read_only_directories, group))
@@ -297,10 +292,7 @@ pub(super) fn read_only(
 
 /// Renames the member's directory and removes its identity if this node has to join as a new one.
 /// Returns the identity that is left.
-fn leave_old_self(
-    opening: &Opening,
-    identity: &Identity,
-) -> Result<Option<ServiceKeys>, ServiceError> {
+fn leave_old_self(opening: &Opening, identity: &Identity) -> Result<Option<CftKeys>, CftError> {
     let group = opening.descriptor.id;
     let kept = identity.read()?;
     let admitted = kept.as_ref().is_some_and(|keys| keys.membership.is_some());
@@ -308,8 +300,7 @@ fn leave_old_self(
         return Ok(kept);
     }
     let Some(keys) = &kept else { return Ok(None) };
-    let own =
-        NodeKeys::open(&keys.node_key).map_err(|source| ServiceError::Keys { group, source })?;
+    let own = NodeKeys::open(&keys.node_key).map_err(|source| CftError::Keys { group, source })?;
     let own = own.id().to_string();
     if !known::others(&opening.dir.join(known::FILE), &own) {
         tracing::warn!(%group, "no other member is known to hold the ledger: resumes instead");
@@ -319,7 +310,7 @@ fn leave_old_self(
     // faster.
     identity.forget()?;
     let aside = aside(&opening.dir, &own[..8]);
-    std::fs::rename(&opening.dir, &aside).map_err(|source| ServiceError::Aside {
+    std::fs::rename(&opening.dir, &aside).map_err(|source| CftError::Aside {
         group,
         path: aside.clone(),
         source,
@@ -338,27 +329,27 @@ fn aside(dir: &Path, name: &str) -> PathBuf {
 fn begin(
     opening: &Opening,
     identity: &Identity,
-    kept: Option<ServiceKeys>,
+    kept: Option<CftKeys>,
     found: &cft::Recovered,
     now_ms: u64,
-) -> Result<(NodeKeys, Begin), ServiceError> {
+) -> Result<(NodeKeys, Begin), CftError> {
     let group = opening.descriptor.id;
-    let wrong = |source| ServiceError::Keys { group, source };
+    let wrong = |source| CftError::Keys { group, source };
     let admitted = kept.as_ref().is_some_and(|keys| keys.membership.is_some());
     if opening.create && !found.is_new && !admitted {
-        return Err(ServiceError::NoKey { group });
+        return Err(CftError::NoKey { group });
     }
     let mut kept = match kept {
-        Some(ServiceKeys { membership: Some(kept), .. }) if found.is_new && kept.began => {
+        Some(CftKeys { membership: Some(kept), .. }) if found.is_new && kept.began => {
             tracing::warn!(%group, "the log is lost: joins as a new node");
             None
         }
         other => other,
     };
-    let ServiceKeys { node_key, membership } = match kept.take() {
+    let CftKeys { node_key, membership } = match kept.take() {
         Some(keys) => keys,
         None => {
-            let keys = ServiceKeys { node_key: NodeKeys::generate(), membership: None };
+            let keys = CftKeys { node_key: NodeKeys::generate(), membership: None };
             identity.write(&keys)?;
             keys
         }
@@ -380,7 +371,7 @@ fn begin(
                     let founded = NodeKeys::found(&node_key, &opening.rpc_address, now_ms);
                     let founded = founded.map_err(wrong)?;
                     let membership = Some(founded.clone());
-                    identity.write(&ServiceKeys { node_key, membership })?;
+                    identity.write(&CftKeys { node_key, membership })?;
                     founded
                 }
             };

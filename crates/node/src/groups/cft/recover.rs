@@ -29,11 +29,11 @@ use super::identity::Identity;
 use super::keys::{self, NodeKeys};
 use super::known;
 use super::log;
-use super::open::{self, ServiceError};
-use super::worker::{Driver, ServiceMetrics};
+use super::open::{self, CftError};
+use super::worker::{CftMetrics, Driver};
 use crate::config::{NodeConfig, ServiceConfig};
 use crate::groups::{Clock, rng};
-use crate::keystore::{Keystore, Membership, ServiceKeys};
+use crate::keystore::{CftKeys, Keystore, Membership};
 use crate::limits::MAX_RECOVERY_TURNS;
 
 /// The parameters of a recovery.
@@ -65,27 +65,27 @@ pub struct Recovered {
 /// Recovers the service, or completes a recovery that was begun. Blocks.
 ///
 /// # Errors
-/// [`ServiceError`]. The recovery can be started again.
-pub fn recover(recovery: Recovery) -> Result<Recovered, ServiceError> {
+/// [`CftError`]. The recovery can be started again.
+pub fn recover(recovery: Recovery) -> Result<Recovered, CftError> {
     let Recovery { group, dir, keystore, config, rpc_address } = recovery;
-    let wrong = |source| ServiceError::Keys { group, source };
+    let wrong = |source| CftError::Keys { group, source };
     let identity = Identity::new(Arc::clone(&keystore), group);
-    let kept = identity.read()?.ok_or(ServiceError::NoKey { group })?;
+    let kept = identity.read()?.ok_or(CftError::NoKey { group })?;
     let before = NodeKeys::open(&kept.node_key).map_err(wrong)?.id().to_string();
-    let earlier = kept.membership.ok_or(ServiceError::NoKey { group })?;
+    let earlier = kept.membership.ok_or(CftError::NoKey { group })?;
     let rpc_address = rpc_address
         .or_else(|| known::address(&dir.join(known::FILE), &before))
         .unwrap_or_else(|| NodeConfig::default().api.listen.to_string());
     let clock = Clock::start();
     let (keys, founded, begun) = match keystore.recovering_keys(group)? {
-        Some(ServiceKeys { node_key, membership: Some(founded) }) => (node_key, founded, true),
+        Some(CftKeys { node_key, membership: Some(founded) }) => (node_key, founded, true),
         _ => {
             let node_key = NodeKeys::generate();
             let founded = NodeKeys::found(&node_key, &rpc_address, clock.now().0);
             let mut founded = founded.map_err(wrong)?;
             founded.ledger_secret.clone_from(&earlier.ledger_secret);
             let membership = Some(founded.clone());
-            let keys = ServiceKeys { node_key: node_key.clone(), membership };
+            let keys = CftKeys { node_key: node_key.clone(), membership };
             keystore.set_recovering_keys(group, &keys)?;
             (node_key, founded, false)
         }
@@ -104,7 +104,7 @@ pub fn recover(recovery: Recovery) -> Result<Recovered, ServiceError> {
         sealing_key: keystore.storage_key(group),
         clock,
     };
-    let enter = || -> Result<_, ServiceError> {
+    let enter = || -> Result<_, CftError> {
         let mut node = NodeKeys::open(&keys).map_err(wrong)?;
         let secret = node.enter(&founded).map_err(wrong)?;
         Ok((node, secret))
@@ -125,7 +125,7 @@ pub fn recover(recovery: Recovery) -> Result<Recovered, ServiceError> {
                 if !begun {
                     keystore.remove_recovering_keys(group)?;
                 }
-                return Err(ServiceError::OtherService { group });
+                return Err(CftError::OtherService { group });
             }
             // The log is opened again below.
             drop(other);
@@ -139,7 +139,7 @@ pub fn recover(recovery: Recovery) -> Result<Recovered, ServiceError> {
     let committed = opened.commit(driver, turn)?;
     let service_certificate = founded.service_certificate.clone();
     let founded = Membership { began: true, ..founded };
-    identity.write(&ServiceKeys { node_key: keys, membership: Some(founded) })?;
+    identity.write(&CftKeys { node_key: keys, membership: Some(founded) })?;
     keystore.remove_recovering_keys(group)?;
     Ok(Recovered { node_id, committed, service_certificate })
 }
@@ -177,15 +177,14 @@ struct Reopened {
 }
 
 impl Reopened {
-    fn begin(&self, node: NodeKeys, begin: Begin) -> Result<(Driver, CftTurnOutput), ServiceError> {
+    fn begin(&self, node: NodeKeys, begin: Begin) -> Result<(Driver, CftTurnOutput), CftError> {
         let group = self.group;
-        let disk =
-            RealDisk::open(&self.dir).map_err(|source| ServiceError::Disk { group, source })?;
+        let disk = RealDisk::open(&self.dir).map_err(|source| CftError::Disk { group, source })?;
         let options = Options::new(self.sealing_key.clone(), rng());
-        let syncs = ServiceMetrics::syncs(group);
+        let syncs = CftMetrics::syncs(group);
         let opened = log::open(disk, &self.read_only, self.kept_snapshots, options, syncs);
         let (mut log, mut found) = opened.map_err(|source| open::unreadable(group, source))?;
-        let unread = |source| ServiceError::Read { group, source };
+        let unread = |source| CftError::Read { group, source };
         match &begin {
             // This only reads to which service the log belongs, so an old copy is no error here.
             Begin::Resume { .. } => found.beyond = None,
@@ -194,12 +193,12 @@ impl Reopened {
         let recovered = log.recovered(&found).map_err(unread)?;
         let mut env = Env { now: self.clock.now(), rng: rng() };
         CftDriver::open(&mut env, self.config.clone(), begin, node, recovered, log)
-            .map_err(|source| ServiceError::Member { group, source })
+            .map_err(|source| CftError::Member { group, source })
     }
 
     /// Takes turns until everything is committed. Before that, a restart would drop the first
     /// entries of the service.
-    fn commit(&self, mut driver: Driver, mut turn: CftTurnOutput) -> Result<TxId, ServiceError> {
+    fn commit(&self, mut driver: Driver, mut turn: CftTurnOutput) -> Result<TxId, CftError> {
         let mut env = Env { now: self.clock.now(), rng: rng() };
         for _ in 0..MAX_RECOVERY_TURNS {
             let status = driver.status();
@@ -213,6 +212,6 @@ impl Reopened {
             env.now = self.clock.now();
             turn = driver.turn(&mut env, vec![Input::Wake], None);
         }
-        Err(ServiceError::Unfinished { group: self.group, why: turn.stalled.unwrap_or_default() })
+        Err(CftError::Unfinished { group: self.group, why: turn.stalled.unwrap_or_default() })
     }
 }

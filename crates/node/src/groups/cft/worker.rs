@@ -73,7 +73,7 @@ pub type Ledger<'a> = CftLedger<'a, NodeKeys, DiskLog>;
 pub type Answers = Vec<(CommandAnswer, CommandResult)>;
 
 /// The metrics of one group.
-pub struct ServiceMetrics {
+pub struct CftMetrics {
     /// How long turns take, in seconds.
     turns: Histogram,
     /// How many commands a turn has, for turns with any.
@@ -87,7 +87,7 @@ pub struct ServiceMetrics {
     damaged: Gauge,
 }
 
-impl ServiceMetrics {
+impl CftMetrics {
     /// The metrics of a group.
     pub fn new(group: GroupId) -> Self {
         crate::groups::waiting::opened(group);
@@ -124,7 +124,7 @@ pub(super) struct CftWorker {
     /// The file with the last known nodes.
     pub known: PathBuf,
     pub answers: mpsc::UnboundedSender<Answers>,
-    pub figures: ServiceMetrics,
+    pub figures: CftMetrics,
     pub callers: Callers<CommandAnswer>,
     /// The secrets that the service has given this node, while the keystore cannot store them.
     /// Without them the node could not continue after a restart. So it sends nothing until they are

@@ -35,7 +35,7 @@ pub async fn read_main<T: Send + 'static>(
 ) -> Result<T, AskError> {
     match group {
         Hosted::Group(group) => group.read(|ledger| read(&ledger.main()?)).await,
-        Hosted::Service(service) => Ok(service.read(|ledger| Ok(read(&ledger.main()?))).await??),
+        Hosted::Cft(cft) => Ok(cft.read(|ledger| Ok(read(&ledger.main()?))).await??),
     }
 }
 
@@ -49,15 +49,15 @@ pub async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, (TrxId,
     let payload = ParallelItem { group_id: group.id().to_string(), ..item }.encode_to_vec();
     let id = match group {
         Hosted::Group(group) => group.fresh_id(),
-        Hosted::Service(_) => TrxId(Uuid::new_v4()),
+        Hosted::Cft(_) => TrxId(Uuid::new_v4()),
     };
     order(group, id, payload).await.map(|()| id).map_err(|error| (id, error))
 }
 
 async fn order(group: &Hosted, id: TrxId, payload: Vec<u8>) -> Result<(), AskError> {
-    let service = match group {
+    let cft = match group {
         Hosted::Group(group) => return group.order_parallel(id, &payload).await,
-        Hosted::Service(service) => service,
+        Hosted::Cft(cft) => cft,
     };
     let now = i64::try_from(now_ms().saturating_mul(1_000_000)).unwrap_or(i64::MAX);
     let expires = trx::expiry(now);
@@ -70,7 +70,7 @@ async fn order(group: &Hosted, id: TrxId, payload: Vec<u8>) -> Result<(), AskErr
         wait: kv::Wait::Committed { timeout_ms: COMMIT_MS },
         session: None,
     };
-    let Written { tx, status, .. } = service.write(command).await?;
+    let Written { tx, status, .. } = cft.write(command).await?;
     if status != cft::TxStatus::Committed {
         let message = format!("transaction {tx} is not committed: its leader may be lost");
         return Err(kv::Error::new(kv::Code::TransactionPendingOrUnknown, message).into());
@@ -99,7 +99,7 @@ impl Main {
     pub fn first_block(&self) -> u64 {
         match &self.group {
             Hosted::Group(group) => group.live().status.first.0,
-            Hosted::Service(_) => 1,
+            Hosted::Cft(_) => 1,
         }
     }
 

@@ -4,7 +4,7 @@ use quorate_replica::api::Awaited;
 
 use super::judge;
 use crate::health::Absence::{self, HeldBack, NewIdentity, NoKeys, Stalled, Unheard, Unreachable};
-use crate::health::Kind::{self, Blocks, Chain, Service};
+use crate::health::Kind::{self, Blocks, Cft, Chain};
 use crate::health::{Behind, Facts, Voter, Wait};
 
 /// A group of `total` voters `v0`, `v1`, ..., the last ones absent. This node is `v0`.
@@ -54,12 +54,12 @@ fn each_situation_has_its_verdict() {
         (Facts { relayed: true, ..two_gone() }, ("at_risk", true, true, -1)),
         (waits(Awaited::Epoch, two_gone()), ("stands_still", false, false, -1)),
         (waits(Awaited::ConsensusChange, four()), ("change_waits", true, true, 1)),
-        (group(Service, 2, &[]), ("ok", true, true, 0)),
-        (group(Service, 3, &[NewIdentity]), ("at_risk", true, true, 0)),
-        (group(Service, 5, &[Unreachable]), ("at_risk", true, true, 1)),
-        (group(Service, 4, &[Unreachable, Stalled]), ("no_quorum", false, true, -1)),
-        (waits(Awaited::Join, group(Service, 1, &[])), ("waits_to_join", false, false, 0)),
-        (Facts { retired: true, ..group(Service, 3, &[]) }, ("retired", false, true, 1)),
+        (group(Cft, 2, &[]), ("ok", true, true, 0)),
+        (group(Cft, 3, &[NewIdentity]), ("at_risk", true, true, 0)),
+        (group(Cft, 5, &[Unreachable]), ("at_risk", true, true, 1)),
+        (group(Cft, 4, &[Unreachable, Stalled]), ("no_quorum", false, true, -1)),
+        (waits(Awaited::Join, group(Cft, 1, &[])), ("waits_to_join", false, false, 0)),
+        (Facts { retired: true, ..group(Cft, 3, &[]) }, ("retired", false, true, 1)),
         (group(Chain, 3, &[Unreachable]), ("no_quorum", false, true, -1)),
         (group(Chain, 4, &[Absence::Failing]), ("at_risk", true, true, 0)),
         (with_chain(group(Chain, 4, &[])), ("ok", true, true, 1)),
@@ -90,7 +90,7 @@ fn remedies_name_their_commands() {
     let pruned = Some(Behind { own: 0, head: 530, pruned_to: Some(512) });
     let cases = [
         (group(Blocks, 4, &[NoKeys]), "`quorate consensus renew G`"),
-        (group(Service, 3, &[NewIdentity]), "`quorate member replace v2 NEW --group G`"),
+        (group(Cft, 3, &[NewIdentity]), "`quorate member replace v2 NEW --group G`"),
         (waits(Awaited::Epoch, group(Blocks, 2, &[Unreachable])), "change G --remove KEY"),
         (Facts { behind: pruned, ..Facts::default() }, "--from-checkpoint"),
     ];

@@ -7,8 +7,9 @@ use quorate_ledger::group::Encryption;
 use quorate_ledger::proto::MapWrite;
 use quorate_ledger::trx::TrxType;
 use quorate_node::audit;
+use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
-use quorate_node::node::{Hosted, Node};
+use quorate_node::node::Node;
 use quorate_node::tokens::{Holder, Membership, Revoke, TokenError};
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::cft::api::NodeStatus;
@@ -39,7 +40,7 @@ fn memberships(group: &Hosted, member: &str) -> Option<(u64, BTreeSet<Membership
             let held = member.parse().map(of_key).unwrap_or_default();
             Some((permissions.head.0, held.into_iter().flatten().collect()))
         }
-        Hosted::Service(service) => {
+        Hosted::Cft(service) => {
             let live = service.live();
             let trusted = live.nodes.iter().filter(|node| node.status == NodeStatus::Trusted);
             let held = trusted.filter(|node| node.node_id.to_string() == member);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use quorate_ledger::ids::GroupId;
-use quorate_node::groups::cft::{Recovered, Recovery, ServiceError, recover};
+use quorate_node::groups::cft::{CftError, Recovered, Recovery, recover};
 use quorate_node::keystore::Keystore;
 use quorate_node::node::{Node, NodeKind};
 use tempfile::TempDir;
@@ -34,7 +34,7 @@ fn keystore(dir: &TempDir) -> Arc<Keystore> {
 }
 
 /// Recovers the group in a directory. This blocks, so it must not run on a thread of the runtime.
-async fn recovered(dir: &TempDir, group: GroupId) -> Result<Recovered, ServiceError> {
+async fn recovered(dir: &TempDir, group: GroupId) -> Result<Recovered, CftError> {
     let recovery = Recovery {
         group,
         dir: dir.path().join("groups").join(group.to_string()),
@@ -64,17 +64,17 @@ async fn a_recovery_may_end_anywhere_and_is_done_again() {
     let before = tempfile::tempdir().expect("a directory");
     copy(&log, before.path());
     let keys = keystore(&dir);
-    let old = keys.service_keys(group).expect("reads").expect("keys");
+    let old = keys.cft_keys(group).expect("reads").expect("keys");
 
     let first = recovered(&dir, group).await.expect("recovered");
-    let new = keys.service_keys(group).expect("reads").expect("keys");
+    let new = keys.cft_keys(group).expect("reads").expect("keys");
     assert_ne!(new.node_key, old.node_key);
     assert_eq!(keys.recovering_keys(group).expect("reads"), None);
 
     // The recovery was interrupted after it had changed the log and before it changed the keystore. The node
     // does not open the group, and the next recovery continues with the keys that the first one had drawn.
     keys.set_recovering_keys(group, &new).expect("written");
-    keys.set_service_keys(group, &old).expect("written");
+    keys.set_cft_keys(group, &old).expect("written");
     let node = Node::start(quick(&dir, &[]), NodeKind::Full).await.expect("the node starts");
     let reason = node.unopened(group).expect("the group is not open").reason;
     assert!(reason.contains("quorate recover"), "{reason}");
@@ -83,13 +83,13 @@ async fn a_recovery_may_end_anywhere_and_is_done_again() {
     let again = recovered(&dir, group).await.expect("recovered");
     assert_eq!((&again.node_id, again.committed), (&first.node_id, first.committed));
     assert_eq!(again.service_certificate, first.service_certificate);
-    assert_eq!(keys.service_keys(group).expect("reads").expect("keys").node_key, new.node_key);
+    assert_eq!(keys.cft_keys(group).expect("reads").expect("keys").node_key, new.node_key);
 
     // The recovery was interrupted after it had made the keys, and before it did anything else.
     std::fs::remove_dir_all(&log).expect("removed");
     copy(before.path(), &log);
     keys.set_recovering_keys(group, &new).expect("written");
-    keys.set_service_keys(group, &old).expect("written");
+    keys.set_cft_keys(group, &old).expect("written");
     let again = recovered(&dir, group).await.expect("recovered");
     assert_eq!((&again.node_id, again.committed), (&first.node_id, first.committed));
 
@@ -99,9 +99,9 @@ async fn a_recovery_may_end_anywhere_and_is_done_again() {
     std::fs::remove_dir_all(&log).expect("removed");
     copy(before.path(), &log);
     let error = recovered(&dir, group).await.expect_err("refused");
-    assert!(matches!(error, ServiceError::OtherService { .. }), "{error}");
+    assert!(matches!(error, CftError::OtherService { .. }), "{error}");
     assert_eq!(keys.recovering_keys(group).expect("reads"), None);
-    assert_eq!(keys.service_keys(group).expect("reads").expect("keys").node_key, new.node_key);
+    assert_eq!(keys.cft_keys(group).expect("reads").expect("keys").node_key, new.node_key);
     std::fs::remove_dir_all(&log).expect("removed");
     copy(after.path(), &log);
 

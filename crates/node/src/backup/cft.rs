@@ -18,7 +18,7 @@ use super::BackupError;
 use crate::groups::cft::files::LEDGER;
 use crate::groups::cft::known;
 use crate::groups::rng;
-use crate::keystore::{Keystore, ServiceKeys};
+use crate::keystore::{CftKeys, Keystore};
 
 /// Whether this node has the ledger and knows of no other node that has it.
 pub fn is_alone(dir: &Path) -> bool {
@@ -77,7 +77,7 @@ pub fn adopt(dir: &Path, keystore: &Keystore, group: GroupId) -> Result<(), Back
     let options = Options { adopt: true, ..Options::new(keystore.storage_key(group), rng()) };
     CftLog::open(disk, options).map_err(|error| wrong(error.to_string()))?;
     // This marks the group as in recovery. The recovery makes the keys later.
-    let begun = ServiceKeys { node_key: Vec::new(), membership: None };
+    let begun = CftKeys { node_key: Vec::new(), membership: None };
     Ok(keystore.set_recovering_keys(group, &begun)?)
 }
 
