@@ -33,7 +33,6 @@ use std::fmt::Write as _;
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::{IntoResponse as _, Response};
 use quorate_node::kv::Position;
-use serde::Serialize;
 
 pub use crate::kv::key::{is_key, serve as serve_key};
 pub use app::list_state;
@@ -79,11 +78,6 @@ pub fn no_path(path: &str) -> Response {
 /// The answer to a method that the path does not support.
 pub async fn no_method() -> Response {
     Refusal::method("the path has other methods", "GET /openapi.json lists them").into_response()
-}
-
-/// An answer in JSON.
-pub fn json(value: &impl Serialize) -> Response {
-    axum::Json(value).into_response()
 }
 
 #[cfg(test)]

@@ -34,9 +34,6 @@ use crate::context::Context;
 use crate::http::error::ApiError;
 pub use crate::server::{Server, StartError};
 
-/// What every handler returns.
-type HandlerResult = Result<axum::Json<serde_json::Value>, ApiError>;
-
 /// Runs work that waits for the disk on another thread.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,

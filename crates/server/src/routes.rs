@@ -2,6 +2,7 @@
 
 mod line;
 
+use quorate_client::answers::quorum::{AcceptedTrx, ShownTrx};
 use quorate_node::node::NodeKind;
 
 pub(crate) use self::line::endpoint;
@@ -104,12 +105,13 @@ fn of_posts() -> Vec<Endpoint> {
     vec![
         endpoint!(POST "/api/v1/group/{gid}/content", Post, content::post, "Posts a JSON object",
             [must("data", Object)];
-            post().obeys(&[Term::Session, Term::Idempotency]).refusals(&[409])
+            json::<AcceptedTrx>().post().obeys(&[Term::Session, Term::Idempotency]).refusals(&[409])
             .note("the trx is durable here and will be ordered")),
         endpoint!(GET "/app/api/v1/group/{gid}/content", Read, content::list, "Posts, decrypted",
             [may("num", Integer), may("start_trx", Text), may("reverse", Boolean),
              may("include_start_trx", Boolean), may("senders", Texts), may("with_block", Boolean)];
-            note("Data is base64 of the posted JSON, of {} with Unreadable if this node cannot read the post")),
+            list::<ShownTrx>()
+            .note("Data is base64 of the posted JSON, of {} with Unreadable if this node cannot read the post")),
         endpoint!(GET "/api/v1/ws/trx", Chain, watch::trxs, "Websocket: every trx as it becomes final",
             [may("dropped", Boolean)];
             statuses(&[101])
@@ -211,7 +213,7 @@ fn of_light_nodes() -> Vec<Endpoint> {
              must("version", Text), must("sender_pubkey", Text), must("sender_sign", Text)]),
         endpoint!(GET "/api/v1/node/{gid}/groupctn", Light, light::content, "Posts, encrypted",
             [may("num", Integer), may("start_trx", Text), may("reverse", Boolean),
-             may("include_start_trx", Boolean), may("senders", Texts)]),
+             may("include_start_trx", Boolean), may("senders", Texts)]; list::<ShownTrx>()),
         endpoint!(GET "/api/v1/node/{gid}/info", Light, light::info, "The group"),
         endpoint!(GET "/api/v1/node/{gid}/encryptpubkeys", Light, light::encrypt_keys,
             "Encryption keys of announced users"),

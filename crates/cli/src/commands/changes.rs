@@ -1,15 +1,16 @@
 //! `quorate kv watch` and `quorate kv history`, for groups of every kind.
 
+use quorate_client::answers::Received;
+use quorate_client::answers::kv::History;
 use quorate_client::calls::kv::escape;
 use quorate_client::stream::data::{Gap, Write};
 use quorate_client::stream::{Event, EventKind, Follower, Selection};
 use quorate_client::{Api, ApiError, KvApi};
-use serde_json::Value;
 
 use super::stream::{each, note_missing, print, service_group};
 use crate::args::{Format, GroupFlag, HistoryArgs, WatchArgs};
 use crate::error::Result;
-use crate::output::{print_note, text};
+use crate::output::print_note;
 
 /// Changes that the command asks for at a time.
 const PAGE: u64 = 1000;
@@ -91,7 +92,7 @@ pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()
             return Ok(());
         }
         let path = format!("{path}&limit={left}&from={}", escape(&next));
-        let page: Value = match indexed(|| api.get(&path)).await {
+        let Received::<History> { answer: page, json } = match indexed(|| api.get(&path)).await {
             // A node of a release without this path has the history in its stream.
             Err(ApiError::Refused { status: 404, .. })
                 if next.is_empty() && !reverse && limit.is_none() =>
@@ -109,20 +110,21 @@ pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()
             }
             page => page?,
         };
-        if let Some(last) = page["missing"]["last"].as_u64().filter(|last| *last > missing) {
+        if let Some(last) = page.missing.map(|blocks| blocks.last).filter(|last| *last > missing) {
             missing = last;
             let gap = Gap { first: 1, last };
             note_missing(&gap);
             print(&Event::new(EventKind::Missing, None, &gap), format, None);
         }
-        for change in page["changes"].as_array().into_iter().flatten() {
-            let mut data = change.as_object().cloned().unwrap_or_default();
+        for (at, change) in page.changes.iter().enumerate() {
+            // The fields of a later release pass through.
+            let mut data = json["changes"][at].as_object().cloned().unwrap_or_default();
             data.retain(|name, _| name != "offset" && name != "block");
-            let offset = text(change, "offset").parse().ok();
+            let offset = change.offset.parse().ok();
             print(&Event::new(EventKind::Write, offset, &data), format, Some(map));
             shown += 1;
         }
-        text(&page, "next").clone_into(&mut next);
+        next = page.next.unwrap_or_default();
         if next.is_empty() {
             if shown == 0 {
                 print_note(&format!("this node has found no write to {key:?} of map {map:?}"));

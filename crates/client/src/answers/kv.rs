@@ -10,6 +10,7 @@ use utoipa::ToSchema;
 
 use super::error::ErrorBody;
 use crate::ApiError;
+use crate::stream::data::Write;
 
 /// Status of a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
@@ -275,4 +276,26 @@ pub struct Entry {
     pub size: Option<usize>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unreadable: bool,
+}
+
+/// A page of the changes of a key.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct History {
+    pub changes: Vec<Change>,
+    /// As `from`, it gives the next page.
+    #[schema(required)]
+    pub next: Option<String>,
+    /// Blocks whose writes this node does not know.
+    #[schema(required)]
+    pub missing: Option<BlockRange>,
+    pub head: u64,
+}
+
+/// A write to a key. Bytes that are not UTF-8 are in the members that end with _base64.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Change {
+    pub offset: String,
+    pub block: u64,
+    #[serde(flatten)]
+    pub write: Write,
 }

@@ -179,3 +179,26 @@ pub struct Receipt {
     pub result: Option<TrxResult>,
     pub result_path: Option<Vec<Digest>>,
 }
+
+/// One server-sent event.
+#[derive(ToSchema)]
+pub struct Event {
+    pub event: String,
+    /// JSON, as text.
+    pub data: String,
+    /// The offset to go on from.
+    pub id: Option<String>,
+}
+
+/// A write to a map of a parallel chain.
+#[derive(ToSchema)]
+pub struct ChainWrite {
+    pub map: String,
+    pub key: String,
+    pub value: Option<String>,
+    /// The value that the key must have; null: none.
+    pub expected: Option<String>,
+    /// The key must have no value.
+    #[schema(required = false)]
+    pub absent: bool,
+}

@@ -4,14 +4,12 @@ use std::ops::Not;
 
 use quorate_ledger::block::Block;
 use quorate_ledger::result::TrxResult;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
+use utoipa::ToSchema;
 
-/// Reads a field in which `null` is a value.
-fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
-    T::deserialize(from).map(Some)
-}
+use crate::answers::kv::given;
 
 /// A `post` event.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -24,7 +22,7 @@ pub struct Post<'a> {
     /// The sender's time.
     pub time: String,
     /// The content if it is JSON.
-    #[serde(borrow, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    #[serde(borrow, deserialize_with = "given", skip_serializing_if = "Option::is_none")]
     pub content: Option<&'a RawValue>,
     /// The content if it is not JSON. The encrypted content if it is `unreadable`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -35,10 +33,11 @@ pub struct Post<'a> {
 }
 
 /// A `write` or `state` event. Bytes that are no text, or do not decrypt, are in the fields `*_base64`.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct Write {
     /// The map.
+    #[schema(required)]
     pub map: String,
     /// The key.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -59,7 +58,8 @@ pub struct Write {
     #[serde(skip_serializing_if = "Not::not")]
     pub unreadable: bool,
     /// What the key had before; `null` if it had no value.
-    #[serde(deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "given", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
     pub before: Option<Option<String>>,
     /// In place of `before`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -76,7 +76,7 @@ pub struct Write {
 }
 
 /// Who has made a write, and when. `None` is what the ledger or the node has not recorded.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct Origin {
     /// The transaction.

@@ -23,16 +23,16 @@ use std::time::{Duration, Instant};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
+use quorate_client::answers::own::LeaderTerm;
 use quorate_consensus::core::Core;
 use quorate_consensus::ordering;
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::{BlockId, GroupId, TrxId, ViewNumber};
+use quorate_ledger::ids::{BlockId, GroupId, TrxId};
 use quorate_ledger::proto::{ActionType, AnnounceItem, AnnounceType, Trx};
 use quorate_ledger::stored;
 use quorate_ledger::trx::TrxType;
@@ -121,19 +121,6 @@ pub struct Port {
     waiters: waiters::Waiters,
     decoded: writes::DecodedWrites,
     pub(crate) sightings: Sightings,
-}
-
-/// Who has led a group's committee from some time on.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct LeaderTerm {
-    /// The view.
-    pub view: ViewNumber,
-    /// How many leaders the view has had before.
-    pub regency: u64,
-    /// The leader.
-    pub leader: MemberPublicKey,
-    /// When this node has seen it first, in milliseconds since the Unix epoch.
-    pub since: u64,
 }
 
 /// Value of `behind` when the group is up to date. Larger than any block id.
@@ -769,7 +756,7 @@ impl BlockWorker {
             let producer = self.driver.replica().view().and_then(|view| view.producer(leader));
             if let Some(producer) = producer {
                 let (leader, since) = (producer.member, self.timer.env.now.0);
-                self.port.note_leader(LeaderTerm { view: status.view, regency, leader, since });
+                self.port.note_leader(LeaderTerm { view: status.view.0, regency, leader, since });
             }
             tracing::info!(group = %self.group, %leader, regency, "a producer leads");
             metrics::gauge!("quorate_regency", "group" => self.label.clone()).set(regency as f64);

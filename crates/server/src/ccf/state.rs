@@ -9,13 +9,14 @@ use quorate_client::answers::cft::{
     Raft, RaftAck, RaftConfiguration, RaftDetails, RemovableNodes,
 };
 use quorate_replica::cft::api::{self, Command, MemberChange, NodeInfo, Removable};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Typed;
 use super::files::moved;
 use super::members::{find_node, peer_text, texts};
 use crate::Context;
-use crate::http::input::{Params, word};
+use crate::http::input::Params;
+use crate::kv::terms::word;
 use crate::kv::{CftTarget, Refusal};
 
 /// `GET /node/consensus`
@@ -82,9 +83,10 @@ async fn all(target: &CftTarget) -> Result<Vec<NodeInfo>, Refusal> {
 
 /// `GET /node/network/nodes`
 pub async fn nodes(target: CftTarget, params: Params) -> Typed<CftNodes> {
-    let unknown = |text| format!("status must be Pending, Trusted or Retired, not {text}");
-    let status = params.get("status").map(|text| word(text).ok_or_else(|| unknown(text)));
-    let status: Option<NodeStatus> = status.transpose().map_err(Refusal::parameter)?;
+    let given = params.get("status");
+    let wrong =
+        format!("status must be Pending, Trusted or Retired, not {}", given.unwrap_or_default());
+    let status: Option<NodeStatus> = word(given, &wrong)?;
     let mut nodes = all(&target).await?;
     nodes.retain(|node| {
         let (host, port) = node.rpc_address.rsplit_once(':').unwrap_or((&node.rpc_address, ""));
@@ -214,6 +216,6 @@ pub async fn metrics(target: CftTarget) -> Json<CftMetrics> {
 }
 
 /// `GET /node/api`, `GET /app/api`
-pub async fn api(State(ctx): State<Context>, _target: CftTarget) -> Response {
-    Json(ctx.openapi()).into_response()
+pub async fn api(State(ctx): State<Context>, _target: CftTarget) -> Json<Value> {
+    Json(ctx.openapi().clone())
 }

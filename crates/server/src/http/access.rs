@@ -33,7 +33,7 @@ use quorate_node::tokens::{Grant, Role, TokenError};
 use serde_json::Map;
 
 use super::acts::Act;
-use super::input::{Declared, Params, bytes_of};
+use super::input::{Declared, Params, bytes_of, in_path};
 use crate::kv::Policy;
 use crate::limits::START_WAIT;
 use crate::routes::{Endpoint, Manner};
@@ -153,7 +153,7 @@ async fn check(
     let is_kv = *manner == Manner::Kv;
     let answer = async {
         let path = path.map_err(|error| ApiError::invalid(error.body_text()))?;
-        let group = path.iter().find(|(name, _)| *name == "gid").map(|(_, value)| value);
+        let group = in_path(&path, "gid");
         let (mut parts, body) = request.into_parts();
         wait_for_start(context, *access).await;
         let pass = allowed(context, *access, peer.ip(), group, &parts)?;

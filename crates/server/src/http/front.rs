@@ -117,7 +117,7 @@ impl Lane {
         if is_key {
             let context = self.front.context.clone();
             return Box::pin(async move {
-                let response = kv::serve_key(&context, peer, request).await;
+                let response = kv::serve_key(&context, peer, None, request).await;
                 drop(under_way);
                 Ok(response)
             });

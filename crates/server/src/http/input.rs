@@ -12,15 +12,13 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use axum::body::{Body, Bytes, HttpBody as _, to_bytes};
-use axum::extract::{FromRequest, FromRequestParts, Request};
+use axum::extract::{FromRequest, FromRequestParts, RawPathParams, Request};
 use axum::http::request::Parts;
 use percent_encoding::percent_decode_str;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::limits::MAX_POST_DEPTH;
 use quorate_ledger::post;
 use quorate_node::config::text;
-use serde::de::DeserializeOwned;
-use serde::de::value::StrDeserializer;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
@@ -426,9 +424,9 @@ pub fn one_of<'a>(name: &str, text: &'a str, words: &[&str]) -> Result<&'a str, 
     words.contains(&text).then_some(text).ok_or_else(refusal)
 }
 
-/// The variant of an enum that a word names.
-pub fn word<T: DeserializeOwned>(text: &str) -> Option<T> {
-    T::deserialize(StrDeserializer::<serde::de::value::Error>::new(text)).ok()
+/// A parameter of the path, decoded.
+pub fn in_path<'a>(path: &'a RawPathParams, name: &str) -> Option<&'a str> {
+    path.iter().find(|(of, _)| *of == name).map(|(_, value)| value)
 }
 
 /// The texts of a list.

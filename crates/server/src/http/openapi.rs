@@ -1,7 +1,9 @@
 //! Makes `/openapi.json` from the table of routes.
 
 pub mod answers;
-pub mod bodies;
+mod bodies;
+
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use utoipa::openapi::path::{
@@ -162,8 +164,7 @@ const SPELLED_OUT: [&str; 10] = [
 /// Repeats the members of these schemas beside each reference to them. That allows the same values,
 /// and generators still make one model.
 fn spell_out(part: &mut Value, shared: &Value) {
-    let name = part["$ref"].as_str().and_then(|path| path.rsplit('/').next());
-    if let Some(name) = SPELLED_OUT.into_iter().find(|known| Some(*known) == name) {
+    if let Some(name) = SPELLED_OUT.into_iter().find(|known| Some(*known) == referred(part)) {
         part["type"] = json!("object");
         part["properties"] = shared[name]["properties"].clone();
     }
@@ -172,6 +173,40 @@ fn spell_out(part: &mut Value, shared: &Value) {
         Value::Object(members) => members.values_mut().for_each(|item| spell_out(item, shared)),
         _ => {}
     }
+}
+
+/// The shared schemas by their names. utoipa describes a struct with a flattened field by `allOf`, but generators need
+/// one object with all members.
+fn components_of(of_types: Shared) -> Value {
+    let all = json!(BTreeMap::from_iter(of_types));
+    let mut flat = all.clone();
+    for schema in flat.as_object_mut().into_iter().flat_map(|all| all.values_mut()) {
+        if schema.get("allOf").is_some() {
+            let parts = schema.take();
+            let about = parts["description"].as_str().unwrap_or_default();
+            *schema = json!({ "description": about, "type": "object", "required": [] });
+            gather(&parts, &all, true, schema);
+        }
+    }
+    flat
+}
+
+/// Adds the members of `part` to `object`. Those of an alternative are not certain to be there.
+fn gather(part: &Value, all: &Value, is_certain: bool, object: &mut Value) {
+    let part = referred(part).map_or(part, |name| &all[name]);
+    let items = |key: &str| part[key].as_array().into_iter().flatten();
+    for (name, member) in part["properties"].as_object().into_iter().flatten() {
+        object["properties"][name] = member.clone();
+    }
+    let required = object["required"].as_array_mut().expect("a list");
+    required.extend(items("required").filter(|_| is_certain).cloned());
+    items("allOf").for_each(|inner| gather(inner, all, is_certain, object));
+    items("oneOf").for_each(|inner| gather(inner, all, false, object));
+}
+
+/// The name of the shared schema to which a schema refers.
+fn referred(schema: &Value) -> Option<&str> {
+    schema["$ref"].as_str()?.rsplit('/').next()
 }
 
 /// The OpenAPI document.
@@ -197,10 +232,7 @@ pub fn document(endpoints: &[Endpoint]) -> Value {
     let document =
         OpenApiBuilder::new().info(info).paths(paths).components(Some(components)).build();
     let mut document = serde_json::to_value(document).expect("an OpenAPI document is JSON");
-    let mut shared = bodies::shared();
-    for (name, schema) in of_types {
-        shared[name] = json!(schema);
-    }
+    let shared = components_of(of_types);
     spell_out(&mut document["paths"], &shared);
     document["components"]["schemas"] = shared;
     let tags =
@@ -213,11 +245,37 @@ pub fn document(endpoints: &[Endpoint]) -> Value {
 mod tests {
     use std::collections::BTreeSet;
 
-    use serde_json::{Value, json};
-
-    use super::document;
-    use crate::routes;
     use quorate_node::node::NodeKind;
+
+    use super::*;
+    use crate::routes::{self, Body};
+
+    #[test]
+    fn every_answer_has_a_type_and_every_name_means_one_type() {
+        // The document itself, and the path whose answer is that of one of nine others.
+        let untyped = ["/openapi.json", "/api", "/getchaindata/{gid}"];
+        let mut shared = Shared::new();
+        for line in routes::endpoints(NodeKind::Full) {
+            item(&line, &mut shared);
+            let has_body = line.statuses.iter().any(|status| matches!(status, 200 | 202));
+            assert_eq!(has_body, !line.bodies.is_empty(), "{:?} {}", line.method, line.path);
+            for body in &line.bodies {
+                let Body::Json(describe) = body else { continue };
+                let schema = json!(describe(&mut shared));
+                let schema = schema.get("items").unwrap_or(&schema);
+                let is_typed = *schema != json!({}) && referred(schema) != Some("AnyObject");
+                assert!(
+                    is_typed || untyped.iter().any(|end| line.path.ends_with(end)),
+                    "{}",
+                    line.path
+                );
+            }
+        }
+        let last = BTreeMap::from_iter(shared.clone());
+        for (name, schema) in &shared {
+            assert!(last[name] == *schema, "two types have the name {name}");
+        }
+    }
 
     #[test]
     fn a_generated_client_can_write_and_read() {

@@ -21,7 +21,7 @@ use super::ops::{Encoding, Operation, json_of, operations, results};
 use super::terms::terms_of;
 use super::{Refusal, Served, Store, TRANSACTION, refusal_of, tx_header};
 use crate::http::download;
-use crate::http::input::{self, Params};
+use crate::http::input::{self, Params, in_path};
 use crate::limits::{MAX_BATCH_BODY, MAX_RANGE_ENTRIES};
 use crate::{ApiError, Context};
 
@@ -43,12 +43,13 @@ pub async fn maps(store: Store, params: Params) -> Result<At<Maps>, Refusal> {
 pub async fn named(
     State(ctx): State<Context>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    path: RawPathParams,
     store: Store,
     params: Params,
     request: Request,
 ) -> Served {
     if bytes_of(request.uri().query().unwrap_or_default(), "key").is_some() {
-        return Ok(super::serve_key(&ctx, peer, request).await);
+        return Ok(super::serve_key(&ctx, peer, in_path(&path, "gid"), request).await);
     }
     let (parts, _) = request.into_parts();
     let map = map_of(parts.uri.query().unwrap_or_default())?;
@@ -62,7 +63,7 @@ pub async fn range(
     params: Params,
     parts: Parts,
 ) -> Result<At<Entries>, Refusal> {
-    let map = path.iter().find(|(name, _)| *name == "map").map_or("", |(_, map)| map);
+    let map = in_path(&path, "map").unwrap_or_default();
     list(&store, map, &params, &parts).await
 }
 

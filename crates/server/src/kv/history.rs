@@ -1,28 +1,38 @@
 //! Changes of keys in groups of every kind: `GET /app/history` and `GET /app/watch`.
 
-use axum::Extension;
-use axum::extract::State;
+use axum::Json;
+use axum::extract::{RawPathParams, RawQuery, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
-use percent_encoding::percent_decode_str;
+use quorate_client::answers::kv::{BlockRange, Change, History};
 use quorate_client::stream::{EventKind, Filter, Offset};
 use quorate_node::groups::Hosted;
 use quorate_node::kv::{Code, Error};
 use quorate_node::stream::StreamedLedger;
 use quorate_node::stream::history::{Page, Query, check_name, page};
-use serde_json::json;
+use serde::Deserialize;
+use utoipa::ToSchema;
 
 use super::names::{bytes_of, map_of};
-use super::{Refusal, Served, target};
-use crate::http::access::Authorization;
-use crate::http::input::Params;
+use super::terms::word;
+use super::{Refusal, Served, Store};
+use crate::http::input::{Params, in_path};
+use crate::http::openapi::answers::schema;
 use crate::limits::MAX_RANGE_ENTRIES;
 use crate::routes::{Endpoint, Field, Kind, endpoint, may, must};
 use crate::{ApiError, Context};
 
 /// Changes in a page if the caller names no limit.
 const PAGE: usize = 100;
-const ORDER: Field = may("order", Kind::Word(|_| crate::http::openapi::bodies::named("Order")));
+const ORDER: Field = may("order", Kind::Word(schema::<Order>));
+
+/// Which changes come first.
+#[derive(PartialEq, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum Order {
+    Newest,
+    Oldest,
+}
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -51,20 +61,10 @@ fn of_stream(error: ApiError) -> Refusal {
     Refusal::new(status, code, message, hint)
 }
 
-/// The group of a request, and the path from `app/` on.
-fn group_of<'a>(context: &Context, parts: &'a Parts) -> Result<(Hosted, &'a str), Refusal> {
-    let path = parts.uri.path();
-    let named = path.strip_prefix("/api/v1/group/").and_then(|rest| rest.split_once('/'));
-    let group = target::hosted(context, named.map(|(gid, _)| gid))?;
-    Ok((group, named.map_or(path.trim_start_matches('/'), |(_, rest)| rest)))
-}
-
-fn query_of(path: &str, query: &str) -> Result<Query, Refusal> {
+fn query_of(path: &RawPathParams, query: &str) -> Result<Query, Refusal> {
     const HINT: &str = "/app/history?map=MAP&key=KEY, or /app/history/MAP/KEY";
-    let (map, key) = match path.strip_prefix("app/history/").and_then(|rest| rest.split_once('/')) {
-        Some((map, key)) => {
-            (super::key::map_name(map)?.into_owned(), percent_decode_str(key).collect())
-        }
+    let (map, key) = match in_path(path, "map").zip(in_path(path, "key")) {
+        Some((map, key)) => (map.to_owned(), key.into()),
         None => {
             let missing = || Refusal::parameter("the parameter `key` is missing").hint(HINT);
             let map = map_of(query).map_err(|refusal| refusal.hint(HINT))?;
@@ -73,15 +73,11 @@ fn query_of(path: &str, query: &str) -> Result<Query, Refusal> {
     };
     check_name(&map, &key)?;
     let params = Params::parse(query);
-    let given = |name| params.get(name).filter(|text| !text.is_empty());
-    let newest_first = match given("order") {
-        None | Some("newest") => true,
-        Some("oldest") => false,
-        Some(_) => return Err(Refusal::parameter("order must be `newest` or `oldest`")),
-    };
-    let from = given("from").map(str::parse::<Offset>).transpose();
+    let order = word(params.get("order"), "order must be `newest` or `oldest`")?;
+    let newest_first = order != Some(Order::Oldest);
+    let from = params.get("from").map(str::parse::<Offset>).transpose();
     let from = from.map_err(|error| Refusal::parameter(format!("from: {error}")))?;
-    let limit = given("limit").map_or(Some(PAGE), |text| text.parse().ok());
+    let limit = params.get("limit").map_or(Some(PAGE), |text| text.parse().ok());
     let limit = limit.filter(|limit| (1..=MAX_RANGE_ENTRIES as usize).contains(limit)).ok_or_else(
         || Refusal::parameter(format!("limit must be a number from 1 to {MAX_RANGE_ENTRIES}")),
     )?;
@@ -89,9 +85,12 @@ fn query_of(path: &str, query: &str) -> Result<Query, Refusal> {
 }
 
 /// `GET /app/history`
-async fn history(State(context): State<Context>, parts: Parts) -> Served {
-    let (group, path) = group_of(&context, &parts)?;
-    let query = query_of(path, parts.uri.query().unwrap_or_default())?;
+async fn history(
+    Store { group, .. }: Store,
+    path: RawPathParams,
+    RawQuery(query): RawQuery,
+) -> Result<Json<History>, Refusal> {
+    let query = query_of(&path, &query.unwrap_or_default())?;
     let head = match &group {
         Hosted::Group(group) => group.read(|ledger| ledger.head()).await.map_err(Error::History)?.0,
         Hosted::Cft(service) => service.read(|ledger| ledger.commit()).await?.seqno,
@@ -105,18 +104,14 @@ async fn history(State(context): State<Context>, parts: Parts) -> Served {
     let opener = StreamedLedger::Group(group).value_opener();
     // Decrypting the values of a private group takes long.
     let answer = tokio::task::spawn_blocking(move || {
-        let changes = changes.iter().map(|change| {
-            let mut data = json!(change.data(&opener));
-            data["offset"] = change.offset.to_string().into();
-            data["block"] = change.offset.block.into();
-            data
+        let changes = changes.iter().map(|change| Change {
+            offset: change.offset.to_string(),
+            block: change.offset.block,
+            write: change.data(&opener),
         });
-        super::json(&json!({
-            "changes": changes.collect::<Vec<_>>(),
-            "next": next.map(|next| next.to_string()),
-            "missing": (missing > 0).then(|| json!({ "first": 1, "last": missing })),
-            "head": head,
-        }))
+        let next = next.map(|next| next.to_string());
+        let missing = (missing > 0).then_some(BlockRange { first: 1, last: missing });
+        Json(History { changes: changes.collect(), next, missing, head })
     });
     answer.await.map_err(|error| Refusal::of(Code::InternalError, error.to_string()))
 }
@@ -124,10 +119,9 @@ async fn history(State(context): State<Context>, parts: Parts) -> Served {
 /// `GET /app/watch`
 async fn watch(
     State(context): State<Context>,
-    Extension(pass): Extension<Authorization>,
+    Store { group, caller }: Store,
     parts: Parts,
 ) -> Served {
-    let (group, _) = group_of(&context, &parts)?;
     let query = parts.uri.query().unwrap_or_default();
     let hint = "/app/watch?map=MAP, with &prefix=PREFIX or &key=KEY";
     let filter = Filter {
@@ -142,7 +136,7 @@ async fn watch(
     }
     let (ledger, params) = (StreamedLedger::Group(group.clone()), Params::parse(query));
     let request = (&parts.headers, params);
-    crate::own::stream::serve_filtered(context, pass, &group, ledger, request, filter)
+    crate::own::stream::serve_filtered(context, caller, &group, ledger, request, filter)
         .await
         .map_err(of_stream)
 }

@@ -49,25 +49,20 @@ fn place(path: &str) -> Option<(Option<&str>, &str, &str)> {
     (!map.is_empty() && !key.is_empty() && !key.contains('/')).then_some((gid, map, key))
 }
 
-/// The group in a path whose query names map and key.
-fn place_in_query(path: &str) -> Option<Option<&str>> {
-    let path = path.strip_suffix('/').unwrap_or(path);
-    if path == AT_ROOT.trim_end_matches('/') {
-        return Some(None);
-    }
-    let (gid, rest) = path.strip_prefix(OF_GROUP)?.split_once('/')?;
-    (rest == AT_ROOT.trim_matches('/')).then_some(Some(gid))
-}
-
 /// Whether a path names a key.
 pub fn is_key(path: &str) -> bool {
     place(path).is_some()
 }
 
-/// Answers a request for a key.
-pub async fn serve(context: &Context, peer: SocketAddr, request: Request) -> Response {
+/// Answers a request for a key. If the query names the key, `gid` is the group that the router has found in the path.
+pub async fn serve(
+    context: &Context,
+    peer: SocketAddr,
+    gid: Option<&str>,
+    request: Request,
+) -> Response {
     let (parts, body) = request.into_parts();
-    let answer = answer(context, peer, &parts, body).await;
+    let answer = answer(context, peer, gid, &parts, body).await;
     let mut response = answer.unwrap_or_else(Refusal::into_response);
     if response.status() == StatusCode::METHOD_NOT_ALLOWED {
         let methods = HeaderValue::from_static("GET,HEAD,PUT,DELETE");
@@ -76,13 +71,15 @@ pub async fn serve(context: &Context, peer: SocketAddr, request: Request) -> Res
     response
 }
 
-async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) -> Served {
+async fn answer(
+    context: &Context,
+    peer: SocketAddr,
+    gid: Option<&str>,
+    parts: &Parts,
+    body: Body,
+) -> Served {
     let (path, query) = (parts.uri.path(), parts.uri.query().unwrap_or_default());
-    let (gid, name) = match (place(path), place_in_query(path)) {
-        (Some((gid, map, key)), _) => (gid, Some((map, key))),
-        (None, Some(gid)) => (gid, None),
-        (None, None) => return Err(Refusal::not_found("the path names no key")),
-    };
+    let (gid, name) = place(path).map_or((gid, None), |(gid, map, key)| (gid, Some((map, key))));
     // The fast path does not go through the router and its guard.
     let reads = matches!(parts.method, Method::GET | Method::HEAD);
     let (access, policy) =
@@ -129,7 +126,7 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
 }
 
 /// The name of a map in a path.
-pub fn map_name(text: &str) -> Result<Cow<'_, str>, Refusal> {
+fn map_name(text: &str) -> Result<Cow<'_, str>, Refusal> {
     percent_decode_str(text).decode_utf8().map_err(|_| Refusal::input("a map's name is UTF-8"))
 }
 
@@ -242,15 +239,6 @@ mod tests {
             ("/app/api/v1/group/G/content", None),
         ] {
             assert_eq!(place(path), expected, "{path}");
-        }
-        for (path, expected) in [
-            ("/app/kv", Some(None)),
-            ("/app/kv/", Some(None)),
-            ("/api/v1/group/G/app/kv", Some(Some("G"))),
-            ("/app/kv/m", None),
-            ("/api/v1/group/G/app", None),
-        ] {
-            assert_eq!(place_in_query(path), expected, "{path}");
         }
     }
 }

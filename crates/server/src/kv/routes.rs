@@ -2,8 +2,9 @@
 
 use std::net::SocketAddr;
 
-use axum::extract::{ConnectInfo, Request, State};
+use axum::extract::{ConnectInfo, RawPathParams, Request, State};
 use axum::response::Response;
+use quorate_client::answers::cft::NodeStatus;
 use quorate_client::answers::kv::{
     Entries, ProvedValue, ServiceReceipt, TransactionStatus, Written,
 };
@@ -14,8 +15,8 @@ use super::terms::WaitMode;
 use super::{Policy, Term, app, history, key, stream};
 use crate::Context;
 use crate::ccf::{files, members, state, tx};
+use crate::http::input::in_path;
 use crate::http::openapi::answers::schema;
-use crate::http::openapi::bodies::named;
 use crate::routes::Kind::{Boolean, Integer, Key, ListOf, Text, Texts, Word};
 use crate::routes::{Endpoint, Field, Manner, Tag, endpoint, may, must};
 
@@ -25,9 +26,10 @@ const ROOTS: [&str; 2] = ["", "/api/v1/group/{gid}"];
 async fn key(
     State(context): State<Context>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    path: RawPathParams,
     request: Request,
 ) -> Response {
-    key::serve(&context, peer, request).await
+    key::serve(&context, peer, in_path(&path, "gid"), request).await
 }
 
 const WAIT: Field = may("wait", Word(schema::<WaitMode>));
@@ -69,7 +71,7 @@ const NAMED_WRITE: &[Field] = &[
 ];
 const BATCH: &[Field] = &[must("ops", ListOf(schema::<Operation<'static>>)), ENCODING];
 const NODES: &[Field] =
-    &[may("host", Text), may("port", Text), may("status", Word(|_| named("NodeStatus")))];
+    &[may("host", Text), may("port", Text), may("status", Word(schema::<NodeStatus>))];
 const SINCE: &[Field] = &[may("since", Integer)];
 const HISTORY: &[Field] = &[may("view_history", Boolean), may("view_history_since", Integer)];
 

@@ -20,6 +20,7 @@ use super::Refusal;
 use crate::Context;
 use crate::http::access::{Authorization, members};
 use crate::http::error::RECOVER;
+use crate::http::input::in_path;
 
 /// The maps of a request's group, with the rights of its caller.
 pub type Store = kv::Store<Authorization>;
@@ -30,7 +31,7 @@ impl FromRequestParts<Context> for Store {
     async fn from_request_parts(parts: &mut Parts, context: &Context) -> Result<Self, Refusal> {
         let path = RawPathParams::from_request_parts(parts, context).await;
         let path = path.map_err(|error| Refusal::input(error.to_string()))?;
-        let gid = path.iter().find(|(name, _)| *name == "gid").map(|(_, id)| id);
+        let gid = in_path(&path, "gid");
         let caller = parts.extensions.get::<Authorization>().expect("the guard has run").clone();
         Ok(Self { group: hosted(context, gid)?, caller })
     }
@@ -68,7 +69,7 @@ pub struct CftTarget {
     pub service: Arc<CftGroup>,
     /// The beginning of the service's paths. Empty for the main service.
     pub root: String,
-    parameters: Vec<(String, String)>,
+    path: RawPathParams,
 }
 
 /// The service of a group. If none is named, the main service of the node.
@@ -126,12 +127,10 @@ impl FromRequestParts<Context> for CftTarget {
     async fn from_request_parts(parts: &mut Parts, context: &Context) -> Result<Self, Refusal> {
         let path = RawPathParams::from_request_parts(parts, context).await;
         let path = path.map_err(|error| Refusal::input(error.to_string()))?;
-        let parameters: Vec<(String, String)> =
-            path.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        let gid = parameters.iter().find(|(name, _)| name == "gid").map(|(_, id)| id.as_str());
+        let gid = in_path(&path, "gid");
         let service = find(context, gid)?;
         let root = gid.map(|gid| format!("/api/v1/group/{gid}")).unwrap_or_default();
-        Ok(Self { node: context.node.clone(), service, root, parameters })
+        Ok(Self { node: context.node.clone(), service, root, path })
     }
 }
 
@@ -143,7 +142,6 @@ impl CftTarget {
 
     /// A parameter of the path.
     pub fn parameter(&self, name: &str) -> &str {
-        let found = self.parameters.iter().find(|(of, _)| of == name);
-        found.map_or("", |(_, value)| value.as_str())
+        in_path(&self.path, name).unwrap_or_default()
     }
 }

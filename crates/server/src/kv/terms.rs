@@ -38,7 +38,7 @@ pub const fn consistency(level: Level) -> Consistency {
 }
 
 /// The variant that a word of a query names, if the query has the word. `wrong` is the message for other words.
-fn word<'a, T: Deserialize<'a>>(text: Option<&str>, wrong: &str) -> Result<Option<T>, Refusal> {
+pub fn word<'a, T: Deserialize<'a>>(text: Option<&str>, wrong: &str) -> Result<Option<T>, Refusal> {
     let variant = text.map(|text| T::deserialize(StrDeserializer::<Error>::new(text)));
     variant.transpose().map_err(|_| Refusal::parameter(wrong))
 }

@@ -15,6 +15,7 @@ use quorate_client::answers::own::{
     ParallelChain, ParallelChains,
 };
 use quorate_client::answers::quorum::{AcceptedTrx, CreatedGroup};
+use quorate_client::answers::schemas::ChainWrite;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::format::Format;
@@ -40,6 +41,7 @@ use serde_json::Value;
 use super::strings;
 use crate::http::access::{Authorization, members};
 use crate::http::input::{ExactInput, JsonInput, Params, texts};
+use crate::http::openapi::answers::schema;
 use crate::kv::condition;
 use crate::routes::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context};
@@ -52,8 +54,6 @@ const CHAIN_ACTIONS: &[&str] = &[
     "create", "add", "remove", "join", "quit", "vote", "cancel", "follow", "unfollow", "recommit",
 ];
 const ASSET_ACTIONS: &[&str] = &["issue", "pay", "deposit", "withdraw"];
-const CHAIN_WRITE: crate::http::openapi::answers::Describe =
-    |_| crate::http::openapi::bodies::named("ChainWrite");
 /// A node executes a chain some time after its group, so a read of a chain obeys no term.
 const OF_CHAINS: &[crate::kv::Term] = &[];
 
@@ -70,11 +70,11 @@ pub fn endpoints() -> Vec<Endpoint> {
             obeys(OF_CHAINS)),
         endpoint!(POST "/api/v1/group/{gid}/parallel/{title}/write", Post, write,
             "Writes to the maps of a parallel chain, and of its main group if that is wanted",
-            [must("entries", ListOf(CHAIN_WRITE)), may("main", ListOf(CHAIN_WRITE))]),
+            [must("entries", ListOf(schema::<ChainWrite>)), may("main", ListOf(schema::<ChainWrite>))]),
         endpoint!(POST "/api/v1/group/{gid}/assets", Chain, pay,
             "Issues an asset, pays, or moves some to a parallel chain and back",
             [must("action", OneOf(ASSET_ACTIONS)), must("asset", Text), must("amount", Integer),
-             may("to", Text), may("title", Text), may("entries", ListOf(CHAIN_WRITE))]),
+             may("to", Text), may("title", Text), may("entries", ListOf(schema::<ChainWrite>))]),
         endpoint!(GET "/api/v1/group/{gid}/assets/{asset}", Read, balance,
             "What a member has of an asset", [may("member", Text)]; obeys(OF_CHAINS)),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/value", Read, value,

@@ -17,6 +17,7 @@ use axum::{Extension, Json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt as _;
+use quorate_client::answers::own::{DecidedEpoch, Epochs, IncludedProposal, Leaders};
 use quorate_client::stream::changes::{self, Change, ValueOpener};
 use quorate_client::stream::data::{BlockEnd, End, Failure, Gap};
 use quorate_client::stream::{Event, EventKind, Filter, Offset};
@@ -38,11 +39,12 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, interval_at};
 
 use crate::http::access::Authorization;
+use crate::http::group::PathGroup;
 use crate::http::input::Params;
 use crate::limits::MAX_STREAM_PARTS;
 use crate::quorum::watch::stopped;
 use crate::routes::{Endpoint, endpoint, may};
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 /// A part is sent when it has so many bytes, or when no more events are there.
 const PART_BYTES: usize = 64 * 1024;
@@ -275,35 +277,24 @@ async fn epochs(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
     params: Params,
-) -> HandlerResult {
+) -> Result<Json<Epochs>, ApiError> {
     let num = match params.get("num") {
         None | Some("") => 20,
         Some(text) => text.parse().map_err(|_| ApiError::invalid("num must be a number"))?,
     };
     let epochs = ctx.group(&gid)?.epochs(num).into_iter().map(|decided| {
-        let included = decided.included.iter();
+        let included = decided.included.into_iter();
         let included =
-            included.map(|(member, trxs)| json!({ "member": member.to_string(), "trxs": trxs }));
-        json!({
-            "epoch": decided.epoch,
-            "block": decided.block,
-            "included": included.collect::<Vec<_>>(),
-        })
+            included.map(|(member, trxs)| IncludedProposal { member: member.to_string(), trxs });
+        let block = decided.block.map(|block| block.0);
+        DecidedEpoch { epoch: decided.epoch.0, block, included: included.collect() }
     });
-    Ok(Json(json!({ "epochs": epochs.collect::<Vec<_>>() })))
+    Ok(Json(Epochs { epochs: epochs.collect() }))
 }
 
 /// `GET /api/v1/group/:gid/leaders`
-async fn leaders(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let leaders = ctx.group(&gid)?.leaders().into_iter().map(|led| {
-        json!({
-            "view": led.view,
-            "regency": led.regency,
-            "leader": led.leader.to_string(),
-            "since": led.since,
-        })
-    });
-    Ok(Json(json!({ "leaders": leaders.collect::<Vec<_>>() })))
+async fn leaders(PathGroup(group): PathGroup) -> Json<Leaders> {
+    Json(Leaders { leaders: group.leaders() })
 }
 
 /// The error when the reader is gone.

@@ -1,5 +1,7 @@
 //! Groups: create, join, leave, clear, list, seed.
 
+use std::convert::Infallible;
+
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
 use quorate_client::answers::quorum::{
@@ -17,7 +19,7 @@ use serde_json::Value;
 
 use crate::http::access::Authorization;
 use crate::http::input::{JsonInput, Params};
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 /// The last one founds a parallel chain, and no group.
 pub const CONSENSUS_TYPES: &[&str] = &["poa", "bft", "cft", "para"];
@@ -240,7 +242,10 @@ pub async fn seed(
 }
 
 /// `POST /api/v1/group/:gid/startsync`
-pub async fn start_sync(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+pub async fn start_sync(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+) -> Result<Infallible, ApiError> {
     ctx.hosted(&gid)?;
     Err(ApiError::invalid("Deprecated").hint(
         "the node always fetches the blocks that it lacks; GET /api/v1/group/{group_id}/status \

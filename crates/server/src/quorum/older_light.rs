@@ -1,6 +1,7 @@
 //! The API for light clients of quorum before version 2: the group is the last part of the path, and
 //! requests are encrypted with the group's cipher key.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::extract::{Path, State};
@@ -9,7 +10,7 @@ use axum::{Extension, Json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
-use quorate_client::answers::quorum::AcceptedTrx;
+use quorate_client::answers::quorum::{AcceptedTrx, ShownTrx};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{TrxType, decrypt_payload};
 use quorate_node::groups::blocks::Group;
@@ -20,7 +21,7 @@ use crate::http::access::Authorization;
 use crate::http::group::PathGroup;
 use crate::http::input::{JsonInput, Params};
 use crate::routes::{Endpoint, endpoint, must};
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -28,7 +29,8 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/node/trx/{gid}", Forward, send, "Older form of node/{gid}/trx",
             [must("TrxItem", Text)]; id("post_node_trx_by_gid")),
         endpoint!(POST "/api/v1/node/groupctn/{gid}", Light, content,
-            "Older form of node/{gid}/groupctn", [must("Req", Text)]; id("post_node_groupctn_by_gid")),
+            "Older form of node/{gid}/groupctn", [must("Req", Text)];
+            list::<ShownTrx>().id("post_node_groupctn_by_gid")),
         endpoint!(POST "/api/v1/node/getchaindata/{gid}", Light, chain_data,
             "Older form of the light-node reads", [must("ReqType", Text), must("Req", Text)];
             id("post_node_getchaindata_by_gid").note("as the path that ReqType stands for")),
@@ -92,7 +94,7 @@ async fn chain_data(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
     input: JsonInput,
-) -> HandlerResult {
+) -> Result<Json<Value>, ApiError> {
     let group = ctx.group(&gid)?;
     let item = request(&group, &input, "Req")?;
     let named = PathGroup(Arc::clone(&group));
@@ -128,7 +130,7 @@ async fn announce_alone(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
     input: JsonInput,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Infallible, ApiError> {
     let group = ctx.group(&gid)?;
     opened(&group, &input, "Req")?;
     Err(light::needs_own_trx())

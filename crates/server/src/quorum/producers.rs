@@ -1,5 +1,7 @@
 //! The producers of a group in the form of quorum before it could change its consensus.
 
+use std::convert::Infallible;
+
 use axum::Json;
 use axum::extract::State;
 use quorate_client::answers::error::Cause;
@@ -15,7 +17,7 @@ use super::announce::{announced, key_of};
 use crate::http::group::PathGroup;
 use crate::http::input::JsonInput;
 use crate::routes::{Endpoint, endpoint, may, must};
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -61,7 +63,7 @@ pub async fn list(PathGroup(group): PathGroup) -> Result<Json<Vec<ListedProducer
 /// `POST /api/v1/group/producer`. A change names all producers at once, and they agree on it. If this
 /// path made one change for each call, a second call would replace the first one, and its producer
 /// would be missing.
-async fn declare(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+async fn declare(State(ctx): State<Context>, input: JsonInput) -> Result<Infallible, ApiError> {
     let id = input.group_id()?;
     let add = input.one_of("action", &["add", "remove"])? == "add";
     let text = input.required_text("producer_pubkey")?;

@@ -10,7 +10,7 @@ use axum::response::Response;
 use futures::stream;
 use parking_lot::Mutex;
 use quorate_client::answers::quorum::QueueState::{self, Fail, Pending, Success};
-use quorate_client::answers::quorum::QueuedTrx;
+use quorate_client::answers::quorum::{Queue, QueuedTrx};
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::result::{Reason, TrxResult};
@@ -34,7 +34,7 @@ pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/group/{gid}/pubqueue", Read, list,
             "Trxs of this node that wait for their block, and the latest ones that have arrived or failed",
-            [may("trx", Text), may("status", Text)]),
+            [may("trx", Text), may("status", Text)]; json::<Queue>()),
         endpoint!(POST "/api/v1/trx/ack", Chain, acknowledge,
             "Takes trxs that have arrived or failed out of the list", [must("trx_ids", Texts)];
             note("ids of those that were taken out")),

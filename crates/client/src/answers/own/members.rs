@@ -1,5 +1,6 @@
 //! What members may do: order a `bft` group, read a private one, write maps.
 
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::proto::UserItem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -88,4 +89,43 @@ pub struct WritersVote {
     pub rule: WritersRule,
     pub remove: bool,
     pub voters: Vec<String>,
+}
+
+/// The last epochs that this node has ordered, newest first.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Epochs {
+    pub epochs: Vec<DecidedEpoch>,
+}
+
+/// An epoch, with its block if it has made one.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct DecidedEpoch {
+    pub epoch: u64,
+    pub block: Option<u64>,
+    pub included: Vec<IncludedProposal>,
+}
+
+/// A member's proposal, with the number of its transactions.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct IncludedProposal {
+    pub member: String,
+    pub trxs: usize,
+}
+
+/// The leaders of a `bft` group that this node has seen as a producer, newest first.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Leaders {
+    pub leaders: Vec<LeaderTerm>,
+}
+
+/// A member that has led a committee.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+pub struct LeaderTerm {
+    pub view: u64,
+    /// How many leaders the view has had before.
+    pub regency: u64,
+    #[schema(value_type = String)]
+    pub leader: MemberPublicKey,
+    /// When this node has seen it first, in milliseconds since the Unix epoch.
+    pub since: u64,
 }

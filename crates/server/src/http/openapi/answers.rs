@@ -2,6 +2,7 @@
 //!
 //! Only types pass through the generic items here. They leave no code for a handler but one function pointer.
 
+use std::convert::Infallible;
 use std::marker::PhantomData;
 
 use axum::Json;
@@ -51,6 +52,11 @@ impl Answer for Response {
 }
 
 impl Answer for StatusCode {
+    type Body = Self;
+}
+
+/// Of a path that refuses every request.
+impl Answer for Infallible {
     type Body = Self;
 }
 

@@ -1,11 +1,11 @@
 //! Media types and schemas of requests and answers.
 
 use quorate_client::answers::error::{ErrorBody, NestedError};
-use serde_json::Value;
+use quorate_client::answers::schemas::{AnyObject, Event};
+use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{
-    self, ArrayBuilder, KnownFormat, ObjectBuilder, OneOfBuilder, SchemaFormat, Type,
+    ArrayBuilder, KnownFormat, ObjectBuilder, OneOfBuilder, SchemaFormat, Type,
 };
-use utoipa::openapi::{Ref, RefOr};
 
 use super::answers::{Shared, schema};
 use crate::routes::{Body, Endpoint, Field, Kind, Manner, Method};
@@ -14,19 +14,10 @@ const JSON: &str = "application/json";
 const BYTES: &str = "application/octet-stream";
 
 /// A schema, or the name of a shared one.
-pub type Schema = RefOr<schema::Schema>;
+pub type Schema = RefOr<utoipa::openapi::Schema>;
 
 /// A media type and the schema of its content.
 pub type Content = (&'static str, Schema);
-
-/// The shared schemas by their names.
-pub fn shared() -> Value {
-    toml::from_str(include_str!("schemas.toml")).expect("schemas.toml is TOML")
-}
-
-pub fn named(name: &str) -> Schema {
-    RefOr::Ref(Ref::from_schema_name(name))
-}
 
 fn of(kind: Type) -> ObjectBuilder {
     ObjectBuilder::new().schema_type(kind)
@@ -49,7 +40,7 @@ fn event(shared: &mut Shared) -> Schema {
         .property("data", text("JSON, as text."))
         .property("id", text("The offset to go on from."));
     shared.push(("Event".to_owned(), event.required("event").required("data").into()));
-    named("Event")
+    schema::<Event>(shared)
 }
 
 /// The schema of a parameter.
@@ -63,7 +54,7 @@ pub fn parameter(field: &Field, shared: &mut Shared) -> Schema {
         Kind::Word(describe) => describe(shared),
         Kind::Integer => of(Type::Integer).minimum(Some(0_usize)).into(),
         Kind::Boolean => of(Type::Boolean).into(),
-        Kind::Object => named("AnyObject"),
+        Kind::Object => schema::<AnyObject>(shared),
         Kind::Texts => list(of(Type::String).into()),
         Kind::ListOf(describe) => list(describe(shared)),
     }
