@@ -7,12 +7,12 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use quorate_cli::args::LedgerArgs;
 use quorate_cli::cluster::{Cluster, Poster, Role};
 use quorate_cli::error::{CliError, Result};
-use quorate_cli::output::{Report, progress, spinner, table};
+use quorate_cli::output::{Report, progress, spinner};
 use quorate_client::{Api, ApiError};
 use quorate_ledger::ids::GroupId;
 use quorate_node::config::{NodeConfig, Overrides};
@@ -25,6 +25,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::document::write_section;
+use super::figures::{failed, human_table, median, now_ns};
 use super::load::form;
 use super::process_usage::memory;
 
@@ -103,44 +104,31 @@ pub async fn run(args: &LedgerArgs) -> Result<Report> {
     let rows = figures.rows();
     if let Some(path) = &args.write {
         let lines: String =
-            rows.iter().map(|(what, much)| format!("| {what} | {much} |\n")).collect();
+            rows.iter().map(|[what, much]| format!("| {what} | {much} |\n")).collect();
         write_section(path, "ledger", &format!("## Long ledgers\n| | |\n|---|---|\n{lines}"))?;
     }
-    let mut human = table(["", ""]);
-    for (what, much) in rows {
-        human.add_row([what, much]);
-    }
-    Ok(Report::new(serde_json::to_value(&figures).expect("figures are JSON"), human.to_string()))
+    let human = human_table(["", ""], &rows);
+    Ok(Report::new(serde_json::to_value(&figures).expect("figures are JSON"), human))
 }
 
 impl Figures {
-    fn rows(&self) -> Vec<(String, String)> {
+    fn rows(&self) -> Vec<[String; 2]> {
         let mut rows = Vec::new();
-        let mut row = |what: String, much: String| rows.push((what, much));
+        let ms = |value: u64| format!("{value} ms");
         if let Some(LongLedger { posts, blocks, start_ms, memory_mb, newest_ms }) = &self.long {
-            row(
-                format!("start of a node with {posts} posts in {blocks} blocks"),
-                format!("{start_ms} ms"),
-            );
-            row("its memory".into(), format!("{memory_mb} MB"));
-            row("the newest 20 posts, median".into(), format!("{newest_ms:.1} ms"));
+            rows.extend([
+                [format!("start of a node with {posts} posts in {blocks} blocks"), ms(*start_ms)],
+                ["its memory".into(), format!("{memory_mb} MB")],
+                ["the newest 20 posts, median".into(), format!("{newest_ms:.1} ms")],
+            ]);
         }
-        if let Some(large) = &self.large {
-            let LargeState {
-                state_mb,
-                stored_in_ms,
-                pause_ms,
-                usual_pause_ms,
-                join_ms,
-                join_blocks,
-            } = large;
-            row(format!("to store a state of {state_mb} MB"), format!("{stored_in_ms} ms"));
-            row("longest time between two blocks meanwhile".into(), format!("{pause_ms} ms"));
-            row("longest time between two blocks before".into(), format!("{usual_pause_ms} ms"));
-            row(
-                format!("to join with this state and {join_blocks} blocks"),
-                format!("{join_ms} ms"),
-            );
+        if let Some(large @ LargeState { state_mb, join_blocks, .. }) = &self.large {
+            rows.extend([
+                [format!("to store a state of {state_mb} MB"), ms(large.stored_in_ms)],
+                ["longest time between two blocks meanwhile".into(), ms(large.pause_ms)],
+                ["longest time between two blocks before".into(), ms(large.usual_pause_ms)],
+                [format!("to join with this state and {join_blocks} blocks"), ms(large.join_ms)],
+            ]);
         }
         rows
     }
@@ -160,10 +148,8 @@ async fn long(binary: &Path, args: &LedgerArgs) -> Result<LongLedger> {
         network_mdns: Some(false),
         ..Overrides::default()
     };
-    let config = NodeConfig::load(None, std::iter::empty(), overrides)
-        .map_err(|error| CliError::failed(error.to_string()))?;
-    let failed = |error: &dyn std::fmt::Display| CliError::failed(error.to_string());
-    let node = Node::start(config, NodeKind::Full).await.map_err(|error| failed(&error))?;
+    let config = NodeConfig::load(None, std::iter::empty(), overrides).map_err(failed)?;
+    let node = Node::start(config, NodeKind::Full).await.map_err(failed)?;
     let id: GroupId = group.id.parse().map_err(|_| CliError::failed("a wrong group id"))?;
     let Some(Hosted::Group(open)) = node.group(id) else {
         return Err(CliError::failed("the group is not open"));
@@ -176,7 +162,7 @@ async fn long(binary: &Path, args: &LedgerArgs) -> Result<LongLedger> {
     }
     while let Some(done) = tasks.join_next().await {
         bar.set_position(next.load(Relaxed).min(args.posts));
-        done.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
+        done.map_err(failed)?.map_err(failed)?;
     }
     while open.live().status.pool > 0 {
         sleep(LOOK).await;
@@ -203,10 +189,9 @@ async fn long(binary: &Path, args: &LedgerArgs) -> Result<LongLedger> {
     for _ in 0..READS {
         let began = Instant::now();
         let _: Value = api.get(&newest).await?;
-        times.push(began.elapsed());
+        times.push(began.elapsed().as_secs_f64() * 1e3);
     }
-    times.sort_unstable();
-    let newest_ms = times[READS / 2].as_secs_f64() * 1e3;
+    let newest_ms = median(times).unwrap_or_default();
     cluster.stop().await?;
     Ok(LongLedger { posts: args.posts, blocks, start_ms, memory_mb, newest_ms })
 }
@@ -249,7 +234,7 @@ async fn large(binary: &Path, args: &LedgerArgs) -> Result<LargeState> {
     }
     while !tasks.is_empty() {
         if let Ok(Some(done)) = timeout(Duration::from_secs(1), tasks.join_next()).await {
-            done.map_err(|error| CliError::failed(error.to_string()))??;
+            done.map_err(failed)??;
         }
         bar.set_position(next.load(Relaxed).min(writes) * args.state / writes);
     }
@@ -331,13 +316,14 @@ async fn stored(dir: &Path, size: u64) -> Result<(PathBuf, u64, u64)> {
                     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
                     name.starts_with("snapshot_") && name.ends_with(".tmp")
                 });
-                began = writing.next().map(|path| (path.with_extension(""), now_ns()));
+                began =
+                    writing.next().map(|path| (path.with_extension(""), now_ns().unsigned_abs()));
             }
             Some((path, from)) => {
                 if let Ok(file) = std::fs::metadata(path) {
                     if file.len() >= size {
                         let name = path.file_name().map(PathBuf::from).unwrap_or_default();
-                        return Ok((name, *from, now_ns()));
+                        return Ok((name, *from, now_ns().unsigned_abs()));
                     }
                     // The node began this file before the state had its full size.
                     began = None;
@@ -369,11 +355,6 @@ async fn longest_pause(api: &Api, group: &str, within: std::ops::Range<u64>) -> 
 
 async fn head(api: &Api, group: &str) -> u64 {
     api.status(group).await.map_or(0, |status| status.head)
-}
-
-fn now_ns() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(now.as_nanos()).unwrap_or(u64::MAX)
 }
 
 fn millis(time: Duration) -> u64 {

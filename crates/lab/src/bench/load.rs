@@ -24,6 +24,7 @@ use self::generator::Run;
 pub(super) use self::generator::{WARM_UP, WATCH_EVERY, load, sign};
 use self::report::{Figures, HalfLoad, Overload, ThreadTimes, round};
 use super::document::write_section;
+use super::figures::command_line;
 use super::process_usage::{cpu_seconds, memory, named_threads_ns};
 use super::signature_limit::SignatureLimit;
 use super::traffic::SentBytes;
@@ -147,7 +148,7 @@ async fn measure(groups: &[Group], pids: &[u32], args: &LoadArgs) -> Result<Figu
         sent_mbit: mbit.into_iter().map(round).collect(),
         sent_on_streams_mbit: on_streams.into_iter().map(round).collect(),
         per_post_us: ThreadTimes { group, verifiers, network, api, all },
-        command: std::env::args().skip(1).fold("quorate".to_owned(), |line, arg| line + " " + &arg),
+        command: command_line(),
         ..Figures::default()
     })
 }

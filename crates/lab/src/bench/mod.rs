@@ -1,6 +1,7 @@
 //! `quorate bench`: benchmarks that run real nodes on this machine.
 
 mod document;
+mod figures;
 mod kv;
 mod ledger;
 mod load;

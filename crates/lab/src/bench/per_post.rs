@@ -53,9 +53,6 @@ fn is_api(name: &str) -> bool {
 }
 
 /// Starts a node and measures the costs of posts with a payload of `trx_bytes`.
-///
-/// # Errors
-/// As `bench load`.
 pub async fn per_post(binary: &Path, trx_bytes: usize) -> Result<PerPost> {
     let args = LoadArgs {
         protocol: "poa".to_owned(),

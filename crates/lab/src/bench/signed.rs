@@ -11,6 +11,8 @@ use quorate_ledger::trx::{self, TrxType};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+use super::figures::now_ns;
+
 /// A signed post.
 #[derive(Clone, Debug)]
 pub struct Signed {
@@ -74,11 +76,8 @@ pub(super) fn payload(n: usize, size: usize) -> Vec<u8> {
 }
 
 fn sign(group: GroupId, id: Uuid, key: &MemberKey, data: Vec<u8>) -> Signed {
-    let now = std::time::SystemTime::now()
-        .duration_since(std::time::UNIX_EPOCH)
-        .map_or(0, |d| i64::try_from(d.as_nanos()).unwrap_or(i64::MAX));
     // The expiry 0 means never, so that posts signed minutes ahead stay valid.
-    let trx = trx::build(key, group, TrxType::Post, data, TrxId(id), now, 0);
+    let trx = trx::build(key, group, TrxType::Post, data, TrxId(id), now_ns(), 0);
     let body = json!({
         "trx_id": trx.trx_id,
         "data": STANDARD.encode(&trx.data),

@@ -18,6 +18,7 @@ use quorate_ledger::state::{State, StateTree, WriteSet};
 use self::network::{Load, MAP, Measured, Network, key, value};
 use self::report::{Figures, Throughput};
 use super::document::write_section;
+use super::figures::median;
 
 /// Number of timed proofs; odd, so that the median is a sample.
 const PROOFS: usize = 101;
@@ -105,12 +106,7 @@ fn median_us<T>(count: usize, prepare: impl Fn() -> T, mut timed: impl FnMut(&T)
         let input = prepare();
         let began = Instant::now();
         timed(&input);
-        began.elapsed()
+        began.elapsed().as_secs_f64() * 1e6
     });
-    median(times.collect()).as_secs_f64() * 1e6
-}
-
-fn median(mut times: Vec<Duration>) -> Duration {
-    times.sort_unstable();
-    times[times.len() / 2]
+    median(times.collect()).unwrap_or_default()
 }

@@ -165,9 +165,6 @@ pub enum Channel {
 
 impl Channel {
     /// Connects.
-    ///
-    /// # Errors
-    /// [`WireError::Lost`].
     pub async fn connect(to: SocketAddr, wire: Transport) -> Result<Self, WireError> {
         let late = |_| WireError::Lost(format!("{to} does not take the connection"));
         let stream = timeout(CONNECT_LIMIT, TcpStream::connect(to)).await.map_err(late)??;
@@ -209,9 +206,6 @@ impl Channel {
     }
 
     /// Sends a request and waits for the whole answer.
-    ///
-    /// # Errors
-    /// [`WireError`].
     pub async fn call(&mut self, request: &Prepared) -> Result<Bytes, WireError> {
         match self {
             Self::Http1 { stream, input } => call_http1(stream, input, request).await,

@@ -94,9 +94,6 @@ struct EtcdMember {
 
 impl Etcd {
     /// The version of the etcd executable.
-    ///
-    /// # Errors
-    /// If it cannot be run.
     pub fn version(program: &Path) -> Result<String> {
         let output = Command::new(program).arg("--version").output().map_err(|e| {
             CliError::file("run", program, &e)
@@ -143,9 +140,6 @@ impl Etcd {
     }
 
     /// Waits until every member knows a leader, and returns the leader's index.
-    ///
-    /// # Errors
-    /// If that times out.
     pub async fn leader(&mut self) -> Result<usize> {
         let late = until("the members of etcd agreeing on a leader", LIMIT, || async {
             let mut leader = None;
@@ -175,9 +169,6 @@ impl Etcd {
 
     /// Transfers leadership to another member and then removes the old leader, as etcd's manual
     /// recommends.
-    ///
-    /// # Errors
-    /// If either request fails.
     pub async fn retire(&mut self, leader: usize) -> Result<()> {
         let next = (leader + 1) % self.members.len();
         let (from, to) = (&self.members[leader], &self.members[next]);

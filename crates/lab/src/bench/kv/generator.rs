@@ -34,18 +34,16 @@ pub struct LoadTarget {
 /// What a closed loop measured.
 #[derive(Clone, Debug, Default)]
 pub struct Measured {
-    /// Requests answered, after the warm-up.
-    pub count: usize,
     /// Length of the measurement in seconds.
     pub seconds: f64,
-    /// Their latencies in microseconds, sorted.
+    /// The latencies of the requests answered after the warm-up, in microseconds, sorted.
     pub latencies_us: Vec<u32>,
 }
 
 impl Measured {
     /// Answers per second.
     pub fn rate(&self) -> f64 {
-        self.count as f64 / self.seconds
+        self.latencies_us.len() as f64 / self.seconds
     }
 
     /// The latency at the quantile `share` (0 to 1), in milliseconds.
@@ -79,7 +77,6 @@ pub async fn closed_loop(
         let latencies = ended.map_err(|e| CliError::failed(e.to_string()))?.map_err(failed)?;
         measured.latencies_us.extend(latencies);
     }
-    measured.count = measured.latencies_us.len();
     measured.latencies_us.sort_unstable();
     Ok(measured)
 }
@@ -136,9 +133,6 @@ pub struct Ended {
 
 /// Sends a request every `pace`, round-robin to the servers, for `length`. Then waits until all
 /// have finished.
-///
-/// # Errors
-/// If a task panics.
 pub async fn open_loop(target: LoadTarget, pace: Duration, length: Duration) -> Result<Vec<Ended>> {
     let started = Instant::now();
     let mut tick = interval(pace);

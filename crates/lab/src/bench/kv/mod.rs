@@ -31,6 +31,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::document::write_section;
+use super::figures::median;
 use super::process_usage::cpu_seconds;
 
 use super::wire::{Channel, Prepared, Transport, WireError};
@@ -350,5 +351,5 @@ fn raw_sync(dir: &Path) -> Result<f64> {
         file.sync_data().map_err(failed)?;
         times.push(from.elapsed().as_secs_f64() * 1e6);
     }
-    Ok(report::median(times).unwrap_or_default())
+    Ok(median(times).unwrap_or_default())
 }

@@ -27,9 +27,6 @@ pub struct Quorate {
 
 impl Quorate {
     /// Starts three nodes with these settings, and a group on them.
-    ///
-    /// # Errors
-    /// If it does not come up.
     pub async fn start(
         program: &Path,
         dir: &Path,

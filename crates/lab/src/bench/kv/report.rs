@@ -1,11 +1,11 @@
 //! The results of `bench kv` as JSON, text and Markdown.
 
 use quorate_cli::args::{KvArgs, KvSystem};
-use quorate_cli::output::table;
 use serde_json::{Value, json};
 
 use super::failover::FailoverResult;
 use super::generator::Measured;
+use crate::bench::figures::{command_line, human_table, markdown_table, median};
 
 /// One measurement of one system in one round.
 #[derive(Clone, Debug)]
@@ -39,7 +39,6 @@ pub struct Failover {
 #[derive(Clone, Debug)]
 pub struct Figures {
     args: KvArgs,
-    command: String,
     /// Version of etcd, if it took part.
     pub etcd_version: Option<String>,
     /// Median time of a sync of the raw disk, in microseconds.
@@ -70,12 +69,8 @@ struct Cell {
 impl Figures {
     /// Empty results for a run with these arguments.
     pub fn new(args: &KvArgs) -> Self {
-        let command = std::env::args()
-            .skip(1)
-            .fold("quorate".to_owned(), |line, arg| format!("{line} {arg}"));
         Self {
             args: args.clone(),
-            command,
             etcd_version: None,
             sync_us: 0.0,
             points: Vec::new(),
@@ -122,7 +117,7 @@ impl Figures {
         let points: Vec<Value> = self.points.iter().map(Point::to_json).collect();
         let failovers: Vec<Value> = self.failovers.iter().map(Failover::to_json).collect();
         json!({
-            "command": self.command,
+            "command": command_line(),
             "keys": self.args.keys,
             "value_bytes": self.args.size,
             "seconds": self.args.seconds,
@@ -139,19 +134,10 @@ impl Figures {
 
     /// The results as tables for a terminal.
     pub fn human(&self) -> String {
-        let mut load = table(HEADINGS);
-        for row in self.rows() {
-            for line in row.lines() {
-                load.add_row(line);
-            }
-        }
-        let mut text = format!("{load}\n{}", self.notes().join("\n"));
+        let load = human_table(HEADINGS, &self.lines());
+        let mut text = format!("{load}\n{}", self.notes());
         if !self.failovers.is_empty() {
-            let mut lost = table(LOST);
-            for failover in &self.failovers {
-                lost.add_row(failover.line());
-            }
-            text.push_str(&format!("\n{lost}"));
+            text += &format!("\n{}", human_table(LOST, &self.losses()));
         }
         text
     }
@@ -161,46 +147,44 @@ impl Figures {
         let mut text = format!(
             "## Key-value over {}: committed writes and linearizable reads, beside etcd\n\n`{}`\n\n",
             self.args.wire.name(),
-            self.command
+            command_line()
         );
-        let mut lines: Vec<[String; 9]> = Vec::new();
-        for row in self.rows() {
-            lines.extend(row.lines());
-        }
-        text.push_str(&markdown_table(HEADINGS, &lines));
-        text.push('\n');
-        text.push_str(&self.notes().join("\n"));
-        text.push('\n');
+        text += &format!("{}\n{}\n", markdown_table(HEADINGS, &self.lines()), self.notes());
         if !self.failovers.is_empty() {
-            let lines: Vec<[String; 7]> = self.failovers.iter().map(Failover::line).collect();
-            text.push('\n');
-            text.push_str(&markdown_table(LOST, &lines));
+            text += &format!("\n{}", markdown_table(LOST, &self.losses()));
         }
         text
     }
 
-    fn notes(&self) -> Vec<String> {
+    fn lines(&self) -> Vec<[String; 9]> {
+        self.rows().iter().flat_map(Row::lines).collect()
+    }
+
+    fn losses(&self) -> Vec<[String; 7]> {
+        self.failovers.iter().map(Failover::line).collect()
+    }
+
+    fn notes(&self) -> String {
         let etcd = self.etcd_version.as_ref().map(|v| format!(" etcd is version {v}, in gRPC;"));
-        vec![
-            format!(
-                "Medians of {} rounds of {} s each, {} keys with values of {} bytes, three nodes on \
-                 this machine ({} cores), one system at a time.",
-                self.args.rounds,
-                self.args.seconds,
-                self.args.keys,
-                self.args.size,
-                std::thread::available_parallelism().map_or(0, usize::from),
-            ),
-            format!(
-                "{} quorate over {}{}; both with an election timeout of {} ms. A sync of the raw disk \
-                 takes {:.0} us.",
-                etcd.unwrap_or_default().trim(),
-                self.args.wire.name(),
-                self.args.settings.iter().map(|(k, v)| format!(", {k} = {v}")).collect::<String>(),
-                self.args.election_timeout,
-                self.sync_us,
-            ),
-        ]
+        let setup = format!(
+            "Medians of {} rounds of {} s each, {} keys with values of {} bytes, three nodes on \
+             this machine ({} cores), one system at a time.",
+            self.args.rounds,
+            self.args.seconds,
+            self.args.keys,
+            self.args.size,
+            std::thread::available_parallelism().map_or(0, usize::from),
+        );
+        let systems = format!(
+            "{} quorate over {}{}; both with an election timeout of {} ms. A sync of the raw disk \
+             takes {:.0} us.",
+            etcd.unwrap_or_default().trim(),
+            self.args.wire.name(),
+            self.args.settings.iter().map(|(k, v)| format!(", {k} = {v}")).collect::<String>(),
+            self.args.election_timeout,
+            self.sync_us,
+        );
+        format!("{setup}\n{systems}")
     }
 }
 
@@ -218,14 +202,6 @@ const HEADINGS: [&str; 9] = [
 
 const LOST: [&str; 7] =
     ["event", "system", "gap ms", "gap before ms", "writes", "failed", "procedure ms"];
-
-fn markdown_table<const N: usize>(headings: [&str; N], lines: &[[String; N]]) -> String {
-    let mut text = format!("| {} |\n|{}\n", headings.join(" | "), "---|".repeat(N));
-    for line in lines {
-        text.push_str(&format!("| {} |\n", line.join(" | ")));
-    }
-    text
-}
 
 impl Row {
     /// A figure of a cell, divided by the same figure of etcd.
@@ -275,7 +251,7 @@ impl Point {
             "system": self.system.name(),
             "load": self.kind,
             "clients": self.clients,
-            "count": self.measured.count,
+            "count": self.measured.latencies_us.len(),
             "per_second": round(self.measured.rate()),
             "p50_ms": round(self.measured.quantile_ms(0.50)),
             "p99_ms": round(self.measured.quantile_ms(0.99)),
@@ -313,29 +289,6 @@ impl Failover {
     }
 }
 
-/// The median; `None` if there are no values.
-pub fn median(mut values: Vec<f64>) -> Option<f64> {
-    values.sort_by(f64::total_cmp);
-    let middle = values.len() / 2;
-    let upper = *values.get(middle)?;
-    if values.len() % 2 == 1 {
-        return Some(upper);
-    }
-    Some(f64::midpoint(values[middle - 1], upper))
-}
-
 fn round(value: f64) -> f64 {
     (value * 1000.0).round() / 1000.0
-}
-
-#[cfg(test)]
-mod tests {
-    use super::median;
-
-    #[test]
-    fn the_median_is_the_middle() {
-        assert_eq!(median(vec![]), None);
-        assert_eq!(median(vec![3.0, 1.0, 2.0]), Some(2.0));
-        assert_eq!(median(vec![4.0, 1.0, 2.0, 3.0]), Some(2.5));
-    }
 }

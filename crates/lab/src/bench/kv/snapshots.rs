@@ -111,7 +111,6 @@ impl Writes {
     fn of(rounds: &[Measured]) -> Self {
         let mut all = Measured::default();
         for round in rounds {
-            all.count += round.count;
             all.seconds += round.seconds;
             all.latencies_us.extend(&round.latencies_us);
         }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_cli::args::LoadArgs;
@@ -19,6 +19,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, tim
 use uuid::Uuid;
 
 use super::faults::victim;
+use crate::bench::figures::{failed, now_ns};
 use crate::bench::signed::{PostTemplate, payload, posts};
 use crate::bench::wire::{Channel, Prepared, Transport, WireError};
 
@@ -243,15 +244,9 @@ struct Producer {
 impl Producer {
     fn of(api: &Api) -> Result<Self> {
         let authority = api.url().trim_start_matches("http://").trim_end_matches('/').to_owned();
-        let address = authority.parse();
-        let address =
-            address.map_err(|_| CliError::failed(format!("{authority} is no address")))?;
-        Ok(Self {
-            authority,
-            address,
-            idle: Mutex::default(),
-            connections: Semaphore::new(CONNECTIONS),
-        })
+        let (address, connections) =
+            (authority.parse().map_err(failed)?, Semaphore::new(CONNECTIONS));
+        Ok(Self { authority, address, idle: Mutex::default(), connections })
     }
 
     async fn post(&self, path: &str, body: Bytes) -> std::result::Result<Uuid, WireError> {
@@ -348,10 +343,8 @@ impl Generator {
                 let now = api.consensus(&group).await?.curr_block_id;
                 let seen = Instant::now();
                 while head < now {
-                    self.report(LoadEvent::Block(
-                        SeenBlock::read(&api, &group, head + 1).await?,
-                        seen,
-                    ));
+                    let block = SeenBlock::read(&api, &group, head + 1).await?;
+                    self.report(LoadEvent::Block(block, seen));
                     head += 1;
                 }
                 Ok::<_, ApiError>(())
@@ -390,9 +383,4 @@ struct SeenTrx {
 
 fn nanoseconds(time: Duration) -> i64 {
     i64::try_from(time.as_nanos()).unwrap_or(i64::MAX)
-}
-
-/// The current time, in nanoseconds since the Unix epoch.
-fn now_ns() -> i64 {
-    nanoseconds(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }

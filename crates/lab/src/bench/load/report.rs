@@ -1,9 +1,11 @@
 //! The figures of a load, and their tables.
 
-use quorate_cli::output::table;
 use serde::Serialize;
 
+use crate::bench::figures::{human_table, markdown_table};
 use crate::bench::signature_limit::SignatureLimit;
+
+const COLUMNS: [&str; 2] = ["figure", "value"];
 
 /// The results of a run.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -98,11 +100,12 @@ pub struct ThreadTimes {
 }
 
 impl Figures {
-    fn rows(&self) -> Vec<(&'static str, String)> {
+    fn rows(&self) -> Vec<[String; 2]> {
         let list = |values: &[f64], unit: &str| {
             let texts: Vec<String> = values.iter().map(|v| format!("{v:.1}")).collect();
             format!("{} {unit}", texts.join(", "))
         };
+        let ms = |value: f64| format!("{value:.0} ms");
         let ThreadTimes { group, verifiers, network, api, all } = self.per_post_us;
         let mut rows = vec![
             ("producers", self.producers.to_string()),
@@ -116,12 +119,10 @@ impl Figures {
                 format!("{:.0}", self.answered_per_second)
             }),
             ("blocks", self.blocks.to_string()),
-            ("commit latency p50", format!("{:.0} ms", self.latency_p50_ms)),
-            ("commit latency p99", format!("{:.0} ms", self.latency_p99_ms)),
+            ("commit latency p50", ms(self.latency_p50_ms)),
+            ("commit latency p99", ms(self.latency_p99_ms)),
             ("posts refused (pool full)", self.refused_pool_full.to_string()),
-            ("after the load, until the last acknowledged post was in a block", {
-                format!("{:.0} ms", self.rest_ms)
-            }),
+            ("after the load, until the last acknowledged post was in a block", ms(self.rest_ms)),
             ("acknowledged posts that never were", self.missing.to_string()),
             ("memory of each producer, peak", list(&self.memory_peak_mb, "MB")),
             ("memory of each producer, at the end", list(&self.memory_mb, "MB")),
@@ -137,16 +138,12 @@ impl Figures {
         ];
         rows.extend(self.signatures.rows());
         if let Some(half) = &self.half {
-            let text = |value: f64| format!("{value:.0} ms");
-            rows.push((
-                "at half load: committed trxs per second",
-                format!("{:.0}", half.trx_per_second),
-            ));
-            rows.push(("at half load: commit latency p50", text(half.latency_p50_ms)));
-            rows.push(("at half load: commit latency p99", text(half.latency_p99_ms)));
+            let rate = format!("{:.0}", half.trx_per_second);
+            rows.push(("at half load: committed trxs per second", rate));
+            rows.push(("at half load: commit latency p50", ms(half.latency_p50_ms)));
+            rows.push(("at half load: commit latency p99", ms(half.latency_p99_ms)));
         }
         if let Some(killed) = &self.killed {
-            let ms = |value: f64| format!("{value:.0} ms");
             rows.push(("one killed: longest time without a block", ms(killed.gap_ms)));
             rows.push(("one killed: from its start to its API", ms(killed.start_ms)));
             rows.push(("one killed: from then on to the others' head", ms(killed.catch_up_ms)));
@@ -158,28 +155,20 @@ impl Figures {
         if let Some(AllKilled { acknowledged, lost }) = &self.all_killed {
             rows.push(("all killed: acknowledged posts lost", format!("{lost} of {acknowledged}")));
         }
-        rows
+        rows.into_iter().map(|(name, value)| [name.to_owned(), value]).collect()
     }
 
     pub fn human(&self) -> String {
-        let mut rows = table(["figure", "value"]);
-        for (name, value) in self.rows() {
-            rows.add_row([name.to_owned(), value]);
-        }
-        rows.to_string()
+        human_table(COLUMNS, &self.rows())
     }
 
     pub fn markdown(&self) -> String {
         let signers = if self.nodes_sign { "nodes in batches" } else { "light clients" };
-        let mut text = format!(
-            "## Load: posts signed by {signers}, ordered by {} producers (`{}`)\n\n`{}`\n\n| figure | \
-             value |\n|---|---|\n",
-            self.producers, self.protocol, self.command
-        );
-        for (name, value) in self.rows() {
-            text.push_str(&format!("| {name} | {value} |\n"));
-        }
-        text
+        let Self { producers, protocol, command, .. } = self;
+        format!(
+            "## Load: posts signed by {signers}, ordered by {producers} producers (`{protocol}`)\n\n`{command}`\n\n{}",
+            markdown_table(COLUMNS, &self.rows())
+        )
     }
 }
 

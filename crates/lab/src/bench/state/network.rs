@@ -16,7 +16,8 @@ use quorate_ledger::proofs::{Content, ValueFile};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::{PROOFS, median};
+use super::PROOFS;
+use crate::bench::figures::{failed, median};
 use crate::bench::load::form_group;
 use crate::bench::process_usage::{cpu_seconds, memory};
 use crate::bench::signed::payload;
@@ -230,7 +231,7 @@ impl Network {
             let request = Prepared::new("GET", authority, &path, &[], Vec::new());
             let began = Instant::now();
             answer = channel.call(&request).await.map_err(failed)?;
-            times.push(began.elapsed());
+            times.push(began.elapsed().as_secs_f64() * 1e3);
         }
         let file = serde_json::from_slice::<ProvedValue>(&answer).map_err(failed)?.proof;
         let trust = seed::trust(&self.group.seed)?;
@@ -241,7 +242,7 @@ impl Network {
             std::fs::write(path, file.to_string())
                 .map_err(|e| CliError::file("write", path, &e))?;
         }
-        Ok(median(times).as_secs_f64() * 1e3)
+        Ok(median(times).unwrap_or_default())
     }
 
     pub async fn stop(&mut self) -> Result<()> {
@@ -260,8 +261,4 @@ async fn connect(api: &Api) -> Result<(&str, Channel)> {
     let authority = api.url().trim_start_matches("http://").trim_end_matches('/');
     let channel = Channel::connect(authority.parse().map_err(failed)?, Transport::Http1).await;
     Ok((authority, channel.map_err(failed)?))
-}
-
-fn failed(error: impl std::fmt::Display) -> CliError {
-    CliError::failed(error.to_string())
 }

@@ -1,8 +1,9 @@
 //! The figures of `quorate bench state`. Each pair has that of block format 3, then that of format 4.
 
 use quorate_cli::args::StateArgs;
-use quorate_cli::output::table;
 use serde::Serialize;
+
+use crate::bench::figures::{human_table, markdown_table};
 
 const COLUMNS: [&str; 4] = ["figure", "format 3", "format 4", "difference"];
 
@@ -77,22 +78,16 @@ impl Figures {
     }
 
     pub fn human(&self) -> String {
-        let mut human = table(COLUMNS);
-        for row in self.rows() {
-            human.add_row(row);
-        }
-        human.to_string()
+        human_table(COLUMNS, &self.rows())
     }
 
     pub fn markdown(&self, args: &StateArgs) -> String {
         let StateArgs { keys, nodes, rounds, seconds, clients, .. } = args;
-        let rows: Vec<String> = self.rows().iter().map(|row| row.join(" | ")).collect();
+        let table = markdown_table(COLUMNS, &self.rows());
         format!(
             "## The root of the state, and proofs of values\n\n\
              `quorate bench state --keys {keys} --nodes {nodes} --clients {clients} --rounds {rounds} \
-             --seconds {seconds}`\n\n| {} |\n|---|---|---|---|\n| {} |",
-            COLUMNS.join(" | "),
-            rows.join(" |\n| "),
+             --seconds {seconds}`\n\n{table}"
         )
     }
 }
