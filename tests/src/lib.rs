@@ -36,19 +36,34 @@
 //! | `commands` | the command line: exit codes, one JSON object, errors that say what to do |
 //! | `clients/` | third-party clients in Python (`make test-clients`) |
 
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
-use std::sync::OnceLock;
-use std::time::Duration;
+mod command;
+mod net;
+mod observe;
 
-use quorate_cli::cluster::{Cluster, NodeProcess};
-use quorate_cli::wait::{Polled, until};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+
 use serde_json::Value;
 
+/// What nearly every file of tests needs.
+pub mod prelude {
+    pub use std::path::{Path, PathBuf};
+    pub use std::process::{Command, Output, Stdio};
+    pub use std::time::Duration;
+
+    pub use quorate_cli::cluster::{CftGroup, Group, NodeProcess, Role, note};
+    pub use quorate_cli::wait::{Polled, look};
+    pub use quorate_client::{Api, ApiError};
+    pub use serde_json::{Value, json};
+
+    pub use crate::command::*;
+    pub use crate::net::*;
+    pub use crate::observe::*;
+    pub use crate::{binary, root, run, utf8, vectors};
+}
+
 /// The `quorate` program under test: `QUORATE_BIN`, or freshly built by cargo.
-///
-/// # Panics
-/// If it cannot be built.
 #[must_use]
 pub fn binary() -> &'static Path {
     static BINARY: OnceLock<PathBuf> = OnceLock::new();
@@ -78,9 +93,6 @@ pub fn root() -> PathBuf {
 }
 
 /// The golden values that quorum has made.
-///
-/// # Panics
-/// If they are not there.
 #[must_use]
 pub fn vectors() -> Value {
     let path = root().join("vectors/quorum.json");
@@ -88,19 +100,7 @@ pub fn vectors() -> Value {
     serde_json::from_str(&text).expect("the vectors are JSON")
 }
 
-/// An empty network of the program under test.
-///
-/// # Panics
-/// If there is no place for it.
-#[must_use]
-pub fn network() -> Cluster {
-    Cluster::new(binary(), None).expect("there is place for a network")
-}
-
 /// Runs a test that waits for processes.
-///
-/// # Panics
-/// If the operating system gives no event queue.
 pub fn run(test: impl Future<Output = ()>) {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -109,60 +109,7 @@ pub fn run(test: impl Future<Output = ()>) {
         .block_on(test);
 }
 
-/// The log of a running node, as soon as one line has all these words. A node writes its log from a thread of its own,
-/// so its API can tell of an event before the log does.
-///
-/// # Panics
-/// If no such line comes within a minute.
-pub async fn log_with(node: &NodeProcess, words: &[&str]) -> String {
-    let read = || async {
-        let log = std::fs::read_to_string(node.log_path()).expect("a node has a log");
-        let has = log.lines().any(|line| words.iter().all(|word| line.contains(word)));
-        if has { Polled::Done(log) } else { Polled::NotYet(log) }
-    };
-    let log = until("a line of the log", Duration::from_secs(60), read).await;
-    log.unwrap_or_else(|error| panic!("no line has {words:?}: {error}"))
-}
-
-/// Runs the program under test with these arguments, and nothing of the caller's settings.
-///
-/// # Panics
-/// If it cannot be started.
-#[must_use]
-pub fn quorate(arguments: &[&str]) -> Output {
-    quorate_with(arguments, &[])
-}
-
-/// Runs the program under test with these environment variables, and no others that it knows.
-///
-/// # Panics
-/// If it cannot be started.
-#[must_use]
-pub fn quorate_with(arguments: &[&str], variables: &[(&str, &str)]) -> Output {
-    let mut command = Command::new(binary());
-    for (name, _) in std::env::vars_os() {
-        if name.to_str().is_some_and(|n| n.starts_with("QUORATE_")) {
-            command.env_remove(name);
-        }
-    }
-    command.envs(variables.iter().copied());
-    command.args(arguments).output().expect("the program under test starts")
-}
-
-/// The one JSON object that a command wrote.
-///
-/// # Panics
-/// If it is not one line with one object.
-#[must_use]
-pub fn json_of(output: &Output) -> Value {
-    let text = String::from_utf8(output.stdout.clone()).expect("standard output is UTF-8");
-    let mut lines = text.lines();
-    let (first, second) = (lines.next(), lines.next());
-    let line = first.unwrap_or_else(|| {
-        panic!("nothing on standard output; {}", String::from_utf8_lossy(&output.stderr))
-    });
-    assert_eq!(second, None, "more than one line on standard output");
-    let value: Value = serde_json::from_str(line).expect("standard output is JSON");
-    assert!(value.is_object(), "standard output is an object");
-    value
+/// A path as an argument.
+pub fn utf8(path: &Path) -> &str {
+    path.to_str().expect("a path in UTF-8")
 }

@@ -6,23 +6,17 @@ mod members;
 
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt as _;
-use quorate_cli::cluster::{Cluster, Group, Role, note};
-use quorate_cli::wait::{Polled, until};
-use quorate_client::{Api, ApiError};
 use quorate_crypto::ec::EcKey;
 use quorate_crypto::x509::{Validity, issue_node, issue_service};
 use quorate_ledger::seed::Seed;
-use quorate_tests::{binary, json_of, network, quorate_with, root, run};
+use quorate_tests::prelude::*;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
@@ -31,45 +25,24 @@ use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, pem::PemObject as _};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
-const LIMIT: Duration = Duration::from_secs(60);
 /// The name of the proxy, which leads to this machine.
 const HOST: &str = "localhost";
 /// A header by which the node takes the caller for a remote one.
 const PROXIED: (&str, &str) = ("x-forwarded-for", "203.0.113.9");
 
-async fn one_node(cluster: &mut Cluster) {
-    cluster.spawn("p1", Role::Producer).expect("a node starts");
-    cluster.ready().await.expect("the node is ready");
-}
-
-/// Kills the node if it runs, and starts it again.
-async fn restart(cluster: &mut Cluster) {
-    cluster.node_mut("p1").kill();
-    cluster.node_mut("p1").start().expect("it starts again");
-    cluster.ready().await.expect("the node is ready");
-}
-
-/// Runs a command on the node's machine, with its password.
-fn on_its_machine(cluster: &Cluster, arguments: &[&str]) -> Value {
-    let node = cluster.node("p1");
-    let output = Command::new(binary())
-        .args(["--output", "json"])
-        .args(arguments)
-        .env("QUORATE_KEYSTORE_PASSWORD", cluster.password())
-        .env("QUORATE_API", &node.info().api)
-        .output()
-        .expect("the program under test starts");
-    json_of(&output)
+/// The object of a command on the node's machine, whether it succeeds or not.
+fn on_its_machine(cluster: &Net, arguments: &[&str]) -> Value {
+    json_of(&cluster.try_run(arguments))
 }
 
 /// Makes a token with the command line, which gets `flags` besides the name.
-fn token(cluster: &Cluster, name: &str, flags: &[&str]) -> String {
+fn token(cluster: &Net, name: &str, flags: &[&str]) -> String {
     let made = on_its_machine(cluster, &[&["token", "create", "--name", name], flags].concat());
     made["token"].as_str().unwrap_or_else(|| panic!("no token: {made}")).to_owned()
 }
 
 /// The token in a new seed of a group.
-fn seed_token(cluster: &Cluster, group: &str) -> String {
+fn seed_token(cluster: &Net, group: &str) -> String {
     let seed = on_its_machine(cluster, &["group", "seed", group]);
     let seed = Seed::parse(seed["seed"].as_str().expect("a text")).expect("a seed");
     seed.urls[0].jwt.clone().expect("a token")
@@ -81,19 +54,14 @@ fn client() -> reqwest::Client {
 }
 
 /// Calls the node as a proxy does for a remote caller: by POST if there is a body, else by GET.
-async fn remote(
-    cluster: &Cluster,
-    token: &str,
-    path: &str,
-    body: Option<Value>,
-) -> reqwest::Response {
+async fn remote(cluster: &Net, token: &str, path: &str, body: Option<Value>) -> reqwest::Response {
     let url = format!("{}{path}", cluster.node("p1").info().api);
     let request = body.map_or_else(|| client().get(&url), |body| client().post(&url).json(&body));
     request.header(PROXIED.0, PROXIED.1).bearer_auth(token).send().await.expect("an answer")
 }
 
 /// The status that a remote caller gets for a GET.
-async fn code(cluster: &Cluster, token: &str, path: &str) -> u16 {
+async fn code(cluster: &Net, token: &str, path: &str) -> u16 {
     remote(cluster, token, path, None).await.status().as_u16()
 }
 
@@ -101,55 +69,48 @@ fn status<T: std::fmt::Debug>(result: &Result<T, ApiError>) -> Option<u16> {
     result.as_ref().err().and_then(ApiError::status)
 }
 
-#[test]
-fn a_node_that_demands_tokens_from_everybody_gets_its_first_one_from_its_keystore() {
-    run(async {
-        let mut cluster = network();
-        cluster.set_settings(&[("api.require_token", "true")]);
-        one_node(&mut cluster).await;
-        let (url, dir) = {
-            let node = cluster.node("p1");
-            (node.info().api.clone(), node.dir().to_str().expect("a path in UTF-8").to_owned())
-        };
-        let nobody = Api::new(&url, None);
-        assert_eq!(status(&nobody.node().await), Some(401));
-        assert_eq!(status(&nobody.get::<Value>("/api/quit").await), Some(401));
-        let first =
-            on_its_machine(&cluster, &["token", "create", "--name", "first", "--data-dir", &dir]);
-        let token = first["token"].as_str().expect("a token").to_owned();
-        let api = Api::new(&url, Some(token.clone()));
-        api.node().await.expect("the token is good");
+#[tokio::test]
+async fn a_node_that_demands_tokens_from_everybody_gets_its_first_one_from_its_keystore() {
+    let mut cluster = peers_with(1, &[("api.require_token", "true")]).await;
+    let (url, dir) = (cluster.url("p1"), cluster.data_dir("p1"));
+    let nobody = Api::new(&url, None);
+    assert_eq!(status(&nobody.node().await), Some(401));
+    assert_eq!(status(&nobody.get::<Value>("/api/quit").await), Some(401));
+    let first =
+        on_its_machine(&cluster, &["token", "create", "--name", "first", "--data-dir", &dir]);
+    let token = first["token"].as_str().expect("a token").to_owned();
+    let api = Api::new(&url, Some(token.clone()));
+    api.node().await.expect("the token is good");
 
-        // With this token, callers on other machines make further ones.
-        let token = token.as_str();
-        let made = ["--token", token, "token", "create", "--name", "second", "--expires", "2h"];
-        let second = on_its_machine(&cluster, &made);
-        let second = Api::new(&url, Some(second["token"].as_str().expect("a token").to_owned()));
-        second.node().await.expect("the token is good");
-        let listed = on_its_machine(&cluster, &["--token", token, "token", "list"]);
-        let names = |listed: &Value| -> Vec<String> {
-            let tokens = listed["tokens"].as_array().expect("a list").iter();
-            tokens.map(|one| one["name"].as_str().expect("a name").to_owned()).collect()
-        };
-        assert_eq!(names(&listed), ["first", "second"]);
-        on_its_machine(&cluster, &["--token", token, "token", "revoke", "second"]);
-        on_its_machine(&cluster, &["token", "revoke", "first", "--data-dir", &dir]);
+    // With this token, callers on other machines make further ones.
+    let token = token.as_str();
+    let made = ["--token", token, "token", "create", "--name", "second", "--expires", "2h"];
+    let second = on_its_machine(&cluster, &made);
+    let second = Api::new(&url, Some(second["token"].as_str().expect("a token").to_owned()));
+    second.node().await.expect("the token is good");
+    let listed = on_its_machine(&cluster, &["--token", token, "token", "list"]);
+    let names = |listed: &Value| -> Vec<String> {
+        let tokens = listed["tokens"].as_array().expect("a list").iter();
+        tokens.map(|one| one["name"].as_str().expect("a name").to_owned()).collect()
+    };
+    assert_eq!(names(&listed), ["first", "second"]);
+    on_its_machine(&cluster, &["--token", token, "token", "revoke", "second"]);
+    on_its_machine(&cluster, &["token", "revoke", "first", "--data-dir", &dir]);
 
-        // Revoked tokens stay revoked, also after a crash of the node.
-        for crashed in [false, true] {
-            if crashed {
-                restart(&mut cluster).await;
-            }
-            for api in [&api, &second] {
-                let error = api.node().await.expect_err("it is revoked");
-                assert_eq!(error.status(), Some(401));
-                assert!(error.to_string().contains("revoked"), "{error}");
-            }
+    // Revoked tokens stay revoked, also after a crash of the node.
+    for crashed in [false, true] {
+        if crashed {
+            cluster.restart("p1").await;
         }
-        let listed = on_its_machine(&cluster, &["token", "list", "--data-dir", &dir]);
-        assert!(listed["tokens"][0]["revoked_at"].is_string(), "{listed}");
-        cluster.stop().await.expect("the node stops");
-    });
+        for api in [&api, &second] {
+            let error = api.node().await.expect_err("it is revoked");
+            assert_eq!(error.status(), Some(401));
+            assert!(error.to_string().contains("revoked"), "{error}");
+        }
+    }
+    let listed = on_its_machine(&cluster, &["token", "list", "--data-dir", &dir]);
+    assert!(listed["tokens"][0]["revoked_at"].is_string(), "{listed}");
+    cluster.stop().await;
 }
 
 /// Lets this process have as many open files as the system allows.
@@ -160,31 +121,28 @@ pub fn open_many_files() {
 }
 
 /// More connections than the process may open files, none of which ever sends a request.
-#[test]
-fn idle_connections_keep_nobody_out() {
-    run(async {
-        open_many_files();
-        let mut cluster = network();
-        let limited = ["sh", "-c", "ulimit -n 1024 && exec \"$0\" \"$@\""].map(str::to_owned);
-        cluster.spawn_wrapped("p1", Role::Producer, &limited).expect("a node starts");
-        cluster.ready().await.expect("the node is ready");
-        let api = cluster.node("p1").api();
-        let address = api.url().trim_start_matches("http://").to_owned();
-        let mut idle = Vec::new();
-        for n in 0..1100 {
-            idle.push(TcpStream::connect(&address).await.expect("a connection"));
-            if n % 275 == 274 {
-                // This client has no connection yet, so it needs a new one.
-                cluster.node("p1").api().node().await.expect("there is room for who asks");
-            }
+#[tokio::test]
+async fn idle_connections_keep_nobody_out() {
+    open_many_files();
+    let mut cluster = network();
+    let limited = ["sh", "-c", "ulimit -n 1024 && exec \"$0\" \"$@\""].map(str::to_owned);
+    cluster.add_wrapped("p1", Role::Producer, &limited).await;
+    let api = cluster.api("p1");
+    let address = api.url().trim_start_matches("http://").to_owned();
+    let mut idle = Vec::new();
+    for n in 0..1100 {
+        idle.push(TcpStream::connect(&address).await.expect("a connection"));
+        if n % 275 == 274 {
+            // This client has no connection yet, so it needs a new one.
+            cluster.api("p1").node().await.expect("there is room for who asks");
         }
-        let group = Group::create(cluster.node("p1"), "idle").await.expect("a group");
-        api.post_content(&group.id, &note("hello")).await.expect("the node works on");
-        // The node has closed the first connections to make room for later ones.
-        let ended = timeout(LIMIT, idle[0].read(&mut [0; 1])).await.expect("in time");
-        assert!(matches!(ended, Ok(0) | Err(_)), "it is closed");
-        cluster.stop().await.expect("the node stops");
-    });
+    }
+    let group = cluster.group("poa", "idle", &["p1"]).await;
+    api.post_content(&group.id, &note("hello")).await.expect("the node works on");
+    // The node has closed the first connections to make room for later ones.
+    let ended = timeout(LIMIT, idle[0].read(&mut [0; 1])).await.expect("in time");
+    assert!(matches!(ended, Ok(0) | Err(_)), "it is closed");
+    cluster.stop().await;
 }
 
 /// A websocket whose client asks for all trxs and then never reads.
@@ -203,73 +161,59 @@ async fn silent_websocket(address: SocketAddr) -> TcpStream {
     stream
 }
 
-#[test]
-fn websockets_that_do_not_read_hold_nobody_up() {
-    run(async {
-        open_many_files();
-        let mut cluster = network();
-        one_node(&mut cluster).await;
-        let api = cluster.node("p1").api();
-        let address = api.url().trim_start_matches("http://").parse().expect("an address");
-        let mut groups = Vec::new();
-        for name in ["watched", "other"] {
-            groups.push(Group::create(cluster.node("p1"), name).await.expect("a group"));
+#[tokio::test]
+async fn websockets_that_do_not_read_hold_nobody_up() {
+    open_many_files();
+    let mut cluster = peers(1).await;
+    let api = cluster.api("p1");
+    let address = api.url().trim_start_matches("http://").parse().expect("an address");
+    let mut groups = Vec::new();
+    for name in ["watched", "other"] {
+        groups.push(cluster.group("poa", name, &["p1"]).await);
+    }
+    let mut silent = Vec::new();
+    for _ in 0..1000 {
+        silent.push(silent_websocket(address).await);
+    }
+    let url = format!("ws://{address}/api/v1/ws/trx");
+    let (mut reader, _) = tokio_tungstenite::connect_async(url).await.expect("a websocket");
+    // More than the system keeps for a client that does not read.
+    let mut posts = Vec::new();
+    for _ in 0..8 {
+        for group in &groups {
+            let trx = api.post_content(&group.id, &note(&"x".repeat(50_000))).await;
+            posts.push(trx.expect("the node takes posts"));
         }
-        let mut silent = Vec::new();
-        for _ in 0..1000 {
-            silent.push(silent_websocket(address).await);
-        }
-        let url = format!("ws://{address}/api/v1/ws/trx");
-        let (mut reader, _) = tokio_tungstenite::connect_async(url).await.expect("a websocket");
-        // More than the system keeps for a client that does not read.
-        let mut posts = Vec::new();
-        for _ in 0..8 {
-            for group in &groups {
-                let trx = api.post_content(&group.id, &note(&"x".repeat(50_000))).await;
-                posts.push(trx.expect("the node takes posts"));
-            }
-        }
-        let mut unseen: BTreeSet<String> = posts.into_iter().collect();
-        while !unseen.is_empty() {
-            let message = timeout(LIMIT, reader.next()).await.expect("in time");
-            let text = message.expect("it stays open").expect("a message").into_text();
-            let text = text.expect("text");
-            unseen.retain(|trx| !text.contains(trx.as_str()));
-        }
-        drop(silent);
-        cluster.stop().await.expect("the node stops");
-    });
+    }
+    let mut unseen: BTreeSet<String> = posts.into_iter().collect();
+    while !unseen.is_empty() {
+        let message = timeout(LIMIT, reader.next()).await.expect("in time");
+        let text = message.expect("it stays open").expect("a message").into_text();
+        let text = text.expect("text");
+        unseen.retain(|trx| !text.contains(trx.as_str()));
+    }
+    drop(silent);
+    cluster.stop().await;
 }
 
 /// Parsing a long number and writing it again would round it.
-#[test]
-fn a_posted_number_is_the_number_on_the_ledger() {
-    run(async {
-        let mut cluster = network();
-        one_node(&mut cluster).await;
-        let api = cluster.node("p1").api();
-        let group = Group::create(cluster.node("p1"), "numbers").await.expect("a group");
-        let posted = r#"{"z": 12345678901234567890123, "a": 0.10000000000000000000001, "b": 1.0}"#;
-        on_its_machine(&cluster, &["trx", "post", &group.id, posted, "--wait"]);
-        let content = api.content(&group.id, 10, false, None).await.expect("the posts");
-        assert_eq!(String::from_utf8_lossy(&content[0].trx.data), posted);
-        cluster.stop().await.expect("the node stops");
-    });
+#[tokio::test]
+async fn a_posted_number_is_the_number_on_the_ledger() {
+    let mut cluster = peers(1).await;
+    let api = cluster.api("p1");
+    let group = cluster.group("poa", "numbers", &["p1"]).await;
+    let posted = r#"{"z": 12345678901234567890123, "a": 0.10000000000000000000001, "b": 1.0}"#;
+    on_its_machine(&cluster, &["trx", "post", &group.id, posted, "--wait"]);
+    let content = api.content(&group.id, 10, false, None).await.expect("the posts");
+    assert_eq!(String::from_utf8_lossy(&content[0].trx.data), posted);
+    cluster.stop().await;
 }
 
 /// nginx with the configuration of docs/use/proxy.md, on loopback. Ends when it is dropped.
 struct Proxy {
-    process: Child,
+    _process: Process,
     port: u16,
     tls: TlsConnector,
-}
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        // An error means that it has ended already.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
 }
 
 /// The nginx configuration in docs/use/proxy.md, with other addresses and files.
@@ -335,15 +279,10 @@ impl Proxy {
         let issuer = CertificateDer::from_pem_slice(issuer.pem().as_bytes()).expect("PEM");
         roots.add(issuer).expect("a certificate");
         let tls = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
-        let proxy = Self { process, port, tls: TlsConnector::from(Arc::new(tls)) };
-        until("the proxy", LIMIT, || async {
-            match TcpStream::connect(("127.0.0.1", port)).await {
-                Ok(_) => Polled::Done(()),
-                Err(error) => Polled::NotYet(error.to_string()),
-            }
-        })
-        .await
-        .expect("nginx starts");
+        let proxy =
+            Self { _process: Process(process), port, tls: TlsConnector::from(Arc::new(tls)) };
+        let connect = || async { look(TcpStream::connect(("127.0.0.1", port)).await.map(Some)) };
+        wait("the proxy", connect).await;
         proxy
     }
 
@@ -376,94 +315,88 @@ impl Proxy {
     }
 }
 
-#[test]
-fn a_seed_leads_through_the_proxy_to_the_group() {
-    run(async {
-        let mut cluster = network();
-        let (dir, free) = (cluster.dir().join("proxy"), free_port());
-        std::fs::create_dir(&dir).expect("a directory");
-        let port = free.local_addr().expect("an address").port();
-        cluster.set_settings(&[("api.public_url", &format!("https://{HOST}:{port}"))]);
-        // All at once, so that no node knows the address of another.
-        cluster.spawn("p1", Role::Producer).expect("a node starts");
-        cluster.set_settings(&[]);
-        let authority = format!("SSL_CERT_FILE={}", dir.join("authority.pem").display());
-        let trusting = ["env".to_owned(), authority];
-        cluster.spawn_wrapped("u1", Role::User, &trusting).expect("a node starts");
-        cluster.spawn("u2", Role::User).expect("a node starts");
-        cluster.ready().await.expect("the nodes are ready");
-        let proxy = Proxy::start(&dir, cluster.node("p1").api().url(), free).await;
-        let made = on_its_machine(&cluster, &["group", "create", "--name", "proxied"]);
-        let seed = made["seed"].as_str().expect("a seed");
-        let join = |name: &str| {
-            let api = &cluster.node(name).info().api;
-            json_of(&quorate_with(&["group", "join", seed, "--api", api, "--output", "json"], &[]))
-        };
-        let joined = join("u1");
-        assert_eq!(joined["peers"], 1, "{joined}");
-        // This node trusts the system's authorities alone.
-        let refused = join("u2");
-        let why = refused["seeds"][0]["error"].as_str().unwrap_or_default();
-        assert!(why.contains("certificate"), "{refused}");
-        drop(proxy);
-        cluster.stop().await.expect("the nodes stop");
-    });
+#[tokio::test]
+async fn a_seed_leads_through_the_proxy_to_the_group() {
+    let mut cluster = network();
+    let (dir, free) = (cluster.dir().join("proxy"), free_port());
+    std::fs::create_dir(&dir).expect("a directory");
+    let port = free.local_addr().expect("an address").port();
+    cluster.set_settings(&[("api.public_url", &format!("https://{HOST}:{port}"))]);
+    // All at once, so that no node knows the address of another.
+    cluster.spawn("p1", Role::Producer).expect("a node starts");
+    cluster.set_settings(&[]);
+    let authority = format!("SSL_CERT_FILE={}", dir.join("authority.pem").display());
+    let trusting = ["env".to_owned(), authority];
+    cluster.spawn_wrapped("u1", Role::User, &trusting).expect("a node starts");
+    cluster.add("u2", Role::User).await;
+    let proxy = Proxy::start(&dir, cluster.api("p1").url(), free).await;
+    let made = on_its_machine(&cluster, &["group", "create", "--name", "proxied"]);
+    let seed = made["seed"].as_str().expect("a seed");
+    let join = |name: &str| {
+        let api = &cluster.node(name).info().api;
+        json_of(&quorate_with(&["group", "join", seed, "--api", api, "--output", "json"], &[]))
+    };
+    let joined = join("u1");
+    assert_eq!(joined["peers"], 1, "{joined}");
+    // This node trusts the system's authorities alone.
+    let refused = join("u2");
+    let why = refused["seeds"][0]["error"].as_str().unwrap_or_default();
+    assert!(why.contains("certificate"), "{refused}");
+    drop(proxy);
+    cluster.stop().await;
 }
 
 /// To the node these requests come from its own machine.
-#[test]
-fn behind_the_proxy_of_the_documents_everybody_needs_a_token() {
-    run(async {
-        let mut cluster = network();
-        one_node(&mut cluster).await;
-        let node = cluster.node("p1");
-        let (api, dir) = (node.api(), cluster.dir().join("proxy"));
-        let group = Group::create(node, "proxied").await.expect("a group");
-        std::fs::create_dir(&dir).expect("a directory");
-        let proxy = Proxy::start(&dir, api.url(), free_port()).await;
+#[tokio::test]
+async fn behind_the_proxy_of_the_documents_everybody_needs_a_token() {
+    let mut cluster = peers(1).await;
+    let node = cluster.node("p1");
+    let (api, dir) = (node.api(), cluster.dir().join("proxy"));
+    let group = Group::create(node, "proxied").await.expect("a group");
+    std::fs::create_dir(&dir).expect("a directory");
+    let proxy = Proxy::start(&dir, api.url(), free_port()).await;
 
-        let leave = json!({ "group_id": group.id }).to_string();
-        for (method, path, body) in [
-            ("GET", "/api/v1/groups", ""),
-            ("POST", "/api/v1/group/leave", leave.as_str()),
-            ("POST", "/app/api/v1/token", "{}"),
-            ("GET", "/api/v1/ws/trx", ""),
-        ] {
-            let (status, answer) = proxy.ask(method, path, None, body).await;
-            assert_eq!(status, 401, "{path}: {answer}");
-            let hint = answer["hint"].as_str().unwrap_or_default();
-            assert!(hint.contains("proxy"), "{answer}");
-        }
-        let made = on_its_machine(&cluster, &["token", "create", "--name", "browser"]);
-        let token = made["token"].as_str().expect("a token");
-        let (status, groups) = proxy.ask("GET", "/api/v1/groups", Some(token), "").await;
-        assert_eq!((status, &groups["groups"][0]["group_id"]), (200, &json!(group.id)));
-        let url = format!("https://{HOST}:{}", proxy.port);
-        let list = ["group", "list", "--api", &url, "--token", token, "--output", "json"];
-        let authority = dir.join("authority.pem").display().to_string();
-        let listed = quorate_with(&list, &[("SSL_CERT_FILE", &authority)]);
-        assert_eq!(json_of(&listed)["groups"][0]["group_id"], json!(group.id), "{listed:?}");
-        let unknown = quorate_with(&list, &[]);
-        assert!(!unknown.status.success(), "nobody vouches for the proxy: {unknown:?}");
-        let hint = json_of(&unknown)["error"]["hint"].to_string();
-        assert!(hint.contains("certificate"), "{unknown:?}");
-        let (status, answer) = proxy.ask("GET", "/api/quit", Some(token), "").await;
-        assert_eq!(status, 403, "{answer}");
+    let leave = json!({ "group_id": group.id }).to_string();
+    for (method, path, body) in [
+        ("GET", "/api/v1/groups", ""),
+        ("POST", "/api/v1/group/leave", leave.as_str()),
+        ("POST", "/app/api/v1/token", "{}"),
+        ("GET", "/api/v1/ws/trx", ""),
+    ] {
+        let (status, answer) = proxy.ask(method, path, None, body).await;
+        assert_eq!(status, 401, "{path}: {answer}");
+        let hint = answer["hint"].as_str().unwrap_or_default();
+        assert!(hint.contains("proxy"), "{answer}");
+    }
+    let made = on_its_machine(&cluster, &["token", "create", "--name", "browser"]);
+    let token = made["token"].as_str().expect("a token");
+    let (status, groups) = proxy.ask("GET", "/api/v1/groups", Some(token), "").await;
+    assert_eq!((status, &groups["groups"][0]["group_id"]), (200, &json!(group.id)));
+    let url = format!("https://{HOST}:{}", proxy.port);
+    let list = ["group", "list", "--api", &url, "--token", token, "--output", "json"];
+    let authority = dir.join("authority.pem").display().to_string();
+    let listed = quorate_with(&list, &[("SSL_CERT_FILE", &authority)]);
+    assert_eq!(json_of(&listed)["groups"][0]["group_id"], json!(group.id), "{listed:?}");
+    let unknown = quorate_with(&list, &[]);
+    assert!(!unknown.status.success(), "nobody vouches for the proxy: {unknown:?}");
+    let hint = json_of(&unknown)["error"]["hint"].to_string();
+    assert!(hint.contains("certificate"), "{unknown:?}");
+    let (status, answer) = proxy.ask("GET", "/api/quit", Some(token), "").await;
+    assert_eq!(status, 403, "{answer}");
 
-        let url = format!("wss://{HOST}/api/v1/ws/trx?jwt={token}");
-        let opened = tokio_tungstenite::client_async(url, proxy.connect().await).await;
-        let (mut socket, _) = opened.expect("the proxy passes websockets on");
-        let trx = api.post_content(&group.id, &note("hello")).await.expect("a post");
-        let seen = async {
-            loop {
-                let message = socket.next().await.expect("it stays open").expect("a message");
-                if message.to_text().is_ok_and(|text| text.contains(&trx)) {
-                    return;
-                }
+    let url = format!("wss://{HOST}/api/v1/ws/trx?jwt={token}");
+    let opened = tokio_tungstenite::client_async(url, proxy.connect().await).await;
+    let (mut socket, _) = opened.expect("the proxy passes websockets on");
+    let trx = api.post_content(&group.id, &note("hello")).await.expect("a post");
+    let seen = async {
+        loop {
+            let message = socket.next().await.expect("it stays open").expect("a message");
+            if message.to_text().is_ok_and(|text| text.contains(&trx)) {
+                return;
             }
-        };
-        timeout(LIMIT, seen).await.expect("the trx comes through the proxy");
-        drop(proxy);
-        cluster.stop().await.expect("the node stops");
-    });
+        }
+    };
+    timeout(LIMIT, seen).await.expect("the trx comes through the proxy");
+    drop(proxy);
+    cluster.stop().await;
 }

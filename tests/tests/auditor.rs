@@ -1,175 +1,132 @@
 //! What the commands show to a person who inspects a group: proofs, posts, and former producers.
 
-use std::time::Duration;
-
-use quorate_cli::cluster::Group;
 use quorate_cli::output::{text, utc};
-use quorate_cli::wait::{look, until};
-use quorate_client::Api;
-use quorate_tests::{network, quorate, run};
-use serde_json::{Value, json};
-
-const LIMIT: Duration = Duration::from_secs(60);
-
-/// The output of a command that must succeed. Spaces separate its arguments.
-pub fn shown(api: &Api, line: &str) -> String {
-    let arguments: Vec<&str> = line.split(' ').chain(["--api", api.url()]).collect();
-    let output = quorate(&arguments);
-    assert!(output.status.success(), "{line}: {output:?}");
-    String::from_utf8(output.stdout).expect("text")
-}
-
-/// As [`shown`], in JSON.
-pub fn object(api: &Api, line: &str) -> Value {
-    serde_json::from_str(&shown(api, &format!("{line} --output json"))).expect("JSON")
-}
+use quorate_tests::prelude::*;
 
 fn time_of(stamped: &Value) -> String {
     utc(text(stamped, "TimeStamp").parse().expect("nanoseconds"))
 }
 
-#[test]
-fn proofs_show_the_post_and_both_times_or_who_could_read_it() {
-    run(async {
-        let mut cluster = network();
-        cluster.start_peers(2).await.expect("nodes start");
-        let (api, user) = (cluster.node("p1").api(), cluster.node("p2").api());
-        let file = cluster.dir().join("proof.json").display().to_string();
-        let Group { id, seed, .. } =
-            Group::create_of("bft", cluster.node("p1"), "audit").await.expect("a group");
-        let post = "{\"sum\":\n12345678901234567890123}";
-        let trx = object(&api, &format!("trx post {id} {post} --wait"))["trx"].take();
-        let (sent, made) = (time_of(&trx), time_of(&object(&api, &format!("block get {id} 1"))));
-        for (write, kind, pointer) in [
-            (format!("trx get {id} {} --receipt", text(&trx, "TrxId")), "receipt", "/transaction"),
-            (format!("block get {id} 1 --bundle"), "block", "/transactions/0"),
-        ] {
-            shown(&api, &format!("{write} {file}"));
-            let verify = format!("verify {kind} {file} --seed {seed}");
-            let (human, report) = (shown(&api, &verify), object(&api, &verify));
-            for part in
-                [post.replace('\n', ""), format!("sent at {sent}"), format!("time is {made}")]
-            {
-                assert!(human.contains(&part), "{part} is not in\n{human}");
-            }
-            let found = report.pointer(pointer).expect("the trx");
-            assert_eq!([text(found, "content"), text(found, "sender_time")], [post, &sent]);
-            assert_eq!(report["block_time"], made);
+#[tokio::test]
+async fn proofs_show_the_post_and_both_times_or_who_could_read_it() {
+    let mut cluster = peers(2).await;
+    let (api, user) = (cluster.api("p1"), cluster.api("p2"));
+    let file = cluster.file("proof.json");
+    let Group { id, seed, .. } = cluster.group("bft", "audit", &["p1"]).await;
+    let post = "{\"sum\":\n12345678901234567890123}";
+    let trx = object(&api, &format!("trx post {id} {post} --wait"))["trx"].take();
+    let (sent, made) = (time_of(&trx), time_of(&object(&api, &format!("block get {id} 1"))));
+    for (write, kind, pointer) in [
+        (format!("trx get {id} {} --receipt", text(&trx, "TrxId")), "receipt", "/transaction"),
+        (format!("block get {id} 1 --bundle"), "block", "/transactions/0"),
+    ] {
+        shown(&api, &format!("{write} {file}"));
+        let verify = format!("verify {kind} {file} --seed {seed}");
+        let (human, report) = (shown(&api, &verify), object(&api, &verify));
+        for part in [post.replace('\n', ""), format!("sent at {sent}"), format!("time is {made}")] {
+            assert!(human.contains(&part), "{part} is not in\n{human}");
         }
+        let found = report.pointer(pointer).expect("the trx");
+        assert_eq!([text(found, "content"), text(found, "sender_time")], [post, &sent]);
+        assert_eq!(report["block_time"], made);
+    }
 
-        let created = object(&api, "group create --name secret --consensus bft --private");
-        let (id, seed) = (text(&created, "group_id"), text(&created, "seed"));
-        let joined = object(&user, &format!("group join {seed}"));
-        let verified = |line: String| {
-            let trx = object(&api, &line);
-            shown(&api, &format!("trx get {id} {} --receipt {file}", text(&trx, "trx_id")));
-            shown(&api, &format!("verify receipt {file} --seed {seed}"))
-        };
-        shown(&user, &format!("announce {id} --as user --wait"));
-        shown(&api, &format!("block get {id} 1 --bundle {file}"));
-        let announced =
-            &object(&api, &format!("verify block {file}"))["transactions"][0]["payload"];
-        assert_eq!([text(announced, "Action"), text(announced, "Type")], ["ADD", "AS_USER"]);
-        for (action, users) in [("add", 1), ("remove", 0)] {
-            let key = text(&joined, "user_pubkey");
-            let human = verified(format!("group user {action} {id} {key} --wait"));
-            assert!(human.contains("USER") && human.contains(key), "{human}");
-            assert!(human.contains(&format!(r#""Action":"{}""#, action.to_uppercase())), "{human}");
-            let human = verified(format!("trx post {id} {{\"salary\":1}} --wait"));
-            let owner = format!("readers: the owner {}", text(&joined, "owner_pubkey"));
-            assert!(human.contains(&owner) && !human.contains("salary"), "{human}");
-            assert!(human.contains(&format!("approved then ({users})")), "{human}");
-        }
-        cluster.stop().await.expect("the nodes stop well");
-    });
+    let created = object(&api, "group create --name secret --consensus bft --private");
+    let (id, seed) = (text(&created, "group_id"), text(&created, "seed"));
+    let joined = object(&user, &format!("group join {seed}"));
+    let verified = |line: String| {
+        let trx = object(&api, &line);
+        shown(&api, &format!("trx get {id} {} --receipt {file}", text(&trx, "trx_id")));
+        shown(&api, &format!("verify receipt {file} --seed {seed}"))
+    };
+    shown(&user, &format!("announce {id} --as user --wait"));
+    shown(&api, &format!("block get {id} 1 --bundle {file}"));
+    let announced = &object(&api, &format!("verify block {file}"))["transactions"][0]["payload"];
+    assert_eq!([text(announced, "Action"), text(announced, "Type")], ["ADD", "AS_USER"]);
+    for (action, users) in [("add", 1), ("remove", 0)] {
+        let key = text(&joined, "user_pubkey");
+        let human = verified(format!("group user {action} {id} {key} --wait"));
+        assert!(human.contains("USER") && human.contains(key), "{human}");
+        assert!(human.contains(&format!(r#""Action":"{}""#, action.to_uppercase())), "{human}");
+        let human = verified(format!("trx post {id} {{\"salary\":1}} --wait"));
+        let owner = format!("readers: the owner {}", text(&joined, "owner_pubkey"));
+        assert!(human.contains(&owner) && !human.contains("salary"), "{human}");
+        assert!(human.contains(&format!("approved then ({users})")), "{human}");
+    }
+    cluster.stop().await;
 }
 
-#[test]
-fn the_list_of_groups_names_the_present_protocol() {
-    run(async {
-        let mut cluster = network();
-        cluster.start_peers(1).await.expect("a node starts");
-        let group = Group::create_of("bft", cluster.node("p1"), "kinds").await.expect("a group");
-        let api = &group.owner().api;
-        assert!(shown(api, "group list").contains(" bft "));
-        shown(api, &format!("consensus change {} --protocol poa --wait", group.id));
-        assert!(shown(api, "group list").contains(" poa "));
-        cluster.stop().await.expect("it stops well");
-    });
+#[tokio::test]
+async fn the_list_of_groups_names_the_present_protocol() {
+    let mut cluster = peers(1).await;
+    let group = cluster.group("bft", "kinds", &["p1"]).await;
+    let api = &group.owner().api;
+    assert!(shown(api, "group list").contains(" bft "));
+    shown(api, &format!("consensus change {} --protocol poa --wait", group.id));
+    assert!(shown(api, "group list").contains(" poa "));
+    cluster.stop().await;
 }
 
-#[test]
-fn people_get_the_latest_posts_and_scripts_the_first() {
-    run(async {
-        let mut cluster = network();
-        cluster.start_peers(1).await.expect("a node starts");
-        let group = Group::create_of("bft", cluster.node("p1"), "list").await.expect("a group");
-        let (api, id, mut trxs) = (&group.owner().api, &group.id, Vec::new());
-        for n in 0..22 {
-            trxs.push(api.post_content(id, &json!({ "n": n })).await.expect("accepted"));
-            group.packaged(api, &trxs[n..], LIMIT).await.expect("ordered");
-        }
-        let numbers = |table: &str| -> Vec<usize> {
-            let posts = table.split("{\"n\":").skip(1);
-            posts.filter_map(|rest| rest.split_once('}')?.0.parse().ok()).collect()
-        };
-        for (flag, first, rest) in [("", 2, [1, 0]), (" --oldest", 0, [20, 21])] {
-            let table = shown(api, &format!("trx list {id}{flag}"));
-            assert_eq!(numbers(&table), Vec::from_iter(first..first + 20));
-            let printed = table.split_once("  quorate ").expect("a command").1;
-            let more = quorate(&Vec::from_iter(printed.split_whitespace()));
-            assert!(more.status.success(), "{printed}: {more:?}");
-            let more = String::from_utf8_lossy(&more.stdout);
-            assert!(numbers(&more) == rest && !more.contains("more posts"), "{more}");
-        }
-        let page = object(api, &format!("trx list {id}"));
-        let first = &page["trxs"][0];
-        assert_eq!([text(first, "TrxId"), text(&page, "next")], [&trxs[0], &trxs[19]]);
-        assert_eq!(page["trxs"][19]["BlockId"], 20);
-        let table = shown(api, &format!("trx list {id} --num 22"));
-        assert!(table.contains(&format!("{}   1 ", time_of(first))), "{table}");
-        assert!(!table.contains("more posts"), "{table}");
-        cluster.stop().await.expect("it stops well");
-    });
+#[tokio::test]
+async fn people_get_the_latest_posts_and_scripts_the_first() {
+    let mut cluster = peers(1).await;
+    let group = cluster.group("bft", "list", &["p1"]).await;
+    let (api, id, mut trxs) = (&group.owner().api, &group.id, Vec::new());
+    for n in 0..22 {
+        trxs.push(api.post_content(id, &json!({ "n": n })).await.expect("accepted"));
+        group.packaged(api, &trxs[n..], LIMIT).await.expect("ordered");
+    }
+    let numbers = |table: &str| -> Vec<usize> {
+        let posts = table.split("{\"n\":").skip(1);
+        posts.filter_map(|rest| rest.split_once('}')?.0.parse().ok()).collect()
+    };
+    for (flag, first, rest) in [("", 2, [1, 0]), (" --oldest", 0, [20, 21])] {
+        let table = shown(api, &format!("trx list {id}{flag}"));
+        assert_eq!(numbers(&table), Vec::from_iter(first..first + 20));
+        let printed = table.split_once("  quorate ").expect("a command").1;
+        let more = quorate(&Vec::from_iter(printed.split_whitespace()));
+        assert!(more.status.success(), "{printed}: {more:?}");
+        let more = more.printed();
+        assert!(numbers(&more) == rest && !more.contains("more posts"), "{more}");
+    }
+    let page = object(api, &format!("trx list {id}"));
+    let first = &page["trxs"][0];
+    assert_eq!([text(first, "TrxId"), text(&page, "next")], [&trxs[0], &trxs[19]]);
+    assert_eq!(page["trxs"][19]["BlockId"], 20);
+    let table = shown(api, &format!("trx list {id} --num 22"));
+    assert!(table.contains(&format!("{}   1 ", time_of(first))), "{table}");
+    assert!(!table.contains("more posts"), "{table}");
+    cluster.stop().await;
 }
 
-#[test]
-fn the_history_dates_who_came_and_went_and_a_former_producer_is_not_missed() {
-    run(async {
-        let mut cluster = network();
-        cluster.start_peers(2).await.expect("nodes start");
-        let mut group =
-            Group::create_of("bft", cluster.node("p1"), "history").await.expect("a group");
-        group.join(cluster.node("p2")).await.expect("a node joins");
-        group.announce(&["p2".to_owned()]).await.expect("it is announced");
-        let (api, id, other) = (&group.owner().api, &group.id, group.member("p2"));
-        shown(
-            api,
-            &format!("consensus change {id} --add {} --agreement-tick 3000 --wait", other.key),
-        );
-        group.level().await.expect("both have the change");
-        shown(&other.api, &format!("committee leave {id}"));
-        let alone = async || {
-            look(api.consensus(id).await.map(|now| (now.producers.len() == 1).then_some(())))
-        };
-        until("the election", LIMIT, alone).await.expect("the owner orders alone");
+#[tokio::test]
+async fn the_history_dates_who_came_and_went_and_a_former_producer_is_not_missed() {
+    let mut cluster = peers(2).await;
+    let group = cluster.group("bft", "history", &["p1", "p2"]).await;
+    group.announce(&["p2"]).await.expect("it is announced");
+    let (api, id, other) = (&group.owner().api, &group.id, group.member("p2"));
+    shown(api, &format!("consensus change {id} --add {} --agreement-tick 3000 --wait", other.key));
+    group.level().await.expect("both have the change");
+    shown(&other.api, &format!("committee leave {id}"));
+    let alone =
+        async || look(api.consensus(id).await.map(|now| (now.producers.len() == 1).then_some(())));
+    wait("the election", alone).await;
 
-        let line = format!("consensus history {id}");
-        let (human, history) = (shown(api, &line), object(api, &line));
-        assert_eq!(history["proofs"].as_array().map(Vec::len), Some(2));
-        for (place, result, verb) in [(1, "SUCCESS", "came"), (2, "ELECTED", "went")] {
-            let change = &history["changes"][place];
-            assert_eq!((text(change, "result"), &change[verb]), (result, &json!([other.key])));
-            let time = time_of(&object(api, &format!("block get {id} {}", change["block"])));
-            assert!(human.contains(&format!("{time}  {verb}  {}", other.key)), "{human}");
-        }
+    let line = format!("consensus history {id}");
+    let (human, history) = (shown(api, &line), object(api, &line));
+    assert_eq!(history["proofs"].as_array().map(Vec::len), Some(2));
+    for (place, result, verb) in [(1, "SUCCESS", "came"), (2, "ELECTED", "went")] {
+        let change = &history["changes"][place];
+        assert_eq!((text(change, "result"), &change[verb]), (result, &json!([other.key])));
+        let time = time_of(&object(api, &format!("block get {id} {}", change["block"])));
+        assert!(human.contains(&format!("{time}  {verb}  {}", other.key)), "{human}");
+    }
 
-        cluster.node_mut("p2").kill();
-        let gone =
-            async || look(api.node().await.map(|node| node.peers.is_empty().then_some(node.json)));
-        let node = until("the end of the connection", LIMIT, gone).await.expect("it ends");
-        assert_eq!(node["unreachable"], json!([]));
-        assert_eq!(object(api, &format!("group status {id} --check"))["waiting_for"], Value::Null);
-        cluster.stop().await.expect("the node stops well");
-    });
+    cluster.kill("p2");
+    let gone =
+        async || look(api.node().await.map(|node| node.peers.is_empty().then_some(node.json)));
+    let node = wait("the end of the connection", gone).await;
+    assert_eq!(node["unreachable"], json!([]));
+    assert_eq!(object(api, &format!("group status {id} --check"))["waiting_for"], Value::Null);
+    cluster.stop().await;
 }

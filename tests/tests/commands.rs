@@ -2,37 +2,20 @@
 //! on files of a real node, as they are and tampered with.
 
 use std::fs::File;
-use std::path::Path;
-use std::process::{Command, Output};
-use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_cli::cluster::{Cluster, Group, note};
-use quorate_cli::wait::{Polled, until};
-use quorate_tests::{binary, json_of, network, quorate, run, vectors};
-use serde_json::{Value, json};
-
-const LIMIT: Duration = Duration::from_secs(60);
+use quorate_tests::prelude::*;
 
 fn code(output: &Output) -> i32 {
     output.status.code().expect("the program ended by itself")
-}
-
-/// Runs with `--output json` and gives the exit code and the one object.
-fn run_json(arguments: &[&str]) -> (i32, Value) {
-    let mut all = arguments.to_vec();
-    all.extend(["--output", "json"]);
-    let output = quorate(&all);
-    (code(&output), json_of(&output))
 }
 
 #[test]
 fn a_seed_is_inspected_without_a_node() {
     let vectors = vectors();
     let seed = vectors["seed_url"]["input"].as_str().expect("a seed");
-    let (code, value) = run_json(&["seed", "inspect", seed]);
-    assert_eq!(code, 0);
+    let value = told(&["seed", "inspect", seed]);
     assert_eq!(value["group_id"], "cd991ce2-7dbb-422e-9f5c-a0f552e4d896");
     assert_eq!(value["signature_valid"], true);
     for (field, from, to) in [
@@ -41,7 +24,7 @@ fn a_seed_is_inspected_without_a_node() {
         ("t", "&t=F1ey", "&t=F1ez"),
         ("g", "&g=zZkc", "&g=zZkd"),
     ] {
-        let (code, value) = run_json(&["seed", "inspect", &seed.replace(from, to)]);
+        let (code, value) = outcome(&["seed", "inspect", &seed.replace(from, to)]);
         assert_eq!(code, 1, "{field}");
         assert_eq!(value["signature_valid"], false, "{field}");
         let fields = value["fields"].as_array().expect("the fields at fault");
@@ -53,7 +36,7 @@ fn a_seed_is_inspected_without_a_node() {
 
 fn code_of_error(output: &Output) -> i32 {
     assert!(output.stdout.is_empty(), "errors go to standard error");
-    let text = String::from_utf8_lossy(&output.stderr);
+    let text = output.errors();
     assert!(text.starts_with("error: ") && text.contains("try: "), "{text}");
     code(output)
 }
@@ -63,7 +46,7 @@ fn without_a_node_the_exit_code_is_3_and_the_error_says_what_to_do() {
     let api = ["--api", "http://127.0.0.1:1"];
     let human = quorate(&["group", "list", api[0], api[1]]);
     assert_eq!(code_of_error(&human), 3);
-    let (code, value) = run_json(&["group", "list", api[0], api[1]]);
+    let (code, value) = outcome(&["group", "list", api[0], api[1]]);
     assert_eq!(code, 3);
     assert_eq!(value["error"]["code"], "unreachable");
     assert!(value["error"]["hint"].as_str().expect("a hint").contains("quorate node run"));
@@ -83,7 +66,7 @@ fn wrong_flags_and_files_have_exit_code_2() {
 #[test]
 fn the_cost_of_snapshots_is_measured() {
     let load = ["--keys", "300", "--clients", "2", "--seconds", "1", "--rounds", "1"];
-    let (code, value) = run_json(&[&["bench", "kv", "--snapshots"], &load[..]].concat());
+    let (code, value) = outcome(&[&["bench", "kv", "--snapshots"], &load[..]].concat());
     assert_eq!(code, 0, "{value}");
     let rate = |group: &str| value["rows"][0][group]["per_second"].as_f64().unwrap_or_default();
     assert!(rate("with") > 0.0 && rate("without") > 0.0, "{value}");
@@ -91,47 +74,30 @@ fn the_cost_of_snapshots_is_measured() {
 
 #[test]
 fn every_command_has_help_and_completions_are_written() {
-    let commands = [
-        "node",
-        "bootstrap",
-        "group",
-        "trx",
-        "block",
-        "consensus",
-        "announce",
-        "keys",
-        "seed",
-        "verify",
-        "doctor",
-        "dev",
-        "sim",
-        "bench",
-    ];
-    for command in commands {
+    let commands =
+        "node bootstrap group trx block consensus announce keys seed verify doctor dev sim bench";
+    for command in words(commands) {
         assert_eq!(code(&quorate(&[command, "--help"])), 0, "{command}");
     }
     let bash = quorate(&["completions", "bash"]);
     assert_eq!(code(&bash), 0);
-    assert!(String::from_utf8_lossy(&bash.stdout).contains("consensus"));
+    assert!(bash.printed().contains("consensus"));
 }
 
 /// A group that was changed once, with a post in it.
 struct Fixture {
-    cluster: Cluster,
+    cluster: Net,
     group: Group,
     trx: String,
     block: u64,
 }
 
 async fn world() -> Fixture {
-    let mut cluster = network();
-    cluster.start(1, 1).await.expect("the network starts");
-    let mut group = Group::create(cluster.node("p1"), "commands").await.expect("a group");
-    group.join(cluster.node("u1")).await.expect("u1 joins");
+    let cluster = bootstrapped(1, 1).await;
+    let group = cluster.group("poa", "commands", &["p1", "u1"]).await;
     group.produce(&["p1", "u1"]).await.expect("two producers");
     let user = &group.member("u1").api;
-    let trx = user.post_content(&group.id, &note("hello")).await.expect("a post");
-    group.packaged(user, std::slice::from_ref(&trx), LIMIT).await.expect("the post is ordered");
+    let trx = post_ordered(&group, user, &note("hello")).await;
     let block = group.level().await.expect("both are at the same height");
     Fixture { cluster, group, trx, block }
 }
@@ -150,203 +116,160 @@ fn tampered(kind: &str, file: &Path, field: &str, seed: &str) {
         let bad = file.with_extension("bad");
         std::fs::write(&bad, changed.to_string()).expect("a file can be written");
         let path = bad.to_str().expect("a path");
-        let (code, answer) = run_json(&["verify", kind, path, "--seed", seed]);
+        let (code, answer) = outcome(&["verify", kind, path, "--seed", seed]);
         assert_eq!(code, 1, "byte {at} of {field} changed, {kind} still holds: {answer}");
     }
 }
 
-#[test]
-fn what_a_node_gives_away_is_verified_offline_and_tampering_is_found() {
-    run(async {
-        let mut world = world().await;
-        let dir = tempfile::tempdir().expect("a directory");
-        let path = |name: &str| dir.path().join(name).to_str().expect("a path").to_owned();
-        let api = world.cluster.node("u1").info().api.clone();
-        let (id, seed) = (world.group.id.clone(), world.group.seed.clone());
-        let block = world.block.to_string();
+#[tokio::test]
+async fn what_a_node_gives_away_is_verified_offline_and_tampering_is_found() {
+    let mut world = world().await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| dir.path().join(name).to_str().expect("a path").to_owned();
+    let api = world.cluster.url("u1");
+    let (id, seed) = (world.group.id.clone(), world.group.seed.clone());
+    let block = world.block.to_string();
 
-        let bundle = path("block.json");
-        let written = quorate(&["block", "get", &id, &block, "--api", &api, "--bundle", &bundle]);
-        assert_eq!(code(&written), 0, "{}", String::from_utf8_lossy(&written.stderr));
-        let receipt = path("receipt.json");
-        let written =
-            quorate(&["trx", "get", &id, &world.trx, "--api", &api, "--receipt", &receipt]);
-        assert_eq!(code(&written), 0, "{}", String::from_utf8_lossy(&written.stderr));
-        let proof = path("proof.json");
-        let written = quorate(&["consensus", "proof", &id, "--api", &api, "--out", &proof]);
-        assert_eq!(code(&written), 0, "{}", String::from_utf8_lossy(&written.stderr));
-        world.cluster.stop().await.expect("every node stops well");
+    let bundle = path("block.json");
+    quorate(&["block", "get", &id, &block, "--api", &api, "--bundle", &bundle]).succeeded();
+    let receipt = path("receipt.json");
+    quorate(&["trx", "get", &id, &world.trx, "--api", &api, "--receipt", &receipt]).succeeded();
+    let proof = path("proof.json");
+    quorate(&["consensus", "proof", &id, "--api", &api, "--out", &proof]).succeeded();
+    world.cluster.stop().await;
 
-        for (kind, file) in
-            [("block", &bundle), ("chain", &bundle), ("receipt", &receipt), ("proof", &proof)]
-        {
-            let (code, value) = run_json(&["verify", kind, file, "--seed", &seed]);
-            assert_eq!((code, &value["ok"]), (0, &json!(true)), "{kind}: {value}");
-            let (code, value) = run_json(&["verify", kind, file]);
-            assert_eq!((code, &value["ok"]), (0, &json!(true)), "{kind}: {value}");
-        }
-        let example = vectors();
-        let other = example["seed_url"]["input"].as_str().expect("a seed");
-        for (kind, file) in [("block", &bundle), ("receipt", &receipt), ("proof", &proof)] {
-            let (code, value) = run_json(&["verify", kind, file, "--seed", other]);
-            assert_eq!(code, 1, "{kind} holds under the seed of another group: {value}");
-        }
-        let (_, value) = run_json(&["verify", "chain", &bundle, "--seed", &seed]);
-        assert_eq!(value["views"].as_array().map(Vec::len), Some(2));
-        tampered("block", Path::new(&bundle), "block", &seed);
-        tampered("block", Path::new(&bundle), "certificate", &seed);
-        tampered("receipt", Path::new(&receipt), "receipt", &seed);
-        tampered("chain", Path::new(&bundle), "views", &seed);
-    });
+    for (kind, file) in
+        [("block", &bundle), ("chain", &bundle), ("receipt", &receipt), ("proof", &proof)]
+    {
+        let (code, value) = outcome(&["verify", kind, file, "--seed", &seed]);
+        assert_eq!((code, &value["ok"]), (0, &json!(true)), "{kind}: {value}");
+        let (code, value) = outcome(&["verify", kind, file]);
+        assert_eq!((code, &value["ok"]), (0, &json!(true)), "{kind}: {value}");
+    }
+    let example = vectors();
+    let other = example["seed_url"]["input"].as_str().expect("a seed");
+    for (kind, file) in [("block", &bundle), ("receipt", &receipt), ("proof", &proof)] {
+        let (code, value) = outcome(&["verify", kind, file, "--seed", other]);
+        assert_eq!(code, 1, "{kind} holds under the seed of another group: {value}");
+    }
+    let (_, value) = outcome(&["verify", "chain", &bundle, "--seed", &seed]);
+    assert_eq!(value["views"].as_array().map(Vec::len), Some(2));
+    tampered("block", Path::new(&bundle), "block", &seed);
+    tampered("block", Path::new(&bundle), "certificate", &seed);
+    tampered("receipt", Path::new(&receipt), "receipt", &seed);
+    tampered("chain", Path::new(&bundle), "views", &seed);
 }
 
-#[test]
-fn a_group_is_used_by_commands_alone() {
-    run(async {
-        let mut cluster = network();
-        cluster.start(1, 1).await.expect("the network starts");
-        let owner = cluster.node("p1").info().api.clone();
-        let user = cluster.node("u1").info().api.clone();
-        let (code, created) =
-            run_json(&["group", "create", "--name", "by commands", "--api", &owner]);
-        assert_eq!(code, 0, "{created}");
-        let group = created["group_id"].as_str().expect("a group id");
-        let seed = created["seed"].as_str().expect("a seed");
-        let (code, joined) = run_json(&["group", "join", seed, "--api", &user]);
-        assert_eq!(code, 0, "{joined}");
-        let (code, again) = run_json(&["group", "join", seed, "--api", &user]);
-        assert_eq!(code, 4, "{again}");
-        let post = ["trx", "post", group, r#"{"a":1}"#, "--wait", "--api"];
-        let (code, posted) = run_json(&[post.as_slice(), &[&owner]].concat());
-        assert_eq!(code, 0, "{posted}");
-        let (code, posted) = run_json(&[post.as_slice(), &[&user]].concat());
-        assert_eq!(code, 0, "{posted}");
-        let (code, list) = run_json(&["trx", "list", group, "--api", &user]);
-        assert_eq!(code, 0, "{list}");
-        let contents = list["trxs"].as_array().expect("posts");
-        assert_eq!(contents.len(), 2);
-        assert_eq!(contents[0]["Content"], json!({ "a": 1 }));
-        let (code, announced) = run_json(&["announce", group, "--api", &user]);
-        assert_eq!(code, 0, "{announced}");
-        let key = announced["sign_pubkey"].as_str().expect("a key").to_owned();
-        let (_, groups) = run_json(&["group", "list", "--api", &owner]);
-        let own = groups["groups"][0]["user_pubkey"].as_str().expect("a key").to_owned();
-        let trx = announced["trx_id"].as_str().expect("a trx id");
-        let api = cluster.node("p1").api();
-        let handle = Group { id: group.to_owned(), seed: seed.to_owned(), members: Vec::new() };
-        handle.packaged(&api, &[trx.to_owned()], LIMIT).await.expect("the announcement is ordered");
-        let change = [
-            "consensus",
-            "change",
-            group,
-            "--producer",
-            &own,
-            "--producer",
-            &key,
-            "--epoch-tick",
-            "500",
-            "--agreement-tick",
-            "2000",
-            "--wait",
-            "--api",
-            &owner,
-        ];
-        let (code, changed) = run_json(&change);
-        assert_eq!((code, &changed["result"]), (0, &json!("SUCCESS")), "{changed}");
-        let (code, shown) = run_json(&["consensus", "show", group, "--api", &owner]);
-        assert_eq!(code, 0);
-        assert_eq!(shown["producers"].as_array().map(Vec::len), Some(2));
-        let (code, history) = run_json(&["consensus", "history", group, "--api", &owner]);
-        assert_eq!(code, 0);
-        assert_eq!(history["proofs"].as_array().map(Vec::len), Some(2));
-        let (code, status) = run_json(&["node", "status", "--api", &owner]);
-        assert_eq!((code, &status["node_status"]), (0, &json!("NODE_ONLINE")));
-        let (code, left) = run_json(&["group", "leave", group, "--clear", "--api", &user]);
-        assert_eq!((code, &left["cleared"]), (0, &json!(true)), "{left}");
-        cluster.stop().await.expect("every node stops well");
-    });
+#[tokio::test]
+async fn a_group_is_used_by_commands_alone() {
+    let mut cluster = bootstrapped(1, 1).await;
+    let owner = cluster.url("p1");
+    let user = cluster.url("u1");
+    let created = told(&["group", "create", "--name", "by commands", "--api", &owner]);
+    let group = created["group_id"].as_str().expect("a group id");
+    let seed = created["seed"].as_str().expect("a seed");
+    told(&["group", "join", seed, "--api", &user]);
+    let (code, again) = outcome(&["group", "join", seed, "--api", &user]);
+    assert_eq!(code, 4, "{again}");
+    let post = ["trx", "post", group, r#"{"a":1}"#, "--wait", "--api"];
+    told(&[post.as_slice(), &[&owner]].concat());
+    told(&[post.as_slice(), &[&user]].concat());
+    let list = told(&["trx", "list", group, "--api", &user]);
+    let contents = list["trxs"].as_array().expect("posts");
+    assert_eq!(contents.len(), 2);
+    assert_eq!(contents[0]["Content"], json!({ "a": 1 }));
+    let announced = told(&["announce", group, "--api", &user]);
+    let key = announced["sign_pubkey"].as_str().expect("a key").to_owned();
+    let (_, groups) = outcome(&["group", "list", "--api", &owner]);
+    let own = groups["groups"][0]["user_pubkey"].as_str().expect("a key").to_owned();
+    let trx = announced["trx_id"].as_str().expect("a trx id");
+    let api = cluster.api("p1");
+    let handle = Group { id: group.to_owned(), seed: seed.to_owned(), members: Vec::new() };
+    handle.packaged(&api, &[trx.to_owned()], LIMIT).await.expect("the announcement is ordered");
+    let change =
+        format!("consensus change {group} --producer {own} --producer {key} --api {owner}");
+    let ticks = words("--epoch-tick 500 --agreement-tick 2000 --wait");
+    let (code, changed) = outcome(&[words(&change), ticks].concat());
+    assert_eq!((code, &changed["result"]), (0, &json!("SUCCESS")), "{changed}");
+    let shown = told(&["consensus", "show", group, "--api", &owner]);
+    assert_eq!(shown["producers"].as_array().map(Vec::len), Some(2));
+    let history = told(&["consensus", "history", group, "--api", &owner]);
+    assert_eq!(history["proofs"].as_array().map(Vec::len), Some(2));
+    let (code, status) = outcome(&["node", "status", "--api", &owner]);
+    assert_eq!((code, &status["node_status"]), (0, &json!("NODE_ONLINE")));
+    let (code, left) = outcome(&["group", "leave", group, "--clear", "--api", &user]);
+    assert_eq!((code, &left["cleared"]), (0, &json!(true)), "{left}");
+    cluster.stop().await;
 }
 
-#[test]
-fn a_receipt_proves_bytes_and_says_what_it_cannot_show() {
-    run(async {
-        let mut cluster = network();
-        cluster.start_peers(1).await.expect("a node starts");
-        let api = cluster.node("p1").info().api.clone();
-        let dir = tempfile::tempdir().expect("a directory");
-        let path = |name: &str| dir.path().join(name).to_str().expect("a path").to_owned();
-        let (value, file, certificate) = (path("value"), path("receipt.json"), path("service.pem"));
-        let create = ["group", "create", "--name", "bytes", "--consensus", "cft", "--api", &api];
-        assert_eq!(run_json(&create).0, 0);
-        let put = |map: &str, bytes: &[u8]| {
-            std::fs::write(&value, bytes).expect("written");
-            let put = Command::new(binary())
-                .args(["kv", "put", map, "key", "-", "--api", &api, "--output", "json"])
-                .stdin(File::open(&value).expect("there"))
-                .output();
-            let put = json_of(&put.expect("it starts"));
-            let id = put["transaction_id"].as_str().unwrap_or_else(|| panic!("{put}"));
-            let to = ["--out", &file, "--service-cert", &certificate, "--api", &api];
-            let receipt = ["tx", "receipt", id, "--with-writes"];
-            assert_eq!(run_json(&[&receipt[..], &to].concat()).0, 0);
-        };
-        let verify = |map: &str, value: &str| {
-            let of = ["verify", "receipt", &file, "--service-cert", &certificate];
-            run_json(&[&of[..], &["--map", map, "--key", "key", "--value", value]].concat())
-        };
-        put("public:odd", b"\xff\xfe");
-        let (code, wrong) = verify("public:odd", "\u{fffd}\u{fffd}");
-        assert_eq!(code, 1, "another value: {wrong}");
-        let (code, right) = verify("public:odd", "base64://4=");
-        assert_eq!((code, &right["written"]["value_base64"]), (0, &json!("//4=")), "{right}");
-        put("public:odd", b"base64:text");
-        assert_eq!(verify("public:odd", "base64:text").0, 1, "these are other bytes");
-        assert_eq!(verify("public:odd", "base64:YmFzZTY0OnRleHQ=").0, 0);
-        put("private", b"secret");
-        let (code, hidden) = verify("private", "secret");
-        let why = hidden["error"]["message"].to_string();
-        assert!(code != 0 && why.contains("encrypted"), "{hidden}");
-        cluster.stop().await.expect("it stops well");
-    });
+#[tokio::test]
+async fn a_receipt_proves_bytes_and_says_what_it_cannot_show() {
+    let mut cluster = peers(1).await;
+    let api = cluster.url("p1");
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| dir.path().join(name).to_str().expect("a path").to_owned();
+    let (value, file, certificate) = (path("value"), path("receipt.json"), path("service.pem"));
+    let create = ["group", "create", "--name", "bytes", "--consensus", "cft", "--api", &api];
+    assert_eq!(outcome(&create).0, 0);
+    let put = |map: &str, bytes: &[u8]| {
+        std::fs::write(&value, bytes).expect("written");
+        let put = Command::new(binary())
+            .args(["kv", "put", map, "key", "-", "--api", &api, "--output", "json"])
+            .stdin(File::open(&value).expect("there"))
+            .output();
+        let put = json_of(&put.expect("it starts"));
+        let id = put["transaction_id"].as_str().unwrap_or_else(|| panic!("{put}"));
+        let to = ["--out", &file, "--service-cert", &certificate, "--api", &api];
+        let receipt = ["tx", "receipt", id, "--with-writes"];
+        assert_eq!(outcome(&[&receipt[..], &to].concat()).0, 0);
+    };
+    let verify = |map: &str, value: &str| {
+        let of = ["verify", "receipt", &file, "--service-cert", &certificate];
+        outcome(&[&of[..], &["--map", map, "--key", "key", "--value", value]].concat())
+    };
+    put("public:odd", b"\xff\xfe");
+    let (code, wrong) = verify("public:odd", "\u{fffd}\u{fffd}");
+    assert_eq!(code, 1, "another value: {wrong}");
+    let (code, right) = verify("public:odd", "base64://4=");
+    assert_eq!((code, &right["written"]["value_base64"]), (0, &json!("//4=")), "{right}");
+    put("public:odd", b"base64:text");
+    assert_eq!(verify("public:odd", "base64:text").0, 1, "these are other bytes");
+    assert_eq!(verify("public:odd", "base64:YmFzZTY0OnRleHQ=").0, 0);
+    put("private", b"secret");
+    let (code, hidden) = verify("private", "secret");
+    let why = hidden["error"]["message"].to_string();
+    assert!(code != 0 && why.contains("encrypted"), "{hidden}");
+    cluster.stop().await;
 }
 
-#[test]
-fn a_node_that_lacks_old_blocks_says_so() {
-    run(async {
-        let mut cluster = network();
-        cluster.start(1, 1).await.expect("the network starts");
-        let group = Group::create_of("bft", cluster.node("p1"), "long").await.expect("a group");
-        let api = cluster.node("p1").api();
-        let old = api.post_content(&group.id, &note("old")).await.expect("posted");
-        // The producer stores a state after 256 blocks.
-        let status = async |node: &str, name: &str| {
-            let status = cluster.node(node).api().own(&group.id, "status").await;
-            status.unwrap_or_default()[name].as_u64().unwrap_or_default()
-        };
-        while status("p1", "head").await < 260 {
-            api.post_content(&group.id, &note("more")).await.expect("posted");
-        }
-        let late = cluster.node("u1").info().api.clone();
-        let join = ["group", "join", &group.seed, "--from-checkpoint", "--api", &late];
-        assert_eq!(run_json(&join).0, 0);
-        until("it has the last blocks", LIMIT, || async {
-            match status("u1", "head").await {
-                head if head >= 260 => Polled::Done(()),
-                head => Polled::NotYet(format!("head is {head}")),
-            }
-        })
-        .await
-        .expect("in time");
-        let begins = format!("begins with block {}", status("u1", "first").await);
-        for asked in [["block", "get", &group.id, "1"], ["trx", "get", &group.id, &old]] {
-            let (code, missing) = run_json(&[&asked[..], &["--api", &late]].concat());
-            let why = missing["error"].to_string();
-            assert_eq!(code, 1, "{missing}");
-            assert!(why.contains(&begins) && why.contains("another node"), "{begins}: {why}");
-        }
-        let dir = cluster.node("p1").dir().join("groups").join(&group.id);
-        cluster.stop().await.expect("it stops well");
-        let (code, other) = run_json(&["verify", "ledger", dir.to_str().expect("a path")]);
-        assert!(code == 2 && other["error"].to_string().contains("cft"), "{other}");
-    });
+#[tokio::test]
+async fn a_node_that_lacks_old_blocks_says_so() {
+    let mut cluster = bootstrapped(1, 1).await;
+    let group = cluster.group("bft", "long", &["p1"]).await;
+    let api = cluster.api("p1");
+    let old = api.post_content(&group.id, &note("old")).await.expect("posted");
+    // The producer stores a state after 256 blocks.
+    let status = async |node: &str, name: &str| {
+        let status = cluster.api(node).own(&group.id, "status").await;
+        status.unwrap_or_default()[name].as_u64().unwrap_or_default()
+    };
+    while status("p1", "head").await < 260 {
+        api.post_content(&group.id, &note("more")).await.expect("posted");
+    }
+    let late = cluster.url("u1");
+    let join = ["group", "join", &group.seed, "--from-checkpoint", "--api", &late];
+    assert_eq!(outcome(&join).0, 0);
+    wait_for("it has the last blocks", async || status("u1", "head").await, |head| *head >= 260)
+        .await;
+    let begins = format!("begins with block {}", status("u1", "first").await);
+    for asked in [["block", "get", &group.id, "1"], ["trx", "get", &group.id, &old]] {
+        let (code, missing) = outcome(&[&asked[..], &["--api", &late]].concat());
+        let why = missing["error"].to_string();
+        assert_eq!(code, 1, "{missing}");
+        assert!(why.contains(&begins) && why.contains("another node"), "{begins}: {why}");
+    }
+    let dir = cluster.node("p1").dir().join("groups").join(&group.id);
+    cluster.stop().await;
+    let (code, other) = outcome(&["verify", "ledger", dir.to_str().expect("a path")]);
+    assert!(code == 2 && other["error"].to_string().contains("cft"), "{other}");
 }

@@ -7,14 +7,13 @@ mod terms;
 mod tutorial;
 
 use futures::{SinkExt as _, StreamExt as _};
-use quorate_cli::cluster::{Cluster, Group, GroupNode};
-use quorate_tests::{json_of, network, quorate_with};
-use serde_json::{Value, json};
+use quorate_cli::cluster::GroupNode;
+use quorate_tests::prelude::*;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 
 /// A group that `p1` has created.
 struct Database {
-    cluster: Cluster,
+    cluster: Net,
     group: Group,
     http: reqwest::Client,
 }
@@ -39,22 +38,21 @@ impl Reply {
 }
 
 /// Runs a command, whose words have no spaces. Returns its exit code and its JSON.
-fn command(cluster: &Cluster, node: &str, group: &str, line: &str) -> (i32, Value) {
+fn command(cluster: &Net, node: &str, group: &str, line: &str) -> (i32, Value) {
     let line = format!("{line} --output json --api {}", cluster.node(node).info().api)
         .replace("GROUP", group);
-    let output = quorate_with(&line.split(' ').collect::<Vec<_>>(), &[("QUORATE_GROUP", group)]);
+    let output = quorate_with(&words(&line), &[("QUORATE_GROUP", group)]);
     (output.status.code().expect("an exit code"), json_of(&output))
 }
 
 impl Database {
     /// `flags` are those of `group create`. The nodes `u1`, `u2`, ... join.
     async fn new(flags: &str, users: usize) -> Self {
-        let mut cluster = network();
-        cluster.start(1, users).await.expect("the network starts");
+        let cluster = bootstrapped(1, users).await;
         let (_, created) =
             command(&cluster, "p1", "", &format!("group create --name maps {flags}"));
         let field = |name: &str| created[name].as_str().expect(name).to_owned();
-        let (id, seed, api) = (field("group_id"), field("seed"), cluster.node("p1").api());
+        let (id, seed, api) = (field("group_id"), field("seed"), cluster.api("p1"));
         let key = api.group(&id).await.expect("the group").user_pubkey;
         let mut group =
             Group { id, seed, members: vec![GroupNode { name: "p1".into(), api, key }] };
@@ -142,11 +140,6 @@ impl Database {
 
     async fn level(&self) {
         self.group.level().await.expect("all nodes have all blocks");
-    }
-
-    async fn start(&mut self, node: &str) {
-        self.cluster.node_mut(node).start().expect("it starts");
-        self.cluster.node_mut(node).ready().await.expect("it is ready");
     }
 }
 

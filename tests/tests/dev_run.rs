@@ -1,12 +1,10 @@
 //! `quorate dev`: every step holds with one, and with seven producers; and nothing is left running
 //! or behind, however it ends.
 
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Child;
+use std::time::Instant;
 
-use quorate_tests::{binary, json_of, network, run};
-use serde_json::{Value, json};
+use quorate_tests::prelude::*;
 
 const STEPS: [&str; 13] = [
     "start",
@@ -38,7 +36,7 @@ fn completes(protocol: &str, nodes: &str) {
     let arguments = ["--protocol", protocol, "--nodes", nodes, "--exit", "--output", "json"];
     let output = dev(tmp.path(), &arguments).output().expect("quorate starts");
     let value = json_of(&output);
-    let errors = String::from_utf8_lossy(&output.stderr);
+    let errors = output.errors();
     assert!(output.status.success(), "{value}\n{errors}");
     assert!(errors.starts_with("Dashboard: http://127.0.0.1:"), "{errors}");
     let steps = value["steps"].as_array().expect("steps");
@@ -151,19 +149,15 @@ fn a_kill_leaves_nothing_either() {
     assert_nothing_left(tmp.path());
 }
 
-#[test]
-fn a_killed_node_keeps_its_port_until_it_starts_again() {
-    run(async {
-        let mut cluster = network();
-        cluster.start(1, 0).await.expect("the network starts");
-        let api = cluster.node("p1").info().api.clone();
-        let address = api.trim_start_matches("http://").parse().expect("an address");
-        cluster.node_mut("p1").kill();
-        let other = tokio::net::TcpSocket::new_v4().expect("a socket");
-        assert!(other.bind(address).is_err(), "another process could take the port");
-        assert!(std::net::TcpStream::connect(address).is_err(), "the node seems to run");
-        cluster.node_mut("p1").start().expect("it starts again");
-        cluster.ready().await.expect("it is ready again");
-        assert_eq!(cluster.node("p1").info().api, api);
-    });
+#[tokio::test]
+async fn a_killed_node_keeps_its_port_until_it_starts_again() {
+    let mut cluster = bootstrapped(1, 0).await;
+    let api = cluster.url("p1");
+    let address = api.trim_start_matches("http://").parse().expect("an address");
+    cluster.kill("p1");
+    let other = tokio::net::TcpSocket::new_v4().expect("a socket");
+    assert!(other.bind(address).is_err(), "another process could take the port");
+    assert!(std::net::TcpStream::connect(address).is_err(), "the node seems to run");
+    cluster.restart("p1").await;
+    assert_eq!(cluster.node("p1").info().api, api);
 }

@@ -4,20 +4,12 @@ mod secrets;
 
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::path::PathBuf;
-use std::time::Duration;
 
-use quorate_cli::cluster::{Group, NodeProcess, Role};
 use quorate_cli::output::text;
-use quorate_cli::wait::{Polled, until};
-use quorate_tests::{log_with, network, run};
-use serde_json::{Value, json};
+use quorate_tests::prelude::*;
 
-use crate::auditor::object;
-use crate::bad_input::small_disk;
+use crate::bad_input::{ballast, small_disk};
 use crate::late::{reaches, status};
-
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// Sends `METHOD PATH` to a node. Returns the status and the text of the answer.
 async fn ask(node: &NodeProcess, line: &str, body: impl Into<String>) -> (u16, String) {
@@ -32,13 +24,8 @@ async fn ask(node: &NodeProcess, line: &str, body: impl Into<String>) -> (u16, S
 
 /// Repeats a request until it gets 200 and this text.
 async fn comes(node: &NodeProcess, line: &str, expected: &str) {
-    let look = || async {
-        match ask(node, line, "").await {
-            (200, text) if text.contains(expected) => Polled::Done(()),
-            other => Polled::NotYet(format!("{other:?}")),
-        }
-    };
-    until(line, LIMIT, look).await.unwrap_or_else(|late| panic!("{late}"));
+    let fits = |(code, text): &(u16, String)| *code == 200 && text.contains(expected);
+    wait_for(line, async || ask(node, line, "").await, fits).await;
 }
 
 /// Creates a group of this kind. Returns its id and seed.
@@ -51,112 +38,102 @@ fn parsed(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|_| panic!("no JSON: {text}"))
 }
 
-#[test]
-fn on_a_full_disk_reads_go_on_and_each_write_learns_whether_it_may_take_effect() {
-    run(async {
-        let mut cluster = network();
-        cluster.set_settings(&[("incident.max_size", "0")]);
-        let wrapper = small_disk(&cluster, "p1");
-        cluster.spawn_wrapped("p1", Role::Producer, &wrapper).expect("a node starts");
-        cluster.ready().await.expect("the node is ready");
-        let node = cluster.node("p1");
-        let ballast =
-            format!("/proc/{}/root{}/ballast", node.pid().expect("it runs"), node.dir().display());
-        for kind in ["bft", "poa", "cft"] {
-            let (group, _) = create(node, kind);
-            let app = format!("group/{group}/app");
-            let put = format!("PUT {app}/kv/public:m/k?wait=committed&timeout_ms=3000");
-            let get = format!("GET {app}/kv/public:m/k?consistency=committed");
-            comes(node, &put, "Committed").await;
-            let mut file = File::create(&ballast).expect("a file on the small disk");
-            let (mut stored, mut number) = (String::new(), 0);
-            // Files have some room at their ends.
-            let (code, answer) = loop {
-                while file.write_all(&[0; 4096]).is_ok() {}
-                number += 1;
-                let value = format!("{number}{}", "x".repeat(250_000));
-                match ask(node, &put, value.clone()).await {
-                    (200, _) => stored = value,
-                    (code, answer) => break (code, parsed(&answer)),
-                }
-                assert!(number < 300, "{kind}: a full disk takes everything");
-            };
-            let id = match code {
-                202 => text(&answer, "transaction_id"),
-                503 => text(&answer["error"]["details"], "transaction_id"),
-                _ => panic!("{kind}: {code} {answer}"),
-            };
-            assert!(
-                code == 202 || answer["error"]["code"] == "TransactionReplicationFailed",
-                "{answer}"
-            );
-            let (code, value) = ask(node, &get, "").await;
-            assert!(code == 200 && value == stored, "{kind}: {code} {value:.200}");
-            let history = format!("kv history public:m k --limit 1 --group {group}");
-            crate::auditor::shown(&node.api(), &history);
-            let (code, refused) = ask(node, &put, "refused").await;
-            let refused = (code, parsed(&refused)["error"]["code"].clone());
-            assert_eq!(refused, (503, json!("NodeCannotHandleRequest")), "{kind}");
-            let group = r#"{"group_name": "more", "consensus_type": "poa", "encryption_type": "public", "app_key": "test"}"#;
-            let (code, refused) = ask(node, "POST group", group).await;
-            assert_eq!((code, text(&parsed(&refused), "code")), (503, "stalled"), "{refused}");
+#[tokio::test]
+async fn on_a_full_disk_reads_go_on_and_each_write_learns_whether_it_may_take_effect() {
+    let mut cluster = network();
+    cluster.set_settings(&[("incident.max_size", "0")]);
+    let wrapper = small_disk(&cluster, "p1");
+    cluster.add_wrapped("p1", Role::Producer, &wrapper).await;
+    let node = cluster.node("p1");
+    let ballast = ballast(node);
+    for kind in ["bft", "poa", "cft"] {
+        let (group, _) = create(node, kind);
+        let app = format!("group/{group}/app");
+        let put = format!("PUT {app}/kv/public:m/k?wait=committed&timeout_ms=3000");
+        let get = format!("GET {app}/kv/public:m/k?consistency=committed");
+        comes(node, &put, "Committed").await;
+        let mut file = File::create(&ballast).expect("a file on the small disk");
+        let (mut stored, mut number) = (String::new(), 0);
+        // Files have some room at their ends.
+        let (code, answer) = loop {
+            while file.write_all(&[0; 4096]).is_ok() {}
+            number += 1;
+            let value = format!("{number}{}", "x".repeat(250_000));
+            match ask(node, &put, value.clone()).await {
+                (200, _) => stored = value,
+                (code, answer) => break (code, parsed(&answer)),
+            }
+            assert!(number < 300, "{kind}: a full disk takes everything");
+        };
+        let id = match code {
+            202 => text(&answer, "transaction_id"),
+            503 => text(&answer["error"]["details"], "transaction_id"),
+            _ => panic!("{kind}: {code} {answer}"),
+        };
+        assert!(
+            code == 202 || answer["error"]["code"] == "TransactionReplicationFailed",
+            "{answer}"
+        );
+        let (code, value) = ask(node, &get, "").await;
+        assert!(code == 200 && value == stored, "{kind}: {code} {value:.200}");
+        let history = format!("kv history public:m k --limit 1 --group {group}");
+        shown(&node.api(), &history);
+        let (code, refused) = ask(node, &put, "refused").await;
+        let refused = (code, parsed(&refused)["error"]["code"].clone());
+        assert_eq!(refused, (503, json!("NodeCannotHandleRequest")), "{kind}");
+        let group = r#"{"group_name": "more", "consensus_type": "poa", "encryption_type": "public", "app_key": "test"}"#;
+        let (code, refused) = ask(node, "POST group", group).await;
+        assert_eq!((code, text(&parsed(&refused), "code")), (503, "stalled"), "{refused}");
 
-            drop(file);
-            fs::remove_file(&ballast).expect("space comes back");
-            comes(node, &format!("GET {app}/tx?transaction_id={id}"), "Committed").await;
-            comes(node, &get, &format!("{number}xxx")).await;
-        }
-        cluster.stop().await.expect("the node stops well");
-    });
+        drop(file);
+        fs::remove_file(&ballast).expect("space comes back");
+        comes(node, &format!("GET {app}/tx?transaction_id={id}"), "Committed").await;
+        comes(node, &get, &format!("{number}xxx")).await;
+    }
+    cluster.stop().await;
 }
 
-#[test]
-fn the_limit_of_a_ledger_counts_all_its_files() {
-    run(async {
-        let mut cluster = network();
-        cluster.set_settings(&[("ledger.max_size", "12MB")]);
-        cluster.start(1, 0).await.expect("the node starts");
-        let node = cluster.node("p1");
-        let group = Group::create_of("bft", node, "limited").await.expect("a group");
-        let (app, api) = (format!("group/{}/app", group.id), node.api());
-        let names = |dir: &str| -> Vec<PathBuf> {
-            let dir = node.dir().join("groups").join(&group.id).join(dir);
-            let entries = fs::read_dir(dir).expect("a directory");
-            entries.map(|entry| entry.expect("an entry").file_name().into()).collect()
-        };
-        // The index of keys gets a file after 32,768 writes.
-        let ops = (0..1_000).map(
-            |key| json!({ "op": "put", "map": "public:m", "key": key.to_string(), "value": "" }),
-        );
-        let batch = json!({ "ops": Vec::from_iter(ops) }).to_string();
-        for _ in 0..33 {
-            let (code, answer) =
-                ask(node, &format!("POST {app}/batch?wait=committed"), &batch).await;
-            assert_eq!(code, 200, "{answer}");
-        }
-        crate::auditor::shown(&api, &format!("kv history public:m 7 --group {}", group.id));
-        assert_eq!(names("key_index").len(), 1);
-        // The blocks stay below the limit. The files beside them have each value twice more.
-        let put = format!("PUT {app}/kv/public:m/k?wait=committed");
-        for _ in 0..24 {
-            assert_eq!(ask(node, &put, "x".repeat(250_000)).await.0, 200);
-        }
-        log_with(node, &["keeps more than ledger.max_size", "two stored states"]).await;
-        while status(&cluster, "p1", &group, "head").await < 520 {
-            api.post_content(&group.id, &json!({ "text": "x" })).await.expect("posted");
-        }
-        reaches(&cluster, "p1", &group, "first", 256).await;
-        let left = || async {
-            let mut old = names("");
-            old.retain(|name| {
-                ["ledger_1-", "writes_1-"]
-                    .iter()
-                    .any(|first| name.to_string_lossy().starts_with(first))
-            });
-            old.extend(names("key_index"));
-            if old.is_empty() { Polled::Done(()) } else { Polled::NotYet(format!("{old:?}")) }
-        };
-        until("the files of the first blocks are gone", LIMIT, left).await.expect("in time");
-        cluster.stop().await.expect("the node stops well");
-    });
+#[tokio::test]
+async fn the_limit_of_a_ledger_counts_all_its_files() {
+    let mut cluster = network();
+    cluster.set_settings(&[("ledger.max_size", "12MB")]);
+    cluster.start(1, 0).await.expect("the node starts");
+    let node = cluster.node("p1");
+    let group = Group::create_of("bft", node, "limited").await.expect("a group");
+    let (app, api) = (format!("group/{}/app", group.id), node.api());
+    let names = |dir: &str| -> Vec<PathBuf> {
+        let dir = node.dir().join("groups").join(&group.id).join(dir);
+        let entries = fs::read_dir(dir).expect("a directory");
+        entries.map(|entry| entry.expect("an entry").file_name().into()).collect()
+    };
+    // The index of keys gets a file after 32,768 writes.
+    let ops = (0..1_000)
+        .map(|key| json!({ "op": "put", "map": "public:m", "key": key.to_string(), "value": "" }));
+    let batch = json!({ "ops": Vec::from_iter(ops) }).to_string();
+    for _ in 0..33 {
+        let (code, answer) = ask(node, &format!("POST {app}/batch?wait=committed"), &batch).await;
+        assert_eq!(code, 200, "{answer}");
+    }
+    shown(&api, &format!("kv history public:m 7 --group {}", group.id));
+    assert_eq!(names("key_index").len(), 1);
+    // The blocks stay below the limit. The files beside them have each value twice more.
+    let put = format!("PUT {app}/kv/public:m/k?wait=committed");
+    for _ in 0..24 {
+        assert_eq!(ask(node, &put, "x".repeat(250_000)).await.0, 200);
+    }
+    log_with(node, &["keeps more than ledger.max_size", "two stored states"]).await;
+    while status(&cluster, "p1", &group, "head").await < 520 {
+        api.post_content(&group.id, &json!({ "text": "x" })).await.expect("posted");
+    }
+    reaches(&cluster, "p1", &group, "first", 256).await;
+    let left = || async {
+        let mut old = names("");
+        old.retain(|name| {
+            ["ledger_1-", "writes_1-"].iter().any(|first| name.to_string_lossy().starts_with(first))
+        });
+        old.extend(names("key_index"));
+        done_if(old.is_empty(), format!("{old:?}"))
+    };
+    wait("the files of the first blocks are gone", left).await;
+    cluster.stop().await;
 }

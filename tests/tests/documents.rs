@@ -1,8 +1,6 @@
 //! The documents: what they link to exists, and the commands they show are commands.
 
-use std::path::{Path, PathBuf};
-
-use quorate_tests::{quorate, root};
+use quorate_tests::prelude::*;
 
 /// The files with these extensions in the project's root and below these folders.
 fn files(folders: &[&str], extensions: &[&str]) -> Vec<PathBuf> {
@@ -142,23 +140,8 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
         for words in commands(&text) {
             let first = words[0].as_str();
             // A sentence may go on behind a command, so only as many words as name one.
-            let groups = [
-                "node",
-                "bootstrap",
-                "group",
-                "trx",
-                "block",
-                "consensus",
-                "keys",
-                "seed",
-                "verify",
-                "bench",
-                "member",
-                "kv",
-                "tx",
-                "witness",
-            ];
-            let count = if groups.contains(&first) { 2 } else { 1 };
+            let groups = "node bootstrap group trx block consensus keys seed verify bench member kv tx witness";
+            let count = if groups.split(' ').any(|group| group == first) { 2 } else { 1 };
             if words.len() < count {
                 continue;
             }

@@ -1,33 +1,27 @@
 //! The programs of `examples/`, and the page that quotes them.
 
-use std::process::Command;
-
-use quorate_cli::cluster::Group;
-use quorate_tests::{binary, network, root, run};
+use quorate_tests::prelude::*;
 
 /// What a program prints; `None` if it fails.
 fn example(name: &str, arguments: &[&str]) -> Option<String> {
     let output = Command::new(binary().with_file_name(name)).args(arguments).output().expect(name);
-    eprintln!("{}", String::from_utf8_lossy(&output.stderr));
-    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+    eprintln!("{}", output.errors());
+    output.status.success().then(|| output.printed())
 }
 
-#[test]
-fn a_client_writes_a_value_whose_proof_holds_without_the_node() {
-    run(async {
-        let mut cluster = network();
-        cluster.start_peers(1).await.expect("a node starts");
-        let (node, file) = (cluster.node("p1"), cluster.dir().join("order.json"));
-        let group = Group::create_of("bft", node, "orders").await.expect("a group");
-        let other = Group::create_of("bft", node, "other").await.expect("a group");
-        let file = file.to_str().expect("a path in UTF-8");
-        let said = example("verifying_client", &[node.api().url(), &group.seed, file]);
-        assert_eq!(said.as_deref(), Some("final in block 2\norder 1001 is shipped\n"));
-        let said = example("check_proof", &[&group.seed, file]).expect("the proof holds");
-        assert_eq!(said, "after block 2, \"1001\" of \"public:orders\" has Some(\"shipped\")\n");
-        assert_eq!(example("check_proof", &[&other.seed, file]), None);
-        cluster.stop().await.expect("it stops well");
-    });
+#[tokio::test]
+async fn a_client_writes_a_value_whose_proof_holds_without_the_node() {
+    let mut cluster = peers(1).await;
+    let (node, file) = (cluster.node("p1"), cluster.dir().join("order.json"));
+    let group = Group::create_of("bft", node, "orders").await.expect("a group");
+    let other = Group::create_of("bft", node, "other").await.expect("a group");
+    let file = file.to_str().expect("a path in UTF-8");
+    let said = example("verifying_client", &[node.api().url(), &group.seed, file]);
+    assert_eq!(said.as_deref(), Some("final in block 2\norder 1001 is shipped\n"));
+    let said = example("check_proof", &[&group.seed, file]).expect("the proof holds");
+    assert_eq!(said, "after block 2, \"1001\" of \"public:orders\" has Some(\"shipped\")\n");
+    assert_eq!(example("check_proof", &[&other.seed, file]), None);
+    cluster.stop().await;
 }
 
 #[test]

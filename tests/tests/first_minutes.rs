@@ -1,26 +1,11 @@
 //! What a new user does first: installs the program, types the commands of the tour in a hurry and with short
 //! ids, and sends what editors and shells on any system write.
 
-use std::path::Path;
-use std::process::{Command, Output};
-
-use quorate_cli::cluster::Cluster;
-use quorate_tests::{binary, json_of, network, quorate, root, run};
-use serde_json::{Value, json};
-
-/// Runs a command that must succeed.
-fn done(command: &mut Command) -> Output {
-    let output = command.output().expect("the command can be started");
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-    output
-}
+use quorate_tests::prelude::*;
 
 /// Runs `quorate` for a node, which must succeed, and gives its object.
 fn at(api: &str, arguments: &[&str]) -> Value {
-    let output = quorate(&[arguments, &["--api", api, "--output", "json"]].concat());
-    let value = json_of(&output);
-    assert!(output.status.success(), "{arguments:?}: {value}");
-    value
+    told(&[arguments, &["--api", api]].concat())
 }
 
 fn text<'a>(value: &'a Value, key: &str) -> &'a str {
@@ -32,12 +17,8 @@ fn make_install_puts_program_completions_and_man_pages_in_place() {
     let dir = tempfile::tempdir().expect("a directory");
     let destination = format!("DESTDIR={}", dir.path().display());
     let program = format!("PROGRAM={}", binary().display());
-    done(Command::new("make").current_dir(root()).args([
-        "install",
-        "PREFIX=/usr",
-        &destination,
-        &program,
-    ]));
+    let install = ["install", "PREFIX=/usr", &destination, &program];
+    says(Command::new("make").current_dir(root()).args(install));
     let usr = dir.path().join("usr");
     for file in [
         "share/man/man1/quorate.1",
@@ -49,7 +30,7 @@ fn make_install_puts_program_completions_and_man_pages_in_place() {
         let text = std::fs::read_to_string(usr.join(file)).expect(file);
         assert!(text.contains("quorate"), "{file}");
     }
-    done(Command::new(usr.join("bin/quorate")).arg("--version").current_dir("/"));
+    says(Command::new(usr.join("bin/quorate")).arg("--version").current_dir("/"));
 
     let simulate = |flags: &[&str]| {
         let mut command = Command::new(usr.join("bin/quorate"));
@@ -68,19 +49,18 @@ fn make_install_puts_program_completions_and_man_pages_in_place() {
     assert_eq!(code, Some(1));
     assert!(text(&report["error"], "message").contains("bin/quorate-lab"), "{report}");
     assert!(text(&report["error"], "hint").contains("make install"), "{report}");
-    done(Command::new(usr.join("bin/quorate")).args(["sim", "plan", "--help"]));
+    says(Command::new(usr.join("bin/quorate")).args(["sim", "plan", "--help"]));
 }
 
 #[test]
 fn the_debian_package_holds_a_service_and_settings_that_a_node_reads() {
     let dir = tempfile::tempdir().expect("a directory");
-    let output = done(Command::new(root().join("packaging/deb")).arg(binary()).arg(dir.path()));
-    let package = String::from_utf8(output.stdout).expect("a path");
+    let package = says(Command::new(root().join("packaging/deb")).arg(binary()).arg(dir.path()));
     let here = dir.path().join("root");
-    done(Command::new("dpkg-deb").arg("--extract").arg(package.trim()).arg(&here));
-    let version = done(Command::new("dpkg-deb").args(["--field", package.trim(), "Version"]));
-    assert_eq!(quorate(&["--version"]).stdout, [&b"quorate "[..], &version.stdout].concat());
-    done(Command::new(here.join("usr/bin/quorate-lab")).arg("--version"));
+    says(Command::new("dpkg-deb").arg("--extract").arg(&package).arg(&here));
+    let version = says(Command::new("dpkg-deb").args(["--field", &package, "Version"]));
+    assert_eq!(quorate(&["--version"]).stdout, format!("quorate {version}\n").into_bytes());
+    says(Command::new(here.join("usr/bin/quorate-lab")).arg("--version"));
     let unit = std::fs::read_to_string(here.join("usr/lib/systemd/system/quorate.service"));
     let unit = unit.expect("the package has a service");
     for line in ["User=quorate", "Restart=on-failure", "StateDirectory=quorate"] {
@@ -97,9 +77,9 @@ fn the_debian_package_holds_a_service_and_settings_that_a_node_reads() {
         .args(arguments)
         .args(["--keystore-cost", "4", "--output", "json", "--exit-with-parent", "--config"])
         .args([&settings, Path::new("--data-dir"), &data, Path::new("--password-file"), &password])
-        .stdin(std::process::Stdio::piped())
-        .stdout(std::process::Stdio::piped())
-        .stderr(std::process::Stdio::null())
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
         .spawn()
         .expect("the node starts");
     let mut line = String::new();
@@ -137,100 +117,92 @@ fn the_debian_package_takes_over_a_user_or_group_that_exists() {
         command
             .args(["--mount", "sh", "-ec", &script])
             .arg(root().join("packaging/debian/postinst"));
-        assert!(
-            done(command.current_dir(dir.path())).stdout.ends_with(b"quorate:quorate\n"),
-            "{before}"
-        );
+        assert!(says(command.current_dir(dir.path())).ends_with("quorate:quorate"), "{before}");
     }
 }
 
-async fn two_nodes() -> (Cluster, String, String) {
-    let mut cluster = network();
-    cluster.start(1, 1).await.expect("the network starts");
-    let api = |name: &str| cluster.node(name).info().api.clone();
+async fn two_nodes() -> (Net, String, String) {
+    let cluster = bootstrapped(1, 1).await;
+    let api = |name: &str| cluster.url(name);
     let (alice, bob) = (api("p1"), api("u1"));
     (cluster, alice, bob)
 }
 
-#[test]
-fn the_tour_works_in_a_hurry_and_with_short_ids() {
-    run(async {
-        let (mut cluster, alice, bob) = two_nodes().await;
-        let created = at(&alice, &["group", "create", "--name", "tour"]);
-        let id = text(&created, "group_id");
-        let group = &id[..8];
-        at(&bob, &["group", "join", text(&created, "seed")]);
-        let posted =
-            at(&bob, &["trx", "post", group, r#"{"n": 12345678901234567890123}"#, "--wait"]);
-        let trx = &text(&posted, "trx_id")[..8];
-        for arguments in [&["trx", "get", group, trx][..], &["trx", "list", group]] {
-            let shown = quorate(&[arguments, &["--api", &alice, "--output", "json"]].concat());
-            let shown = String::from_utf8(shown.stdout).expect("text");
-            assert!(shown.contains(r#""Content":{"n": 12345678901234567890123}"#), "{shown}");
-        }
+#[tokio::test]
+async fn the_tour_works_in_a_hurry_and_with_short_ids() {
+    let (mut cluster, alice, bob) = two_nodes().await;
+    let created = at(&alice, &["group", "create", "--name", "tour"]);
+    let id = text(&created, "group_id");
+    let group = &id[..8];
+    at(&bob, &["group", "join", text(&created, "seed")]);
+    let posted = at(&bob, &["trx", "post", group, r#"{"n": 12345678901234567890123}"#, "--wait"]);
+    let trx = &text(&posted, "trx_id")[..8];
+    for arguments in [&["trx", "get", group, trx][..], &["trx", "list", group]] {
+        let shown = quorate(&[arguments, &["--api", &alice, "--output", "json"]].concat());
+        let shown = String::from_utf8(shown.stdout).expect("text");
+        assert!(shown.contains(r#""Content":{"n": 12345678901234567890123}"#), "{shown}");
+    }
 
-        let announced = at(&bob, &["announce", group, "--as", "producer", "--wait"]);
-        let new = text(&announced, "sign_pubkey");
-        let owner = at(&alice, &["group", "list"]);
-        let owner = text(&owner["groups"][0], "user_pubkey");
-        let change = ["consensus", "change", group, "--agreement-tick", "2000", "--wait"];
-        at(&alice, &[&change[..], &["--add", &new[..12], "--epoch-tick", "700"]].concat());
-        let shown = || {
-            let now = at(&alice, &["consensus", "show", group]);
-            let keys = now["producers"].as_array().expect("a list").iter();
-            let keys: Vec<Value> = keys.map(|p| p["ProducerPubkey"].clone()).collect();
-            (keys, now["trx_epoch_interval"].clone(), now["protocol"].clone())
-        };
-        let both = vec![json!(owner), json!(new)];
-        assert_eq!(shown(), (both.clone(), json!(700), json!("poa")));
-        at(&alice, &[&change[..], &["--protocol", "bft"]].concat());
-        assert_eq!(shown(), (both, json!(700), json!("bft")), "the rest stays as it was");
-        let nothing = quorate(&["consensus", "change", group, "--api", &alice]);
-        assert_eq!(nothing.status.code(), Some(2));
-        cluster.stop().await.expect("every node stops well");
-    });
+    let announced = at(&bob, &["announce", group, "--as", "producer", "--wait"]);
+    let new = text(&announced, "sign_pubkey");
+    let owner = at(&alice, &["group", "list"]);
+    let owner = text(&owner["groups"][0], "user_pubkey");
+    let change = ["consensus", "change", group, "--agreement-tick", "2000", "--wait"];
+    at(&alice, &[&change[..], &["--add", &new[..12], "--epoch-tick", "700"]].concat());
+    let shown = || {
+        let now = at(&alice, &["consensus", "show", group]);
+        let keys = now["producers"].as_array().expect("a list").iter();
+        let keys: Vec<Value> = keys.map(|p| p["ProducerPubkey"].clone()).collect();
+        (keys, now["trx_epoch_interval"].clone(), now["protocol"].clone())
+    };
+    let both = vec![json!(owner), json!(new)];
+    assert_eq!(shown(), (both.clone(), json!(700), json!("poa")));
+    at(&alice, &[&change[..], &["--protocol", "bft"]].concat());
+    assert_eq!(shown(), (both, json!(700), json!("bft")), "the rest stays as it was");
+    let nothing = quorate(&["consensus", "change", group, "--api", &alice]);
+    assert_eq!(nothing.status.code(), Some(2));
+    cluster.stop().await;
 }
 
-#[test]
-fn text_of_others_and_of_editors_does_no_harm() {
-    run(async {
-        let (mut cluster, alice, _) = two_nodes().await;
-        let created = at(&alice, &["group", "create", "--name", "a\u{1b}[2J\u{9b}m\nb"]);
-        let id = text(&created, "group_id");
-        let human = quorate(&["group", "list", "--api", &alice]).stdout;
-        let json = quorate(&["group", "list", "--api", &alice, "--output", "json"]).stdout;
-        for shown in [human, json] {
-            let shown = String::from_utf8(shown).expect("text");
-            let obeyed = |c: char| c.is_control() && c != '\n';
-            assert!(!shown.contains(obeyed) && shown.contains("[2J"), "{shown:?}");
-        }
+#[tokio::test]
+async fn text_of_others_and_of_editors_does_no_harm() {
+    let (mut cluster, alice, _) = two_nodes().await;
+    let created = at(&alice, &["group", "create", "--name", "a\u{1b}[2J\u{9b}m\nb"]);
+    let id = text(&created, "group_id");
+    let human = quorate(&["group", "list", "--api", &alice]).stdout;
+    let json = quorate(&["group", "list", "--api", &alice, "--output", "json"]).stdout;
+    for shown in [human, json] {
+        let shown = String::from_utf8(shown).expect("text");
+        let obeyed = |c: char| c.is_control() && c != '\n';
+        assert!(!shown.contains(obeyed) && shown.contains("[2J"), "{shown:?}");
+    }
 
-        let client = reqwest::Client::new();
-        let post = async |path: &str, body: &[u8]| {
-            let request = client.post(format!("{alice}{path}")).body(body.to_vec());
-            let answer = request.send().await.expect("the node answers");
-            (answer.status().as_u16(), answer.text().await.expect("text"))
-        };
-        let content = format!("/api/v1/group/{id}/content");
-        let marked = "\u{feff}{\r\n\"data\": {\"a\": 1}\r\n}\r\n\r\n";
-        let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        for body in [marked.as_bytes(), &utf16] {
-            let (status, answer) = post(&content, body).await;
-            assert_eq!(status, 200, "{answer}");
-        }
-        let (status, answer) = post(&content, b"{\"data\":\n{\"a\": \"\xfc\"}}").await;
-        assert!(status == 400 && answer.contains("line 2 is not UTF-8"), "{answer}");
-
-        at(&alice, &["group", "create", "--name", "keys", "--consensus", "cft"]);
-        let batch = "\u{feff}{\"ops\": [{\"op\": \"put\", \"map\": \"m\", \"key\": \"k\", \"value\": \"v\"},
-            {\"op\": \"put\", \"map\": \"m\", \"key\": \"l\", \"value\": \"v\"}]}";
-        let (status, answer) = post("/app/batch?wait=committed", batch.as_bytes()).await;
+    let client = reqwest::Client::new();
+    let post = async |path: &str, body: &[u8]| {
+        let request = client.post(format!("{alice}{path}")).body(body.to_vec());
+        let answer = request.send().await.expect("the node answers");
+        (answer.status().as_u16(), answer.text().await.expect("text"))
+    };
+    let content = format!("/api/v1/group/{id}/content");
+    let marked = "\u{feff}{\r\n\"data\": {\"a\": 1}\r\n}\r\n\r\n";
+    let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for body in [marked.as_bytes(), &utf16] {
+        let (status, answer) = post(&content, body).await;
         assert_eq!(status, 200, "{answer}");
-        // Shells drop zero bytes: where a listing continues must not hold any.
-        let page = client.get(format!("{alice}/app/kv/m?limit=1&encoding=utf8"));
-        let page = page.send().await.expect("an answer").bytes().await.expect("a body");
-        let page: Value = serde_json::from_slice(&page).expect("JSON");
-        assert!(!text(&page, "next").contains(char::is_control), "{page}");
-        cluster.stop().await.expect("every node stops well");
-    });
+    }
+    let (status, answer) = post(&content, b"{\"data\":\n{\"a\": \"\xfc\"}}").await;
+    assert!(status == 400 && answer.contains("line 2 is not UTF-8"), "{answer}");
+
+    at(&alice, &["group", "create", "--name", "keys", "--consensus", "cft"]);
+    let batch =
+        "\u{feff}{\"ops\": [{\"op\": \"put\", \"map\": \"m\", \"key\": \"k\", \"value\": \"v\"},
+        {\"op\": \"put\", \"map\": \"m\", \"key\": \"l\", \"value\": \"v\"}]}";
+    let (status, answer) = post("/app/batch?wait=committed", batch.as_bytes()).await;
+    assert_eq!(status, 200, "{answer}");
+    // Shells drop zero bytes: where a listing continues must not hold any.
+    let page = client.get(format!("{alice}/app/kv/m?limit=1&encoding=utf8"));
+    let page = page.send().await.expect("an answer").bytes().await.expect("a body");
+    let page: Value = serde_json::from_slice(&page).expect("JSON");
+    assert!(!text(&page, "next").contains(char::is_control), "{page}");
+    cluster.stop().await;
 }

@@ -1,59 +1,40 @@
 //! Groups under load: batch signatures, blocks for followers, and all producers killed at once.
 
-use std::time::Duration;
-
 use futures::future::try_join_all;
-use quorate_cli::cluster::Group;
-use quorate_tests::{json_of, network, quorate, run};
-use serde_json::{Value, json};
+use quorate_tests::prelude::*;
 
-#[test]
-fn only_a_node_with_the_setting_signs_posts_together() {
-    run(async {
-        let mut cluster = network();
-        cluster.start(1, 0).await.expect("the network starts");
-        cluster.set_settings(&[("ledger.batch_signatures", "true")]);
-        cluster.spawn("u1", quorate_cli::cluster::Role::User).expect("u1 starts");
-        cluster.ready().await.expect("u1 is ready");
-        let mut group = Group::create_of("poa", cluster.node("p1"), "load").await.expect("a group");
-        group.join(cluster.node("u1")).await.expect("u1 joins");
-        let (follower, receipt) = (&group.member("u1").api, cluster.dir().join("receipt.json"));
-        let receipt = receipt.to_str().expect("UTF-8");
-        let path = format!("/api/v1/group/{}/content", group.id);
-        let post = json!({ "data": { "text": "x".repeat(1000) } });
-        for (name, batches) in [("p1", false), ("u1", true)] {
-            let posts = (0..100).map(|_| group.member(name).api.post::<Value>(&path, &post));
-            let answers = try_join_all(posts).await.expect("accepted");
-            let id = |answer: &Value| answer["trx_id"].as_str().expect("an id").to_owned();
-            let ids: Vec<String> = answers.iter().map(id).collect();
-            group.packaged(follower, &ids, Duration::from_secs(120)).await.expect("ordered");
-            let mut batched = None;
-            for id in &ids {
-                let trx = follower.trx(&group.id, id).await.expect("an answer").expect("the trx");
-                batched = batched.or(trx.trx.is_batched().then_some(id));
-            }
-            assert_eq!(batched.is_some(), batches, "{name}");
-            let id = batched.unwrap_or(&ids[0]);
-            let _ = quorate(&[
-                "trx",
-                "get",
-                &group.id,
-                id,
-                "--receipt",
-                receipt,
-                "--api",
-                follower.url(),
-            ]);
-            let verified = quorate(&["verify", "receipt", receipt, "--seed", &group.seed]);
-            assert!(verified.status.success(), "{verified:?}");
+#[tokio::test]
+async fn only_a_node_with_the_setting_signs_posts_together() {
+    let mut cluster = bootstrapped(1, 0).await;
+    cluster.set_settings(&[("ledger.batch_signatures", "true")]);
+    cluster.add("u1", Role::User).await;
+    let group = cluster.group("poa", "load", &["p1", "u1"]).await;
+    let (follower, receipt) = (&group.member("u1").api, cluster.dir().join("receipt.json"));
+    let receipt = receipt.to_str().expect("UTF-8");
+    let path = format!("/api/v1/group/{}/content", group.id);
+    let post = json!({ "data": { "text": "x".repeat(1000) } });
+    for (name, batches) in [("p1", false), ("u1", true)] {
+        let posts = (0..100).map(|_| group.member(name).api.post::<Value>(&path, &post));
+        let answers = try_join_all(posts).await.expect("accepted");
+        let id = |answer: &Value| answer["trx_id"].as_str().expect("an id").to_owned();
+        let ids: Vec<String> = answers.iter().map(id).collect();
+        group.packaged(follower, &ids, Duration::from_secs(120)).await.expect("ordered");
+        let mut batched = None;
+        for id in &ids {
+            let trx = follower.trx(&group.id, id).await.expect("an answer").expect("the trx");
+            batched = batched.or(trx.trx.is_batched().then_some(id));
         }
-    });
+        assert_eq!(batched.is_some(), batches, "{name}");
+        let id = batched.unwrap_or(&ids[0]);
+        shown(follower, &format!("trx get {} {id} --receipt {receipt}", group.id));
+        quorate(&["verify", "receipt", receipt, "--seed", &group.seed]).succeeded();
+    }
 }
 
 #[test]
 fn no_acknowledged_post_is_lost_when_all_producers_are_killed() {
     let line = "bench load --protocol bft --nodes-sign --kill-all --seconds 1 --rate 40 --size 8000 --output json";
-    let figures = json_of(&quorate(&line.split(' ').collect::<Vec<_>>()));
+    let figures = json_of(&quorate(&words(line)));
     assert!(figures["all_killed"]["acknowledged"].as_u64() > Some(0), "{figures}");
     assert_eq!([&figures["missing"], &figures["all_killed"]["lost"]], [0, 0], "{figures}");
 }

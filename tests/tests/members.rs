@@ -1,24 +1,17 @@
 //! Real `cft` groups with members that die: a leader right after it has reported a change, and a joiner
 //! that never comes back. Also a data directory that is an old copy.
 
-use std::path::Path;
-use std::time::Duration;
-
-use quorate_cli::cluster::{CftGroup, Cluster, Role};
-use quorate_cli::wait::{Polled, until};
 use quorate_client::answers::kv::TxStatus;
 use quorate_client::calls::kv::{Consistency, WriteOptions};
-use quorate_tests::{json_of, network, quorate, run};
-use serde_json::{Value, json};
+use quorate_tests::prelude::*;
 
-const LIMIT: Duration = Duration::from_secs(60);
+use crate::peers::warns_of;
+
 const MAP: &str = "public:test";
 
 /// A service of the first node, which these nodes have asked to join.
-async fn asked_by(joiners: &[&str]) -> (Cluster, CftGroup) {
-    let mut cluster = network();
-    cluster.set_settings(&[("service.election_timeout", "1000ms")]);
-    cluster.start_peers(1).await.expect("a node starts");
+async fn asked_by(joiners: &[&str]) -> (Net, CftGroup) {
+    let mut cluster = peers_with(1, &[("service.election_timeout", "1000ms")]).await;
     for name in joiners {
         cluster.spawn(name, Role::Producer).expect("a node starts");
     }
@@ -31,10 +24,8 @@ async fn asked_by(joiners: &[&str]) -> (Cluster, CftGroup) {
 }
 
 /// Runs `quorate member`, asking the first node.
-fn member(cluster: &Cluster, group: &CftGroup, arguments: &[&str]) -> (bool, Value) {
-    let api = cluster.node("p1").info().api.clone();
-    let place = ["--group", group.id.as_str(), "--api", api.as_str(), "--output", "json"];
-    let output = quorate(&[&["member"], arguments, &place[..]].concat());
+fn member(cluster: &Net, group: &CftGroup, arguments: &[&str]) -> (bool, Value) {
+    let output = cluster.try_at("p1", &[&["member"], arguments, &["--group", &group.id]].concat());
     (output.status.success(), json_of(&output))
 }
 
@@ -46,161 +37,122 @@ async fn write(group: &CftGroup, key: &str) {
 }
 
 /// A change is reported as done only when the new members can elect a leader without the old ones.
-#[test]
-fn a_group_that_has_grown_outlives_its_first_node_at_once() {
-    run(async {
-        let (mut cluster, mut group) = asked_by(&["p2", "p3"]).await;
-        write(&group, "before").await;
-        let (ok, added) = member(&cluster, &group, &["add", "--yes"]);
-        cluster.node_mut("p1").kill();
-        assert!(ok, "{added}");
-        group.forget("p1");
-        write(&group, "after").await;
-    });
+#[tokio::test]
+async fn a_group_that_has_grown_outlives_its_first_node_at_once() {
+    let (mut cluster, mut group) = asked_by(&["p2", "p3"]).await;
+    write(&group, "before").await;
+    let (ok, added) = member(&cluster, &group, &["add", "--yes"]);
+    cluster.kill("p1");
+    assert!(ok, "{added}");
+    group.forget("p1");
+    write(&group, "after").await;
 }
 
-#[test]
-fn a_replaced_node_is_no_warning_and_its_change_is_over() {
-    run(async {
-        let (mut cluster, group) = asked_by(&["p2", "p3", "p4"]).await;
-        let [second, old, new] = ["p2", "p3", "p4"].map(|name| group.node(name).node_id.as_str());
-        assert!(member(&cluster, &group, &["add", second, old, "--yes"]).0);
-        let api = cluster.node("p1").api();
-        let warns_of = async |count: usize| {
-            let counted = until("the number of warnings", LIMIT, || async {
-                let node = api.node().await.expect("it answers").json;
-                match node["unreachable"].as_array() {
-                    Some(missing) if missing.len() == count => Polled::Done(()),
-                    other => Polled::NotYet(format!("{other:?}")),
-                }
-            });
-            counted.await.expect("the warnings follow the members");
-        };
-        cluster.node_mut("p3").kill();
-        warns_of(1).await;
-        let (ok, replaced) = member(&cluster, &group, &["replace", old, new, "--yes"]);
-        assert!(ok && replaced["change"]["state"] == "Committed", "{replaced}");
-        warns_of(0).await;
-    });
+#[tokio::test]
+async fn a_replaced_node_is_no_warning_and_its_change_is_over() {
+    let (mut cluster, group) = asked_by(&["p2", "p3", "p4"]).await;
+    let [second, old, new] = ["p2", "p3", "p4"].map(|name| group.node(name).node_id.as_str());
+    assert!(member(&cluster, &group, &["add", second, old, "--yes"]).0);
+    cluster.kill("p3");
+    warns_of(&cluster, 1).await;
+    let (ok, replaced) = member(&cluster, &group, &["replace", old, new, "--yes"]);
+    assert!(ok && replaced["change"]["state"] == "Committed", "{replaced}");
+    warns_of(&cluster, 0).await;
 }
 
-#[test]
-fn a_joiner_that_died_keeps_nobody_out() {
-    run(async {
-        let (mut cluster, group) = asked_by(&["p2", "p3"]).await;
-        let dead = group.node("p2").node_id.clone();
-        cluster.node_mut("p2").kill();
-        // An `add` that names no node adds the waiting nodes that answer.
-        let (ok, added) = member(&cluster, &group, &["add", "--yes"]);
-        assert!(ok, "{added}");
-        let status = |members: &Value, id: &str| {
-            let mut nodes = members["nodes"].as_array().into_iter().flatten();
-            nodes.find(|node| node["node_id"] == id).map(|node| node["status"].clone())
-        };
-        let (_, members) = member(&cluster, &group, &["list"]);
-        assert_eq!(
-            status(&members, &group.node("p3").node_id),
-            Some("Trusted".into()),
-            "{members}"
-        );
-        assert_eq!(status(&members, &dead), Some("Pending".into()), "{members}");
-        assert_eq!(members["change"]["add"], json!([group.node("p3").node_id]), "{members}");
-        let (ok, unknown) = member(&cluster, &group, &["plan", "--remove", "0123456789"]);
-        let hint = unknown["error"]["hint"].as_str().unwrap_or_default();
-        assert!(!ok && hint.contains(&dead[..12]), "{unknown}");
-        // The list shows how long the dead node has been silent, and the change does not wait for it.
-        until("the dead node shown as silent", LIMIT, || async {
-            let members = group.node("p1").service.members().await.expect("members");
-            let node = members.nodes.iter().find(|node| node.node_id == dead).expect("it asked");
-            match node.silent_seconds() {
-                Some(_) => Polled::Done(()),
-                None => Polled::NotYet(format!("silent for {:?} ms", node.silent_ms)),
-            }
-        })
-        .await
-        .expect("its silence is noticed");
-        let (ok, refused) = member(&cluster, &group, &["add", "--yes"]);
-        assert!(!ok && refused.to_string().contains("do not answer any more"), "{refused}");
-        // The operator can refuse the dead node.
-        let (ok, removed) = member(&cluster, &group, &["remove", &dead, "--yes"]);
-        assert!(ok, "{removed}");
-        let (_, members) = member(&cluster, &group, &["list"]);
-        assert_eq!(status(&members, &dead), None, "{members}");
-    });
+#[tokio::test]
+async fn a_joiner_that_died_keeps_nobody_out() {
+    let (mut cluster, group) = asked_by(&["p2", "p3"]).await;
+    let dead = group.node("p2").node_id.clone();
+    cluster.kill("p2");
+    // An `add` that names no node adds the waiting nodes that answer.
+    let (ok, added) = member(&cluster, &group, &["add", "--yes"]);
+    assert!(ok, "{added}");
+    let status = |members: &Value, id: &str| {
+        let mut nodes = members["nodes"].as_array().into_iter().flatten();
+        nodes.find(|node| node["node_id"] == id).map(|node| node["status"].clone())
+    };
+    let (_, members) = member(&cluster, &group, &["list"]);
+    assert_eq!(status(&members, &group.node("p3").node_id), Some("Trusted".into()), "{members}");
+    assert_eq!(status(&members, &dead), Some("Pending".into()), "{members}");
+    assert_eq!(members["change"]["add"], json!([group.node("p3").node_id]), "{members}");
+    let (ok, unknown) = member(&cluster, &group, &["plan", "--remove", "0123456789"]);
+    let hint = unknown["error"]["hint"].as_str().unwrap_or_default();
+    assert!(!ok && hint.contains(&dead[..12]), "{unknown}");
+    // The list shows how long the dead node has been silent, and the change does not wait for it.
+    wait("the dead node shown as silent", || async {
+        let members = group.node("p1").service.members().await.expect("members");
+        let node = members.nodes.iter().find(|node| node.node_id == dead).expect("it asked");
+        match node.silent_seconds() {
+            Some(_) => Polled::Done(()),
+            None => Polled::NotYet(format!("silent for {:?} ms", node.silent_ms)),
+        }
+    })
+    .await;
+    let (ok, refused) = member(&cluster, &group, &["add", "--yes"]);
+    assert!(!ok && refused.to_string().contains("do not answer any more"), "{refused}");
+    // The operator can refuse the dead node.
+    let (ok, removed) = member(&cluster, &group, &["remove", &dead, "--yes"]);
+    assert!(ok, "{removed}");
+    let (_, members) = member(&cluster, &group, &["list"]);
+    assert_eq!(status(&members, &dead), None, "{members}");
 }
 
 fn copy(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).expect("a directory");
-    for entry in std::fs::read_dir(from).expect("a directory") {
-        let entry = entry.expect("an entry");
-        let target = to.join(entry.file_name());
-        if entry.file_type().expect("a type").is_dir() {
-            copy(&entry.path(), &target);
-        } else {
-            std::fs::copy(entry.path(), target).expect("a copy");
-        }
-    }
+    says(Command::new("cp").arg("-aT").args([from, to]));
 }
 
-#[test]
-fn a_data_directory_that_is_older_than_its_archive_writes_no_second_history() {
-    run(async {
-        let mut cluster = network();
-        let archive = cluster.dir().join("archive");
-        std::fs::create_dir_all(&archive).expect("a directory");
-        let path = archive.to_str().expect("a path").to_owned();
-        cluster.set_settings(&[
-            ("service.ledger.chunk_size", "1KB"),
-            ("service.ledger.read_only_directories", &path),
-        ]);
-        cluster.start_peers(1).await.expect("a node starts");
-        let group = CftGroup::create(cluster.node("p1"), "copies").await;
-        let mut group = group.expect("a service");
-        write(&group, "early").await;
-        let node = cluster.node_mut("p1");
-        node.stop().await.expect("it stops");
-        let (data, old) = (node.dir().to_owned(), node.dir().with_extension("old"));
-        copy(&data, &old);
-        node.start().expect("it starts");
-        node.ready().await.expect("it is ready");
-        for n in 0..5 {
-            write(&group, &format!("late-{n}")).await;
-        }
-        let node = cluster.node_mut("p1");
-        node.stop().await.expect("it stops");
-        let ledger = data.join("groups").join(&group.id).join("ledger");
-        let copies = archive.join(&group.id);
-        copy(&ledger, &copies);
-        std::fs::remove_dir_all(&data).expect("it is gone");
-        copy(&old, &data);
-        // The node recognises the old copy, and says what to do.
-        node.start().expect("it starts");
-        node.ready().await.expect("it is ready, for its other groups");
-        let groups = node.api().groups().await.expect("a list");
-        let reason = &groups.unopened.first().expect("it writes no second history").reason;
-        assert!(reason.contains("old copy") && reason.contains("quorate recover"), "{reason}");
-        node.stop().await.expect("it stops");
-        // A recovery restores all entries that the archive has.
-        let (password, config) = (cluster.dir().join("password"), cluster.dir().join("node.toml"));
-        std::fs::write(&password, cluster.password()).expect("a file");
-        let settings = format!("[service.ledger]\nread_only_directories = [{path:?}]\n");
-        std::fs::write(&config, settings).expect("a file");
-        let [data, password, config] =
-            [&data, &password, &config].map(|path| path.to_str().expect("a path"));
-        let place = ["--data-dir", data, "--password-file", password, "--config", config];
-        let output = quorate(&[&["recover", "--yes", "--output", "json"], &place[..]].concat());
-        let recovered = json_of(&output);
-        assert!(output.status.success(), "{recovered}");
-        let id = recovered["node_id"].as_str().expect("an id");
-        id.clone_into(&mut group.nodes[0].node_id);
-        let node = cluster.node_mut("p1");
-        node.start().expect("it starts");
-        node.ready().await.expect("it is ready");
-        write(&group, "after").await;
-        let service = &group.node("p1").service;
-        for key in ["early", "late-0", "late-3"] {
-            let found = service.read(MAP, key, Consistency::Linearizable).await.expect("a read");
-            assert!(found.is_some(), "{key} is lost");
-        }
-    });
+#[tokio::test]
+async fn a_data_directory_that_is_older_than_its_archive_writes_no_second_history() {
+    let mut cluster = network();
+    let archive = cluster.dir().join("archive");
+    std::fs::create_dir_all(&archive).expect("a directory");
+    let path = archive.to_str().expect("a path").to_owned();
+    cluster.set_settings(&[
+        ("service.ledger.chunk_size", "1KB"),
+        ("service.ledger.read_only_directories", &path),
+    ]);
+    cluster.start_peers(1).await.expect("a node starts");
+    let group = CftGroup::create(cluster.node("p1"), "copies").await;
+    let mut group = group.expect("a service");
+    write(&group, "early").await;
+    cluster.stop_node("p1").await;
+    let (data, old) = (cluster.dir().join("p1"), cluster.dir().join("p1.old"));
+    copy(&data, &old);
+    cluster.restart("p1").await;
+    for n in 0..5 {
+        write(&group, &format!("late-{n}")).await;
+    }
+    cluster.stop_node("p1").await;
+    let ledger = data.join("groups").join(&group.id).join("ledger");
+    let copies = archive.join(&group.id);
+    copy(&ledger, &copies);
+    std::fs::remove_dir_all(&data).expect("it is gone");
+    copy(&old, &data);
+    // The node recognises the old copy, and says what to do.
+    cluster.restart("p1").await;
+    let groups = cluster.api("p1").groups().await.expect("a list");
+    let reason = &groups.unopened.first().expect("it writes no second history").reason;
+    assert!(reason.contains("old copy") && reason.contains("quorate recover"), "{reason}");
+    cluster.stop_node("p1").await;
+    // A recovery restores all entries that the archive has.
+    let (password, config) = (cluster.dir().join("password"), cluster.dir().join("node.toml"));
+    std::fs::write(&password, cluster.password()).expect("a file");
+    let settings = format!("[service.ledger]\nread_only_directories = [{path:?}]\n");
+    std::fs::write(&config, settings).expect("a file");
+    let [data, password, config] =
+        [&data, &password, &config].map(|path| path.to_str().expect("a path"));
+    let place = ["--data-dir", data, "--password-file", password, "--config", config];
+    let output = quorate(&[&["recover", "--yes", "--output", "json"], &place[..]].concat());
+    let recovered = json_of(&output);
+    assert!(output.status.success(), "{recovered}");
+    let id = recovered["node_id"].as_str().expect("an id");
+    id.clone_into(&mut group.nodes[0].node_id);
+    cluster.restart("p1").await;
+    write(&group, "after").await;
+    let service = &group.node("p1").service;
+    for key in ["early", "late-0", "late-3"] {
+        let found = service.read(MAP, key, Consistency::Linearizable).await.expect("a read");
+        assert!(found.is_some(), "{key} is lost");
+    }
 }

@@ -8,18 +8,15 @@
 mod lab;
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use quorate_cli::cluster::{CftGroup, Group, GroupNode, PostResults, Poster, Role, note};
-use quorate_cli::wait::{look, until};
+use quorate_cli::cluster::{GroupNode, PostResults, Poster};
+use quorate_tests::prelude::*;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::signed::{Writer, has_all};
 use lab::Lab;
 
-/// A step that takes longer than this has failed.
-const LIMIT: Duration = Duration::from_secs(120);
 /// Time between two posts of the background load.
 const POSTS: Duration = Duration::from_millis(50);
 
@@ -127,16 +124,10 @@ async fn form(lab: &Lab, producers: &[&str]) -> Group {
 async fn ordered_everywhere(group: Group, member: GroupNode) -> String {
     let post = note(&format!("{} is back", member.name));
     let what = format!("{} taking a post", member.name);
-    let trx = until(&what, LIMIT, || async {
-        look(member.api.post_content(&group.id, &post).await.map(Some))
-    })
-    .await
-    .expect("every node takes posts");
-    for other in &group.members {
-        let trx = std::slice::from_ref(&trx);
-        let found = group.packaged(&other.api, trx, LIMIT).await;
-        found.unwrap_or_else(|e| panic!("from {} to {}: {e}", member.name, other.name));
-    }
+    let trx =
+        wait(&what, || async { look(member.api.post_content(&group.id, &post).await.map(Some)) })
+            .await;
+    everywhere(&group, &[trx]).await;
     format!("{} in the group of {}", member.name, group.owner().name)
 }
 
@@ -296,12 +287,11 @@ fn nothing_is_lost_under_load_on_many_nodes() {
         // Producers that have ordered the whole load make no block without a further post. If the node
         // refuses this one, others are still waiting for a block.
         let _ = owner.post_content(&group.id, &note("after the load")).await;
-        until("another block", LIMIT, || async {
+        wait("another block", || async {
             let now = owner.consensus(&group.id).await;
             look(now.map(|now| (now.curr_block_id > before).then_some(())))
         })
-        .await
-        .expect("the group orders");
+        .await;
         let again = begin.elapsed();
         all_there(&group, &all.trxs).await;
         lab.stop().await;
@@ -395,12 +385,10 @@ fn a_missing_member_that_listened_on_all_interfaces_is_shown_at_its_machines_add
         }
         let group = form(&lab, &["p1", "p2"]).await;
         lab.kill(&["p2"]);
-        let missing = until("an address of the missing member", LIMIT, || async {
-            let status = group.owner().api.own(&group.id, "status").await;
-            let member = status.map(|status| status["waiting_for"]["members"][0].clone());
-            look(member.map(|member| member["address"].is_string().then_some(member)))
-        });
-        let missing = missing.await.expect("the group stands still");
+        let member = |status: &Value| status["waiting_for"]["members"][0].clone();
+        let is_named = |status: &Value| member(status)["address"].is_string();
+        let status = status_when(&group.owner().api, &group.id, "an address", is_named).await;
+        let missing = member(&status);
         assert!(missing["address"].to_string().contains("/ip4/10.77.0.2/"), "{missing}");
         assert_eq!(missing["reason_code"], "refused");
         lab.stop().await;

@@ -4,37 +4,27 @@ use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
 use std::os::fd::OwnedFd;
-use std::path::Path;
-use std::process::{Child, ChildStderr, Command, Output, Stdio};
-use std::time::Duration;
+use std::process::ChildStderr;
 
-use quorate_cli::cluster::{Group, Ready, Role, note};
-use quorate_cli::wait::{Polled, until};
-use quorate_client::Api;
-use quorate_tests::{binary, json_of, network, quorate, run};
+use quorate_cli::cluster::Ready;
+use quorate_tests::prelude::*;
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, tcgetattr};
 
-const LIMIT: Duration = Duration::from_secs(60);
 const PASSWORD: &str = "test";
 
-/// The program with nothing of the caller's settings, and a keystore that is quick to open.
-fn program(arguments: &[&str]) -> Command {
-    let mut command = Command::new(binary());
-    for (name, _) in std::env::vars_os() {
-        if name.to_str().is_some_and(|n| n.starts_with("QUORATE_")) {
-            command.env_remove(name);
-        }
-    }
-    command.env("QUORATE_KEYSTORE_WORK_FACTOR", "4").args(arguments);
+/// The program with a keystore that is quick to open.
+fn quick(arguments: &[&str]) -> Command {
+    let mut command = program(arguments);
+    command.env("QUORATE_KEYSTORE_WORK_FACTOR", "4");
     command
 }
 
 /// A node with free ports that ends with this process.
 fn node(data: &Path, flags: &[&str]) -> Command {
-    let mut command = program(&["node", "run", "--output", "json", "--exit-with-parent"]);
+    let mut command = quick(&["node", "run", "--output", "json", "--exit-with-parent"]);
     command.args(["--api-listen", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0"]);
     command.arg("--data-dir").arg(data).args(flags);
     command.env("QUORATE_KEYSTORE_PASSWORD", PASSWORD);
@@ -44,7 +34,7 @@ fn node(data: &Path, flags: &[&str]) -> Command {
 
 /// The error of a node that does not start because one of these ports of the loopback interface is taken.
 fn refused(data: &Path, api: u16, peers: u16) -> String {
-    let mut command = program(&["node", "run", "--output", "json", "--log", "off", "--data-dir"]);
+    let mut command = quick(&["node", "run", "--output", "json", "--log", "off", "--data-dir"]);
     command.arg(data).env("QUORATE_KEYSTORE_PASSWORD", PASSWORD);
     command.args(["--api-listen", &format!("127.0.0.1:{api}")]);
     command.args(["--listen", &format!("/ip4/127.0.0.1/tcp/{peers}")]);
@@ -54,7 +44,7 @@ fn refused(data: &Path, api: u16, peers: u16) -> String {
 }
 
 struct Node {
-    child: Child,
+    child: Process,
     api: Api,
     log: Option<ChildStderr>,
 }
@@ -71,50 +61,28 @@ impl Node {
             let _ = log.as_mut().map(|log| log.read_to_string(&mut said));
             panic!("no ready line ({error}): {line}{said}")
         });
-        Self { child, api: Api::new(&ready.api, None), log }
+        Self { child: Process(child), api: Api::new(&ready.api, None), log }
     }
 
     async fn works(&self) -> String {
         let made = self.api.create_group("operations", "quorate_dev", "poa", false).await;
         let group = made.expect("a group is made").group_id;
         let trx = self.api.post_content(&group, &note("hello")).await.expect("accepted");
-        until("a post in a block", LIMIT, || async {
-            match self.api.trx(&group, &trx).await {
-                Ok(Some(_)) => Polled::Done(()),
-                other => Polled::NotYet(format!("{other:?}")),
-            }
-        })
-        .await
-        .expect("ordered");
+        wait("a post in a block", || async { look(self.api.trx(&group, &trx).await) }).await;
         group
     }
 
     /// Stops it in order; whether its exit code was 0.
     async fn stop(mut self) -> bool {
-        drop(self.child.stdin.take());
-        let ended = until("the end of the node", LIMIT, || {
-            let look = match self.child.try_wait() {
-                Ok(Some(status)) => Polled::Done(status),
-                other => Polled::NotYet(format!("{other:?}")),
-            };
-            async move { look }
-        })
-        .await;
-        ended.expect("the node ends").success()
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        // An error means that it has ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        drop(self.child.0.stdin.take());
+        wait("the end of the node", || std::future::ready(look(self.child.0.try_wait())))
+            .await
+            .success()
     }
 }
 
 async fn lost_lines(api: &Api) -> u64 {
-    let metrics = reqwest::get(format!("{}/metrics", api.url())).await.expect("an answer");
-    let text = metrics.text().await.expect("text");
+    let (_, text) = get(api, "/metrics").await;
     let line = text.lines().find_map(|line| line.strip_prefix("quorate_log_lines_lost_total "));
     line.expect("the metric is there from the start").parse().expect("a number")
 }
@@ -134,103 +102,92 @@ fn ports_of_other_processes_are_refused_at_the_start() {
 }
 
 /// An error while logging must not end the thread that logs.
-#[test]
-fn a_node_outlives_the_reader_of_its_log() {
-    run(async {
-        let dir = tempfile::tempdir().expect("a directory");
-        let mut node = Node::start(node(dir.path(), &[]));
-        assert_eq!(lost_lines(&node.api).await, 0);
-        drop(node.log.take());
-        node.works().await;
-        assert!(lost_lines(&node.api).await > 0, "lines were lost, and counted");
-        assert!(node.stop().await, "an ordinary stop ends with code 0");
-    });
+#[tokio::test]
+async fn a_node_outlives_the_reader_of_its_log() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut node = Node::start(node(dir.path(), &[]));
+    assert_eq!(lost_lines(&node.api).await, 0);
+    drop(node.log.take());
+    node.works().await;
+    assert!(lost_lines(&node.api).await > 0, "lines were lost, and counted");
+    assert!(node.stop().await, "an ordinary stop ends with code 0");
 }
 
-#[test]
-fn a_node_outlives_the_disk_of_its_log() {
-    run(async {
-        let dir = tempfile::tempdir().expect("a directory");
-        let mut command = node(dir.path(), &[]);
-        command.stderr(File::options().write(true).open("/dev/full").expect("Linux has it"));
-        let node = Node::start(command);
-        node.works().await;
-        assert!(lost_lines(&node.api).await > 0);
-        assert!(node.stop().await);
-    });
+#[tokio::test]
+async fn a_node_outlives_the_disk_of_its_log() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut command = node(dir.path(), &[]);
+    command.stderr(File::options().write(true).open("/dev/full").expect("Linux has it"));
+    let node = Node::start(command);
+    node.works().await;
+    assert!(lost_lines(&node.api).await > 0);
+    assert!(node.stop().await);
 }
 
-#[test]
-fn a_reader_that_stands_still_does_not_hold_a_node_up() {
-    run(async {
-        let dir = tempfile::tempdir().expect("a directory");
-        let mut node = Node::start(node(dir.path(), &["--log", "trace"]));
-        let mut log = node.log.take().expect("a pipe");
-        until("a full pipe and a full queue", LIMIT, || async {
-            // Each group waits for an epoch, so several at once fill the log sooner.
-            futures::future::join_all((0..8).map(|_| node.works())).await;
-            match lost_lines(&node.api).await {
-                0 => Polled::NotYet("no line is lost".to_owned()),
-                lost => Polled::Done(lost),
-            }
-        })
-        .await
-        .expect("the node works until lines are lost");
-        // The log's reader reads again.
-        let reader = std::thread::spawn(move || {
-            let mut text = String::new();
-            log.read_to_string(&mut text).expect("whole lines of text");
-            text
-        });
-        node.works().await;
-        assert!(node.stop().await);
-        let text = reader.join().expect("the log is read");
-        assert!(text.contains("lines were lost"), "the log says so itself");
-    });
-}
-
-#[test]
-fn levels_are_accepted_as_people_write_them_and_typing_errors_are_not() {
-    run(async {
-        let dir = tempfile::tempdir().expect("a directory");
-        for (level, speaks) in [("Information", true), ("WARNING", false)] {
-            let mut node = Node::start(node(dir.path(), &["--log", level]));
-            let mut log = node.log.take().expect("a pipe");
-            assert!(node.stop().await);
-            let mut text = String::new();
-            log.read_to_string(&mut text).expect("text");
-            assert_eq!(text.contains("node started"), speaks, "{level}: {text}");
+#[tokio::test]
+async fn a_reader_that_stands_still_does_not_hold_a_node_up() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut node = Node::start(node(dir.path(), &["--log", "trace"]));
+    let mut log = node.log.take().expect("a pipe");
+    wait("a full pipe and a full queue", || async {
+        // Each group waits for an epoch, so several at once fill the log sooner.
+        futures::future::join_all((0..8).map(|_| node.works())).await;
+        match lost_lines(&node.api).await {
+            0 => Polled::NotYet("no line is lost".to_owned()),
+            lost => Polled::Done(lost),
         }
-        let refused = node(dir.path(), &["--log", "wanr"]).output().expect("it ends");
-        assert_eq!(refused.status.code(), Some(2));
-        let error = json_of(&refused)["error"]["message"].to_string();
-        assert!(error.contains("`wanr` is no level; use error, warn"), "{error}");
+    })
+    .await;
+    // The log's reader reads again.
+    let reader = std::thread::spawn(move || {
+        let mut text = String::new();
+        log.read_to_string(&mut text).expect("whole lines of text");
+        text
     });
+    node.works().await;
+    assert!(node.stop().await);
+    let text = reader.join().expect("the log is read");
+    assert!(text.contains("lines were lost"), "the log says so itself");
+}
+
+#[tokio::test]
+async fn levels_are_accepted_as_people_write_them_and_typing_errors_are_not() {
+    let dir = tempfile::tempdir().expect("a directory");
+    for (level, speaks) in [("Information", true), ("WARNING", false)] {
+        let mut node = Node::start(node(dir.path(), &["--log", level]));
+        let mut log = node.log.take().expect("a pipe");
+        assert!(node.stop().await);
+        let mut text = String::new();
+        log.read_to_string(&mut text).expect("text");
+        assert_eq!(text.contains("node started"), speaks, "{level}: {text}");
+    }
+    let refused = node(dir.path(), &["--log", "wanr"]).output().expect("it ends");
+    assert_eq!(refused.status.code(), Some(2));
+    let error = json_of(&refused)["error"]["message"].to_string();
+    assert!(error.contains("`wanr` is no level; use error, warn"), "{error}");
 }
 
 fn check_keys(data: &Path, password: &Path) -> Output {
-    let mut command = program(&["keys", "check", "--output", "json", "--data-dir"]);
+    let mut command = quick(&["keys", "check", "--output", "json", "--data-dir"]);
     command.arg(data).arg("--password-file").arg(password).output().expect("it ends")
 }
 
-#[test]
-fn the_password_file_wins_and_is_read_as_text() {
-    run(async {
-        let dir = tempfile::tempdir().expect("a directory");
-        let (data, windows, plain) =
-            (dir.path().join("data"), dir.path().join("windows"), dir.path().join("plain"));
-        std::fs::write(&windows, "\u{feff}from the file\r\n").expect("written");
-        std::fs::write(&plain, "from the file").expect("written");
-        let flag = windows.display().to_string();
-        let node = Node::start(node(&data, &["--password-file", &flag]));
-        assert!(node.stop().await);
-        for file in [&windows, &plain] {
-            let checked = check_keys(&data, file);
-            assert_eq!(json_of(&checked)["ok"], true);
-        }
-        std::fs::write(&plain, PASSWORD).expect("written");
-        assert!(!check_keys(&data, &plain).status.success(), "the environment's is not used");
-    });
+#[tokio::test]
+async fn the_password_file_wins_and_is_read_as_text() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (data, windows, plain) =
+        (dir.path().join("data"), dir.path().join("windows"), dir.path().join("plain"));
+    std::fs::write(&windows, "\u{feff}from the file\r\n").expect("written");
+    std::fs::write(&plain, "from the file").expect("written");
+    let flag = windows.display().to_string();
+    let node = Node::start(node(&data, &["--password-file", &flag]));
+    assert!(node.stop().await);
+    for file in [&windows, &plain] {
+        let checked = check_keys(&data, file);
+        assert_eq!(json_of(&checked)["ok"], true);
+    }
+    std::fs::write(&plain, PASSWORD).expect("written");
+    assert!(!check_keys(&data, &plain).status.success(), "the environment's is not used");
 }
 
 /// A person at a terminal.
@@ -284,104 +241,89 @@ impl Terminal {
     }
 }
 
-#[test]
-fn on_a_terminal_a_node_asks_for_the_password() {
-    run(async {
-        let dir = tempfile::tempdir().expect("a directory");
-        let data = dir.path().join("data");
-        let questions: [&[(&str, &str)]; 2] = [
-            &[("new password", "one"), ("again", "two"), ("new password", "one"), ("again", "one")],
-            &[("password of the keystore", "one")],
-        ];
-        for questions in questions {
-            let (mut terminal, end) = Terminal::open();
-            let mut command = program(&["node", "run", "--output", "json", "--log", "off"]);
-            command.args(["--api-listen", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0"]);
-            command.arg("--data-dir").arg(&data);
-            command.stdin(end()).stderr(end()).stdout(Stdio::piped());
-            let mut child = command.spawn().expect("the node starts");
-            for (question, answer) in questions {
-                terminal.answer_unseen(question, answer);
-            }
-            let mut line = String::new();
-            let stdout = child.stdout.take().expect("a pipe");
-            BufReader::new(stdout).read_line(&mut line).expect("readable");
-            assert!(line.contains("peer_id"), "{line}");
-            child.kill().expect("it runs");
-            child.wait().expect("it has ended");
-        }
-        // So do commands that open the keystore themselves.
+#[tokio::test]
+async fn on_a_terminal_a_node_asks_for_the_password() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let data = dir.path().join("data");
+    let questions: [&[(&str, &str)]; 2] = [
+        &[("new password", "one"), ("again", "two"), ("new password", "one"), ("again", "one")],
+        &[("password of the keystore", "one")],
+    ];
+    for questions in questions {
         let (mut terminal, end) = Terminal::open();
-        let mut command = program(&["backup", "--data-dir"]);
-        command.arg(&data).arg(dir.path().join("node.backup")).stdin(end()).stderr(end());
-        let mut child = command.stdout(Stdio::null()).spawn().expect("it starts");
-        terminal.answer_unseen("password of the keystore", "one");
-        assert!(child.wait().expect("it ends").success());
-        let password = dir.path().join("password");
-        std::fs::write(&password, "one\n").expect("written");
-        assert!(check_keys(&data, &password).status.success());
-    });
+        let mut command = quick(&["node", "run", "--output", "json", "--log", "off"]);
+        command.args(["--api-listen", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0"]);
+        command.arg("--data-dir").arg(&data);
+        command.stdin(end()).stderr(end()).stdout(Stdio::piped());
+        let mut child = command.spawn().expect("the node starts");
+        for (question, answer) in questions {
+            terminal.answer_unseen(question, answer);
+        }
+        let mut line = String::new();
+        let stdout = child.stdout.take().expect("a pipe");
+        BufReader::new(stdout).read_line(&mut line).expect("readable");
+        assert!(line.contains("peer_id"), "{line}");
+        child.kill().expect("it runs");
+        child.wait().expect("it has ended");
+    }
+    // So do commands that open the keystore themselves.
+    let (mut terminal, end) = Terminal::open();
+    let mut command = quick(&["backup", "--data-dir"]);
+    command.arg(&data).arg(dir.path().join("node.backup")).stdin(end()).stderr(end());
+    let mut child = command.stdout(Stdio::null()).spawn().expect("it starts");
+    terminal.answer_unseen("password of the keystore", "one");
+    assert!(child.wait().expect("it ends").success());
+    let password = dir.path().join("password");
+    std::fs::write(&password, "one\n").expect("written");
+    assert!(check_keys(&data, &password).status.success());
 }
 
-#[test]
-fn a_certificate_verifies_as_mail_and_editors_leave_it() {
-    run(async {
-        let dir = tempfile::tempdir().expect("a directory");
-        let path = |name: &str| dir.path().join(name).display().to_string();
-        let node = Node::start(node(&dir.path().join("data"), &[]));
-        let api = node.api.url();
-        let made = node.api.create_group("service", "quorate_dev", "cft", false).await;
-        let seed = made.expect("a group is made").seed;
-        let put = ["kv", "put", "public:m", "k", "v", "--api", api, "--output", "json"];
-        let trx = json_of(&quorate(&put))["transaction_id"].as_str().expect("an id").to_owned();
-        let (receipt, plain) = (path("receipt"), path("plain.pem"));
-        let given = quorate(&[
-            "tx",
-            "receipt",
-            &trx,
-            "--out",
-            &receipt,
-            "--service-cert",
-            &plain,
-            "--api",
-            api,
-        ]);
-        assert!(given.status.success(), "{}", String::from_utf8_lossy(&given.stderr));
-        let pem = std::fs::read_to_string(&plain).expect("a certificate");
-        let crlf = pem.replace('\n', "\r\n");
-        let utf16: Vec<u8> =
-            format!("\u{feff}{crlf}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let verify = |certificate: &[u8]| {
-            let file = path("other.pem");
-            std::fs::write(&file, certificate).expect("written");
-            quorate(&["verify", "receipt", &receipt, "--service-cert", &file])
-        };
-        for form in [
-            pem.clone().into_bytes(),
-            crlf.clone().into_bytes(),
-            format!("{pem}\n\n").into_bytes(),
-            format!("our ledger's service\n{pem}").into_bytes(),
-            format!("\u{feff}{crlf}").into_bytes(),
-            utf16,
-        ] {
-            let said = verify(&form);
-            let error = String::from_utf8_lossy(&said.stderr);
-            assert!(said.status.success(), "{error}\n{}", String::from_utf8_lossy(&form));
-        }
-        for (form, why) in [("", "has no certificate"), (&*format!("{pem}{pem}"), "several")] {
-            let said = verify(form.as_bytes());
-            assert_eq!(said.status.code(), Some(2));
-            assert!(String::from_utf8_lossy(&said.stderr).contains(why));
-        }
-        // A receipt and a seed that an editor has saved.
-        let text = std::fs::read_to_string(&receipt).expect("JSON");
-        std::fs::write(&receipt, format!("\u{feff}{text}\r\n")).expect("written");
-        assert!(verify(pem.as_bytes()).status.success());
-        std::fs::write(path("seed"), format!("\u{feff}{seed}\r\n")).expect("written");
-        let shown = quorate(&["seed", "inspect", &path("seed"), "--output", "json"]);
-        assert_eq!(json_of(&shown)["signature_valid"], true);
-        assert!(node.stop().await);
-    });
+#[tokio::test]
+async fn a_certificate_verifies_as_mail_and_editors_leave_it() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let node = Node::start(node(&dir.path().join("data"), &[]));
+    let api = node.api.url();
+    let made = node.api.create_group("service", "quorate_dev", "cft", false).await;
+    let seed = made.expect("a group is made").seed;
+    let put = ["kv", "put", "public:m", "k", "v", "--api", api, "--output", "json"];
+    let trx = json_of(&quorate(&put))["transaction_id"].as_str().expect("an id").to_owned();
+    let (receipt, plain) = (path("receipt"), path("plain.pem"));
+    shown(&node.api, &format!("tx receipt {trx} --out {receipt} --service-cert {plain}"));
+    let pem = std::fs::read_to_string(&plain).expect("a certificate");
+    let crlf = pem.replace('\n', "\r\n");
+    let utf16: Vec<u8> =
+        format!("\u{feff}{crlf}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let verify = |certificate: &[u8]| {
+        let file = path("other.pem");
+        std::fs::write(&file, certificate).expect("written");
+        quorate(&["verify", "receipt", &receipt, "--service-cert", &file])
+    };
+    for form in [
+        pem.clone().into_bytes(),
+        crlf.clone().into_bytes(),
+        format!("{pem}\n\n").into_bytes(),
+        format!("our ledger's service\n{pem}").into_bytes(),
+        format!("\u{feff}{crlf}").into_bytes(),
+        utf16,
+    ] {
+        let said = verify(&form);
+        let error = said.errors();
+        assert!(said.status.success(), "{error}\n{}", String::from_utf8_lossy(&form));
+    }
+    for (form, why) in [("", "has no certificate"), (&*format!("{pem}{pem}"), "several")] {
+        let said = verify(form.as_bytes());
+        assert_eq!(said.status.code(), Some(2));
+        assert!(said.errors().contains(why));
+    }
+    // A receipt and a seed that an editor has saved.
+    let text = std::fs::read_to_string(&receipt).expect("JSON");
+    std::fs::write(&receipt, format!("\u{feff}{text}\r\n")).expect("written");
+    assert!(verify(pem.as_bytes()).status.success());
+    std::fs::write(path("seed"), format!("\u{feff}{seed}\r\n")).expect("written");
+    let shown = quorate(&["seed", "inspect", &path("seed"), "--output", "json"]);
+    assert_eq!(json_of(&shown)["signature_valid"], true);
+    assert!(node.stop().await);
 }
 
 /// Runs a node with these limits of open files, as `ulimit` sets them.
@@ -400,64 +342,59 @@ fn limited(data: &Path, limits: &str) -> Command {
     command
 }
 
-#[test]
-fn a_node_takes_all_the_open_files_it_may_have_and_says_when_they_are_few() {
-    run(async {
-        let dir = tempfile::tempdir().expect("a directory");
-        let mut node = Node::start(limited(dir.path(), "-Sn 100 && ulimit -Hn 500"));
-        let limits = std::fs::read_to_string(format!("/proc/{}/limits", node.child.id()));
-        let limits = limits.expect("Linux says what the limits are");
-        let files = limits.lines().find(|line| line.starts_with("Max open files"));
-        let soft = files.and_then(|line| line.split_whitespace().nth(3));
-        assert_eq!(soft, Some("500"));
-        let open = || {
-            let files = std::fs::read_dir(format!("/proc/{}/fd", node.child.id()));
-            files.expect("Linux shows the open files").count()
-        };
-        let before = open();
-        for kind in ["poa", "cft", "poa", "cft"] {
-            node.api.create_group("many", "quorate_dev", kind, false).await.expect("a group");
+#[tokio::test]
+async fn a_node_takes_all_the_open_files_it_may_have_and_says_when_they_are_few() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut node = Node::start(limited(dir.path(), "-Sn 100 && ulimit -Hn 500"));
+    let limits = std::fs::read_to_string(format!("/proc/{}/limits", node.child.0.id()));
+    let limits = limits.expect("Linux says what the limits are");
+    let files = limits.lines().find(|line| line.starts_with("Max open files"));
+    let soft = files.and_then(|line| line.split_whitespace().nth(3));
+    assert_eq!(soft, Some("500"));
+    let open = || {
+        let files = std::fs::read_dir(format!("/proc/{}/fd", node.child.0.id()));
+        files.expect("Linux shows the open files").count()
+    };
+    let before = open();
+    for kind in ["poa", "cft", "poa", "cft"] {
+        node.api.create_group("many", "quorate_dev", kind, false).await.expect("a group");
+    }
+    // docs/use/running-nodes.md promises that so many are enough for as many groups as a node may have.
+    assert!(open() <= before + 4 * 8, "{} more for four groups", open() - before);
+    let mut log = node.log.take().expect("a pipe");
+    assert!(node.stop().await);
+    let mut text = String::new();
+    log.read_to_string(&mut text).expect("text");
+    assert!(text.contains("may open few files"), "{text}");
+    // With too few open files the node cannot open all groups, and abandons none for that. How few
+    // that are depends on the machine, so the limit grows until the node opens everything.
+    let mut refused = 0_usize;
+    for limit in 10..500 {
+        let child = limited(dir.path(), &format!("-n {limit}")).spawn().expect("it starts");
+        let ended = child.wait_with_output().expect("it ends with its standard input");
+        let log = ended.errors().to_lowercase();
+        let said = ended.printed().to_lowercase() + &log;
+        assert!(!said.contains("rejoin") && !said.contains("doctor"), "{limit}: {said}");
+        refused += usize::from(log.contains("a group is not open"));
+        if !said.contains("too many open files") {
+            break;
         }
-        // docs/use/running-nodes.md promises that so many are enough for as many groups as a node may have.
-        assert!(open() <= before + 4 * 8, "{} more for four groups", open() - before);
-        let mut log = node.log.take().expect("a pipe");
-        assert!(node.stop().await);
-        let mut text = String::new();
-        log.read_to_string(&mut text).expect("text");
-        assert!(text.contains("may open few files"), "{text}");
-        // With too few open files the node cannot open all groups, and abandons none for that. How few
-        // that are depends on the machine, so the limit grows until the node opens everything.
-        let mut refused = 0_usize;
-        for limit in 10..500 {
-            let child = limited(dir.path(), &format!("-n {limit}")).spawn().expect("it starts");
-            let ended = child.wait_with_output().expect("it ends with its standard input");
-            let log = String::from_utf8_lossy(&ended.stderr).to_lowercase();
-            let said = String::from_utf8_lossy(&ended.stdout).to_lowercase() + &log;
-            assert!(!said.contains("rejoin") && !said.contains("doctor"), "{limit}: {said}");
-            refused += usize::from(log.contains("a group is not open"));
-            if !said.contains("too many open files") {
-                break;
-            }
-        }
-        assert!(refused > 0, "groups need open files");
-    });
+    }
+    assert!(refused > 0, "groups need open files");
 }
 
-#[test]
-fn signals_that_were_ignored_at_the_start_stay_ignored() {
-    run(async {
-        let mut cluster = network();
-        let wrapper = ["env", "--ignore-signal=INT", "nohup"].map(str::to_owned);
-        cluster.spawn_wrapped("p1", Role::Producer, &wrapper).expect("a node starts");
-        cluster.ready().await.expect("it is ready");
-        let node = cluster.node("p1");
-        let group = Group::create(node, "nohup").await.expect("a group");
-        let pid = node.pid().and_then(|pid| Pid::from_raw(pid.try_into().ok()?)).expect("it runs");
-        for signal in [Signal::HUP, Signal::INT] {
-            kill_process(pid, signal).expect("sent");
-            let post = node.api().post_content(&group.id, &note("alive")).await.expect("accepted");
-            group.packaged(&node.api(), &[post], LIMIT).await.expect("ordered");
-        }
-        cluster.stop().await.expect("it stops well");
-    });
+#[tokio::test]
+async fn signals_that_were_ignored_at_the_start_stay_ignored() {
+    let mut cluster = network();
+    let wrapper = ["env", "--ignore-signal=INT", "nohup"].map(str::to_owned);
+    cluster.add_wrapped("p1", Role::Producer, &wrapper).await;
+    let node = cluster.node("p1");
+    let group = Group::create(node, "nohup").await.expect("a group");
+    let pid = node.pid().and_then(|pid| Pid::from_raw(pid.try_into().ok()?)).expect("it runs");
+    for signal in [Signal::HUP, Signal::INT] {
+        kill_process(pid, signal).expect("sent");
+        let post = node.api().post_content(&group.id, &note("alive")).await.expect("accepted");
+        group.packaged(&node.api(), &[post], LIMIT).await.expect("ordered");
+    }
+    cluster.stop().await;
 }

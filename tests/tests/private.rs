@@ -1,27 +1,21 @@
 //! Private groups on real nodes: who can read which posts, and that no disk has them in clear.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use quorate_cli::cluster::{Cluster, Group, GroupNode, note};
-use quorate_tests::{json_of, network, quorate_with, run};
-use serde_json::{Value, json};
-
-const LIMIT: Duration = Duration::from_secs(60);
+use quorate_cli::cluster::GroupNode;
+use quorate_tests::prelude::*;
 
 /// A private group. `p1` is the owner's node, and `u1`, `u2`, ... are the other members.
 struct Private {
-    cluster: Cluster,
+    cluster: Net,
     group: Group,
     posts: Vec<String>,
 }
 
 impl Private {
     async fn new(consensus: &str, users: usize) -> Self {
-        let mut cluster = network();
-        cluster.start(1, users).await.expect("the network starts");
-        let api = cluster.node("p1").api();
+        let cluster = bootstrapped(1, users).await;
+        let api = cluster.api("p1");
         let create =
             ["group", "create", "--name", "private", "--private", "--consensus", consensus];
         let created = with_password(&cluster, "p1", &create);
@@ -64,10 +58,7 @@ impl Private {
     async fn post(&mut self, name: &str, text: &str) {
         let api = &self.group.member(name).api;
         let trx = api.post_content(&self.group.id, &note(text)).await.expect("acknowledged");
-        for member in &self.group.members {
-            let trxs = std::slice::from_ref(&trx);
-            self.group.packaged(&member.api, trxs, LIMIT).await.expect("ordered");
-        }
+        everywhere(&self.group, std::slice::from_ref(&trx)).await;
         self.posts.push(trx);
     }
 
@@ -108,15 +99,12 @@ impl Private {
     }
 }
 
-fn quorate(cluster: &Cluster, node: &str, command: &[&str]) -> std::process::Output {
-    let api = cluster.node(node).api();
-    let password = [("QUORATE_KEYSTORE_PASSWORD", cluster.password())];
-    quorate_with(&[command, &["--api", api.url(), "--output", "json"]].concat(), &password)
+fn quorate(cluster: &Net, node: &str, command: &[&str]) -> Output {
+    cluster.with_password(&[command, &["--api", &cluster.url(node), "--output", "json"]].concat())
 }
 
-fn with_password(cluster: &Cluster, node: &str, command: &[&str]) -> Value {
-    let output = quorate(cluster, node, command);
-    assert!(output.status.success(), "{command:?}: {output:?}");
+fn with_password(cluster: &Net, node: &str, command: &[&str]) -> Value {
+    let output = quorate(cluster, node, command).succeeded();
     json_of(&output)
 }
 
@@ -178,66 +166,57 @@ async fn approved_users_read_what_is_posted_meanwhile(consensus: &str) -> Privat
     private
 }
 
-#[test]
-fn members_of_a_poa_group_read_what_they_may_also_on_other_disks_and_later() {
-    run(async {
-        let mut private = approved_users_read_what_is_posted_meanwhile("poa").await;
-        private.join("u4").await;
-        private.group.level().await.expect("it has all blocks");
-        private.assert_reads("u4", &[None; 4]).await;
-        private.change("add", "u3").await;
-        private.post("p1", "for the third").await;
-        let [second, third, fourth] =
-            ["for both users", "from outside", "without the second"].map(Some);
-        let last = Some("for the third");
-        private.assert_reads("u3", &[None, None, third, None, last]).await;
+#[tokio::test]
+async fn members_of_a_poa_group_read_what_they_may_also_on_other_disks_and_later() {
+    let mut private = approved_users_read_what_is_posted_meanwhile("poa").await;
+    private.join("u4").await;
+    private.group.level().await.expect("it has all blocks");
+    private.assert_reads("u4", &[None; 4]).await;
+    private.change("add", "u3").await;
+    private.post("p1", "for the third").await;
+    let [second, third, fourth] =
+        ["for both users", "from outside", "without the second"].map(Some);
+    let last = Some("for the third");
+    private.assert_reads("u3", &[None, None, third, None, last]).await;
 
-        // The encryption key is in the keystore, and so in a backup.
-        let file = private.cluster.dir().join("u1.backup").display().to_string();
-        with_password(&private.cluster, "u1", &["backup", &file, "--ledgers", "none"]);
-        private.cluster.node_mut("u1").kill();
-        let dir = private.cluster.node("u1").dir().to_owned();
-        fs::remove_dir_all(&dir).expect("removed");
-        let restore = ["restore", &file, "--data-dir", dir.to_str().expect("a path in UTF-8")];
-        let password = [("QUORATE_KEYSTORE_PASSWORD", private.cluster.password())];
-        let restored = quorate_with(&restore, &password);
-        assert!(restored.status.success(), "{restored:?}");
-        private.cluster.node_mut("p1").stop().await.expect("it stops");
-        for name in ["p1", "u1"] {
-            private.cluster.node_mut(name).start().expect("it starts again");
-        }
-        private.cluster.ready().await.expect("both are ready");
-        let posts = private.posts.clone();
-        for name in ["p1", "u1"] {
-            let api = &private.group.member(name).api;
-            private.group.packaged(api, &posts, LIMIT).await.expect("it has all posts");
-        }
-        private.assert_reads("u1", &[None, second, third, fourth, last]).await;
-        private.assert_reads("p1", &[Some("before anybody"), second, third, fourth, last]).await;
-        private.cluster.stop().await.expect("every node stops well");
-    });
+    // The encryption key is in the keystore, and so in a backup.
+    let file = private.cluster.file("u1.backup");
+    with_password(&private.cluster, "u1", &["backup", &file, "--ledgers", "none"]);
+    private.cluster.kill("u1");
+    let dir = private.cluster.node("u1").dir().to_owned();
+    fs::remove_dir_all(&dir).expect("removed");
+    let restore = ["restore", &file, "--data-dir", dir.to_str().expect("a path in UTF-8")];
+    private.cluster.with_password(&restore).succeeded();
+    private.cluster.stop_node("p1").await;
+    for name in ["p1", "u1"] {
+        private.cluster.node_mut(name).start().expect("it starts again");
+    }
+    private.cluster.ready().await.expect("both are ready");
+    let posts = private.posts.clone();
+    for name in ["p1", "u1"] {
+        let api = &private.group.member(name).api;
+        private.group.packaged(api, &posts, LIMIT).await.expect("it has all posts");
+    }
+    private.assert_reads("u1", &[None, second, third, fourth, last]).await;
+    private.assert_reads("p1", &[Some("before anybody"), second, third, fourth, last]).await;
+    private.cluster.stop().await;
 }
 
-#[test]
-fn members_of_a_bft_group_read_what_they_may() {
-    run(async {
-        let mut private = approved_users_read_what_is_posted_meanwhile("bft").await;
-        private.cluster.stop().await.expect("every node stops well");
-    });
+#[tokio::test]
+async fn members_of_a_bft_group_read_what_they_may() {
+    let mut private = approved_users_read_what_is_posted_meanwhile("bft").await;
+    private.cluster.stop().await;
 }
 
-#[test]
-fn a_cft_group_cannot_be_private() {
-    run(async {
-        let mut cluster = network();
-        cluster.start_peers(1).await.expect("a node");
-        let create = ["group", "create", "--name", "service", "--private", "--consensus", "cft"];
-        let refused = quorate(&cluster, "p1", &create);
-        assert!(!refused.status.success(), "{refused:?}");
-        let why = json_of(&refused).to_string();
-        assert!(why.contains("not_supported") && why.contains("choose consensus_type"), "{why}");
-        let groups = cluster.node("p1").api().groups().await.expect("its groups");
-        assert!(groups.groups.is_empty(), "nothing is left of it");
-        cluster.stop().await.expect("it stops well");
-    });
+#[tokio::test]
+async fn a_cft_group_cannot_be_private() {
+    let mut cluster = peers(1).await;
+    let create = ["group", "create", "--name", "service", "--private", "--consensus", "cft"];
+    let refused = quorate(&cluster, "p1", &create);
+    assert!(!refused.status.success(), "{refused:?}");
+    let why = json_of(&refused).to_string();
+    assert!(why.contains("not_supported") && why.contains("choose consensus_type"), "{why}");
+    let groups = cluster.api("p1").groups().await.expect("its groups");
+    assert!(groups.groups.is_empty(), "nothing is left of it");
+    cluster.stop().await;
 }

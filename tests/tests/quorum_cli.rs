@@ -1,36 +1,26 @@
 //! Start scripts of quorum start nodes that find each other.
 
 use std::io::{BufRead as _, BufReader};
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
 
 use quorate_cli::cluster::Ready;
-use quorate_client::Api;
-use quorate_tests::{binary, json_of, quorate, quorate_with, root, run};
-use serde_json::{Value, json};
+use quorate_tests::prelude::*;
 
 /// A node as a child process. Ends with the test.
 struct Node {
-    child: Child,
+    child: Process,
     ready: Ready,
 }
 
 impl Node {
     /// Runs a line of a start script in a directory.
     fn start(dir: &Path, line: &str) -> Self {
-        let mut command = Command::new(binary());
-        for (name, _) in std::env::vars_os() {
-            if name.to_str().is_some_and(|n| n.starts_with("QUORATE_")) {
-                command.env_remove(name);
-            }
-        }
         let settings = [
             ("RUM_KSPASSWD", "password"),
             ("QUORATE_OUTPUT", "json"),
             ("QUORATE_KEYSTORE_WORK_FACTOR", "4"),
         ];
         let log = std::fs::File::options().create(true).append(true).open(dir.join("log"));
-        let mut child = command
+        let mut child = program(&[])
             .envs(settings)
             .args(line.split_whitespace())
             .current_dir(dir)
@@ -46,23 +36,8 @@ impl Node {
             let log = std::fs::read_to_string(dir.join("log")).unwrap_or_default();
             panic!("{line} gives no node: {text}{log}");
         };
-        Self { child, ready }
+        Self { child: Process(child), ready }
     }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        // An error means that it has ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-fn good(arguments: &[&str]) -> Value {
-    let output = quorate(&[arguments, &["--output", "json"]].concat());
-    let answer = json_of(&output);
-    assert!(output.status.success(), "{arguments:?}: {answer}");
-    answer
 }
 
 #[test]
@@ -90,14 +65,14 @@ fn start_scripts_of_quorum_start_a_network_that_posts() {
     assert!(log.contains("--jsontracer changes nothing here"), "{log}");
 
     let (owner, user) = (&owner.ready.api, &user.ready.api);
-    let node = good(&["node", "status", "--api", &bootstrap.ready.api]);
+    let node = told(&["node", "status", "--api", &bootstrap.ready.api]);
     assert_eq!(node["node_type"], "bootstrap");
-    let made = good(&["group", "create", "--name", "scripts", "--api", owner]);
+    let made = told(&["group", "create", "--name", "scripts", "--api", owner]);
     let group = made["group_id"].as_str().expect("an id");
-    good(&["group", "join", made["seed"].as_str().expect("a seed"), "--api", user]);
+    told(&["group", "join", made["seed"].as_str().expect("a seed"), "--api", user]);
     let post = ["trx", "post", group, r#"{"from":"a script"}"#, "--wait", "--api", user];
-    let posted = good(&post);
-    let list = good(&["trx", "list", group, "--api", owner]);
+    let posted = told(&post);
+    let list = told(&["trx", "list", group, "--api", owner]);
     assert_eq!(list["trxs"][0]["TrxId"], posted["trx_id"]);
     assert_eq!(list["trxs"][0]["Content"], json!({ "from": "a script" }));
 }
@@ -117,8 +92,7 @@ fn a_relay_node_keeps_its_peer_id_and_answers_the_paths_of_quorums() {
             ("QUORATE_KEYSTORE_WORK_FACTOR", "4"),
             ("QUORATE_KEYSTORE_DIR", &keystore),
         ];
-        let output = quorate_with(&line.split_whitespace().collect::<Vec<_>>(), &variables);
-        assert!(output.status.success(), "{output:?}");
+        quorate_with(&line.split_whitespace().collect::<Vec<_>>(), &variables).succeeded();
     };
     let key = dir.path().join("sign_relaynode_default");
     std::fs::copy(vectors.join("keystore/sign_default"), key).expect("copied");
@@ -142,7 +116,7 @@ fn a_relay_node_keeps_its_peer_id_and_answers_the_paths_of_quorums() {
             assert_eq!(allowed.expect("an answer")["AllowConnect"], false);
             api.get::<Value>("/relay/quit").await.expect("it stops");
         });
-        assert!(relay.child.wait().expect("it ends").success());
+        assert!(relay.child.0.wait().expect("it ends").success());
     }
 }
 
@@ -153,7 +127,7 @@ fn a_start_script_without_a_password_learns_how_quorum_gives_it() {
     let line = ["--loglevel", "error", "fullnode", "--datadir", data, "--keystoredir", data];
     let output = quorate_with(&line, &[("RUM_KSPASSWD", "")]);
     assert_eq!(output.status.code(), Some(2));
-    let text = String::from_utf8_lossy(&output.stderr).into_owned();
+    let text = output.errors();
     for way in ["QUORATE_KEYSTORE_PASSWORD", "RUM_KSPASSWD", "-keystorepass"] {
         assert!(text.contains(way), "{text}");
     }
@@ -163,5 +137,5 @@ fn a_start_script_without_a_password_learns_how_quorum_gives_it() {
 fn a_flag_that_nobody_knows_is_named() {
     let output = quorate(&["-peername", "o1", "-perr", "/ip4/127.0.0.1/tcp/1"]);
     assert_eq!(output.status.code(), Some(2));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("--perr"));
+    assert!(output.errors().contains("--perr"));
 }

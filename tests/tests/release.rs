@@ -4,11 +4,8 @@
 #[path = "../../crates/commit/src/source.rs"]
 mod source;
 
-use std::path::PathBuf;
-use std::process::Command;
-
 use quorate_cli::output::text;
-use quorate_tests::{network, quorate, root, run};
+use quorate_tests::prelude::*;
 
 #[test]
 fn clones_worktrees_and_archives_know_their_commit() {
@@ -18,7 +15,7 @@ fn clones_worktrees_and_archives_know_their_commit() {
         command.env_clear().env("PATH", std::env::var_os("PATH").expect("a path"));
         let output = command.args(["-ec", script]).current_dir(&dir).output().expect("a shell");
         assert!(output.status.success(), "{output:?}");
-        String::from_utf8_lossy(&output.stdout).trim().to_owned()
+        output.printed().trim().to_owned()
     };
     let describe = |path: &str| source::describe(&dir.path().join(path));
     std::fs::copy(root().join(".gitattributes"), dir.path().join(".gitattributes"))
@@ -45,35 +42,28 @@ fn clones_worktrees_and_archives_know_their_commit() {
     }
 }
 
-#[test]
-fn the_command_the_api_and_the_metrics_name_the_same_release() {
-    run(async {
-        let mut cluster = network();
-        cluster.start_peers(1).await.expect("a node starts");
-        let api = cluster.node("p1").api();
-        let node = api.node().await.expect("it answers").json;
-        let (release, commit) = (text(&node, "release"), text(&node, "commit"));
-        assert_eq!(commit.is_empty(), source::describe(&root()).0.is_empty(), "{node}");
-        assert!(release.contains(commit.get(..7).unwrap_or_default()), "{node}");
-        assert!(text(&node, "node_version").ends_with(release), "{node}");
-        assert_eq!(quorate(&["--version"]).stdout, format!("quorate {release}\n").into_bytes());
-        let metrics = reqwest::get(format!("{}/metrics", api.url())).await.expect("it answers");
-        let line = format!("quorate_build_info{{version={release:?},commit={commit:?}}} 1");
-        assert!(metrics.text().await.expect("a text").contains(&line), "no {line}");
-        cluster.stop().await.expect("it stops well");
-    });
+#[tokio::test]
+async fn the_command_the_api_and_the_metrics_name_the_same_release() {
+    let mut cluster = peers(1).await;
+    let api = cluster.api("p1");
+    let node = api.node().await.expect("it answers").json;
+    let (release, commit) = (text(&node, "release"), text(&node, "commit"));
+    assert_eq!(commit.is_empty(), source::describe(&root()).0.is_empty(), "{node}");
+    assert!(release.contains(commit.get(..7).unwrap_or_default()), "{node}");
+    assert!(text(&node, "node_version").ends_with(release), "{node}");
+    assert_eq!(quorate(&["--version"]).stdout, format!("quorate {release}\n").into_bytes());
+    let (_, metrics) = get(&api, "/metrics").await;
+    let line = format!("quorate_build_info{{version={release:?},commit={commit:?}}} 1");
+    assert!(metrics.contains(&line), "no {line}");
+    cluster.stop().await;
 }
 
 #[test]
 fn only_building_the_program_needs_cargo() {
     let setup = |what: &[&str]| {
         let mut script = Command::new("/bin/bash");
-        script
-            .arg(root().join(".ci/setup"))
-            .args(what)
-            .env("PATH", "/nowhere")
-            .output()
-            .expect("bash runs")
+        script.arg(root().join(".ci/setup")).args(what).env("PATH", "/nowhere");
+        script.output().expect("bash runs")
     };
     assert!(setup(&[]).status.success());
     assert!(String::from_utf8_lossy(&setup(&["build"]).stderr).contains("no cargo"));

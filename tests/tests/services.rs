@@ -8,48 +8,22 @@ mod postgres;
 mod source;
 
 use std::os::unix::fs::chown;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
-use quorate_cli::cluster::{CftGroup, Cluster, Group, Poster};
-use quorate_cli::wait::{Polled, until};
-use quorate_tests::{binary, network, quorate, run};
-use serde_json::Value;
+use quorate_cli::cluster::Poster;
+use quorate_tests::prelude::*;
 
-const LIMIT: Duration = Duration::from_secs(60);
 /// How often something is killed.
 const DEATHS: u64 = 9;
-
-/// A process that is killed without a warning when it is dropped.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // It may have ended.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 fn start(command: &mut Command) -> Process {
     let silent = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     Process(silent.spawn().expect("the program starts"))
 }
 
-fn says(command: &mut Command) -> String {
-    let output = command.output().expect("the program starts");
-    assert!(output.status.success(), "{command:?}: {output:?}");
-    String::from_utf8(output.stdout).expect("text").trim().to_owned()
-}
-
 /// The offsets of all posts of a group, in order.
 fn offsets(api: &str, group: &str) -> Vec<String> {
-    let told = quorate(&[
-        "stream", group, "--from", "genesis", "--once", "--api", api, "--output", "json",
-    ]);
-    assert!(told.status.success(), "{told:?}");
-    let text = String::from_utf8(told.stdout).expect("text");
+    let line = format!("stream {group} --from genesis --once --output json");
+    let text = shown(&Api::new(api, None), &line);
     let events = text.lines().map(|line| serde_json::from_str::<Value>(line).expect("an object"));
     events.map(|event| event["offset"].as_str().expect("an offset").to_owned()).collect()
 }
@@ -60,14 +34,12 @@ async fn copy_through_crashes(
     serve: impl AsyncFn() -> Process,
     copied: impl AsyncFn(&str) -> Vec<String>,
 ) {
-    let mut cluster: Cluster = network();
-    cluster.start(1, 0).await.expect("the network starts");
-    let group = Group::create(cluster.node("p1"), "copied").await.expect("a group");
-    let api = cluster.node("p1").info().api.clone();
+    let mut cluster = bootstrapped(1, 0).await;
+    let group = cluster.group("poa", "copied", &["p1"]).await;
+    let api = cluster.url("p1");
     let copy = || start(Command::new(binary()).args(sink).arg(&group.id).args(["--api", &api]));
     let (mut server, mut copying) = (serve().await, copy());
-    let poster =
-        Poster::start(vec![cluster.node("p1").api()], &group.id, Duration::from_millis(10));
+    let poster = Poster::start(vec![cluster.api("p1")], &group.id, Duration::from_millis(10));
     for death in 0..DEATHS {
         tokio::time::sleep(Duration::from_millis(300 + 137 * death)).await;
         match death % 3 {
@@ -80,28 +52,23 @@ async fn copy_through_crashes(
                 server = serve().await;
             }
             _ => {
-                let node = cluster.node_mut("p1");
-                node.kill();
-                node.start().expect("it starts again");
-                node.ready().await.expect("it is ready");
+                cluster.restart("p1").await;
             }
         }
     }
     let accepted = poster.finish().await.expect("it has posted").trxs;
     assert!(accepted.len() > 50, "people have posted");
-    until("everything is copied", LIMIT, || async {
+    wait("everything is copied", || async {
         let (told, there) = (offsets(&api, &group.id), copied(&group.id).await);
-        if told.len() >= accepted.len() && told == there {
-            Polled::Done(())
-        } else {
-            Polled::NotYet(format!("{} of {}, {} told", there.len(), accepted.len(), told.len()))
-        }
+        done_if(
+            told.len() >= accepted.len() && told == there,
+            format!("{} of {}, {} told", there.len(), accepted.len(), told.len()),
+        )
     })
-    .await
-    .expect("in time");
+    .await;
     drop(copying);
     drop(server);
-    cluster.stop().await.expect("it stops well");
+    cluster.stop().await;
 }
 
 /// Debian has the programs of each release in a folder of its own.
@@ -134,19 +101,9 @@ impl Database {
             let id = |flag| says(Command::new("id").args([flag, "postgres"])).parse().ok();
             chown(place, id("-u"), id("-g")).expect("root may do this");
         }
-        says(
-            as_postgres(&programs.join("initdb"), is_root)
-                .args([
-                    "--auth=trust",
-                    "--username=postgres",
-                    "--no-sync",
-                    "-EUTF8",
-                    "--locale=C",
-                    "-D",
-                ])
-                .arg(place.join("data"))
-                .current_dir("/"),
-        );
+        let mut initdb = as_postgres(&programs.join("initdb"), is_root);
+        initdb.args(words("--auth=trust --username=postgres --no-sync -EUTF8 --locale=C -D"));
+        says(initdb.arg(place.join("data")).current_dir("/"));
         Self { programs, place: place.to_owned(), is_root }
     }
 
@@ -156,7 +113,7 @@ impl Database {
 
     async fn serve(&self) -> Process {
         let mut last = None;
-        until("the database serves", LIMIT, || {
+        wait("the database serves", || {
             // The processes of a database that was killed end a moment later. Until then no other one starts.
             if last.as_mut().is_none_or(|server: &mut Process| {
                 server.0.try_wait().expect("it is a child").is_some()
@@ -176,16 +133,9 @@ impl Database {
                 .arg(&self.place)
                 .status()
                 .is_ok_and(|status| status.success());
-            async move {
-                if is_ready {
-                    Polled::Done(())
-                } else {
-                    Polled::NotYet("it does not answer".to_owned())
-                }
-            }
+            std::future::ready(done_if(is_ready, "it does not answer"))
         })
-        .await
-        .expect("in time");
+        .await;
         last.expect("it was started")
     }
 
@@ -216,74 +166,66 @@ fn a_database_gets_each_event_once_whatever_crashes() {
     run(copy_through_crashes(&sink, async || database.serve().await, copied));
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
-fn a_copy_goes_on_only_from_a_node_that_knows_what_has_happened() {
+async fn a_copy_goes_on_only_from_a_node_that_knows_what_has_happened() {
     let dir = tempfile::tempdir().expect("a folder");
     let database = Database::make(dir.path());
-    run(async {
-        let _server = database.serve().await;
-        let mut cluster: Cluster = network();
-        cluster.set_settings(&[
-            ("service.snapshots.tx_count", "20"),
-            ("service.ledger.chunk_size", "1KB"),
-        ]);
-        cluster.start_peers(2).await.expect("the nodes start");
-        let mut service = CftGroup::form(&cluster.nodes()[..1], "copied").await.expect("a service");
-        let group = service.id.clone();
-        let apis = ["p1", "p2"].map(|name| cluster.node(name).info().api.clone());
-        let put = |from: u64, to: u64| {
-            for n in from..to {
-                let value = n.to_string();
-                let output =
-                    quorate(&["kv", "put", "public:stock", "apples", &value, "--api", &apis[0]]);
-                assert!(output.status.success(), "{output:?}");
-            }
-        };
-        let copy = |schema: &str, api: &str| {
-            let sink = ["sink", "postgres", &group, "--url", &database.url(), "--once"];
-            quorate(&[&sink[..], &["--schema", schema, "--api", api]].concat())
-        };
-        let count = |schema: &str| {
-            database
-                .ask(&format!("select count(*) from {schema}.writes where map = 'public:stock'"))
-        };
-        put(0, 5);
-        assert!(copy("first", &apis[0]).status.success());
-        put(5, 100);
-        // The second node begins with a snapshot, and knows only the later writes.
-        service.join(cluster.node("p2")).await.expect("it joins");
-        service.change(&["p2"], &[]).await.expect("it becomes a member");
-        service.level(&["p1", "p2"]).await.expect("it has all that there is");
-        let refused = copy("first", &apis[1]);
-        assert!(!refused.status.success(), "{refused:?}");
-        assert!(String::from_utf8_lossy(&refused.stderr).contains("does not know"), "{refused:?}");
-        assert_eq!(count("first"), ["5"]);
-        assert!(copy("first", &apis[0]).status.success());
-        assert_eq!(count("first"), ["100"]);
-        // A copy that begins there has the state, and what has happened since.
-        assert!(copy("second", &apis[1]).status.success());
-        let known: u64 = count("second")[0].parse().expect("a number");
-        put(100, 110);
-        service.level(&["p1", "p2"]).await.expect("it has them, too");
-        assert!(copy("second", &apis[1]).status.success());
-        assert_eq!(count("second"), [(known + 10).to_string()]);
-        for schema in ["first", "second"] {
-            let state = format!(
-                "select convert_from(value, 'UTF8') from {schema}.state where map = 'public:stock'"
-            );
-            assert_eq!(database.ask(&state), [if schema == "first" { "99" } else { "109" }]);
+    let _server = database.serve().await;
+    let settings = [("service.snapshots.tx_count", "20"), ("service.ledger.chunk_size", "1KB")];
+    let mut cluster = peers_with(2, &settings).await;
+    let mut service = CftGroup::form(&cluster.nodes()[..1], "copied").await.expect("a service");
+    let group = service.id.clone();
+    let apis = ["p1", "p2"].map(|name| cluster.url(name));
+    let put = |from: u64, to: u64| {
+        for n in from..to {
+            let value = n.to_string();
+            quorate(&["kv", "put", "public:stock", "apples", &value, "--api", &apis[0]])
+                .succeeded();
         }
-        // The command does not go on with a copy of which an operator has dropped a table.
-        database.ask("drop table second.writes");
-        put(110, 111);
-        service.level(&["p1", "p2"]).await.expect("the second node has this write, too");
-        assert!(!copy("second", &apis[1]).status.success());
-        let history = quorate(&["kv", "history", "public:stock", "apples", "--api", &apis[1]]);
-        let lines = String::from_utf8(history.stdout).expect("text").lines().count();
-        assert!((11..111).contains(&lines), "the values that the node knows: {lines}");
-        cluster.stop().await.expect("they stop well");
-    });
+    };
+    let copy = |schema: &str, api: &str| {
+        let sink = ["sink", "postgres", &group, "--url", &database.url(), "--once"];
+        quorate(&[&sink[..], &["--schema", schema, "--api", api]].concat())
+    };
+    let count = |schema: &str| {
+        database.ask(&format!("select count(*) from {schema}.writes where map = 'public:stock'"))
+    };
+    put(0, 5);
+    assert!(copy("first", &apis[0]).status.success());
+    put(5, 100);
+    // The second node begins with a snapshot, and knows only the later writes.
+    service.join(cluster.node("p2")).await.expect("it joins");
+    service.change(&["p2"], &[]).await.expect("it becomes a member");
+    service.level(&["p1", "p2"]).await.expect("it has all that there is");
+    let refused = copy("first", &apis[1]);
+    assert!(!refused.status.success(), "{refused:?}");
+    assert!(refused.errors().contains("does not know"), "{refused:?}");
+    assert_eq!(count("first"), ["5"]);
+    assert!(copy("first", &apis[0]).status.success());
+    assert_eq!(count("first"), ["100"]);
+    // A copy that begins there has the state, and what has happened since.
+    assert!(copy("second", &apis[1]).status.success());
+    let known: u64 = count("second")[0].parse().expect("a number");
+    put(100, 110);
+    service.level(&["p1", "p2"]).await.expect("it has them, too");
+    assert!(copy("second", &apis[1]).status.success());
+    assert_eq!(count("second"), [(known + 10).to_string()]);
+    for schema in ["first", "second"] {
+        let state = format!(
+            "select convert_from(value, 'UTF8') from {schema}.state where map = 'public:stock'"
+        );
+        assert_eq!(database.ask(&state), [if schema == "first" { "99" } else { "109" }]);
+    }
+    // The command does not go on with a copy of which an operator has dropped a table.
+    database.ask("drop table second.writes");
+    put(110, 111);
+    service.level(&["p1", "p2"]).await.expect("the second node has this write, too");
+    assert!(!copy("second", &apis[1]).status.success());
+    let history = quorate(&["kv", "history", "public:stock", "apples", "--api", &apis[1]]);
+    let lines = String::from_utf8(history.stdout).expect("text").lines().count();
+    assert!((11..111).contains(&lines), "the values that the node knows: {lines}");
+    cluster.stop().await;
 }
 
 #[test]
@@ -298,14 +240,8 @@ fn a_stream_of_nats_gets_each_event_once_whatever_crashes() {
                 .args(["-js", "-a", "127.0.0.1", "-p", &port, "-sd"])
                 .arg(dir.path()),
         );
-        until("the server serves", LIMIT, || async {
-            match async_nats::connect(&url).await {
-                Ok(_) => Polled::Done(()),
-                Err(error) => Polled::NotYet(error.to_string()),
-            }
-        })
-        .await
-        .expect("in time");
+        wait("the server serves", || async { look(async_nats::connect(&url).await.map(Some)) })
+            .await;
         server
     };
     let copied = async |group: &str| {
@@ -357,22 +293,15 @@ fn free_port() -> String {
 /// Copies a group of three posts through an encrypted connection, and refuses servers whose
 /// certificates are of another authority. `sink` is the command without `--ca`, `again` the option for a second copy.
 async fn copy_encrypted(place: &Path, sink: &[&str], again: [&str; 2], refused: &[&str]) {
-    let mut cluster: Cluster = network();
-    cluster.start(1, 0).await.expect("the network starts");
-    let group = Group::create(cluster.node("p1"), "encrypted").await.expect("a group");
-    let api = cluster.node("p1").info().api.clone();
+    let mut cluster = bootstrapped(1, 0).await;
+    let group = cluster.group("poa", "encrypted", &["p1"]).await;
+    let api = cluster.url("p1");
     for number in 0..3 {
         let post = serde_json::json!({ "n": number });
-        cluster.node("p1").api().post_content(&group.id, &post).await.expect("posted");
+        cluster.api("p1").post_content(&group.id, &post).await.expect("posted");
     }
-    until("the posts are in blocks", LIMIT, || async {
-        match offsets(&api, &group.id).len() {
-            3 => Polled::Done(()),
-            found => Polled::NotYet(format!("{found} of 3")),
-        }
-    })
-    .await
-    .expect("in time");
+    wait_for("the posts are in blocks", async || offsets(&api, &group.id), |all| all.len() == 3)
+        .await;
     let copy = |sink: &[&str], authority: &str| {
         let ca = place.join(authority);
         let ca = ca.to_str().expect("a text");
@@ -381,7 +310,7 @@ async fn copy_encrypted(place: &Path, sink: &[&str], again: [&str; 2], refused: 
     // The command waits until the server is there.
     for sink in [sink, &[sink, &again].concat()] {
         let output = copy(sink, "ca.pem");
-        assert!(String::from_utf8_lossy(&output.stdout).contains("copied 3 events"), "{output:?}");
+        assert!(output.printed().contains("copied 3 events"), "{output:?}");
     }
     let output = copy(sink, "other.pem");
     assert!(!output.status.success(), "another authority: {output:?}");
@@ -389,7 +318,7 @@ async fn copy_encrypted(place: &Path, sink: &[&str], again: [&str; 2], refused: 
         let output = copy(refused, "ca.pem");
         assert!(!output.status.success(), "another password: {output:?}");
     }
-    cluster.stop().await.expect("it stops well");
+    cluster.stop().await;
 }
 
 #[test]

@@ -2,34 +2,19 @@
 //! what stays on the disks.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
-use quorate_cli::cluster::{CftGroup, Cluster, Role};
 use quorate_cli::commands::{cft_ledger, seed};
-use quorate_cli::wait::{Polled, until};
+use quorate_client::KvApi;
 use quorate_client::answers::kv::TxStatus;
 use quorate_client::calls::kv::{Condition, Consistency, KeyRange, WriteOptions};
 use quorate_client::group::Group;
-use quorate_client::{ApiError, KvApi};
 use quorate_ledger::proofs::{IdentityChange, ProvedEntry, Trust};
-use quorate_tests::{json_of, network, quorate, run};
+use quorate_tests::prelude::*;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-const LIMIT: Duration = Duration::from_secs(120);
 const MAP: &str = "public:test";
-const SETTINGS: [(&str, &str); 2] =
-    [("service.election_timeout", "1000ms"), ("service.message_timeout", "100ms")];
-
-async fn service_of(nodes: usize) -> (Cluster, CftGroup) {
-    let mut cluster = network();
-    cluster.set_settings(&SETTINGS);
-    cluster.start_peers(nodes).await.expect("nodes start");
-    let group = CftGroup::form(cluster.nodes(), "signed test").await.expect("a service forms");
-    (cluster, group)
-}
 
 /// A write that was acknowledged as committed.
 #[derive(Clone, Debug)]
@@ -105,7 +90,7 @@ async fn write(nodes: &watch::Receiver<Arc<[KvApi]>>, key: &str, n: usize) -> St
             Ok(written) if written.status == TxStatus::Committed => return written.transaction_id,
             Err(ApiError::Refused { status: 412, .. }) => panic!("{key} was written twice"),
             // Not known yet, or no leader for now: the same again, elsewhere.
-            Ok(_) | Err(_) => tokio::task::yield_now().await,
+            Ok(_) | Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
         }
     }
     unreachable!("turns do not end")
@@ -144,16 +129,29 @@ pub async fn has_all(group: &CftGroup, done: &[Acknowledged]) {
     }
 }
 
-fn dir_of(cluster: &Cluster, name: &str, group: &CftGroup) -> PathBuf {
+/// Waits until a node that has left may be shut down.
+async fn removable(group: &CftGroup, gone: &str) {
+    wait("the old node being removable", || async {
+        let leader = group.leader().await.expect("a leader");
+        match leader.service.removable().await {
+            Ok(list) if list.nodes.iter().any(|node| node.node_id == gone) => Polled::Done(()),
+            Ok(list) => Polled::NotYet(format!("{list:?}")),
+            Err(error) => Polled::NotYet(error.to_string()),
+        }
+    })
+    .await;
+}
+
+fn dir_of(cluster: &Net, name: &str, group: &CftGroup) -> PathBuf {
     cluster.node(name).dir().join("groups").join(&group.id)
 }
 
 /// Stops everything; every ledger holds down to the seed, `quorate verify ledger` says so too, and
 /// committed files of one name are the same everywhere.
-async fn disks_hold(mut cluster: Cluster, group: &CftGroup) {
+async fn disks_hold(mut cluster: Net, group: &CftGroup) {
     let names: Vec<&str> = group.nodes.iter().map(|n| n.name.as_str()).collect();
     group.level(&names).await.expect("all catch up");
-    cluster.stop().await.expect("nodes stop");
+    cluster.stop().await;
     let trust = seed::trust(&group.seed).expect("the seed holds");
     let mut files = std::collections::BTreeMap::<String, (String, Vec<u8>)>::new();
     for name in names {
@@ -181,210 +179,155 @@ async fn disks_hold(mut cluster: Cluster, group: &CftGroup) {
     }
 }
 
-#[test]
-fn a_killed_leader_costs_no_write() {
-    run(async {
-        let (mut cluster, group) = service_of(3).await;
-        let mut writer = Writer::start(&group);
-        for _ in 0..2 {
-            writer.writes_more(20).await;
-            let leader = group.leader().await.expect("a leader").name.clone();
-            cluster.node_mut(&leader).kill();
-            writer.writes_more(20).await;
-            let node = cluster.node_mut(&leader);
-            node.start().expect("it starts again");
-            node.ready().await.expect("it is ready");
-            group.trusted(3).await.expect("it is as before");
-        }
-        let done = writer.finish().await;
-        has_all(&group, &done).await;
-        disks_hold(cluster, &group).await;
-    });
+#[tokio::test]
+async fn a_killed_leader_costs_no_write() {
+    let (mut cluster, group) = service_of(3).await;
+    let mut writer = Writer::start(&group);
+    for _ in 0..2 {
+        writer.writes_more(20).await;
+        let leader = group.leader().await.expect("a leader").name.clone();
+        cluster.kill(&leader);
+        writer.writes_more(20).await;
+        cluster.restart(&leader).await;
+        group.trusted(3).await.expect("it is as before");
+    }
+    let done = writer.finish().await;
+    has_all(&group, &done).await;
+    disks_hold(cluster, &group).await;
 }
 
-#[test]
-fn all_nodes_are_replaced_under_load() {
-    run(async {
-        let (mut cluster, mut group) = service_of(3).await;
-        let mut writer = Writer::start(&group);
-        for (old, new) in [("p1", "p4"), ("p2", "p5"), ("p3", "p6")] {
-            writer.writes_more(20).await;
-            cluster.spawn(new, Role::Producer).expect("a node starts");
-            cluster.ready().await.expect("it is ready");
-            group.join(cluster.node(new)).await.expect("it joins");
-            group.change(&[new], &[old]).await.expect("one for the other");
-            let gone = group.node(old).node_id.clone();
-            group.forget(old);
-            writer.goes_through(&group);
-            until("the old node being removable", LIMIT, || async {
-                let leader = group.leader().await.expect("a leader");
-                match leader.service.removable().await {
-                    Ok(list) if list.nodes.iter().any(|node| node.node_id == gone) => {
-                        Polled::Done(())
-                    }
-                    Ok(list) => Polled::NotYet(format!("{list:?}")),
-                    Err(error) => Polled::NotYet(error.to_string()),
-                }
-            })
-            .await
-            .expect("a node that left may be shut down");
-            cluster.node_mut(old).stop().await.expect("it stops");
-        }
+#[tokio::test]
+async fn all_nodes_are_replaced_under_load() {
+    let (mut cluster, mut group) = service_of(3).await;
+    let mut writer = Writer::start(&group);
+    for (old, new) in [("p1", "p4"), ("p2", "p5"), ("p3", "p6")] {
         writer.writes_more(20).await;
-        let done = writer.finish().await;
-        has_all(&group, &done).await;
-        disks_hold(cluster, &group).await;
-    });
+        cluster.add(new, Role::Producer).await;
+        group.join(cluster.node(new)).await.expect("it joins");
+        group.change(&[new], &[old]).await.expect("one for the other");
+        let gone = group.node(old).node_id.clone();
+        group.forget(old);
+        writer.goes_through(&group);
+        removable(&group, &gone).await;
+        cluster.stop_node(old).await;
+    }
+    writer.writes_more(20).await;
+    let done = writer.finish().await;
+    has_all(&group, &done).await;
+    disks_hold(cluster, &group).await;
 }
 
-#[test]
-fn a_node_that_rejoins_is_another_one_and_takes_its_own_place() {
-    run(async {
-        let mut cluster = network();
-        cluster.set_settings(&SETTINGS);
-        cluster.start_peers(2).await.expect("nodes start");
-        let [election, message] = SETTINGS;
-        cluster.set_settings(&[election, message, ("service.restart", "rejoin")]);
-        cluster.spawn("p3", Role::Producer).expect("a node starts");
-        cluster.ready().await.expect("it is ready");
-        let group = CftGroup::form(cluster.nodes(), "rejoining").await;
-        let mut group = group.expect("a service forms");
-        let mut writer = Writer::start(&group);
-        writer.writes_more(20).await;
-        let old = group.node("p3").node_id.clone();
-        cluster.node_mut("p3").kill();
-        writer.writes_more(20).await;
-        let node = cluster.node_mut("p3");
-        node.start().expect("it starts again");
-        node.ready().await.expect("it is ready");
-        group.rejoin(cluster.node("p3")).await.expect("it asks to join");
-        let new = group.node("p3").node_id.clone();
-        assert_ne!(new, old, "it has another key");
-        let aside = dir_of(&cluster, "p3", &group).with_extension(&old[..8]);
-        assert!(aside.is_dir(), "its old log is put aside: {}", aside.display());
-        let status = |members: &quorate_client::answers::cft::Members, id: &str| {
-            let node = members.nodes.iter().find(|node| node.node_id == id);
-            node.map(|node| node.status.clone()).unwrap_or_default()
-        };
-        let members = group.members().await.expect("members");
-        assert_eq!(
-            (status(&members, &old).as_str(), status(&members, &new).as_str()),
-            ("Trusted", "Pending")
-        );
+#[tokio::test]
+async fn a_node_that_rejoins_is_another_one_and_takes_its_own_place() {
+    let mut cluster = peers_with(2, &ELECTIONS).await;
+    let [election, message] = ELECTIONS;
+    cluster.set_settings(&[election, message, ("service.restart", "rejoin")]);
+    cluster.add("p3", Role::Producer).await;
+    let group = CftGroup::form(cluster.nodes(), "rejoining").await;
+    let mut group = group.expect("a service forms");
+    let mut writer = Writer::start(&group);
+    writer.writes_more(20).await;
+    let old = group.node("p3").node_id.clone();
+    cluster.kill("p3");
+    writer.writes_more(20).await;
+    cluster.restart("p3").await;
+    group.rejoin(cluster.node("p3")).await.expect("it asks to join");
+    let new = group.node("p3").node_id.clone();
+    assert_ne!(new, old, "it has another key");
+    let aside = dir_of(&cluster, "p3", &group).with_extension(&old[..8]);
+    assert!(aside.is_dir(), "its old log is put aside: {}", aside.display());
+    let status = |members: &quorate_client::answers::cft::Members, id: &str| {
+        let node = members.nodes.iter().find(|node| node.node_id == id);
+        node.map(|node| node.status.clone()).unwrap_or_default()
+    };
+    let members = group.members().await.expect("members");
+    assert_eq!(
+        (status(&members, &old).as_str(), status(&members, &new).as_str()),
+        ("Trusted", "Pending")
+    );
 
-        let api = cluster.node("p1").info().api.clone();
-        let (from, to) = (&old[..12], &new[..12]);
-        let replace = ["member", "replace", from, to, "--yes", "--group", &group.id, "--api", &api];
-        let output = quorate(&[&replace[..], &["--output", "json"]].concat());
-        assert!(output.status.success(), "{}", json_of(&output));
-        let members = group.trusted(3).await.expect("as many as before");
-        assert_eq!(status(&members, &new), "Trusted");
-        writer.writes_more(20).await;
-        let done = writer.finish().await;
-        until("the old node being removable", LIMIT, || async {
-            let leader = group.leader().await.expect("a leader");
-            match leader.service.removable().await {
-                Ok(list) if list.nodes.iter().any(|node| node.node_id == old) => Polled::Done(()),
-                Ok(list) => Polled::NotYet(format!("{list:?}")),
-                Err(error) => Polled::NotYet(error.to_string()),
-            }
-        })
-        .await
-        .expect("nobody needs the old one");
-        has_all(&group, &done).await;
-        disks_hold(cluster, &group).await;
-    });
+    let api = cluster.url("p1");
+    let (from, to) = (&old[..12], &new[..12]);
+    let replace = ["member", "replace", from, to, "--yes", "--group", &group.id, "--api", &api];
+    let output = quorate(&[&replace[..], &["--output", "json"]].concat());
+    assert!(output.status.success(), "{}", json_of(&output));
+    let members = group.trusted(3).await.expect("as many as before");
+    assert_eq!(status(&members, &new), "Trusted");
+    writer.writes_more(20).await;
+    let done = writer.finish().await;
+    removable(&group, &old).await;
+    has_all(&group, &done).await;
+    disks_hold(cluster, &group).await;
 }
 
-#[test]
-fn a_lost_quorum_is_recovered_from_one_directory() {
-    run(async {
-        let (mut cluster, mut group) = service_of(3).await;
-        let mut writer = Writer::start(&group);
-        writer.writes_more(20).await;
-        let done = writer.finish().await;
-        let last = done.last().expect("writes").transaction.clone();
-        let service = group.node("p1").service.clone();
-        let receipt = until("a receipt", LIMIT, || async {
-            quorate_cli::wait::look(service.receipt(&last).await)
-        })
-        .await
-        .expect("a committed write has a receipt");
-        group.level(&["p1", "p2", "p3"]).await.expect("all have it");
-        for name in ["p1", "p2", "p3"] {
-            cluster.node_mut(name).kill();
-        }
-        let data = cluster.node("p2").dir().to_str().expect("a path").to_owned();
-        let password = cluster.dir().join("password");
-        std::fs::write(&password, cluster.password()).expect("a file");
-        let recover = |how: &str| {
-            let password = password.to_str().expect("a path");
-            let output = quorate(&[
-                "recover",
-                "--data-dir",
-                &data,
-                "--password-file",
-                password,
-                how,
-                "--output",
-                "json",
-            ]);
-            (output.status.success(), json_of(&output))
-        };
-        let (ok, plan) = recover("--dry-run");
-        assert!(ok, "{plan}");
-        let before = cft_ledger::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
-        assert_eq!(plan["keeps_up_to"], before.signed.to_string());
-        let (ok, recovered) = recover("--yes");
-        assert!(ok, "{recovered}");
-        let after = cft_ledger::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
-        assert_eq!(after.last.view, before.last.view + 2);
-        assert_ne!(after.service_certificate, before.service_certificate);
-        assert_eq!(after.unsigned(), 0);
-        // The old service handed over to the new one: the seed proves both.
-        let trust = seed::trust(&group.seed).expect("the seed holds");
-        assert!(matches!(after.recoveries[..], [IdentityChange { handed_over: true, .. }]));
-        after.check(&trust).expect("from the owner to the new service");
-        let mut forged =
-            cft_ledger::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
-        forged.recoveries[0].handed_over = false;
-        let error = forged.check(&trust).expect_err("somebody else's service");
-        assert!(error.to_string().contains("has not signed its new certificate"), "{error}");
+#[tokio::test]
+async fn a_lost_quorum_is_recovered_from_one_directory() {
+    let (mut cluster, mut group) = service_of(3).await;
+    let mut writer = Writer::start(&group);
+    writer.writes_more(20).await;
+    let done = writer.finish().await;
+    let last = done.last().expect("writes").transaction.clone();
+    let service = group.node("p1").service.clone();
+    let receipt = wait("a receipt", || async { look(service.receipt(&last).await) }).await;
+    group.level(&["p1", "p2", "p3"]).await.expect("all have it");
+    for name in ["p1", "p2", "p3"] {
+        cluster.kill(name);
+    }
+    let data = cluster.node("p2").dir().to_str().expect("a path").to_owned();
+    let password = cluster.dir().join("password");
+    std::fs::write(&password, cluster.password()).expect("a file");
+    let recover = |how: &str| {
+        let password = password.to_str().expect("a path");
+        let (code, said) =
+            outcome(&["recover", "--data-dir", &data, "--password-file", password, how]);
+        (code == 0, said)
+    };
+    let (ok, plan) = recover("--dry-run");
+    assert!(ok, "{plan}");
+    let before = cft_ledger::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
+    assert_eq!(plan["keeps_up_to"], before.signed.to_string());
+    let (ok, recovered) = recover("--yes");
+    assert!(ok, "{recovered}");
+    let after = cft_ledger::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
+    assert_eq!(after.last.view, before.last.view + 2);
+    assert_ne!(after.service_certificate, before.service_certificate);
+    assert_eq!(after.unsigned(), 0);
+    // The old service handed over to the new one: the seed proves both.
+    let trust = seed::trust(&group.seed).expect("the seed holds");
+    assert!(matches!(after.recoveries[..], [IdentityChange { handed_over: true, .. }]));
+    after.check(&trust).expect("from the owner to the new service");
+    let mut forged = cft_ledger::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
+    forged.recoveries[0].handed_over = false;
+    let error = forged.check(&trust).expect_err("somebody else's service");
+    assert!(error.to_string().contains("has not signed its new certificate"), "{error}");
 
-        // It goes on, with all that was committed.
-        let node = cluster.node_mut("p2");
-        node.start().expect("it starts");
-        node.ready().await.expect("it is ready");
-        group.forget("p1");
-        group.forget("p3");
-        // It is another node now, under its old name.
-        let id = recovered["node_id"].as_str().expect("an id");
-        assert_ne!(group.nodes[0].node_id, id);
-        id.clone_into(&mut group.nodes[0].node_id);
-        group.trusted(1).await.expect("it is alone");
-        group.leader().await.expect("it leads");
-        has_all(&group, &done).await;
-        let service = group.node("p2").service.clone();
-        let options = WriteOptions::default();
-        let written = service.put(MAP, "after", b"x".to_vec(), &options).await.expect("a write");
-        assert_eq!(written.status, TxStatus::Committed);
+    // It goes on, with all that was committed.
+    cluster.restart("p2").await;
+    group.forget("p1");
+    group.forget("p3");
+    // It is another node now, under its old name.
+    let id = recovered["node_id"].as_str().expect("an id");
+    assert_ne!(group.nodes[0].node_id, id);
+    id.clone_into(&mut group.nodes[0].node_id);
+    group.trusted(1).await.expect("it is alone");
+    group.leader().await.expect("it leads");
+    has_all(&group, &done).await;
+    let service = group.node("p2").service.clone();
+    let options = WriteOptions::default();
+    let written = service.put(MAP, "after", b"x".to_vec(), &options).await.expect("a write");
+    assert_eq!(written.status, TxStatus::Committed);
 
-        // A verifying client follows the handover from the seed.
-        let mut client = Group::new(service.api().clone(), &group.seed, None).expect("a seed");
-        assert_eq!(client.get(MAP, "after").await.expect("a proof").value, Some(b"x".into()));
+    // A verifying client follows the handover from the seed.
+    let mut client = Group::new(service.api().clone(), &group.seed, None).expect("a seed");
+    assert_eq!(client.get(MAP, "after").await.expect("a proof").value, Some(b"x".into()));
 
-        // An old receipt holds by the old certificate as it was, and by the new one as it is given
-        // now.
-        ProvedEntry::check(&receipt, None, &Trust::service(before.service_certificate))
-            .expect("the old receipt holds");
-        let again = until("the receipt again", LIMIT, || async {
-            quorate_cli::wait::look(service.receipt(&last).await)
-        })
-        .await
-        .expect("an old write still has a receipt");
-        ProvedEntry::check(&again, None, &Trust::service(after.service_certificate))
-            .expect("the old write is the new service's, too");
-    });
+    // An old receipt holds by the old certificate as it was, and by the new one as it is given
+    // now.
+    ProvedEntry::check(&receipt, None, &Trust::service(before.service_certificate))
+        .expect("the old receipt holds");
+    let again = wait("the receipt again", || async { look(service.receipt(&last).await) }).await;
+    ProvedEntry::check(&again, None, &Trust::service(after.service_certificate))
+        .expect("the old write is the new service's, too");
 }
 
 #[test]
@@ -392,20 +335,7 @@ fn dev_of_a_service_completes() {
     let tmp = tempfile::tempdir().expect("a directory");
     let keep = tmp.path().join("kept");
     let keep = keep.to_str().expect("a path");
-    let output = quorate(&[
-        "dev",
-        "--protocol",
-        "cft",
-        "--nodes",
-        "3",
-        "--exit",
-        "--keep",
-        keep,
-        "--output",
-        "json",
-    ]);
-    let value = json_of(&output);
-    assert!(output.status.success(), "{value}\n{}", String::from_utf8_lossy(&output.stderr));
+    let value = told(&["dev", "--protocol", "cft", "--nodes", "3", "--exit", "--keep", keep]);
     let steps = value["steps"].as_array().expect("steps");
     assert!(steps.iter().all(|step| step["ok"] == true), "{value}");
     let names: Vec<&str> = steps.iter().filter_map(|step| step["name"].as_str()).collect();

@@ -1,11 +1,7 @@
 //! Proofs of values: from real nodes to `quorate verify value`, and their benchmark.
 
-use std::process::Output;
-
-use quorate_cli::cluster::Group;
 use quorate_cli::output::text;
-use quorate_tests::{json_of, network, quorate, run};
-use serde_json::{Value, json};
+use quorate_tests::prelude::*;
 
 fn verify(file: &Value, seed: &str, flags: &[&str]) -> Output {
     let stored = tempfile::NamedTempFile::new().expect("a file");
@@ -45,107 +41,88 @@ fn the_command_accepts_the_valid_vectors_and_no_others() {
     assert_eq!(expecting("public:stock", "bolts", "121").status.code(), Some(1));
 }
 
-#[test]
-fn a_receipt_of_a_node_proves_only_what_its_own_transaction_has_written() {
-    run(async {
-        let mut cluster = network();
-        cluster.start_peers(1).await.expect("started");
-        let api = cluster.node("p1").api();
-        let path = cluster.dir().join("receipt.json").display().to_string();
-        let at = |line: &str| {
-            let words = Vec::from_iter(line.split(' '));
-            quorate(&[&words[..], &["--api", api.url(), "--output", "json"]].concat())
+#[tokio::test]
+async fn a_receipt_of_a_node_proves_only_what_its_own_transaction_has_written() {
+    let mut cluster = peers(1).await;
+    let path = cluster.file("receipt.json");
+    let at = |line: &str| cluster.try_at("p1", &words(line));
+    // Format 1 records no results.
+    for format in [1, 4] {
+        let made = json_of(&at(&format!("group create --name seats --block-format {format}")));
+        let (id, seed) = (text(&made, "group_id"), text(&made, "seed"));
+        let proves = |write: &str, value: &str| {
+            let answer = json_of(&at(&format!("kv {write} --group {id}")));
+            let trx = text(&answer, "transaction_id");
+            let fetched = at(&format!("trx get {id} {trx} --receipt {path}"));
+            assert!(fetched.status.success(), "{answer}: {fetched:?}");
+            let claim = format!("--map seats --key 7{value}");
+            json_of(&at(&format!("verify receipt {path} --seed {seed} {claim}")))["written"].take()
         };
-        // Format 1 records no results.
-        for format in [1, 4] {
-            let made = json_of(&at(&format!("group create --name seats --block-format {format}")));
-            let (id, seed) = (text(&made, "group_id"), text(&made, "seed"));
-            let proves = |write: &str, value: &str| {
-                let answer = json_of(&at(&format!("kv {write} --group {id}")));
-                let trx = text(&answer, "transaction_id");
-                let fetched = at(&format!("trx get {id} {trx} --receipt {path}"));
-                assert!(fetched.status.success(), "{answer}: {fetched:?}");
-                let claim = format!("--map seats --key 7{value}");
-                json_of(&at(&format!("verify receipt {path} --seed {seed} {claim}")))["written"]
-                    .take()
-            };
-            assert_eq!(proves("cas seats 7 taken --absent", " --value taken")["value"], "taken");
-            assert_eq!(proves("put seats 7 free", " --value taken"), Value::Null);
-            assert_eq!(proves("delete seats 7", "")["deleted"], true);
-        }
-        cluster.stop().await.expect("it stops well");
-    });
+        assert_eq!(proves("cas seats 7 taken --absent", " --value taken")["value"], "taken");
+        assert_eq!(proves("put seats 7 free", " --value taken"), Value::Null);
+        assert_eq!(proves("delete seats 7", "")["deleted"], true);
+    }
+    cluster.stop().await;
 }
 
-#[test]
-fn a_follower_proves_values_and_deletions_after_a_crash() {
-    run(async {
-        let mut cluster = network();
-        cluster.start_peers(2).await.expect("started");
-        let mut files = Vec::new();
-        for protocol in ["poa", "bft"] {
-            let mut group =
-                Group::create_of(protocol, cluster.node("p1"), "proofs").await.expect("created");
-            group.join(cluster.node("p2")).await.expect("joined");
-            let app = format!("/api/v1/group/{}/app", group.id);
-            let put = |key| json!({ "op": "put", "map": "stock", "key": key, "value": "7" });
-            let delete = json!({ "op": "delete", "map": "stock", "key": "gone" });
-            for ops in [json!([put("kept"), put("gone")]), json!([delete])] {
-                let (path, body) = (format!("{app}/batch"), json!({ "ops": ops }));
-                group.owner().api.post::<Value>(&path, &body).await.expect("written");
-            }
-            group.level().await.expect("one head");
-            let follower = cluster.node_mut("p2");
-            follower.kill();
-            follower.start().expect("started");
-            follower.ready().await.expect("ready");
-            for (key, value) in [("kept", json!("7")), ("gone", Value::Null)] {
-                let path = format!("{app}/kv/stock/{key}?prove=true");
-                let mut answer: Value = follower.api().get(&path).await.expect("a proof");
-                files.push((answer["proof"].take(), group.seed.clone(), value));
-            }
+#[tokio::test]
+async fn a_follower_proves_values_and_deletions_after_a_crash() {
+    let mut cluster = peers(2).await;
+    let mut files = Vec::new();
+    for protocol in ["poa", "bft"] {
+        let group = cluster.group(protocol, "proofs", &["p1", "p2"]).await;
+        let app = format!("/api/v1/group/{}/app", group.id);
+        let put = |key| json!({ "op": "put", "map": "stock", "key": key, "value": "7" });
+        let delete = json!({ "op": "delete", "map": "stock", "key": "gone" });
+        for ops in [json!([put("kept"), put("gone")]), json!([delete])] {
+            let (path, body) = (format!("{app}/batch"), json!({ "ops": ops }));
+            group.owner().api.post::<Value>(&path, &body).await.expect("written");
         }
-        cluster.stop().await.expect("stopped");
-        for (file, seed, value) in &files {
-            let said = json_of(&verify(file, seed, &["--output", "json"]));
-            assert_eq!((&said["present"], &said["value"]), (&json!(!value.is_null()), value));
+        group.level().await.expect("one head");
+        cluster.restart("p2").await;
+        for (key, value) in [("kept", json!("7")), ("gone", Value::Null)] {
+            let path = format!("{app}/kv/stock/{key}?prove=true");
+            let mut answer: Value = cluster.api("p2").get(&path).await.expect("a proof");
+            files.push((answer["proof"].take(), group.seed.clone(), value));
         }
-        assert_eq!(verify(&files[0].0, &files[2].1, &[]).status.code(), Some(1), "another seed");
-    });
+    }
+    cluster.stop().await;
+    for (file, seed, value) in &files {
+        let said = json_of(&verify(file, seed, &["--output", "json"]));
+        assert_eq!((&said["present"], &said["value"]), (&json!(!value.is_null()), value));
+    }
+    assert_eq!(verify(&files[0].0, &files[2].1, &[]).status.code(), Some(1), "another seed");
 }
 
-#[test]
-fn new_and_upgraded_groups_prove_values_before_any_write() {
-    run(async {
-        let mut cluster = network();
-        cluster.start_peers(1).await.expect("started");
-        let api = cluster.node("p1").api();
-        let command = |line: String| crate::auditor::object(&api, &line);
-        let head = async |id: &str| api.own(id, "status").await.expect("a status")["head"].as_u64();
-        for flags in ["", " --consensus bft", " --consensus bft --block-format 3"] {
-            let made = command(format!("group create --name shop{flags}"));
-            let [id, seed] = ["group_id", "seed"].map(|name| made[name].as_str().expect("text"));
-            let mut blocks = Some(1);
-            if flags.ends_with('3') {
-                command(format!("group upgrade {id}"));
-                blocks = head(id).await;
-            }
-            let path = format!("/api/v1/group/{id}/app/kv/orders/1001?prove=true");
-            let readers = (0..4).map(|_| api.get::<Value>(&path));
-            for answer in futures::future::try_join_all(readers).await.expect("proofs") {
-                let said = json_of(&verify(&answer["proof"], seed, &["--output", "json"]));
-                assert_eq!(said["present"], false, "{said}");
-            }
-            assert_eq!(head(id).await, blocks, "one block serves all readers:{flags}");
+#[tokio::test]
+async fn new_and_upgraded_groups_prove_values_before_any_write() {
+    let mut cluster = peers(1).await;
+    let api = cluster.api("p1");
+    let command = |line: String| object(&api, &line);
+    let head = async |id: &str| api.own(id, "status").await.expect("a status")["head"].as_u64();
+    for flags in ["", " --consensus bft", " --consensus bft --block-format 3"] {
+        let made = command(format!("group create --name shop{flags}"));
+        let [id, seed] = ["group_id", "seed"].map(|name| made[name].as_str().expect("text"));
+        let mut blocks = Some(1);
+        if flags.ends_with('3') {
+            command(format!("group upgrade {id}"));
+            blocks = head(id).await;
         }
-        cluster.stop().await.expect("stopped");
-    });
+        let path = format!("/api/v1/group/{id}/app/kv/orders/1001?prove=true");
+        let readers = (0..4).map(|_| api.get::<Value>(&path));
+        for answer in futures::future::try_join_all(readers).await.expect("proofs") {
+            let said = json_of(&verify(&answer["proof"], seed, &["--output", "json"]));
+            assert_eq!(said["present"], false, "{said}");
+        }
+        assert_eq!(head(id).await, blocks, "one block serves all readers:{flags}");
+    }
+    cluster.stop().await;
 }
 
 #[test]
 fn the_cost_of_the_root_is_measured() {
     let line = "bench state --keys 1500 --nodes 1 --clients 2 --rounds 1 --seconds 1 --output json";
-    let said = json_of(&quorate(&line.split(' ').collect::<Vec<_>>()));
+    let said = json_of(&quorate(&words(line)));
     let rates = ["posts", "single_writes", "batched_writes"].map(|load| &said[load]["per_second"]);
     for pair in rates.into_iter().chain([&said["start_ms"], &said["memory_bytes"]]) {
         assert!(pair[0].as_f64() > Some(0.0) && pair[1].as_f64() > Some(0.0), "{said}");

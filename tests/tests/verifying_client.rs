@@ -4,11 +4,9 @@ use std::sync::{Arc, Mutex};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_cli::cluster::{self, CftGroup, Cluster};
-use quorate_client::Api;
+use quorate_cli::cluster::{self};
 use quorate_client::group::{Error, Group, Position, Write};
-use quorate_tests::{network, run};
-use serde_json::Value;
+use quorate_tests::prelude::*;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -45,7 +43,7 @@ async fn relay(client: TcpStream, node: String, lie: Lie) -> std::io::Result<()>
 
 /// A node with two groups of one protocol, and a proxy in front of it.
 struct World {
-    cluster: Cluster,
+    cluster: Net,
     /// The id and seed of each group.
     groups: Vec<(String, String)>,
     proxy: Api,
@@ -54,8 +52,7 @@ struct World {
 
 impl World {
     async fn new(protocol: &str) -> Self {
-        let mut cluster = network();
-        cluster.start_peers(1).await.expect("a node starts");
+        let cluster = peers(1).await;
         let (node, mut groups) = (cluster.node("p1"), Vec::new());
         for name in ["ours", "theirs"] {
             let group = match protocol {
@@ -87,7 +84,7 @@ impl World {
     /// The node's answer with the proof of a key.
     async fn proof(&self, group: usize, key: &str) -> Value {
         let path = format!("/api/v1/group/{}/app/kv/{MAP}/{key}?prove=true", self.groups[group].0);
-        self.cluster.node("p1").api().get(&path).await.expect("a proof")
+        self.cluster.api("p1").get(&path).await.expect("a proof")
     }
 }
 
@@ -125,7 +122,7 @@ fn values_absences_and_conditions_are_proved() {
             assert_eq!(group.get(map, key).await.expect("an absence").value, None);
             let hidden = group.put("encrypted", "k", "v").await;
             assert_eq!(matches!(hidden, Err(Error::Unverifiable(_))), protocol == "cft");
-            world.cluster.stop().await.expect("it stops well");
+            world.cluster.stop().await;
         });
     }
 }
@@ -186,7 +183,7 @@ fn no_lie_of_a_proxy_is_believed() {
             let mut forked = world.client(0, Some(Position { hash: Default::default(), ..seen }));
             assert!(is_false(forked.put(MAP, "1001", "open").await.err()), "{protocol}");
             assert_eq!(group.get(MAP, "1001").await.expect("a value").value, Some(b"paid".into()));
-            world.cluster.stop().await.expect("it stops well");
+            world.cluster.stop().await;
         });
     }
 }

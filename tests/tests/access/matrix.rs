@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use quorate_cli::cluster::CftGroup;
 use quorate_crypto::mac::MacKey;
 
 use super::*;
@@ -172,7 +171,7 @@ fn signed_token(key: &str, exp: i64) -> String {
     )
 }
 
-fn callers(cluster: &Cluster, poa: &Group, cft: &str) -> Vec<Caller> {
+fn callers(cluster: &Net, poa: &Group, cft: &str) -> Vec<Caller> {
     use CallerOrigin::{
         AddressBar, Application, OtherPort, Picture, Program, Proxy, Rebound, Script,
     };
@@ -211,46 +210,43 @@ fn callers(cluster: &Cluster, poa: &Group, cft: &str) -> Vec<Caller> {
     all
 }
 
-#[test]
-fn every_route_admits_the_callers_that_the_document_names() {
-    run(async {
-        let mut cluster = network();
-        cluster.set_settings(&[("api.allowed_origins", APPLICATION), ("api.jwt_key", JWT_KEY)]);
-        // The node requires tokens from its second start on.
-        let script = format!(
-            "mkdir '{}/started' 2>/dev/null || export QUORATE_API_REQUIRE_TOKEN=true; exec \"$0\" \"$@\"",
-            cluster.dir().display()
-        );
-        let wrapper = ["sh".to_owned(), "-c".to_owned(), script];
-        cluster.spawn_wrapped("p1", Role::Producer, &wrapper).expect("a node starts");
-        cluster.ready().await.expect("the node is ready");
-        let api = cluster.node("p1").api();
-        let poa = Group::create(cluster.node("p1"), "poa").await.expect("a group");
-        let cft = CftGroup::create(cluster.node("p1"), "cft").await.expect("a service").id;
-        let key = Seed::parse(&poa.seed).expect("a seed").group.cipher_key.to_string();
-        let (routes, callers) = (routes(&api).await, callers(&cluster, &poa, &cft));
-        let mut faults = Vec::new();
-        for require_token in [false, true] {
-            if require_token {
-                restart(&mut cluster).await;
-            }
-            let client = client();
-            let local = |caller: &&Caller| {
-                matches!(caller.source, CallerOrigin::Program | CallerOrigin::Application)
-            };
-            for caller in callers.iter().filter(|caller| !require_token || local(caller)) {
-                for route in &routes {
-                    let promised = promised(route, caller, require_token);
-                    if route.class == "stop" && promised.is_none() {
-                        continue;
-                    }
-                    let group = if route.of_service { &cft } else { &poa.id };
-                    let answer = ask(&client, api.url(), route, group, caller).await;
-                    let remote = caller.rights.filter(|_| caller.source == CallerOrigin::Proxy);
-                    let blind = caller.rights.is_none_or(|(_, scope)| scope == Scope::Other);
-                    let fault = if Some(answer.0).filter(|status| matches!(status, 401 | 403))
-                        != promised
-                    {
+#[tokio::test]
+async fn every_route_admits_the_callers_that_the_document_names() {
+    let mut cluster = network();
+    cluster.set_settings(&[("api.allowed_origins", APPLICATION), ("api.jwt_key", JWT_KEY)]);
+    // The node requires tokens from its second start on.
+    let script = format!(
+        "mkdir '{}/started' 2>/dev/null || export QUORATE_API_REQUIRE_TOKEN=true; exec \"$0\" \"$@\"",
+        cluster.dir().display()
+    );
+    let wrapper = ["sh".to_owned(), "-c".to_owned(), script];
+    cluster.add_wrapped("p1", Role::Producer, &wrapper).await;
+    let api = cluster.api("p1");
+    let poa = cluster.group("poa", "poa", &["p1"]).await;
+    let cft = CftGroup::create(cluster.node("p1"), "cft").await.expect("a service").id;
+    let key = Seed::parse(&poa.seed).expect("a seed").group.cipher_key.to_string();
+    let (routes, callers) = (routes(&api).await, callers(&cluster, &poa, &cft));
+    let mut faults = Vec::new();
+    for require_token in [false, true] {
+        if require_token {
+            cluster.restart("p1").await;
+        }
+        let client = client();
+        let local = |caller: &&Caller| {
+            matches!(caller.source, CallerOrigin::Program | CallerOrigin::Application)
+        };
+        for caller in callers.iter().filter(|caller| !require_token || local(caller)) {
+            for route in &routes {
+                let promised = promised(route, caller, require_token);
+                if route.class == "stop" && promised.is_none() {
+                    continue;
+                }
+                let group = if route.of_service { &cft } else { &poa.id };
+                let answer = ask(&client, api.url(), route, group, caller).await;
+                let remote = caller.rights.filter(|_| caller.source == CallerOrigin::Proxy);
+                let blind = caller.rights.is_none_or(|(_, scope)| scope == Scope::Other);
+                let fault =
+                    if Some(answer.0).filter(|status| matches!(status, 401 | 403)) != promised {
                         "is not what the document promises"
                     } else if promised.is_some()
                         && route.path.contains("{gid}")
@@ -270,15 +266,13 @@ fn every_route_admits_the_callers_that_the_document_names() {
                     } else {
                         continue;
                     };
-                    let who = (caller.source, caller.rights, require_token);
-                    let (Route { method, path, .. }, (status, body)) = (route, answer);
-                    faults
-                        .push(format!("{method} {path} by {who:?}: {status} {body:.100} {fault}"));
-                }
+                let who = (caller.source, caller.rights, require_token);
+                let (Route { method, path, .. }, (status, body)) = (route, answer);
+                faults.push(format!("{method} {path} by {who:?}: {status} {body:.100} {fault}"));
             }
         }
-        assert!(faults.is_empty(), "{}", faults.join("\n"));
-        assert!(routes.len() >= 205 && callers.len() >= 26);
-        cluster.stop().await.expect("the node stops");
-    });
+    }
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
+    assert!(routes.len() >= 205 && callers.len() >= 26);
+    cluster.stop().await;
 }

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use futures::{SinkExt as _, StreamExt as _};
-use quorate_tests::run;
-use serde_json::{Value, json};
+use quorate_tests::prelude::*;
 
 use super::{Database, op};
 
@@ -88,99 +87,89 @@ fn a_cft_group_has_the_interface() {
     run(async { check_interface(&Database::new("--consensus cft", 0).await, "p1").await });
 }
 
-#[test]
-fn a_private_bft_group_has_the_interface() {
-    run(async {
-        check_interface(&Database::new("--consensus bft --private", 1).await, "u1").await
-    });
+#[tokio::test]
+async fn a_private_bft_group_has_the_interface() {
+    check_interface(&Database::new("--consensus bft --private", 1).await, "u1").await
 }
 
-#[test]
-fn a_poa_group_of_format_1_has_the_interface_and_tells_which_condition_has_held() {
-    run(async {
-        let mut db = Database::new("--consensus poa", 1).await;
-        check_interface(&db, "u1").await;
-        // The values are equal, so the state cannot tell the winner.
-        let race = ["p1", "u1", "p1", "u1"].map(|node| db.ask(node, "PUT kv/m/lock?absent=true x"));
-        let mut race = join_all(race).await;
-        race.sort_by_key(|reply| reply.status);
-        assert_eq!(race.iter().map(|reply| reply.status).collect::<Vec<_>>(), [200, 412, 412, 412]);
+#[tokio::test]
+async fn a_poa_group_of_format_1_has_the_interface_and_tells_which_condition_has_held() {
+    let mut db = Database::new("--consensus poa", 1).await;
+    check_interface(&db, "u1").await;
+    // The values are equal, so the state cannot tell the winner.
+    let race = ["p1", "u1", "p1", "u1"].map(|node| db.ask(node, "PUT kv/m/lock?absent=true x"));
+    let mut race = join_all(race).await;
+    race.sort_by_key(|reply| reply.status);
+    assert_eq!(race.iter().map(|reply| reply.status).collect::<Vec<_>>(), [200, 412, 412, 412]);
 
-        db.cluster.node_mut("p1").kill();
-        let (line, key) = ("PUT kv/m/lock?absent=true&timeout_ms=50 y", [("idempotency-key", "k")]);
-        let open = db.send("u1", line, &key).await.is(202);
-        assert!(db.send("u1", line, &key).await.is(202).replayed && !open.replayed);
-        db.send("u1", "PUT kv/m/lock z", &key).await.is(409);
-        assert_eq!(db.exits(0, "u1", &format!("tx status {}", open.at))["status"], "Pending");
-        db.start("p1").await;
-        assert_eq!(db.end_of("p1", &race[0].at).await["status"], "Committed");
-        for lost in [&race[1], &open] {
-            let end = db.end_of("p1", &lost.at).await;
-            assert_eq!([&end["status"], &end["reason"]], ["Invalid", "condition_failed"]);
-        }
-        db.send("p1", line, &key).await.is(412);
-    });
+    db.cluster.kill("p1");
+    let (line, key) = ("PUT kv/m/lock?absent=true&timeout_ms=50 y", [("idempotency-key", "k")]);
+    let open = db.send("u1", line, &key).await.is(202);
+    assert!(db.send("u1", line, &key).await.is(202).replayed && !open.replayed);
+    db.send("u1", "PUT kv/m/lock z", &key).await.is(409);
+    assert_eq!(db.exits(0, "u1", &format!("tx status {}", open.at))["status"], "Pending");
+    db.cluster.restart("p1").await;
+    assert_eq!(db.end_of("p1", &race[0].at).await["status"], "Committed");
+    for lost in [&race[1], &open] {
+        let end = db.end_of("p1", &lost.at).await;
+        assert_eq!([&end["status"], &end["reason"]], ["Invalid", "condition_failed"]);
+    }
+    db.send("p1", line, &key).await.is(412);
 }
 
-#[test]
-fn sessions_and_linearizable_reads_wait_for_the_block() {
-    run(async {
-        let mut db = Database::new("--consensus poa", 1).await;
-        let pending = db.ask("p1", "PUT kv/m/k?wait=response 1").await.is(202);
-        let read = db.send("u1", "GET kv/m/k", &[("x-quorate-session", &pending.at)]).await;
-        assert_eq!(read.text, "1");
-        let next = (read.at.parse::<u64>().expect("a block") + 1).to_string();
-        db.ask("p1", "PUT kv/m/k?wait=response 2").await.is(202);
-        assert_eq!(db.send("u1", "GET kv/m/k", &[("x-quorate-session", &next)]).await.text, "2");
-        db.cluster.node_mut("u1").kill();
-        let block = db.ask("p1", "PUT kv/m/k 3").await.is(200).json["block"].as_u64();
-        db.start("u1").await;
-        let read = db.ask("u1", "GET kv/m/k?consistency=linearizable").await;
-        assert!(read.text == "3" && read.at.parse::<u64>().ok() > block, "{read:?}");
-    });
+#[tokio::test]
+async fn sessions_and_linearizable_reads_wait_for_the_block() {
+    let mut db = Database::new("--consensus poa", 1).await;
+    let pending = db.ask("p1", "PUT kv/m/k?wait=response 1").await.is(202);
+    let read = db.send("u1", "GET kv/m/k", &[("x-quorate-session", &pending.at)]).await;
+    assert_eq!(read.text, "1");
+    let next = (read.at.parse::<u64>().expect("a block") + 1).to_string();
+    db.ask("p1", "PUT kv/m/k?wait=response 2").await.is(202);
+    assert_eq!(db.send("u1", "GET kv/m/k", &[("x-quorate-session", &next)]).await.text, "2");
+    db.cluster.kill("u1");
+    let block = db.ask("p1", "PUT kv/m/k 3").await.is(200).json["block"].as_u64();
+    db.cluster.restart("u1").await;
+    let read = db.ask("u1", "GET kv/m/k?consistency=linearizable").await;
+    assert!(read.text == "3" && read.at.parse::<u64>().ok() > block, "{read:?}");
 }
 
-#[test]
-fn bad_requests_order_nothing() {
-    run(async {
-        let db = Database::new("--consensus bft --block-format 3", 0).await;
-        for (line, status) in [
-            (format!("PUT kv/m/k {}", "x".repeat(300 * 1024)), 413),
-            (format!("PUT kv/m/{} v", "k".repeat(1025)), 413),
-            ("PUT kv/quorate.writers/k v".into(), 403),
-            ("GET kv/m?value_bytes=x".into(), 400),
-            ("GET kv/m/k?prove=maybe".into(), 400),
-            ("GET kv?map=m&prove=true".into(), 400),
-            ("GET tx?transaction_id=2.18".into(), 400),
-        ] {
-            db.ask("p1", &line).await.is(status);
-        }
-        db.send("p1", "GET kv/m/k", &[("x-quorate-session", "2.18")]).await.is(400);
-        db.batch("p1", json!([])).await.is(400);
-        db.batch("p1", json!(vec![op("delete", "k", None, None); 1025])).await.is(413);
-        for line in ["kv writers set m --read-only", "kv get m k --prove /dev/null"] {
-            assert!(db.exits(4, "p1", line).to_string().contains("quorate group upgrade GROUP"));
-        }
-        assert!(db.exits(4, "p1", "tx receipt 1 --out /dev/null").to_string().contains("trx get"));
-        assert_eq!(db.ask("p1", "GET commit").await.json["block"], 0);
-        db.ask("p1", &format!("PUT kv/m/k {}", "x".repeat(299 * 1024))).await.is(200);
-    });
+#[tokio::test]
+async fn bad_requests_order_nothing() {
+    let db = Database::new("--consensus bft --block-format 3", 0).await;
+    for (line, status) in [
+        (format!("PUT kv/m/k {}", "x".repeat(300 * 1024)), 413),
+        (format!("PUT kv/m/{} v", "k".repeat(1025)), 413),
+        ("PUT kv/quorate.writers/k v".into(), 403),
+        ("GET kv/m?value_bytes=x".into(), 400),
+        ("GET kv/m/k?prove=maybe".into(), 400),
+        ("GET kv?map=m&prove=true".into(), 400),
+        ("GET tx?transaction_id=2.18".into(), 400),
+    ] {
+        db.ask("p1", &line).await.is(status);
+    }
+    db.send("p1", "GET kv/m/k", &[("x-quorate-session", "2.18")]).await.is(400);
+    db.batch("p1", json!([])).await.is(400);
+    db.batch("p1", json!(vec![op("delete", "k", None, None); 1025])).await.is(413);
+    for line in ["kv writers set m --read-only", "kv get m k --prove /dev/null"] {
+        assert!(db.exits(4, "p1", line).to_string().contains("quorate group upgrade GROUP"));
+    }
+    assert!(db.exits(4, "p1", "tx receipt 1 --out /dev/null").to_string().contains("trx get"));
+    assert_eq!(db.ask("p1", "GET commit").await.json["block"], 0);
+    db.ask("p1", &format!("PUT kv/m/k {}", "x".repeat(299 * 1024))).await.is(200);
 }
 
-#[test]
-fn writes_to_a_chain_and_to_maps_compare_each_others_values() {
-    run(async {
-        let db = Database::new("--consensus bft", 0).await;
-        let chain = db.exits(0, "p1", "para create GROUP store");
-        db.end_of("p1", chain["trx_id"].as_str().expect("a trx")).await;
-        db.exits(0, "p1", "kv put m k a");
-        let body = json!({
-            "entries": [{ "map": "m", "key": "k", "value": "v" }],
-            "main": [{ "map": "m", "key": "k", "value": "b", "expected": "a" }],
-        });
-        let path = format!("/api/v1/group/{}/parallel/store/write", db.group.id);
-        let sent: Value = db.group.owner().api.post(&path, &body).await.expect("accepted");
-        db.end_of("p1", sent["trx_id"].as_str().expect("a trx")).await;
-        db.exits(0, "p1", "kv cas m k c --expected b");
+#[tokio::test]
+async fn writes_to_a_chain_and_to_maps_compare_each_others_values() {
+    let db = Database::new("--consensus bft", 0).await;
+    let chain = db.exits(0, "p1", "para create GROUP store");
+    db.end_of("p1", chain["trx_id"].as_str().expect("a trx")).await;
+    db.exits(0, "p1", "kv put m k a");
+    let body = json!({
+        "entries": [{ "map": "m", "key": "k", "value": "v" }],
+        "main": [{ "map": "m", "key": "k", "value": "b", "expected": "a" }],
     });
+    let path = format!("/api/v1/group/{}/parallel/store/write", db.group.id);
+    let sent: Value = db.group.owner().api.post(&path, &body).await.expect("accepted");
+    db.end_of("p1", sent["trx_id"].as_str().expect("a trx")).await;
+    db.exits(0, "p1", "kv cas m k c --expected b");
 }

@@ -2,8 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_tests::run;
-use serde_json::json;
+use quorate_tests::prelude::*;
 
 use super::{Database, Reply};
 
@@ -163,116 +162,109 @@ const OPERATIONS: [(&str, u16, &str); 15] = [
     (r#""op":"cas","expected":"old""#, 200, ""),
 ];
 
-#[test]
-fn fields_and_parameters_that_are_not_understood_are_refused_by_name() {
-    run(async {
-        for kind in ["cft", "bft"] {
-            let db = Database::new(&format!("--consensus {kind}"), 0).await;
-            db.found_chain().await;
-            db.reset().await;
-            let refuses = async |line: &str, name: &str| {
-                let reply = db.ask("p1", line).await;
-                let named = reply.text.contains(&format!("`{name}`"));
-                assert!(reply.status == 400 && named, "{line}: {reply:?}");
-            };
-            for query in [
-                "Expected=eA",
-                "absnt=true",
-                "timeout=5",
-                "wiat=committed",
-                "idempotency_key=k",
-                "session=1",
-                "encoding=base64",
-                "expected=eA&expected=b2xk",
-                "absent=true&expected=b2xk",
-                "consistency=linearizable&wait=response",
-            ] {
-                let name = query.split('=').next().expect("a name");
-                refuses(&format!("PUT kv/m/k?{query} new"), name).await;
-            }
-            db.ask("p1", r#"DELETE kv/m/k {"expected":"x"}"#).await.is(400);
-            let (path, name) =
-                if kind == "cft" { ("node/members", "remve") } else { ("committee", "wieght") };
-            for (path, name) in
-                [(path, name), ("parallel", "aprove"), ("assets", "titel"), ("writers", "prefx")]
-            {
-                refuses(&format!(r#"POST /api/v1/group/GROUP/{path} {{"{name}":1}}"#), name).await;
-            }
-            refuses("GET kv/m?prefx=k", "prefx").await;
-            refuses("GET kv/m/k?proof=true", "proof").await;
-            db.send("p1", "PUT kv/m/k new", &[("if-none-match", "\"x\"")]).await.is(400);
-            db.send("p1", "GET kv/m/k?n=1&timestamp=2", &[("if-none-match", "\"x\"")])
-                .await
-                .is(200);
-            refuses(&BATCH.replace(r#"{"ops""#, r#"{"wait":"committed","ops""#), "wait").await;
-            for (entry, more, name) in [
-                (r#""val":"new""#, "", "val"),
-                (r#""op":"get""#, "", "op"),
-                (r#""value":"a","value":"b""#, "", "value"),
-                (r#""value":"new","expected":"old","absent":true"#, "", "absent"),
-                (r#""value":"new""#, r#","expected":"x""#, "expected"),
-            ] {
-                let entries = format!(r#"[{{"map":"m","key":"k",{entry}}}]"#);
-                let body = format!(r#"{{"entries":{entries},"main":{entries}{more}}}"#);
-                refuses(&format!("POST {CHAIN}/write {body}"), name).await;
-            }
-            let line = r#"{"id":7,"ops":[{"op":"delete","map":"m","key":"k"}],"absent":true}"#;
-            let answer = db.stream(line, &[]).await;
-            assert!(answer["id"] == 7 && answer.to_string().contains("`absent`"), "{answer}");
-            db.ask("p1", "GET stream?consistency=local").await.is(400);
-
-            for (fields, status, word) in OPERATIONS {
-                assert_eq!(db.value().await, "old", "before {fields}");
-                let ops = format!(r#""ops":[{{"map":"m","key":"k",{fields}}}]"#);
-                let reply = db.ask("p1", &format!("POST batch?wait=committed {{{ops}}}")).await;
-                assert!(reply.status == status && reply.text.contains(word), "{fields}: {reply:?}");
-                if status != 200 {
-                    let answer = db.stream(&format!(r#"{{"id":1,{ops}}}"#), &[]).await;
-                    assert_eq!(answer["error"]["status"], status, "{fields}: {answer}");
-                }
-            }
-            db.send("p1", "PUT kv/m/k?wait=committed new", &[("if-none-match", "*")]).await.is(200);
-            let entries = json!([{ "map": "m", "key": "k", "value": "other", "absent": true }]);
-            let body = json!({ "entries": entries, "main": entries });
-            db.ask("p1", &format!("POST {CHAIN}/write {body}")).await.is(200);
-            assert_eq!(db.value().await, "new");
+#[tokio::test]
+async fn fields_and_parameters_that_are_not_understood_are_refused_by_name() {
+    for kind in ["cft", "bft"] {
+        let db = Database::new(&format!("--consensus {kind}"), 0).await;
+        db.found_chain().await;
+        db.reset().await;
+        let refuses = async |line: &str, name: &str| {
+            let reply = db.ask("p1", line).await;
+            let named = reply.text.contains(&format!("`{name}`"));
+            assert!(reply.status == 400 && named, "{line}: {reply:?}");
+        };
+        for query in [
+            "Expected=eA",
+            "absnt=true",
+            "timeout=5",
+            "wiat=committed",
+            "idempotency_key=k",
+            "session=1",
+            "encoding=base64",
+            "expected=eA&expected=b2xk",
+            "absent=true&expected=b2xk",
+            "consistency=linearizable&wait=response",
+        ] {
+            let name = query.split('=').next().expect("a name");
+            refuses(&format!("PUT kv/m/k?{query} new"), name).await;
         }
-    });
+        db.ask("p1", r#"DELETE kv/m/k {"expected":"x"}"#).await.is(400);
+        let (path, name) =
+            if kind == "cft" { ("node/members", "remve") } else { ("committee", "wieght") };
+        for (path, name) in
+            [(path, name), ("parallel", "aprove"), ("assets", "titel"), ("writers", "prefx")]
+        {
+            refuses(&format!(r#"POST /api/v1/group/GROUP/{path} {{"{name}":1}}"#), name).await;
+        }
+        refuses("GET kv/m?prefx=k", "prefx").await;
+        refuses("GET kv/m/k?proof=true", "proof").await;
+        db.send("p1", "PUT kv/m/k new", &[("if-none-match", "\"x\"")]).await.is(400);
+        db.send("p1", "GET kv/m/k?n=1&timestamp=2", &[("if-none-match", "\"x\"")]).await.is(200);
+        refuses(&BATCH.replace(r#"{"ops""#, r#"{"wait":"committed","ops""#), "wait").await;
+        for (entry, more, name) in [
+            (r#""val":"new""#, "", "val"),
+            (r#""op":"get""#, "", "op"),
+            (r#""value":"a","value":"b""#, "", "value"),
+            (r#""value":"new","expected":"old","absent":true"#, "", "absent"),
+            (r#""value":"new""#, r#","expected":"x""#, "expected"),
+        ] {
+            let entries = format!(r#"[{{"map":"m","key":"k",{entry}}}]"#);
+            let body = format!(r#"{{"entries":{entries},"main":{entries}{more}}}"#);
+            refuses(&format!("POST {CHAIN}/write {body}"), name).await;
+        }
+        let line = r#"{"id":7,"ops":[{"op":"delete","map":"m","key":"k"}],"absent":true}"#;
+        let answer = db.stream(line, &[]).await;
+        assert!(answer["id"] == 7 && answer.to_string().contains("`absent`"), "{answer}");
+        db.ask("p1", "GET stream?consistency=local").await.is(400);
+
+        for (fields, status, word) in OPERATIONS {
+            assert_eq!(db.value().await, "old", "before {fields}");
+            let ops = format!(r#""ops":[{{"map":"m","key":"k",{fields}}}]"#);
+            let reply = db.ask("p1", &format!("POST batch?wait=committed {{{ops}}}")).await;
+            assert!(reply.status == status && reply.text.contains(word), "{fields}: {reply:?}");
+            if status != 200 {
+                let answer = db.stream(&format!(r#"{{"id":1,{ops}}}"#), &[]).await;
+                assert_eq!(answer["error"]["status"], status, "{fields}: {answer}");
+            }
+        }
+        db.send("p1", "PUT kv/m/k?wait=committed new", &[("if-none-match", "*")]).await.is(200);
+        let entries = json!([{ "map": "m", "key": "k", "value": "other", "absent": true }]);
+        let body = json!({ "entries": entries, "main": entries });
+        db.ask("p1", &format!("POST {CHAIN}/write {body}")).await.is(200);
+        assert_eq!(db.value().await, "new");
+    }
 }
 
-#[test]
-fn empty_binary_and_long_values_can_be_compared() {
-    run(async {
-        for (kind, longest) in [("cft", 1024 * 1024), ("bft", 150_000), ("bft --private", 150_000)]
-        {
-            let db = Database::new(&format!("--consensus {kind}"), 0).await;
-            let file = db.cluster.dir().join("expected");
-            let batch = async |op: &str, expected: Option<&[u8]>, value: &[u8]| {
-                let mut op =
-                    json!({ "op": op, "map": "m", "key": "aw==", "value": STANDARD.encode(value) });
-                if let Some(expected) = expected {
-                    op["expected"] = STANDARD.encode(expected).into();
-                }
-                let body = json!({ "ops": [op], "encoding": "base64" });
-                db.ask("p1", &format!("POST batch?wait=committed {body}")).await
-            };
-            for length in [0, 3, longest] {
-                let (first, second) = (vec![0xff; length], vec![0; length]);
-                batch("put", None, &first).await.is(200);
-                batch("cas", Some(&first), &second).await.is(200);
-                std::fs::write(&file, &second).expect("written");
-                let line = format!("kv cas m k new --expected-file {}", file.display());
-                db.exits(0, "p1", &line);
-                db.exits(1, "p1", &line);
-                batch("put", None, &second).await.is(200);
-                db.exits(0, "p1", &format!("kv delete m k --expected-file {}", file.display()));
-                db.exits(1, "p1", &line);
+#[tokio::test]
+async fn empty_binary_and_long_values_can_be_compared() {
+    for (kind, longest) in [("cft", 1024 * 1024), ("bft", 150_000), ("bft --private", 150_000)] {
+        let db = Database::new(&format!("--consensus {kind}"), 0).await;
+        let file = db.cluster.dir().join("expected");
+        let batch = async |op: &str, expected: Option<&[u8]>, value: &[u8]| {
+            let mut op =
+                json!({ "op": op, "map": "m", "key": "aw==", "value": STANDARD.encode(value) });
+            if let Some(expected) = expected {
+                op["expected"] = STANDARD.encode(expected).into();
             }
-            if kind != "cft" {
-                let long = vec![1; 160_000];
-                let refused = batch("cas", Some(&long), &long).await.is(413);
-                assert_eq!(refused.json["error"]["cause"], "condition_too_large");
-            }
+            let body = json!({ "ops": [op], "encoding": "base64" });
+            db.ask("p1", &format!("POST batch?wait=committed {body}")).await
+        };
+        for length in [0, 3, longest] {
+            let (first, second) = (vec![0xff; length], vec![0; length]);
+            batch("put", None, &first).await.is(200);
+            batch("cas", Some(&first), &second).await.is(200);
+            std::fs::write(&file, &second).expect("written");
+            let line = format!("kv cas m k new --expected-file {}", file.display());
+            db.exits(0, "p1", &line);
+            db.exits(1, "p1", &line);
+            batch("put", None, &second).await.is(200);
+            db.exits(0, "p1", &format!("kv delete m k --expected-file {}", file.display()));
+            db.exits(1, "p1", &line);
         }
-    });
+        if kind != "cft" {
+            let long = vec![1; 160_000];
+            let refused = batch("cas", Some(&long), &long).await.is(413);
+            assert_eq!(refused.json["error"]["cause"], "condition_too_large");
+        }
+    }
 }

@@ -1,12 +1,8 @@
 //! Runs the commands of docs/use/database.md and of the README's first screen, on free ports.
 
 use std::net::TcpListener;
-use std::process::{Output, Stdio};
-use std::time::Duration;
 
-use quorate_cli::wait::{Polled, until};
-use quorate_client::Api;
-use quorate_tests::{binary, root, run};
+use quorate_tests::prelude::*;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
@@ -38,12 +34,7 @@ impl Tutorial {
             let node = this.shell(block).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
             this.nodes.push(node.expect("a node"));
             let api = Api::new(api, None);
-            let answers = || async {
-                api.groups()
-                    .await
-                    .map_or_else(|error| Polled::NotYet(error.to_string()), Polled::Done)
-            };
-            until("the node", Duration::from_secs(60), answers).await.expect("it starts");
+            wait("the node", || async { look(api.groups().await.map(Some)) }).await;
         }
         this.blocks = blocks.map(str::to_owned).collect();
         this
@@ -67,23 +58,21 @@ impl Tutorial {
     }
 }
 
-#[test]
-fn the_commands_of_the_page_lead_to_a_proven_value() {
-    run(async {
-        let mut tutorial = Tutorial::start().await;
-        let script = tutorial.blocks.concat();
-        let (online, check) = script.trim_end().rsplit_once('\n').expect("several commands");
-        let output = tutorial.output(&format!("{online}\necho \"$SEED\" > seed")).await;
-        let errors = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{errors}");
-        assert!(errors.contains("comparison") && errors.contains("can allow it"), "{errors}");
-        tutorial.stop_nodes().await;
-        for (value, holds) in [("paid", true), ("shipped", false)] {
-            let check = format!("SEED=$(cat seed)\n{}", check.replace("paid", value));
-            let output = tutorial.output(&check).await;
-            assert_eq!(output.status.success(), holds, "{output:?}");
-        }
-    });
+#[tokio::test]
+async fn the_commands_of_the_page_lead_to_a_proven_value() {
+    let mut tutorial = Tutorial::start().await;
+    let script = tutorial.blocks.concat();
+    let (online, check) = script.trim_end().rsplit_once('\n').expect("several commands");
+    let output = tutorial.output(&format!("{online}\necho \"$SEED\" > seed")).await;
+    let errors = output.errors();
+    assert!(output.status.success(), "{errors}");
+    assert!(errors.contains("comparison") && errors.contains("can allow it"), "{errors}");
+    tutorial.stop_nodes().await;
+    for (value, holds) in [("paid", true), ("shipped", false)] {
+        let check = format!("SEED=$(cat seed)\n{}", check.replace("paid", value));
+        let output = tutorial.output(&check).await;
+        assert_eq!(output.status.success(), holds, "{output:?}");
+    }
 }
 
 /// Whether a printed line is the shown one. A word with `…` stands for any, and so does a block's number.
@@ -94,26 +83,24 @@ fn is_shown_as(printed: &str, shown: &str) -> bool {
         && (0..shown.len()).all(|at| printed[at] == shown[at] || is_free(at))
 }
 
-#[test]
-fn the_readme_shows_what_its_commands_print() {
-    run(async {
-        let readme = std::fs::read_to_string(root().join("README.md")).expect("the README");
-        let example = readme.split("```").find_map(|block| block.strip_prefix("console\n"));
-        let (commands, shown): (Vec<_>, Vec<_>) =
-            example.expect("an example").lines().partition(|line| line.starts_with("$ "));
-        let commands: Vec<_> = commands.iter().map(|line| &line[2..]).collect();
-        let mut tutorial = Tutorial::start().await;
-        let script = format!(
-            "{{ {} }} > /dev/null\nexport QUORATE_GROUP=$GROUP\nexec 2>&1\n{}",
-            tutorial.blocks[0],
-            commands.join("\n")
-        );
-        let output = tutorial.output(&script).await;
-        tutorial.stop_nodes().await;
-        let printed = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success() && printed.lines().count() == shown.len(), "{output:?}");
-        for (printed, shown) in printed.lines().zip(shown) {
-            assert!(is_shown_as(printed, shown), "the README has {shown:?} for {printed:?}");
-        }
-    });
+#[tokio::test]
+async fn the_readme_shows_what_its_commands_print() {
+    let readme = std::fs::read_to_string(root().join("README.md")).expect("the README");
+    let example = readme.split("```").find_map(|block| block.strip_prefix("console\n"));
+    let (commands, shown): (Vec<_>, Vec<_>) =
+        example.expect("an example").lines().partition(|line| line.starts_with("$ "));
+    let commands: Vec<_> = commands.iter().map(|line| &line[2..]).collect();
+    let mut tutorial = Tutorial::start().await;
+    let script = format!(
+        "{{ {} }} > /dev/null\nexport QUORATE_GROUP=$GROUP\nexec 2>&1\n{}",
+        tutorial.blocks[0],
+        commands.join("\n")
+    );
+    let output = tutorial.output(&script).await;
+    tutorial.stop_nodes().await;
+    let printed = output.printed();
+    assert!(output.status.success() && printed.lines().count() == shown.len(), "{output:?}");
+    for (printed, shown) in printed.lines().zip(shown) {
+        assert!(is_shown_as(printed, shown), "the README has {shown:?} for {printed:?}");
+    }
 }

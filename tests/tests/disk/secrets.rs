@@ -1,20 +1,16 @@
 //! Searches all files of a node, and its log, for every secret that it has.
 
 use std::fs;
-use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
-use quorate_cli::cluster::{CftGroup, Cluster};
 use quorate_cli::output::text;
 use quorate_ledger::seed::Seed;
 use quorate_node::config::Secret;
 use quorate_node::keystore::Keystore;
-use quorate_tests::{network, quorate_with, run};
-use serde_json::json;
+use quorate_tests::prelude::*;
 
 use super::{ask, comes, create};
-use crate::auditor::{object, shown};
 
 /// Secrets, each with its name.
 type Secrets = Vec<(&'static str, Vec<u8>)>;
@@ -105,101 +101,87 @@ fn of_keystore(dir: &Path, password: &str) -> Secrets {
     secrets
 }
 
-fn offline(password: &str, arguments: &[&str]) {
-    let output = quorate_with(arguments, &[("QUORATE_KEYSTORE_PASSWORD", password)]);
-    assert!(output.status.success(), "{arguments:?}: {output:?}");
+#[tokio::test]
+async fn no_file_of_a_node_has_a_secret_in_clear() {
+    let mut cluster = network();
+    let archive = cluster.dir().join("archive");
+    cluster.set_log("info,quorate=trace");
+    cluster.set_settings(&[("archive.to", &archive.display().to_string())]);
+    cluster.start(1, 1).await.expect("the network starts");
+    let (owner, user) = (cluster.node("p1"), cluster.node("u1"));
+    let service = CftGroup::form(&cluster.nodes()[cluster.nodes().len() - 2..], "cft")
+        .await
+        .expect("a service");
+    let mut secrets = of_seed(&service.seed);
+    let groups = ["poa", "bft"].map(|kind| create(owner, kind).0);
+    for id in &groups {
+        let seed = owner.api().seed(id, true).await.expect("a seed");
+        secrets.extend(of_seed(&seed.seed));
+        user.api().join_group(&seed.seed, false).await.expect("it joins");
+    }
+    let [left, main] = &groups;
+    shown(&owner.api(), &format!("consensus change {main} --epoch-tick 500 --wait"));
+    shown(&owner.api(), &format!("para create {main} side"));
+    shown(&owner.api(), &format!("witness add {main} --in {left} --every 100ms"));
+    for id in [left, main, &service.id] {
+        comes(user, &format!("PUT group/{id}/app/kv/m/k?wait=committed"), "Committed").await;
+    }
+    comes(owner, &format!("GET group/{main}/parallel/side"), "side").await;
+    secrets.push(of_token(text(&object(&owner.api(), "token create --name shop"), "token")));
+    shown(&user.api(), &format!("group leave {left}"));
+    shown(&owner.api(), "archive");
+    cluster.stop().await;
+
+    let (backup, restored) = (cluster.dir().join("backup"), cluster.dir().join("restored"));
+    let [file, from, to] = [&backup, cluster.node("u1").dir(), &restored]
+        .map(|path: &Path| path.display().to_string());
+    cluster.with_password(&["backup", &file, "--data-dir", &from, "--ledgers", "all"]).succeeded();
+    cluster.with_password(&["restore", &file, "--data-dir", &to]).succeeded();
+    let mut places = vec![archive, backup, restored];
+    for node in [cluster.node("p1"), cluster.node("u1")] {
+        secrets.extend(of_keystore(node.dir(), cluster.password()));
+        places.extend([node.dir().to_owned(), node.log_path()]);
+    }
+    assert!(secrets.iter().filter(|(name, _)| *name == "token").count() >= 3);
+    assert_eq!(found(&secrets, &places), [""; 0]);
 }
 
-#[test]
-fn no_file_of_a_node_has_a_secret_in_clear() {
-    run(async {
-        let mut cluster = network();
-        let archive = cluster.dir().join("archive");
-        cluster.set_log("info,quorate=trace");
-        cluster.set_settings(&[("archive.to", &archive.display().to_string())]);
-        cluster.start(1, 1).await.expect("the network starts");
-        let (owner, user) = (cluster.node("p1"), cluster.node("u1"));
-        let service = CftGroup::form(&cluster.nodes()[cluster.nodes().len() - 2..], "cft")
-            .await
-            .expect("a service");
-        let mut secrets = of_seed(&service.seed);
-        let groups = ["poa", "bft"].map(|kind| create(owner, kind).0);
-        for id in &groups {
-            let seed = owner.api().seed(id, true).await.expect("a seed");
-            secrets.extend(of_seed(&seed.seed));
-            user.api().join_group(&seed.seed, false).await.expect("it joins");
-        }
-        let [left, main] = &groups;
-        shown(&owner.api(), &format!("consensus change {main} --epoch-tick 500 --wait"));
-        shown(&owner.api(), &format!("para create {main} side"));
-        shown(&owner.api(), &format!("witness add {main} --in {left} --every 100ms"));
-        for id in [left, main, &service.id] {
-            comes(user, &format!("PUT group/{id}/app/kv/m/k?wait=committed"), "Committed").await;
-        }
-        comes(owner, &format!("GET group/{main}/parallel/side"), "side").await;
-        secrets.push(of_token(text(&object(&owner.api(), "token create --name shop"), "token")));
-        shown(&user.api(), &format!("group leave {left}"));
-        shown(&owner.api(), "archive");
-        cluster.stop().await.expect("the nodes stop well");
-
-        let (backup, restored) = (cluster.dir().join("backup"), cluster.dir().join("restored"));
-        let [file, from, to] = [&backup, cluster.node("u1").dir(), &restored]
-            .map(|path: &Path| path.display().to_string());
-        offline(cluster.password(), &["backup", &file, "--data-dir", &from, "--ledgers", "all"]);
-        offline(cluster.password(), &["restore", &file, "--data-dir", &to]);
-        let mut places = vec![archive, backup, restored];
-        for node in [cluster.node("p1"), cluster.node("u1")] {
-            secrets.extend(of_keystore(node.dir(), cluster.password()));
-            places.extend([node.dir().to_owned(), node.log_path()]);
-        }
-        assert!(secrets.iter().filter(|(name, _)| *name == "token").count() >= 3);
-        assert_eq!(found(&secrets, &places), [""; 0]);
-    });
-}
-
-async fn restart(cluster: &mut Cluster, between: impl FnOnce()) {
-    cluster.node_mut("p1").stop().await.expect("it stops");
+async fn restart(cluster: &mut Net, between: impl FnOnce()) {
+    cluster.stop_node("p1").await;
     between();
-    cluster.node_mut("p1").start().expect("it starts");
-    cluster.node_mut("p1").ready().await.expect("it is ready");
+    cluster.restart("p1").await;
 }
 
-#[test]
-fn a_start_seals_the_seeds_of_an_earlier_release_but_not_with_a_foreign_keystore() {
-    run(async {
-        let mut cluster = network();
-        cluster.start(1, 0).await.expect("the node starts");
-        let node = cluster.node("p1");
-        let (dir, groups) = (node.dir().to_owned(), [create(node, "bft"), create(node, "bft")]);
-        let (id, value) = (&groups[0].0, format!("group/{}/app/kv/m/k", groups[0].0));
-        assert_eq!(ask(node, &format!("PUT {value}?wait=committed"), "secret").await.0, 200);
-        let secrets: Secrets = groups.iter().flat_map(|(_, seed)| of_seed(seed)).collect();
-        let (keystore, away) = (dir.join("keystore"), cluster.dir().join("unmounted"));
-        restart(&mut cluster, || {
-            for ((id, seed), joined) in groups.iter().zip([true, false]) {
-                let record = json!({ "seed": seed, "create": false, "joined": joined }).to_string();
-                fs::write(dir.join(format!("descriptors/{id}.json")), record).expect("written");
-            }
-            fs::rename(&keystore, &away).expect("moved");
-        })
+#[tokio::test]
+async fn a_start_seals_the_seeds_of_an_earlier_release_but_not_with_a_foreign_keystore() {
+    let mut cluster = bootstrapped(1, 0).await;
+    let node = cluster.node("p1");
+    let (dir, groups) = (node.dir().to_owned(), [create(node, "bft"), create(node, "bft")]);
+    let (id, value) = (&groups[0].0, format!("group/{}/app/kv/m/k", groups[0].0));
+    assert_eq!(ask(node, &format!("PUT {value}?wait=committed"), "secret").await.0, 200);
+    let secrets: Secrets = groups.iter().flat_map(|(_, seed)| of_seed(seed)).collect();
+    let (keystore, away) = (dir.join("keystore"), cluster.dir().join("unmounted"));
+    restart(&mut cluster, || {
+        for ((id, seed), joined) in groups.iter().zip([true, false]) {
+            let record = json!({ "seed": seed, "create": false, "joined": joined }).to_string();
+            fs::write(dir.join(format!("descriptors/{id}.json")), record).expect("written");
+        }
+        fs::rename(&keystore, &away).expect("moved");
+    })
+    .await;
+    restart(&mut cluster, || {
+        fs::remove_dir_all(&keystore).expect("the node has made a new one");
+        fs::rename(&away, &keystore).expect("moved");
+        // What crashes and repairs have left.
+        for ending in ["new", "json.new", "json.damaged"] {
+            fs::write(dir.join(format!("descriptors/{id}.{ending}")), &groups[0].1)
+                .expect("written");
+        }
+        assert!(found(&secrets, std::slice::from_ref(&dir)).len() >= 5, "the search finds seeds");
+    })
+    .await;
+    restart(&mut cluster, || assert_eq!(found(&secrets, std::slice::from_ref(&dir)), [""; 0]))
         .await;
-        restart(&mut cluster, || {
-            fs::remove_dir_all(&keystore).expect("the node has made a new one");
-            fs::rename(&away, &keystore).expect("moved");
-            // What crashes and repairs have left.
-            for ending in ["new", "json.new", "json.damaged"] {
-                fs::write(dir.join(format!("descriptors/{id}.{ending}")), &groups[0].1)
-                    .expect("written");
-            }
-            assert!(
-                found(&secrets, std::slice::from_ref(&dir)).len() >= 5,
-                "the search finds seeds"
-            );
-        })
-        .await;
-        restart(&mut cluster, || assert_eq!(found(&secrets, std::slice::from_ref(&dir)), [""; 0]))
-            .await;
-        comes(cluster.node("p1"), &format!("GET {value}"), "secret").await;
-        cluster.stop().await.expect("the node stops well");
-    });
+    comes(cluster.node("p1"), &format!("GET {value}"), "secret").await;
+    cluster.stop().await;
 }

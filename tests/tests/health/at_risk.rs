@@ -1,27 +1,19 @@
 //! A group that works although a voter cannot vote: all nodes warn of it and stay in service.
 
-use quorate_cli::cluster::{CftGroup, Cluster, Group, note};
 use quorate_cli::output::text;
-use quorate_cli::wait::{Polled, until};
-use quorate_client::Api;
-use quorate_tests::{network, quorate, quorate_with, run};
-use serde_json::Value;
+use quorate_tests::prelude::*;
 
-use super::{LIMIT, change, gauge, get, judged, status};
-use crate::auditor::shown;
+use super::{change, gauge, judged};
 
 /// Replaces a node by what a backup of it has.
-async fn restore(cluster: &mut Cluster, name: &str) -> String {
-    let (api, dir) = (cluster.node(name).api(), cluster.node(name).dir().display().to_string());
-    let file = cluster.dir().join("backup").display().to_string();
+async fn restore(cluster: &mut Net, name: &str) -> String {
+    let (api, dir) = (cluster.api(name), cluster.data_dir(name));
+    let file = cluster.file("backup");
     shown(&api, &format!("backup {file}"));
-    cluster.node_mut(name).kill();
+    cluster.kill(name);
     std::fs::remove_dir_all(&dir).expect("removed");
-    let password = [("QUORATE_KEYSTORE_PASSWORD", cluster.password())];
-    let restored = quorate_with(&["restore", &file, "--data-dir", &dir], &password);
-    assert!(restored.status.success(), "{restored:?}");
-    cluster.node_mut(name).start().expect("it starts again");
-    cluster.ready().await.expect("it is ready");
+    let restored = cluster.with_password(&["restore", &file, "--data-dir", &dir]).succeeded();
+    cluster.restart(name).await;
     String::from_utf8(restored.stdout).expect("a text")
 }
 
@@ -55,82 +47,72 @@ fn has_a_spare(health: &Value) -> bool {
     health["at_risk"] == false && health["voters"]["spare"] == 1 && health["state"] == "ok"
 }
 
-#[test]
-fn a_restored_producer_is_named_everywhere_and_votes_again_after_a_renewal() {
-    run(async {
-        let mut cluster = network();
-        cluster.start(4, 0).await.expect("the network starts");
-        let mut group = Group::create_of("bft", cluster.node("p1"), "risk").await.expect("a group");
-        let names = ["p1", "p2", "p3", "p4"];
-        for name in &names[1..] {
-            group.join(cluster.node(name)).await.expect("a node joins");
-        }
-        group.announce(&names.map(str::to_owned)[1..]).await.expect("they are announced");
-        group.change(&change(&group, &names)).await.expect("all produce");
-        let (id, owner) = (&group.id, &group.owner().api);
-        judged(owner, id, has_a_spare).await;
-        shown(owner, &format!("group status {id} --strict"));
-        let before = status(owner, id).await;
+#[tokio::test]
+async fn a_restored_producer_is_named_everywhere_and_votes_again_after_a_renewal() {
+    let mut cluster = bootstrapped(4, 0).await;
+    let names = ["p1", "p2", "p3", "p4"];
+    let group = cluster.group("bft", "risk", &names).await;
+    group.announce(&names.map(str::to_owned)[1..]).await.expect("they are announced");
+    group.change(&change(&group, &names)).await.expect("all produce");
+    let (id, owner) = (&group.id, &group.owner().api);
+    judged(owner, id, has_a_spare).await;
+    shown(owner, &format!("group status {id} --strict"));
+    let before = status_of(owner, id).await;
 
-        let renew = format!("consensus renew {id}");
-        assert!(restore(&mut cluster, "p4").await.contains(&renew));
-        for member in &group.members {
-            let remedy =
-                warns(&member.api, id, "voter_without_keys", &group.member("p4").key).await;
-            assert!(remedy.contains(&renew), "{remedy}");
-        }
-        shown(owner, &renew);
-        for member in &group.members {
-            judged(&member.api, id, has_a_spare).await;
-        }
-        let after = status(owner, id).await;
-        for field in ["protocol", "block_format"] {
-            assert_eq!(before[field], after[field]);
-        }
+    let renew = format!("consensus renew {id}");
+    assert!(restore(&mut cluster, "p4").await.contains(&renew));
+    for member in &group.members {
+        let remedy = warns(&member.api, id, "voter_without_keys", &group.member("p4").key).await;
+        assert!(remedy.contains(&renew), "{remedy}");
+    }
+    shown(owner, &renew);
+    for member in &group.members {
+        judged(&member.api, id, has_a_spare).await;
+    }
+    let after = status_of(owner, id).await;
+    for field in ["protocol", "block_format"] {
+        assert_eq!(before[field], after[field]);
+    }
 
-        cluster.node_mut("p3").kill();
-        let trx = owner.post_content(id, &note("without p3")).await.expect("accepted");
-        group.packaged(owner, &[trx], LIMIT).await.expect("the restored producer votes");
-        warns(owner, id, "voter_unreachable", &group.member("p3").key).await;
-        cluster.stop().await.expect("every node stops well");
-    });
+    cluster.kill("p3");
+    // Without p3 the block needs the vote of the restored producer.
+    post_ordered(&group, owner, &note("without p3")).await;
+    warns(owner, id, "voter_unreachable", &group.member("p3").key).await;
+    cluster.stop().await;
 }
 
-#[test]
-fn a_restored_node_of_a_service_and_a_lost_member_of_a_chain_are_named() {
-    run(async {
-        let mut cluster = network();
-        cluster.start_peers(3).await.expect("nodes start");
-        let service = CftGroup::form(cluster.nodes(), "risk").await.expect("a service forms");
-        let (id, first) = (&service.id, cluster.node("p1").api());
-        judged(&first, id, has_a_spare).await;
+#[tokio::test]
+async fn a_restored_node_of_a_service_and_a_lost_member_of_a_chain_are_named() {
+    let mut cluster = peers(3).await;
+    let service = cluster.service("risk").await;
+    let (id, first) = (&service.id, cluster.api("p1"));
+    judged(&first, id, has_a_spare).await;
 
-        let old = &service.node("p3").node_id;
-        restore(&mut cluster, "p3").await;
-        let remedy = warns(&first, id, "voter_replaced", old).await;
-        assert!(remedy.contains(&format!("quorate member replace {old}")), "{remedy}");
-        assert!(shown(&first, &format!("member list --group {id}")).contains(&remedy));
-        assert_eq!(get(&first, "/node/ready/app").await.0, 204);
-        let third = cluster.node("p3").api();
-        let new = text(&status(&third, id).await, "node_id").to_owned();
-        let is_listed = async || {
-            let listed = shown(&first, &format!("member list --group {id} --output json"));
-            if listed.contains(&new) { Polled::Done(()) } else { Polled::NotYet(listed) }
-        };
-        until("the new node", LIMIT, is_listed).await.expect("it asks to join");
-        shown(&first, &format!("member replace {old} {new} --group {id} --yes"));
-        judged(&first, id, has_a_spare).await;
+    let old = &service.node("p3").node_id;
+    restore(&mut cluster, "p3").await;
+    let remedy = warns(&first, id, "voter_replaced", old).await;
+    assert!(remedy.contains(&format!("quorate member replace {old}")), "{remedy}");
+    assert!(shown(&first, &format!("member list --group {id}")).contains(&remedy));
+    assert_eq!(get(&first, "/node/ready/app").await.0, 204);
+    let third = cluster.api("p3");
+    let new = text(&status_of(&third, id).await, "node_id").to_owned();
+    let is_listed = async || {
+        let listed = shown(&first, &format!("member list --group {id} --output json"));
+        done_if(listed.contains(&new), listed)
+    };
+    wait("the new node", is_listed).await;
+    shown(&first, &format!("member replace {old} {new} --group {id} --yes"));
+    judged(&first, id, has_a_spare).await;
 
-        // A chain of three members needs them all, and its main group goes on without it.
-        crate::parallel::found(&cluster, id, &["p1", "p2", "p3"]).await;
-        judged(&first, id, |health| health["chains"]["store"]["state"] == "ok").await;
-        cluster.node_mut("p2").kill();
-        judged(&first, id, |health| {
-            health["chains"]["store"]["state"] == "no_quorum" && health["state"] == "at_risk"
-        })
-        .await;
-        let labels = format!("group=\"{id}\",chain=\"store\"");
-        assert_eq!(gauge(&first, "quorate_voters_spare", &labels).await, Some(-1));
-        cluster.stop().await.expect("every node stops well");
-    });
+    // A chain of three members needs them all, and its main group goes on without it.
+    crate::parallel::found(&cluster, id, &["p1", "p2", "p3"]).await;
+    judged(&first, id, |health| health["chains"]["store"]["state"] == "ok").await;
+    cluster.kill("p2");
+    judged(&first, id, |health| {
+        health["chains"]["store"]["state"] == "no_quorum" && health["state"] == "at_risk"
+    })
+    .await;
+    let labels = format!("group=\"{id}\",chain=\"store\"");
+    assert_eq!(gauge(&first, "quorate_voters_spare", &labels).await, Some(-1));
+    cluster.stop().await;
 }

@@ -12,11 +12,11 @@ use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
 use std::os::fd::AsFd as _;
 use std::os::unix::process::CommandExt as _;
-use std::process::{Child, Command, Stdio};
+use std::process::Child;
 use std::thread::JoinHandle;
 
-use quorate_cli::cluster::{Listen, NodeProcess, NodeSpec, Role, Workdir};
-use quorate_tests::{binary, run};
+use quorate_cli::cluster::{Listen, NodeSpec, Workdir};
+use quorate_tests::prelude::*;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tokio::io::copy_bidirectional;
 use tokio::net::TcpStream;
@@ -111,7 +111,7 @@ fn shell(program: &[String], arguments: &str) {
     let mut words = program.iter().map(String::as_str).chain(arguments.split_whitespace());
     let mut command = Command::new(words.next().expect("a program"));
     let output = command.args(words).output().expect("iproute2 and nftables are installed");
-    let error = String::from_utf8_lossy(&output.stderr);
+    let error = output.errors();
     assert!(output.status.success(), "{program:?} {arguments}: {error}");
 }
 

@@ -5,17 +5,11 @@
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::process::{Child, Command, Output, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
-use std::time::Duration;
 
-use quorate_cli::cluster::{Cluster, Group, Role};
-use quorate_cli::wait::{Polled, until};
-use quorate_tests::{binary, json_of, network, root, run};
-use serde_json::{Value, json};
+use quorate_tests::prelude::*;
 
-const LIMIT: Duration = Duration::from_secs(60);
 const TO: &str = "s3://ledgers/quorate";
 const KEYS: [&str; 2] = ["AWS_ACCESS_KEY_ID=node", "AWS_SECRET_ACCESS_KEY=node-secret"];
 
@@ -25,26 +19,12 @@ fn listener() -> (TcpListener, u16) {
     (listener, port)
 }
 
-fn done(command: &mut Command) -> String {
-    let output = command.output().expect("the program starts");
-    assert!(output.status.success(), "{command:?}: {output:?}");
-    String::from_utf8(output.stdout).expect("text")
-}
-
 /// A server whose bucket has Object Lock, with an account that may not delete.
 struct Store {
-    server: Child,
+    _server: Process,
     dir: tempfile::TempDir,
     port: u16,
     url: String,
-}
-
-impl Drop for Store {
-    fn drop(&mut self) {
-        // It may have ended.
-        let _ = self.server.kill();
-        let _ = self.server.wait();
-    }
 }
 
 /// A program of MinIO, where `.ci/setup` puts it.
@@ -60,7 +40,7 @@ impl Store {
         if scheme == "https" {
             let request = "req -x509 -newkey rsa:2048 -nodes -keyout private.key -out public.crt -subj /CN=store \
                            -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
-            done(Command::new("openssl").current_dir(dir.path()).args(request.split(' ')));
+            says(Command::new("openssl").current_dir(dir.path()).args(request.split(' ')));
         }
         let server = minio("minio", &dir)
             .args(["server", "--certs-dir", ".", "--address", &format!("127.0.0.1:{port}"), "data"])
@@ -69,22 +49,18 @@ impl Store {
             .stdout(Stdio::null())
             .spawn()
             .expect("`.ci/setup buckets` has installed MinIO");
-        let store = Self { server, dir, port, url: format!("{scheme}://127.0.0.1:{port}") };
-        until("the store", LIMIT, async || {
+        let url = format!("{scheme}://127.0.0.1:{port}");
+        let store = Self { _server: Process(server), dir, port, url };
+        wait("the store", async || {
             let added =
                 store.admin("admin user add store node node-secret").output().expect("it starts");
-            if added.status.success() {
-                Polled::Done(())
-            } else {
-                Polled::NotYet(format!("{added:?}"))
-            }
+            done_if(added.status.success(), format!("{added:?}"))
         })
-        .await
-        .expect("it starts");
-        done(&mut store.admin("mb --with-lock store/ledgers"));
-        done(&mut store.admin("retention set --default compliance 1d store/ledgers"));
+        .await;
+        says(&mut store.admin("mb --with-lock store/ledgers"));
+        says(&mut store.admin("retention set --default compliance 1d store/ledgers"));
         store.refuse_writes("nothing");
-        done(&mut store.admin("admin policy attach store archive --user node"));
+        says(&mut store.admin("admin policy attach store archive --user node"));
         store
     }
 
@@ -105,11 +81,11 @@ impl Store {
         ];
         let policy = json!({ "Version": "2012-10-17", "Statement": rules });
         fs::write(self.dir.path().join("policy"), policy.to_string()).expect("written");
-        done(&mut self.admin("admin policy create store archive policy"));
+        says(&mut self.admin("admin policy create store archive policy"));
     }
 
     fn files(&self) -> String {
-        done(&mut self.admin("find store/ledgers"))
+        says(&mut self.admin("find store/ledgers"))
     }
 }
 
@@ -177,15 +153,14 @@ impl TcpProxy {
 
 /// A node with an archive, on a machine without CA certificates.
 struct Node {
-    cluster: Cluster,
+    cluster: Net,
 }
 
 impl Node {
     async fn start(url: &str, variables: &[&str]) -> Self {
         let mut node = Self { cluster: network() };
         let wrapper = node.wrapper(url, variables);
-        node.cluster.spawn_wrapped("p1", Role::Producer, &wrapper).expect("a node starts");
-        node.cluster.ready().await.expect("it is ready");
+        node.cluster.add_wrapped("p1", Role::Producer, &wrapper).await;
         node
     }
 
@@ -204,19 +179,6 @@ impl Node {
         common.iter().chain(variables).map(|&word| word.to_owned()).collect()
     }
 
-    fn try_run(&self, arguments: &[&str]) -> Output {
-        let api = &self.cluster.node("p1").info().api;
-        let variables =
-            [("QUORATE_API", api.as_str()), ("QUORATE_KEYSTORE_PASSWORD", self.cluster.password())];
-        quorate_tests::quorate_with(&[arguments, &["--output", "json"]].concat(), &variables)
-    }
-
-    fn run(&self, arguments: &[&str]) -> Value {
-        let output = self.try_run(arguments);
-        assert!(output.status.success(), "{arguments:?}: {output:?}");
-        json_of(&output)
-    }
-
     /// The command that restores the node into the directory `name`.
     fn restore(&self, name: &str, url: &str, variables: &[&str]) -> Command {
         let mut command = Command::new("env");
@@ -228,10 +190,9 @@ impl Node {
     }
 
     async fn group(&self) -> Group {
-        let group =
-            Group::create_of("bft", self.cluster.node("p1"), "archived").await.expect("a group");
+        let group = self.cluster.group("bft", "archived", &["p1"]).await;
         // Waits for the run that a new group starts.
-        self.run(&["archive"]);
+        self.cluster.run(&["archive"]);
         group
     }
 }
@@ -246,98 +207,91 @@ async fn fill(group: &Group, posts: usize) {
     group.packaged(api, &ids, LIMIT).await.expect("ordered");
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "needs MinIO: make test-services"]
-fn a_locked_bucket_from_which_nothing_is_deleted_restores_a_service() {
-    run(async {
-        let store = Store::start("http").await;
-        let (line, url) = TcpProxy::to(&store);
-        let mut node = Node::start(&url, &KEYS).await;
-        let made = node.run(&["group", "create", "--name", "service", "--consensus", "cft"]);
-        for key in 0..6 {
-            node.run(&["kv", "put", "map", &key.to_string(), &format!("value {key}").repeat(500)]);
-            node.run(&["archive"]);
-        }
-        assert!(store.files().matches("/newest/").count() > 1, "outdated files stay");
-        // Amazon refuses each upload without a checksum in such a bucket; MinIO checks those that come.
-        assert!(line.uploads.load(SeqCst) > 6);
-        assert_eq!(line.checksums.load(SeqCst), line.uploads.load(SeqCst));
+async fn a_locked_bucket_from_which_nothing_is_deleted_restores_a_service() {
+    let store = Store::start("http").await;
+    let (line, url) = TcpProxy::to(&store);
+    let mut node = Node::start(&url, &KEYS).await;
+    let made = node.cluster.run(&["group", "create", "--name", "service", "--consensus", "cft"]);
+    for key in 0..6 {
+        let value = format!("value {key}").repeat(500);
+        node.cluster.run(&["kv", "put", "map", &key.to_string(), &value]);
+        node.cluster.run(&["archive"]);
+    }
+    assert!(store.files().matches("/newest/").count() > 1, "outdated files stay");
+    // Amazon refuses each upload without a checksum in such a bucket; MinIO checks those that come.
+    assert!(line.uploads.load(SeqCst) > 6);
+    assert_eq!(line.checksums.load(SeqCst), line.uploads.load(SeqCst));
 
-        node.cluster.node_mut("p1").kill();
-        let dir = node.cluster.node("p1").dir().display().to_string();
-        fs::remove_dir_all(&dir).expect("removed");
-        done(&mut node.restore("p1", &url, &KEYS));
-        let group = made["group_id"].as_str().expect("an id");
-        node.run(&["recover", "--data-dir", &dir, "--group", group, "--yes"]);
-        node.cluster.node_mut("p1").start().expect("it starts again");
-        node.cluster.ready().await.expect("it is ready");
-        for key in ["0", "5"] {
-            assert!(
-                node.run(&["kv", "get", "map", key]).to_string().contains(&format!("value {key}"))
-            );
-        }
-    });
+    node.cluster.kill("p1");
+    let dir = node.cluster.data_dir("p1");
+    fs::remove_dir_all(&dir).expect("removed");
+    says(&mut node.restore("p1", &url, &KEYS));
+    let group = made["group_id"].as_str().expect("an id");
+    node.cluster.run(&["recover", "--data-dir", &dir, "--group", group, "--yes"]);
+    node.cluster.restart("p1").await;
+    for key in ["0", "5"] {
+        let found = node.cluster.run(&["kv", "get", "map", key]);
+        assert!(found.to_string().contains(&format!("value {key}")));
+    }
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "needs MinIO: make test-services"]
-fn a_refused_state_holds_up_nothing_else_and_is_sent_later() {
-    run(async {
-        let store = Store::start("http").await;
-        let node = Node::start(&store.url, &KEYS).await;
-        let mut groups = [node.group().await, node.group().await];
-        groups.sort_by(|one, other| one.id.cmp(&other.id));
-        let [first, second] = groups;
-        store.refuse_writes(&format!("{}/states", first.id));
-        let api = &first.owner().api;
-        // The producer stores a state after 256 blocks.
-        while api.own(&first.id, "status").await.expect("a status")["head"].as_u64() < Some(280) {
-            api.post_content(&first.id, &json!({ "n": 1 })).await.expect("posted");
-        }
-        fill(&second, 1).await;
-        done(&mut store.admin("rm --recursive --force store/ledgers/quorate/nodes"));
-        let refused = json_of(&node.try_run(&["archive"]));
-        assert!(
-            refused["groups"][&first.id]["error"].to_string().contains("s3:PutObject"),
-            "{refused}"
-        );
-        let files = store.files();
-        assert!(
-            files.contains(&format!("{}/blocks_", second.id)) && files.contains("/nodes/"),
-            "{files}"
-        );
+async fn a_refused_state_holds_up_nothing_else_and_is_sent_later() {
+    let store = Store::start("http").await;
+    let node = Node::start(&store.url, &KEYS).await;
+    let mut groups = [node.group().await, node.group().await];
+    groups.sort_by(|one, other| one.id.cmp(&other.id));
+    let [first, second] = groups;
+    store.refuse_writes(&format!("{}/states", first.id));
+    let api = &first.owner().api;
+    // The producer stores a state after 256 blocks.
+    while api.own(&first.id, "status").await.expect("a status")["head"].as_u64() < Some(280) {
+        api.post_content(&first.id, &json!({ "n": 1 })).await.expect("posted");
+    }
+    fill(&second, 1).await;
+    says(&mut store.admin("rm --recursive --force store/ledgers/quorate/nodes"));
+    let refused = json_of(&node.cluster.try_run(&["archive"]));
+    assert!(
+        refused["groups"][&first.id]["error"].to_string().contains("s3:PutObject"),
+        "{refused}"
+    );
+    let files = store.files();
+    assert!(
+        files.contains(&format!("{}/blocks_", second.id)) && files.contains("/nodes/"),
+        "{files}"
+    );
 
-        store.refuse_writes("nothing");
-        let sent = node.run(&["archive"]);
-        let state = sent["groups"][&first.id]["state"].as_str().expect("a state");
-        assert!(store.files().contains(state));
-    });
+    store.refuse_writes("nothing");
+    let sent = node.cluster.run(&["archive"]);
+    let state = sent["groups"][&first.id]["state"].as_str().expect("a state");
+    assert!(store.files().contains(state));
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "needs MinIO: make test-services"]
-fn slow_transfers_take_their_time_and_a_silent_one_is_repeated() {
-    run(async {
-        let store = Store::start("http").await;
-        let ((slow, slow_url), (silent, silent_url)) = (TcpProxy::to(&store), TcpProxy::to(&store));
-        let node = Node::start(&slow_url, &KEYS).await;
-        let group = node.group().await;
-        fill(&group, 7).await;
-        node.run(&["archive"]);
-        fill(&group, 7).await;
-        // A part takes 35 s, which is longer than a store may be silent.
-        slow.speed.store(40_000, SeqCst);
-        silent.stalls.store(true, SeqCst);
-        std::thread::scope(|threads| {
-            for (name, url) in [("slow", &slow_url), ("silent", &silent_url)] {
-                let mut restore = node.restore(name, url, &KEYS);
-                threads.spawn(move || done(&mut restore));
-            }
-            node.run(&["archive"]);
-        });
-        assert!(!silent.stalls.load(SeqCst), "a download has stalled");
-        assert_eq!(store.files().matches("/blocks_").count(), 2);
+async fn slow_transfers_take_their_time_and_a_silent_one_is_repeated() {
+    let store = Store::start("http").await;
+    let ((slow, slow_url), (silent, silent_url)) = (TcpProxy::to(&store), TcpProxy::to(&store));
+    let node = Node::start(&slow_url, &KEYS).await;
+    let group = node.group().await;
+    fill(&group, 7).await;
+    node.cluster.run(&["archive"]);
+    fill(&group, 7).await;
+    // A part takes 35 s, which is longer than a store may be silent.
+    slow.speed.store(40_000, SeqCst);
+    silent.stalls.store(true, SeqCst);
+    std::thread::scope(|threads| {
+        for (name, url) in [("slow", &slow_url), ("silent", &silent_url)] {
+            let mut restore = node.restore(name, url, &KEYS);
+            threads.spawn(move || says(&mut restore));
+        }
+        node.cluster.run(&["archive"]);
     });
+    assert!(!silent.stalls.load(SeqCst), "a download has stalled");
+    assert_eq!(store.files().matches("/blocks_").count(), 2);
 }
 
 /// Serves the account's keys as the agent of a container or of a virtual machine does. Returns its URL.
@@ -360,46 +314,41 @@ fn agent() -> String {
     format!("http://127.0.0.1:{port}")
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "needs MinIO: make test-services"]
-fn credentials_of_containers_and_private_certificates_work() {
-    run(async {
-        let (store, agent) = (Store::start("https").await, agent());
-        let dir = store.dir.path().display();
-        fs::write(store.dir.path().join("token"), "pod-token").expect("written");
-        let ca = format!("AWS_CA_BUNDLE={dir}/public.crt");
-        let pod = format!("AWS_CONTAINER_CREDENTIALS_FULL_URI={agent}/pod");
-        let token = format!("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE={dir}/token");
-        // Templates of containers leave variables empty that are not used.
-        let node = Node::start(&store.url, &[&ca, &pod, &token, "AWS_ACCESS_KEY_ID="]).await;
-        let group = node.group().await;
-        for (name, source) in [
-            ("container", format!("AWS_CONTAINER_CREDENTIALS_FULL_URI={agent}/open")),
-            ("machine", format!("AWS_EC2_METADATA_SERVICE_ENDPOINT={agent}/")),
-        ] {
-            assert!(done(&mut node.restore(name, &store.url, &[&ca, &source])).contains(&group.id));
-        }
-        for (variables, advice) in [
-            (&KEYS[..], "AWS_CA_BUNDLE"),
-            (&[&ca, KEYS[0], "AWS_SECRET_ACCESS_KEY=wrong"], "check AWS_ACCESS_KEY_ID"),
-        ] {
-            let refused =
-                node.restore("refused", &store.url, variables).output().expect("it starts");
-            assert!(String::from_utf8_lossy(&refused.stderr).contains(advice), "{refused:?}");
-        }
-    });
+async fn credentials_of_containers_and_private_certificates_work() {
+    let (store, agent) = (Store::start("https").await, agent());
+    let dir = store.dir.path().display();
+    fs::write(store.dir.path().join("token"), "pod-token").expect("written");
+    let ca = format!("AWS_CA_BUNDLE={dir}/public.crt");
+    let pod = format!("AWS_CONTAINER_CREDENTIALS_FULL_URI={agent}/pod");
+    let token = format!("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE={dir}/token");
+    // Templates of containers leave variables empty that are not used.
+    let node = Node::start(&store.url, &[&ca, &pod, &token, "AWS_ACCESS_KEY_ID="]).await;
+    let group = node.group().await;
+    for (name, source) in [
+        ("container", format!("AWS_CONTAINER_CREDENTIALS_FULL_URI={agent}/open")),
+        ("machine", format!("AWS_EC2_METADATA_SERVICE_ENDPOINT={agent}/")),
+    ] {
+        assert!(says(&mut node.restore(name, &store.url, &[&ca, &source])).contains(&group.id));
+    }
+    for (variables, advice) in [
+        (&KEYS[..], "AWS_CA_BUNDLE"),
+        (&[&ca, KEYS[0], "AWS_SECRET_ACCESS_KEY=wrong"], "check AWS_ACCESS_KEY_ID"),
+    ] {
+        let refused = node.restore("refused", &store.url, variables).output().expect("it starts");
+        assert!(refused.errors().contains(advice), "{refused:?}");
+    }
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "needs MinIO: make test-services"]
-fn a_store_that_refuses_checksums_gets_its_files_without() {
-    run(async {
-        let store = Store::start("http").await;
-        let (line, url) = TcpProxy::to(&store);
-        line.refuses_checksums.store(true, SeqCst);
-        let node = Node::start(&url, &KEYS).await;
-        fill(&node.group().await, 1).await;
-        node.run(&["archive"]);
-        assert!(line.checksums.load(SeqCst) > 0 && store.files().contains("/blocks_"));
-    });
+async fn a_store_that_refuses_checksums_gets_its_files_without() {
+    let store = Store::start("http").await;
+    let (line, url) = TcpProxy::to(&store);
+    line.refuses_checksums.store(true, SeqCst);
+    let node = Node::start(&url, &KEYS).await;
+    fill(&node.group().await, 1).await;
+    node.cluster.run(&["archive"]);
+    assert!(line.checksums.load(SeqCst) > 0 && store.files().contains("/blocks_"));
 }

@@ -1,18 +1,12 @@
 //! Every replica of a stream in NATS gets every event, whichever server is killed.
 
-use std::process::Command;
-use std::time::Duration;
-
 use async_nats::jetstream::stream::{Config, Stream};
 use async_nats::jetstream::{self, Context};
-use quorate_cli::wait::{look, until};
-use quorate_client::Api;
-use quorate_tests::run;
-use serde_json::{Value, json};
+use quorate_tests::prelude::*;
 use tempfile::TempDir;
 
 use super::source::{SourceNode, becomes};
-use super::{LIMIT, Process, free_port, start};
+use super::{free_port, start};
 
 /// Writes of one round: four of the command's batches.
 const WRITES: u64 = 2_000;
@@ -72,7 +66,7 @@ impl Servers {
             let leader = stream.cached_info().cluster.clone().and_then(|cluster| cluster.leader);
             Ok(leader.map(|leader| (stream, leader.parse().expect("an index"))))
         };
-        until("a stream has a leader", LIMIT, || async { look(find().await) }).await.expect(name)
+        wait(&format!("a leader of {name}"), || async { look(find().await) }).await
     }
 
     /// The numbers of messages and bytes that one server has of the stream `events`.
@@ -85,64 +79,60 @@ impl Servers {
     }
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "needs nats-server: make test-services"]
-fn each_replica_has_each_event_once_after_a_server_is_killed_within_a_batch() {
+async fn each_replica_has_each_event_once_after_a_server_is_killed_within_a_batch() {
     let is_long = std::env::var("QUORATE_TEST_FORM").as_deref() == Ok("long");
     let roles = ["follower", "leader", "leader of the position"];
     let victims = roles.iter().cycle().take(if is_long { 9 } else { 1 });
-    run(async {
-        let (mut servers, source) = (Servers::new(), SourceNode::start("cft").await);
-        let subject = format!("quorate.events.{}.>", source.id);
-        let sink = format!("nats --stream events --map m --timeout 5 --url {}", servers.urls(0));
-        let mut written = 0;
-        for victim in victims {
-            let keys = written..written + WRITES;
-            let put =
-                |n| json!({ "op": "put", "map": "m", "key": format!("{n:06}"), "value": "v" });
-            let batch = json!({ "ops": keys.map(put).collect::<Vec<_>>() });
-            let api = Api::new(&source.api, None);
-            api.post::<Value>("/app/batch?wait=committed", &batch).await.expect("committed");
-            let (_, leader) = servers.stream("events", &subject).await;
-            let (_, position) = servers.stream("events-position", "quorate.position.events").await;
-            let index = match *victim {
-                "follower" => (0..3).find(|n| ![leader, position].contains(n)).expect("a third"),
-                "leader" => leader,
-                _ => position,
-            };
+    let (mut servers, source) = (Servers::new(), SourceNode::start("cft").await);
+    let subject = format!("quorate.events.{}.>", source.id);
+    let sink = format!("nats --stream events --map m --timeout 5 --url {}", servers.urls(0));
+    let mut written = 0;
+    for victim in victims {
+        let keys = written..written + WRITES;
+        let put = |n| json!({ "op": "put", "map": "m", "key": format!("{n:06}"), "value": "v" });
+        let batch = json!({ "ops": keys.map(put).collect::<Vec<_>>() });
+        let api = Api::new(&source.api, None);
+        api.post::<Value>("/app/batch?wait=committed", &batch).await.expect("committed");
+        let (_, leader) = servers.stream("events", &subject).await;
+        let (_, position) = servers.stream("events-position", "quorate.position.events").await;
+        let index = match *victim {
+            "follower" => (0..3).find(|n| ![leader, position].contains(n)).expect("a third"),
+            "leader" => leader,
+            _ => position,
+        };
 
-            let _copying = source.keep_copying(&sink);
-            let has_begun = async {
-                while servers.stored(index).await.is_none_or(|(count, _)| count <= written) {
-                    tokio::time::sleep(Duration::from_millis(1)).await;
-                }
-            };
-            tokio::time::timeout(LIMIT, has_begun).await.expect("the copy begins");
-            servers.processes[index] = None;
-            written += WRITES;
-            let (other, all) = ((index + 1) % 3, written.to_string());
-            becomes(&all, async || servers.stored(other).await.unwrap_or_default().0.to_string())
-                .await;
-            tokio::time::sleep(2 * DUPLICATE_WINDOW).await;
-            servers.start(index);
-            let whole = format!("{:?}", servers.stored(other).await);
-            for replica in 0..3 {
-                becomes(&whole, async || format!("{:?}", servers.stored(replica).await)).await;
+        let _copying = source.keep_copying(&sink);
+        let has_begun = async {
+            while servers.stored(index).await.is_none_or(|(count, _)| count <= written) {
+                tokio::time::sleep(Duration::from_millis(1)).await;
             }
+        };
+        tokio::time::timeout(LIMIT, has_begun).await.expect("the copy begins");
+        servers.processes[index] = None;
+        written += WRITES;
+        let (other, all) = ((index + 1) % 3, written.to_string());
+        becomes(&all, async || servers.stored(other).await.unwrap_or_default().0.to_string()).await;
+        tokio::time::sleep(2 * DUPLICATE_WINDOW).await;
+        servers.start(index);
+        let whole = format!("{:?}", servers.stored(other).await);
+        for replica in 0..3 {
+            becomes(&whole, async || format!("{:?}", servers.stored(replica).await)).await;
         }
+    }
 
-        let (stream, _) = servers.stream("events", &subject).await;
-        let line = format!("stream {} --from genesis --once --map m --output json", source.id);
-        let told = source.command(&line).stdout;
-        let told = String::from_utf8(told).expect("text");
-        assert_eq!(told.lines().count() as u64, written);
-        for (sequence, line) in (1..).zip(told.lines()) {
-            let message = stream.get_raw_message(sequence).await.expect("a message");
-            let [found, told] = [&message.payload[..], line.as_bytes()]
-                .map(|json| serde_json::from_slice::<Value>(json).expect("JSON"));
-            assert_eq!(found, told, "message {sequence}");
-            // The kill may fall between two batches, where this condition does no harm.
-            assert!(message.headers.get("Nats-Expected-Last-Msg-Id").is_none());
-        }
-    });
+    let (stream, _) = servers.stream("events", &subject).await;
+    let line = format!("stream {} --from genesis --once --map m --output json", source.id);
+    let told = source.command(&line).stdout;
+    let told = String::from_utf8(told).expect("text");
+    assert_eq!(told.lines().count() as u64, written);
+    for (sequence, line) in (1..).zip(told.lines()) {
+        let message = stream.get_raw_message(sequence).await.expect("a message");
+        let [found, told] = [&message.payload[..], line.as_bytes()]
+            .map(|json| serde_json::from_slice::<Value>(json).expect("JSON"));
+        assert_eq!(found, told, "message {sequence}");
+        // The kill may fall between two batches, where this condition does no harm.
+        assert!(message.headers.get("Nats-Expected-Last-Msg-Id").is_none());
+    }
 }

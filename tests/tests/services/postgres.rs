@@ -1,13 +1,12 @@
 //! Copies into PostgreSQL servers as operators run them.
 
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
-use std::process::Command;
 
-use quorate_tests::{binary, run};
+use quorate_tests::prelude::*;
 use tempfile::TempDir;
 
 use super::source::{Paused, SourceNode, becomes, fails, succeeds};
-use super::{Database, Process, as_postgres, certify, free_port, says, start};
+use super::{Database, as_postgres, certify, free_port, start};
 
 /// A server that also listens on a port.
 struct Server {
@@ -39,17 +38,7 @@ impl Server {
         self.give(dir.path());
         let (programs, is_root) = (self.database.programs.clone(), self.database.is_root);
         let mut command = as_postgres(&programs.join("pg_basebackup"), is_root);
-        command.args([
-            "-h",
-            "127.0.0.1",
-            "-p",
-            &self.port,
-            "-U",
-            "postgres",
-            "-N",
-            "-cfast",
-            "-Ddata",
-        ]);
+        command.args(words("-h 127.0.0.1 -U postgres -N -cfast -Ddata -p")).arg(&self.port);
         says(command.current_dir(dir.path()));
         let signal = dir.path().join("data/standby.signal");
         std::fs::write(&signal, "").expect("written");
@@ -98,367 +87,343 @@ impl Server {
     }
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
-fn a_copy_outlasts_a_server_that_is_read_only_silent_and_replaced() {
-    run(async {
-        let (primary, source) = (Server::start().await, SourceNode::start("bft").await);
-        source.post("a").await;
-        let alone = primary.sink("postgres", "postgres");
-        succeeds(&source.copy(&alone), "copied 1 events");
-        let standby = primary.standby().await;
-        let hosts = format!("127.0.0.1:{},127.0.0.1:{}", primary.port, standby.port);
-        let copying = source.keep_copying(&format!(
-            "postgres --timeout 2 --url postgres://postgres@{hosts}/postgres"
-        ));
-        copying.notes("copying from").await;
-        primary.set("default_transaction_read_only", "on").await;
-        source.post("b").await;
-        copying.notes("trying again").await;
-        primary.set("default_transaction_read_only", "off").await;
-        primary.has("a b").await;
+async fn a_copy_outlasts_a_server_that_is_read_only_silent_and_replaced() {
+    let (primary, source) = (Server::start().await, SourceNode::start("bft").await);
+    source.post("a").await;
+    let alone = primary.sink("postgres", "postgres");
+    succeeds(&source.copy(&alone), "copied 1 events");
+    let standby = primary.standby().await;
+    let hosts = format!("127.0.0.1:{},127.0.0.1:{}", primary.port, standby.port);
+    let copying = source
+        .keep_copying(&format!("postgres --timeout 2 --url postgres://postgres@{hosts}/postgres"));
+    copying.notes("copying from").await;
+    primary.set("default_transaction_read_only", "on").await;
+    source.post("b").await;
+    copying.notes("trying again").await;
+    primary.set("default_transaction_read_only", "off").await;
+    primary.has("a b").await;
 
-        let backends =
-            primary.ask("select pid from pg_stat_activity where application_name = 'quorate sink'");
-        let ids =
-            backends.split_whitespace().map(|id| id.parse().expect("a process of the server"));
-        let _paused: Vec<_> = ids.chain([primary.process.0.id()]).map(Paused::new).collect();
-        fails(&source.copy(&format!("{alone} --timeout 1")), "no answer within 1 s");
-        assert_eq!(standby.ask("select pg_promote()"), "t");
-        standby.has("a b").await;
-        source.post("c").await;
-        standby.has("a b c").await;
-    });
+    let backends =
+        primary.ask("select pid from pg_stat_activity where application_name = 'quorate sink'");
+    let ids = backends.split_whitespace().map(|id| id.parse().expect("a process of the server"));
+    let _paused: Vec<_> = ids.chain([primary.process.0.id()]).map(Paused::new).collect();
+    fails(&source.copy(&format!("{alone} --timeout 1")), "no answer within 1 s");
+    assert_eq!(standby.ask("select pg_promote()"), "t");
+    standby.has("a b").await;
+    source.post("c").await;
+    standby.has("a b c").await;
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
-fn a_copy_goes_back_to_the_last_block_that_a_restored_node_has() {
-    run(async {
-        let (server, mut source) = (Server::start().await, SourceNode::start("bft").await);
-        let sink = server.sink("postgres", "postgres");
-        let seed = &source.group.as_ref().expect("a group").seed;
-        let checked = format!("{sink} --schema checked --seed {seed}");
-        let late = format!("{sink} --schema late --from latest");
-        source.post("old").await;
-        source.back_up().await;
-        let copying = source.keep_copying(&sink);
-        source.post("lost1").await;
-        succeeds(&source.copy(&late), "copied 0 events");
-        source.post("lost2").await;
-        succeeds(&source.copy(&late), "copied 1 events");
-        succeeds(&source.copy(&checked), "copied 3 events");
-        server.has("old lost1 lost2").await;
-        source.restore().await;
-        fails(&source.copy(&checked), "the copy is ahead of this node");
-        source.post("new1").await;
-        server.has("old new1").await;
-        copying.notes("another history").await;
-        source.post("new2 new3").await;
-        succeeds(&source.copy(&checked), "to block 1");
-        assert_eq!(
-            server.ask("select content->>'n' from checked.posts order by block"),
-            "old new1 new2 new3"
-        );
-        fails(&source.copy(&late), "no earlier block");
+async fn a_copy_goes_back_to_the_last_block_that_a_restored_node_has() {
+    let (server, mut source) = (Server::start().await, SourceNode::start("bft").await);
+    let sink = server.sink("postgres", "postgres");
+    let seed = &source.group.as_ref().expect("a group").seed;
+    let checked = format!("{sink} --schema checked --seed {seed}");
+    let late = format!("{sink} --schema late --from latest");
+    source.post("old").await;
+    source.back_up().await;
+    let copying = source.keep_copying(&sink);
+    source.post("lost1").await;
+    succeeds(&source.copy(&late), "copied 0 events");
+    source.post("lost2").await;
+    succeeds(&source.copy(&late), "copied 1 events");
+    succeeds(&source.copy(&checked), "copied 3 events");
+    server.has("old lost1 lost2").await;
+    source.restore().await;
+    fails(&source.copy(&checked), "the copy is ahead of this node");
+    source.post("new1").await;
+    server.has("old new1").await;
+    copying.notes("another history").await;
+    source.post("new2 new3").await;
+    succeeds(&source.copy(&checked), "to block 1");
+    assert_eq!(
+        server.ask("select content->>'n' from checked.posts order by block"),
+        "old new1 new2 new3"
+    );
+    fails(&source.copy(&late), "no earlier block");
 
-        let mut maps = SourceNode::start("cft").await;
-        let write = |maps: &SourceNode, lines: &[&str]| {
-            lines.iter().for_each(|line| succeeds(&maps.command(&format!("kv {line}")), ""));
-            succeeds(&maps.copy(&format!("{sink} --map m")), "");
-            server.ask("select encode(key || value, 'escape') from quorate.state where map = 'm' order by key")
-        };
-        let first = ["put m a 0", "put m a 1", "put m b 1", "put m c 1", "delete m c"];
-        assert_eq!(write(&maps, &first), "a1 b1");
-        maps.back_up().await;
-        assert_eq!(
-            write(&maps, &["put m a 2", "delete m b", "put m c 2", "put m d 2"]),
-            "a2 c2 d2"
-        );
-        maps.restore().await;
-        assert_eq!(write(&maps, &["put m e 2", "put m e 3"]), "a1 b1 e3");
-        assert_eq!(server.ask("select count(*) from quorate.writes where map = 'm'"), "7");
-        server.has("old new1 new2 new3").await;
-    });
+    let mut maps = SourceNode::start("cft").await;
+    let write = |maps: &SourceNode, lines: &[&str]| {
+        lines.iter().for_each(|line| succeeds(&maps.command(&format!("kv {line}")), ""));
+        succeeds(&maps.copy(&format!("{sink} --map m")), "");
+        server.ask(
+            "select encode(key || value, 'escape') from quorate.state where map = 'm' order by key",
+        )
+    };
+    let first = ["put m a 0", "put m a 1", "put m b 1", "put m c 1", "delete m c"];
+    assert_eq!(write(&maps, &first), "a1 b1");
+    maps.back_up().await;
+    assert_eq!(write(&maps, &["put m a 2", "delete m b", "put m c 2", "put m d 2"]), "a2 c2 d2");
+    maps.restore().await;
+    assert_eq!(write(&maps, &["put m e 2", "put m e 3"]), "a1 b1 e3");
+    assert_eq!(server.ask("select count(*) from quorate.writes where map = 'm'"), "7");
+    server.has("old new1 new2 new3").await;
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "needs PostgreSQL and pgbouncer: make test-services"]
-fn accounts_poolers_and_earlier_tables_work_or_the_error_says_what_helps() {
-    run(async {
-        let (server, source) = (Server::start().await, SourceNode::start("bft").await);
-        server.execute("create role app login password 'p@ss'; create role writer login");
-        let rules = "host all app 127.0.0.1/32 scram-sha-256\nhost all all 127.0.0.1/32 trust\n";
-        std::fs::write(server.dir.path().join("data/pg_hba.conf"), rules).expect("written");
-        server.set("work_mem", "5MB").await;
-        let [app, writer] = ["app:p@ss", "writer"].map(|account| server.sink(account, "postgres"));
-        source.post("a").await;
-        for (account, rest, advice) in [
-            ("app", "postgres", "PGPASSWORD"),
-            ("app:wrong", "postgres", "PGPASSWORD"),
-            ("writer", "none", "createdb"),
-            ("writer", "postgres?sslmode=require", "sslmode=disable"),
-            ("writer", "postgres", "create schema \"quorate\" authorization"),
-        ] {
-            fails(&source.copy(&server.sink(account, rest)), advice);
-        }
-        server.execute("create schema quorate authorization app");
-        succeeds(&source.copy(&app), "copied 1 events");
+async fn accounts_poolers_and_earlier_tables_work_or_the_error_says_what_helps() {
+    let (server, source) = (Server::start().await, SourceNode::start("bft").await);
+    server.execute("create role app login password 'p@ss'; create role writer login");
+    let rules = "host all app 127.0.0.1/32 scram-sha-256\nhost all all 127.0.0.1/32 trust\n";
+    std::fs::write(server.dir.path().join("data/pg_hba.conf"), rules).expect("written");
+    server.set("work_mem", "5MB").await;
+    let [app, writer] = ["app:p@ss", "writer"].map(|account| server.sink(account, "postgres"));
+    source.post("a").await;
+    for (account, rest, advice) in [
+        ("app", "postgres", "PGPASSWORD"),
+        ("app:wrong", "postgres", "PGPASSWORD"),
+        ("writer", "none", "createdb"),
+        ("writer", "postgres?sslmode=require", "sslmode=disable"),
+        ("writer", "postgres", "create schema \"quorate\" authorization"),
+    ] {
+        fails(&source.copy(&server.sink(account, rest)), advice);
+    }
+    server.execute("create schema quorate authorization app");
+    succeeds(&source.copy(&app), "copied 1 events");
 
-        // The tables of a release without hashes, first with a role that may not alter them.
-        server.execute(
-            "alter table quorate.copies drop selection, drop hashes; grant usage on schema quorate to writer; \
-             grant select, insert, update, delete on all tables in schema quorate to writer",
-        );
-        source.post("b").await;
-        succeeds(&source.copy(&writer), "alter table");
-        succeeds(&source.copy(&app), "copied 0 events");
-        for other in ["--map m", "--type post", "--prefix k"] {
-            fails(&source.copy(&format!("{writer} {other}")), "another selection");
-        }
+    // The tables of a release without hashes, first with a role that may not alter them.
+    server.execute(
+        "alter table quorate.copies drop selection, drop hashes; grant usage on schema quorate to writer; \
+         grant select, insert, update, delete on all tables in schema quorate to writer",
+    );
+    source.post("b").await;
+    succeeds(&source.copy(&writer), "alter table");
+    succeeds(&source.copy(&app), "copied 0 events");
+    for other in ["--map m", "--type post", "--prefix k"] {
+        fails(&source.copy(&format!("{writer} {other}")), "another selection");
+    }
 
-        let second = source.keep_copying(&writer);
-        second.notes("copying from").await;
-        let paused = Paused::new(second.process.0.id());
-        source.post("c").await;
-        succeeds(&source.copy(&app), "copied 1 events");
-        drop(paused);
-        second.notes("another process copies this group").await;
+    let second = source.keep_copying(&writer);
+    second.notes("copying from").await;
+    let paused = Paused::new(second.process.0.id());
+    source.post("c").await;
+    succeeds(&source.copy(&app), "copied 1 events");
+    drop(paused);
+    second.notes("another process copies this group").await;
 
-        // The pooler forgets everything about a session after each transaction.
-        let port = free_port();
-        let settings = format!(
-            "[databases]\npostgres = host=127.0.0.1 port={} user=writer\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
-             listen_port = {port}\nunix_socket_dir =\nauth_type = any\npool_mode = transaction\n\
-             server_reset_query_always = 1\n",
-            server.port
-        );
-        let file = server.dir.path().join("pooler.ini");
-        std::fs::write(&file, settings).expect("written");
-        let _pooler =
-            start(as_postgres("/usr/sbin/pgbouncer".as_ref(), server.database.is_root).arg(file));
-        becomes("1", async || server.ask_at(&port, "postgres", "select 1")).await;
-        source.post("d").await;
-        let pooled = format!("postgres --url postgres://writer@127.0.0.1:{port}");
-        succeeds(&source.copy(&format!("{pooled}/postgres?pgbouncer=true")), "copied 1 events");
-        fails(&source.copy(&format!("{pooled}/none")), "database");
-        server.has("a b c d").await;
-    });
+    // The pooler forgets everything about a session after each transaction.
+    let port = free_port();
+    let settings = format!(
+        "[databases]\npostgres = host=127.0.0.1 port={} user=writer\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
+         listen_port = {port}\nunix_socket_dir =\nauth_type = any\npool_mode = transaction\n\
+         server_reset_query_always = 1\n",
+        server.port
+    );
+    let file = server.dir.path().join("pooler.ini");
+    std::fs::write(&file, settings).expect("written");
+    let _pooler =
+        start(as_postgres("/usr/sbin/pgbouncer".as_ref(), server.database.is_root).arg(file));
+    becomes("1", async || server.ask_at(&port, "postgres", "select 1")).await;
+    source.post("d").await;
+    let pooled = format!("postgres --url postgres://writer@127.0.0.1:{port}");
+    succeeds(&source.copy(&format!("{pooled}/postgres?pgbouncer=true")), "copied 1 events");
+    fails(&source.copy(&format!("{pooled}/none")), "database");
+    server.has("a b c d").await;
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
-fn what_psql_takes_reaches_the_same_database_or_is_refused_by_name() {
-    run(async {
-        let (server, source) = (Server::start().await, SourceNode::start("bft").await);
-        let (home, port) = (server.dir.path(), &server.port);
-        server.execute("create role app login superuser password 'p:w'");
-        server.execute("create database app");
-        certify(home);
-        server.give(&home.join("server.key"));
-        std::fs::create_dir(home.join(".postgresql")).expect("made");
-        let rules = "host all app 127.0.0.1/32 scram-sha-256\nhost all all 127.0.0.1/32 trust\n";
-        let passwords = format!("other:*:*:*:wrong\n127.0.0.1:{port}:app:app:p\\:w\n");
-        let services =
-            format!("[other]\nport=1\n\n[copy]\n# main\nhost=127.0.0.1\nport={port}\nuser=app\n");
-        let authority = std::fs::read_to_string(home.join("ca.pem")).expect("a certificate");
-        for (name, text, mode) in [
-            ("data/pg_hba.conf", rules, 0o644),
-            (".pgpass", &passwords, 0o600),
-            ("open", &passwords, 0o644),
-            (".pg_service.conf", &services, 0o644),
-            (".postgresql/root.crt", &authority, 0o644),
-        ] {
-            std::fs::write(home.join(name), text).expect("written");
-            std::fs::set_permissions(home.join(name), std::fs::Permissions::from_mode(mode))
-                .expect("set");
-        }
+async fn what_psql_takes_reaches_the_same_database_or_is_refused_by_name() {
+    let (server, source) = (Server::start().await, SourceNode::start("bft").await);
+    let (home, port) = (server.dir.path(), &server.port);
+    server.execute("create role app login superuser password 'p:w'");
+    server.execute("create database app");
+    certify(home);
+    server.give(&home.join("server.key"));
+    std::fs::create_dir(home.join(".postgresql")).expect("made");
+    let rules = "host all app 127.0.0.1/32 scram-sha-256\nhost all all 127.0.0.1/32 trust\n";
+    let passwords = format!("other:*:*:*:wrong\n127.0.0.1:{port}:app:app:p\\:w\n");
+    let services =
+        format!("[other]\nport=1\n\n[copy]\n# main\nhost=127.0.0.1\nport={port}\nuser=app\n");
+    let authority = std::fs::read_to_string(home.join("ca.pem")).expect("a certificate");
+    for (name, text, mode) in [
+        ("data/pg_hba.conf", rules, 0o644),
+        (".pgpass", &passwords, 0o600),
+        ("open", &passwords, 0o644),
+        (".pg_service.conf", &services, 0o644),
+        (".postgresql/root.crt", &authority, 0o644),
+    ] {
+        std::fs::write(home.join(name), text).expect("written");
+        std::fs::set_permissions(home.join(name), std::fs::Permissions::from_mode(mode))
+            .expect("set");
+    }
+    server.execute("alter system set ssl = on");
+    server.execute("alter system set ssl_max_protocol_version = 'TLSv1.2'");
+    server.set("ssl_key_file", &home.join("server.key").display().to_string()).await;
+    server.set("ssl_cert_file", &home.join("server.pem").display().to_string()).await;
+
+    let with = |mut command: Command, variables: &str| {
+        let variables = variables.split(' ').filter_map(|pair| pair.split_once('='));
+        command.env_clear().env("HOME", home).envs(variables).output().expect("it starts")
+    };
+    let copy = |url: &str, variables: &str, schema: &str| {
+        let mut command = Command::new(binary());
+        command.args(["sink", "postgres", &source.id, "--once", "--api", &source.api]);
+        command.args(["--url", url, "--schema", schema]);
+        with(command, variables)
+    };
+    let place = format!("PGHOST=127.0.0.1 PGPORT={port} PGUSER=app");
+    let url = format!("postgres://app@127.0.0.1:{port}/app");
+    let taken = [
+        ("postgresql://".to_owned(), &place[..]),
+        ("app".to_owned(), &place),
+        ("postgresql:///postgres?user=postgres".to_owned(), &place),
+        ("service=copy".to_owned(), "PGPORT=1"),
+        ("dbname=postgres password='p:w'".to_owned(), "PGSERVICE=copy"),
+        (format!("hostaddr = 127.0.0.1 port={port} user=app passfile=none"), "PGPASSWORD=p:w"),
+        (format!("host=/none,127.0.0.1 port={port} user=app target_session_attrs=primary"), ""),
+        (format!("{url}?keepalives_count=3&fallback_application_name=a&krbsrvname=b"), ""),
+        (format!("{url}?channel_binding=require"), "PGSSLMODE=verify-full"),
+    ];
+    for (number, (url, variables)) in taken.iter().enumerate() {
+        succeeds(&copy(url, variables, &format!("copy{number}")), "copied");
+        let mut psql = Command::new(server.database.programs.join("psql"));
+        psql.args(["-XAtw", "-d", url, "-c"]).arg(format!(
+            "select 'same role' from pg_namespace where nspname = 'copy{number}' \
+             and pg_get_userbyid(nspowner) = current_user"
+        ));
+        succeeds(&with(psql, variables), "same role");
+    }
+    for (parameter, variables, said) in [
+        ("passfile=none", "", "PGPASSWORD"),
+        (&format!("passfile={}/open", home.display())[..], "", "chmod 600"),
+        ("service=none", "", "[none]"),
+        ("sslmode=verify-full&ssl_min_protocol_version=TLSv1.3", "", "ProtocolVersion"),
+        ("target_session_attrs=read-only", "", "`target_session_attrs`"),
+        ("", "PGREQUIREPEER=postgres", "PGREQUIREPEER"),
+    ] {
+        fails(&copy(&format!("{url}?{parameter}"), variables, "refused"), said);
+    }
+    std::fs::write(home.join(".postgresql/root.crl"), "").expect("written");
+    fails(&copy(&url, "PGSSLMODE=verify-full", "refused"), "root.crl");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn every_post_can_be_queried_in_databases_of_every_encoding() {
+    let (server, source) = (Server::start().await, SourceNode::start("bft").await);
+    let posts =
+        [r#"{"n":"a\u0000"}"#, r#"{"n":"b\ud83d"}"#, r#"{"n":1e999999}"#, r#"{"n":"\u00e9é日🎉"}"#];
+    for post in posts {
+        source.post_json(post).await;
+    }
+    for (encoding, shown) in [
+        ("utf8", "a␀ b� 1e999999 éé日🎉"),
+        ("sql_ascii", "a␀ b� 1e999999 éé日🎉"),
+        ("latin1", "a? b? 1e999999 éé??"),
+        ("euc_jp", "a? b? 1e999999 éé日?"),
+    ] {
+        server.execute(&format!(
+            "create database {encoding} encoding '{encoding}' locale 'C' template template0"
+        ));
+        succeeds(&source.copy(&server.sink("postgres", encoding)), "copied 4 events");
+        let column = |what: &str| {
+            server.ask_at(
+                &server.port,
+                encoding,
+                &format!("select {what} from quorate.posts order by block"),
+            )
+        };
+        assert_eq!([column("content->>'n'"), column("content::jsonb->>'n'")], [shown; 2]);
+        let exact =
+            column("encode(coalesce(content_bytes, convert_to(content::text, 'UTF8')), 'hex')");
+        let hex = |post: &str| post.bytes().map(|byte| format!("{byte:02x}")).collect::<String>();
+        assert_eq!(exact, posts.map(hex).join(" "), "{encoding}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn certificates_of_openssl_work_or_the_error_says_what_helps() {
+    let (server, source) = (Server::start().await, SourceNode::start("bft").await);
+    let place = server.dir.path();
+    let file = |name: &str| place.join(name).display().to_string();
+    certify(place);
+    for line in [
+        "req -x509 -key server.key -subj /CN=db -out bare.pem",
+        "req -x509 -key server.key -subj /CN=db -addext subjectAltName=IP:127.0.0.1 -out named.pem",
+        "req -x509 -key server.key -subj /CN=db -addext subjectAltName=DNS:db -out elsewhere.pem",
+        "x509 -in named.pem -key server.key -days 0 -out expired.pem",
+        "x509 -req -in server.csr -CA ca.pem -CAkey ca.key -out manual.pem",
+    ] {
+        says(Command::new("openssl").args(line.split(' ')).current_dir(place));
+    }
+    // A certificate is still valid in the second in which it ends.
+    tokio::time::sleep(std::time::Duration::from_millis(1100)).await;
+    server.give(&place.join("server.key"));
+    server.set("ssl_key_file", &file("server.key")).await;
+    for (shown, trusted, mode, advice) in [
+        ("bare.pem", "bare.pem", "require", None),
+        ("named.pem", "named.pem", "verify-full", None),
+        ("named.pem", "other.pem", "verify-ca", Some("--ca FILE")),
+        ("elsewhere.pem", "elsewhere.pem", "verify-full", Some("subjectAltName")),
+        ("elsewhere.pem", "elsewhere.pem", "verify-ca", None),
+        ("expired.pem", "expired.pem", "require", Some("renew")),
+        ("manual.pem", "ca.pem", "verify-full", Some("openssl x509 -req")),
+        ("server.pem", "server.key", "require", Some("no certificate")),
+    ] {
         server.execute("alter system set ssl = on");
-        server.execute("alter system set ssl_max_protocol_version = 'TLSv1.2'");
-        server.set("ssl_key_file", &home.join("server.key").display().to_string()).await;
-        server.set("ssl_cert_file", &home.join("server.pem").display().to_string()).await;
-
-        let with = |mut command: Command, variables: &str| {
-            let variables = variables.split(' ').filter_map(|pair| pair.split_once('='));
-            command.env_clear().env("HOME", home).envs(variables).output().expect("it starts")
-        };
-        let copy = |url: &str, variables: &str, schema: &str| {
-            let mut command = Command::new(binary());
-            command.args(["sink", "postgres", &source.id, "--once", "--api", &source.api]);
-            command.args(["--url", url, "--schema", schema]);
-            with(command, variables)
-        };
-        let place = format!("PGHOST=127.0.0.1 PGPORT={port} PGUSER=app");
-        let url = format!("postgres://app@127.0.0.1:{port}/app");
-        let taken = [
-            ("postgresql://".to_owned(), &place[..]),
-            ("app".to_owned(), &place),
-            ("postgresql:///postgres?user=postgres".to_owned(), &place),
-            ("service=copy".to_owned(), "PGPORT=1"),
-            ("dbname=postgres password='p:w'".to_owned(), "PGSERVICE=copy"),
-            (format!("hostaddr = 127.0.0.1 port={port} user=app passfile=none"), "PGPASSWORD=p:w"),
-            (format!("host=/none,127.0.0.1 port={port} user=app target_session_attrs=primary"), ""),
-            (format!("{url}?keepalives_count=3&fallback_application_name=a&krbsrvname=b"), ""),
-            (format!("{url}?channel_binding=require"), "PGSSLMODE=verify-full"),
-        ];
-        for (number, (url, variables)) in taken.iter().enumerate() {
-            succeeds(&copy(url, variables, &format!("copy{number}")), "copied");
-            let mut psql = Command::new(server.database.programs.join("psql"));
-            psql.args(["-XAtw", "-d", url, "-c"]).arg(format!(
-                "select 'same role' from pg_namespace where nspname = 'copy{number}' \
-                 and pg_get_userbyid(nspowner) = current_user"
-            ));
-            succeeds(&with(psql, variables), "same role");
+        server.set("ssl_cert_file", &file(shown)).await;
+        let rest = format!("postgres?sslmode={mode}&sslrootcert={}", file(trusted));
+        let output = source.copy(&server.sink("postgres", &rest));
+        match advice {
+            Some(advice) => fails(&output, advice),
+            None => succeeds(&output, "copied"),
         }
-        for (parameter, variables, said) in [
-            ("passfile=none", "", "PGPASSWORD"),
-            (&format!("passfile={}/open", home.display())[..], "", "chmod 600"),
-            ("service=none", "", "[none]"),
-            ("sslmode=verify-full&ssl_min_protocol_version=TLSv1.3", "", "ProtocolVersion"),
-            ("target_session_attrs=read-only", "", "`target_session_attrs`"),
-            ("", "PGREQUIREPEER=postgres", "PGREQUIREPEER"),
-        ] {
-            fails(&copy(&format!("{url}?{parameter}"), variables, "refused"), said);
-        }
-        std::fs::write(home.join(".postgresql/root.crl"), "").expect("written");
-        fails(&copy(&url, "PGSSLMODE=verify-full", "refused"), "root.crl");
-    });
+    }
+    server.execute("create role localhost login superuser");
+    let rules = "hostssl all localhost 127.0.0.1/32 cert\nhost all postgres 127.0.0.1/32 trust\n";
+    std::fs::write(place.join("data/pg_hba.conf"), rules).expect("written");
+    server.set("ssl_ca_file", &file("ca.pem")).await;
+    let sink = server.sink("localhost", &format!("postgres?sslrootcert={}", file("ca.pem")));
+    fails(&source.copy(&sink), "sslcert=FILE");
+    succeeds(
+        &source.copy(&format!(
+            "{sink}&sslcert={}&sslkey={}",
+            file("server.pem"),
+            file("server.key")
+        )),
+        "copied",
+    );
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
-fn every_post_can_be_queried_in_databases_of_every_encoding() {
-    run(async {
-        let (server, source) = (Server::start().await, SourceNode::start("bft").await);
-        let posts = [
-            r#"{"n":"a\u0000"}"#,
-            r#"{"n":"b\ud83d"}"#,
-            r#"{"n":1e999999}"#,
-            r#"{"n":"\u00e9é日🎉"}"#,
-        ];
-        for post in posts {
-            source.post_json(post).await;
-        }
-        for (encoding, shown) in [
-            ("utf8", "a␀ b� 1e999999 éé日🎉"),
-            ("sql_ascii", "a␀ b� 1e999999 éé日🎉"),
-            ("latin1", "a? b? 1e999999 éé??"),
-            ("euc_jp", "a? b? 1e999999 éé日?"),
-        ] {
-            server.execute(&format!(
-                "create database {encoding} encoding '{encoding}' locale 'C' template template0"
-            ));
-            succeeds(&source.copy(&server.sink("postgres", encoding)), "copied 4 events");
-            let column = |what: &str| {
-                server.ask_at(
-                    &server.port,
-                    encoding,
-                    &format!("select {what} from quorate.posts order by block"),
-                )
-            };
-            assert_eq!([column("content->>'n'"), column("content::jsonb->>'n'")], [shown; 2]);
-            let exact =
-                column("encode(coalesce(content_bytes, convert_to(content::text, 'UTF8')), 'hex')");
-            let hex =
-                |post: &str| post.bytes().map(|byte| format!("{byte:02x}")).collect::<String>();
-            assert_eq!(exact, posts.map(hex).join(" "), "{encoding}");
-        }
-    });
-}
+async fn rows_have_their_transaction_and_the_value_before_also_in_migrated_tables() {
+    let (server, source) = (Server::start().await, SourceNode::start("cft").await);
+    let [owner, writer] = ["postgres", "writer"].map(|role| server.sink(role, "postgres --map m"));
+    let write = |line: &str| succeeds(&source.command(&format!("kv {line}")), "");
+    write("put m k 1");
+    succeeds(&source.copy(&owner), "copied 1 events");
+    server.execute(
+        "alter table quorate.writes drop step, drop trx_id, drop sender, drop caller, drop time, drop before, \
+         drop before_known, add primary key (group_id, block, event); create role writer login; \
+         grant usage on schema quorate to writer; \
+         grant select, insert, update, delete on all tables in schema quorate to writer",
+    );
+    write("put m k 2");
+    succeeds(&source.copy(&writer), "add column before");
+    write("delete m k");
+    write("put m k 3");
+    succeeds(&source.copy(&owner), "copied 2 events");
+    let rows = server.ask(
+        "select encode(value, 'escape'), encode(before, 'escape'), before_known, caller, length(sender), \
+         trx_id like '%.' || block and time between now() - interval '1 hour' and now() \
+         from quorate.writes order by block",
+    );
+    assert_eq!(rows, "1||f||| 2||f||| |2|t|local|12|t 3||t|local|12|t");
 
-#[test]
-#[ignore = "needs PostgreSQL: make test-services"]
-fn certificates_of_openssl_work_or_the_error_says_what_helps() {
-    run(async {
-        let (server, source) = (Server::start().await, SourceNode::start("bft").await);
-        let place = server.dir.path();
-        let file = |name: &str| place.join(name).display().to_string();
-        certify(place);
-        for line in [
-            "req -x509 -key server.key -subj /CN=db -out bare.pem",
-            "req -x509 -key server.key -subj /CN=db -addext subjectAltName=IP:127.0.0.1 -out named.pem",
-            "req -x509 -key server.key -subj /CN=db -addext subjectAltName=DNS:db -out elsewhere.pem",
-            "x509 -in named.pem -key server.key -days 0 -out expired.pem",
-            "x509 -req -in server.csr -CA ca.pem -CAkey ca.key -out manual.pem",
-        ] {
-            says(Command::new("openssl").args(line.split(' ')).current_dir(place));
-        }
-        // A certificate is still valid in the second in which it ends.
-        tokio::time::sleep(std::time::Duration::from_millis(1100)).await;
-        server.give(&place.join("server.key"));
-        server.set("ssl_key_file", &file("server.key")).await;
-        for (shown, trusted, mode, advice) in [
-            ("bare.pem", "bare.pem", "require", None),
-            ("named.pem", "named.pem", "verify-full", None),
-            ("named.pem", "other.pem", "verify-ca", Some("--ca FILE")),
-            ("elsewhere.pem", "elsewhere.pem", "verify-full", Some("subjectAltName")),
-            ("elsewhere.pem", "elsewhere.pem", "verify-ca", None),
-            ("expired.pem", "expired.pem", "require", Some("renew")),
-            ("manual.pem", "ca.pem", "verify-full", Some("openssl x509 -req")),
-            ("server.pem", "server.key", "require", Some("no certificate")),
-        ] {
-            server.execute("alter system set ssl = on");
-            server.set("ssl_cert_file", &file(shown)).await;
-            let rest = format!("postgres?sslmode={mode}&sslrootcert={}", file(trusted));
-            let output = source.copy(&server.sink("postgres", &rest));
-            match advice {
-                Some(advice) => fails(&output, advice),
-                None => succeeds(&output, "copied"),
-            }
-        }
-        server.execute("create role localhost login superuser");
-        let rules =
-            "hostssl all localhost 127.0.0.1/32 cert\nhost all postgres 127.0.0.1/32 trust\n";
-        std::fs::write(place.join("data/pg_hba.conf"), rules).expect("written");
-        server.set("ssl_ca_file", &file("ca.pem")).await;
-        let sink = server.sink("localhost", &format!("postgres?sslrootcert={}", file("ca.pem")));
-        fails(&source.copy(&sink), "sslcert=FILE");
-        succeeds(
-            &source.copy(&format!(
-                "{sink}&sslcert={}&sslkey={}",
-                file("server.pem"),
-                file("server.key")
-            )),
-            "copied",
-        );
-    });
-}
-
-#[test]
-#[ignore = "needs PostgreSQL: make test-services"]
-fn rows_have_their_transaction_and_the_value_before_also_in_migrated_tables() {
-    run(async {
-        let (server, source) = (Server::start().await, SourceNode::start("cft").await);
-        let [owner, writer] =
-            ["postgres", "writer"].map(|role| server.sink(role, "postgres --map m"));
-        let write = |line: &str| succeeds(&source.command(&format!("kv {line}")), "");
-        write("put m k 1");
-        succeeds(&source.copy(&owner), "copied 1 events");
-        server.execute(
-            "alter table quorate.writes drop step, drop trx_id, drop sender, drop caller, drop time, drop before, \
-             drop before_known, add primary key (group_id, block, event); create role writer login; \
-             grant usage on schema quorate to writer; \
-             grant select, insert, update, delete on all tables in schema quorate to writer",
-        );
-        write("put m k 2");
-        succeeds(&source.copy(&writer), "add column before");
-        write("delete m k");
-        write("put m k 3");
-        succeeds(&source.copy(&owner), "copied 2 events");
-        let rows = server.ask(
-            "select encode(value, 'escape'), encode(before, 'escape'), before_known, caller, length(sender), \
-             trx_id like '%.' || block and time between now() - interval '1 hour' and now() \
-             from quorate.writes order by block",
-        );
-        assert_eq!(rows, "1||f||| 2||f||| |2|t|local|12|t 3||t|local|12|t");
-
-        let blocks = SourceNode::start("poa").await;
-        let count = blocks.overwrite_in_one_block();
-        succeeds(&blocks.copy(&format!("{owner} --schema blocks")), "copied");
-        let chained = server.ask(
-            "select count(distinct trx_id), min(step) < 0, bool_and(before_known and before is not distinct from last) \
-             from (select *, lag(value) over (order by block, event, step) as last from blocks.writes) as rows",
-        );
-        assert_eq!(chained, format!("{count}|t|t"));
-    });
+    let blocks = SourceNode::start("poa").await;
+    let count = blocks.overwrite_in_one_block();
+    succeeds(&blocks.copy(&format!("{owner} --schema blocks")), "copied");
+    let chained = server.ask(
+        "select count(distinct trx_id), min(step) < 0, bool_and(before_known and before is not distinct from last) \
+         from (select *, lag(value) over (order by block, event, step) as last from blocks.writes) as rows",
+    );
+    assert_eq!(chained, format!("{count}|t|t"));
 }

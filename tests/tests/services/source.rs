@@ -1,19 +1,13 @@
 //! The node whose group the tests copy.
 
-use std::process::{Command, Output};
-
-use quorate_cli::cluster::{CftGroup, Cluster, Group};
-use quorate_cli::wait::{Polled, until};
-use quorate_tests::{binary, network, quorate, quorate_with};
+use quorate_tests::prelude::*;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::value::RawValue;
 use tempfile::NamedTempFile;
 
-use super::{LIMIT, Process};
-
 /// One node with one group.
 pub struct SourceNode {
-    cluster: Cluster,
+    cluster: Net,
     /// `None` for a `cft` group.
     pub group: Option<Group>,
     pub id: String,
@@ -22,21 +16,19 @@ pub struct SourceNode {
 
 impl SourceNode {
     pub async fn start(protocol: &str) -> Self {
-        let mut cluster = network();
-        cluster.start_peers(1).await.expect("a node starts");
+        let cluster = peers(1).await;
         let (id, group) = if protocol == "cft" {
-            (CftGroup::form(cluster.nodes(), "copied").await.expect("a service").id, None)
+            (cluster.service("copied").await.id, None)
         } else {
-            let group =
-                Group::create_of(protocol, cluster.node("p1"), "copied").await.expect("a group");
+            let group = cluster.group(protocol, "copied", &["p1"]).await;
             (group.id.clone(), Some(group))
         };
-        Self { api: cluster.node("p1").info().api.clone(), cluster, group, id }
+        Self { api: cluster.url("p1"), cluster, group, id }
     }
 
     /// Posts a JSON text, and waits for its block.
     pub async fn post_json(&self, json: &str) {
-        let (api, post) = (self.cluster.node("p1").api(), RawValue::from_string(json.to_owned()));
+        let (api, post) = (self.cluster.api("p1"), RawValue::from_string(json.to_owned()));
         let trx = api.post_content(&self.id, &post.expect("JSON")).await.expect("accepted");
         let group = self.group.as_ref().expect("a group with blocks");
         group.packaged(&api, &[trx], LIMIT).await.expect("ordered");
@@ -82,35 +74,29 @@ impl SourceNode {
 
     /// Makes a backup of the stopped node.
     pub async fn back_up(&mut self) {
-        self.cluster.node_mut("p1").stop().await.expect("it stops");
+        self.cluster.stop_node("p1").await;
         self.offline(&["backup", &self.backup()]);
-        self.start_again().await;
+        self.cluster.restart("p1").await;
     }
 
     /// Replaces the node's data by the backup.
     pub async fn restore(&mut self) {
-        self.cluster.node_mut("p1").kill();
+        self.cluster.kill("p1");
         std::fs::remove_dir_all(self.cluster.node("p1").dir()).expect("removed");
         self.offline(&["restore", &self.backup()]);
         if self.group.is_none() {
             self.offline(&["recover", "--yes"]);
         }
-        self.start_again().await;
+        self.cluster.restart("p1").await;
     }
 
     fn backup(&self) -> String {
-        self.cluster.dir().join("backup").display().to_string()
+        self.cluster.file("backup")
     }
 
     fn offline(&self, arguments: &[&str]) {
-        let dir = self.cluster.node("p1").dir().display().to_string();
-        let password = [("QUORATE_KEYSTORE_PASSWORD", self.cluster.password())];
-        succeeds(&quorate_with(&[arguments, &["--data-dir", &dir]].concat(), &password), "");
-    }
-
-    async fn start_again(&mut self) {
-        self.cluster.node_mut("p1").start().expect("it starts again");
-        self.cluster.ready().await.expect("it is ready");
+        let dir = self.cluster.data_dir("p1");
+        self.cluster.with_password(&[arguments, &["--data-dir", &dir]].concat()).succeeded();
     }
 }
 
@@ -124,35 +110,26 @@ impl Copying {
     /// Waits until the command has written a text to standard error.
     pub async fn notes(&self, text: &str) {
         let notes = async || std::fs::read_to_string(self.notes.path()).expect("readable");
-        wait(text, notes, |notes| notes.contains(text)).await;
+        wait_for(text, notes, |notes| notes.contains(text)).await;
     }
 }
 
 /// Waits until `look` returns the expected text.
 pub async fn becomes(expected: &str, look: impl AsyncFn() -> String) {
-    wait(expected, look, |found| found == expected).await;
-}
-
-async fn wait(what: &str, look: impl AsyncFn() -> String, holds: impl Fn(&str) -> bool) {
-    until(what, LIMIT, || async {
-        let found = look().await;
-        if holds(&found) { Polled::Done(()) } else { Polled::NotYet(found) }
-    })
-    .await
-    .expect("in time");
+    wait_for(expected, look, |found| found == expected).await;
 }
 
 /// Asserts that a command has succeeded and written a text.
 #[track_caller]
 pub fn succeeds(output: &Output, text: &str) {
-    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    let said = output.printed() + &output.errors();
     assert!(output.status.success() && said.contains(text), "{text}: {output:?}");
 }
 
 /// Asserts that a command has failed at its first attempt, with a text and advice.
 #[track_caller]
 pub fn fails(output: &Output, text: &str) {
-    let said = String::from_utf8_lossy(&output.stderr);
+    let said = output.errors();
     assert!(said.contains(text) && said.contains("try: "), "{text}: {output:?}");
     assert!(!output.status.success() && !said.contains("trying again"), "{output:?}");
 }

@@ -1,0 +1,100 @@
+//! Looks at running nodes, and waits for what they show.
+
+use std::fmt::{Debug, Display};
+use std::time::{Duration, Instant};
+
+use quorate_cli::cluster::{Group, NodeProcess};
+use quorate_cli::wait::{Polled, until};
+use quorate_client::Api;
+use serde_json::Value;
+
+/// A step that takes longer than this has failed.
+pub const LIMIT: Duration = Duration::from_secs(120);
+
+/// Polls until a condition holds. Many looks start a process, so they become rarer while the wait lasts.
+pub async fn wait<T, F>(what: &str, mut look: impl FnMut() -> F) -> T
+where
+    F: Future<Output = Polled<T>>,
+{
+    let began = Instant::now();
+    let paced = || {
+        let (pause, look) = ((began.elapsed() / 10).min(Duration::from_millis(200)), look());
+        async move {
+            let polled = look.await;
+            if matches!(polled, Polled::NotYet(_)) {
+                tokio::time::sleep(pause).await;
+            }
+            polled
+        }
+    };
+    until(what, LIMIT, paced).await.unwrap_or_else(|late| panic!("{late}"))
+}
+
+/// One look of [`wait`]. A timeout shows the last `state`.
+pub fn done_if(holds: bool, state: impl Display) -> Polled<()> {
+    if holds { Polled::Done(()) } else { Polled::NotYet(state.to_string()) }
+}
+
+/// Waits until `look` returns something that fits, and returns that.
+pub async fn wait_for<T: Debug>(
+    what: &str,
+    look: impl AsyncFn() -> T,
+    fits: impl Fn(&T) -> bool,
+) -> T {
+    wait(what, || async {
+        let found = look().await;
+        if fits(&found) { Polled::Done(found) } else { Polled::NotYet(format!("{found:?}")) }
+    })
+    .await
+}
+
+/// The status of a group at a node.
+pub async fn status_of(api: &Api, group: &str) -> Value {
+    api.own(group, "status").await.expect("the node has the group")
+}
+
+/// Waits until the status of a group fits, and returns it. While the node refuses, the status is the error's text.
+pub async fn status_when(
+    api: &Api,
+    group: &str,
+    what: &str,
+    fits: impl Fn(&Value) -> bool,
+) -> Value {
+    let status = async || api.own(group, "status").await.unwrap_or_else(|e| e.to_string().into());
+    wait_for(what, status, fits).await
+}
+
+/// Waits until every node of a group has these trxs in blocks.
+pub async fn everywhere(group: &Group, trxs: &[String]) {
+    for member in &group.members {
+        let found = group.packaged(&member.api, trxs, LIMIT).await;
+        found.unwrap_or_else(|error| panic!("{}: {error}", member.name));
+    }
+}
+
+/// Posts through a node, and waits until that node has the post in a block. Returns the id of the trx.
+pub async fn post_ordered(group: &Group, api: &Api, post: &Value) -> String {
+    let trx = api.post_content(&group.id, post).await.expect("the node takes the post");
+    group.packaged(api, std::slice::from_ref(&trx), LIMIT).await.expect("the post is ordered");
+    trx
+}
+
+/// The status and the text of the answer to a GET.
+pub async fn get(api: &Api, path: &str) -> (u16, String) {
+    let answer = reqwest::get(format!("{}{path}", api.url())).await.expect("the node answers");
+    (answer.status().as_u16(), answer.text().await.expect("a text"))
+}
+
+/// The status and the JSON of the answer to a request.
+pub async fn answer_to(request: reqwest::RequestBuilder) -> (u16, Value) {
+    let answer = request.send().await.expect("the node answers");
+    (answer.status().as_u16(), answer.json().await.expect("every answer is JSON"))
+}
+
+/// The log of a running node, as soon as one line has all these words. A node writes its log from a thread of its own,
+/// so its API can tell of an event before the log does.
+pub async fn log_with(node: &NodeProcess, words: &[&str]) -> String {
+    let read = async || std::fs::read_to_string(node.log_path()).expect("a node has a log");
+    let has = |line: &str| words.iter().all(|word| line.contains(word));
+    wait_for(&format!("a line with {words:?}"), read, |log| log.lines().any(has)).await
+}
