@@ -58,6 +58,14 @@ impl TestNode {
         Self::open(tempfile::tempdir().expect("a directory"), peers, NodeKind::Full).await
     }
 
+    /// A full node with changed settings.
+    pub async fn configured(change: impl FnOnce(&mut NodeConfig)) -> Self {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut config = config(&dir, &[]);
+        change(&mut config);
+        Self::with(dir, config, NodeKind::Full).await
+    }
+
     async fn open(dir: TempDir, peers: &[String], kind: NodeKind) -> Self {
         let config = config(&dir, peers);
         Self::with(dir, config, kind).await
@@ -156,9 +164,20 @@ fn keys(value: &Value) -> BTreeSet<&str> {
     value.as_object().expect("an object").keys().map(String::as_str).collect()
 }
 
+/// Waits until a condition holds.
+pub async fn eventually(what: &str, holds: impl Fn() -> bool) {
+    let wait = async {
+        while !holds() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(DEADLINE, wait).await.expect(what);
+}
+
+/// Asserts that an object has exactly these keys, which spaces separate.
 #[track_caller]
-pub fn same_keys(value: &Value, expected: &[&str]) {
-    assert_eq!(keys(value), expected.iter().copied().collect(), "{value}");
+pub fn same_keys(value: &Value, expected: &str) {
+    assert_eq!(keys(value), expected.split(' ').collect(), "{value}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -168,22 +187,9 @@ async fn a_single_producer_walks_through_seed_001() {
     let path = |rest: &str| format!("/api/v1/group/{gid}/{rest}");
     let groups = host.good("/api/v1/groups").await;
     let group = &groups["groups"][0];
-    let seed_keys = [
-        "group_id",
-        "group_name",
-        "owner_pubkey",
-        "user_pubkey",
-        "user_eth_addr",
-        "consensus_type",
-        "encryption_type",
-        "cipher_key",
-        "app_key",
-        "currt_top_block",
-        "last_updated",
-        "rex_syncer_status",
-        "rex_Syncer_result",
-    ];
-    assert!(keys(group).is_superset(&seed_keys.into_iter().collect()), "{group}");
+    let seed_keys = "group_id group_name owner_pubkey user_pubkey user_eth_addr consensus_type \
+         encryption_type cipher_key app_key currt_top_block last_updated rex_syncer_status rex_Syncer_result";
+    assert!(keys(group).is_superset(&seed_keys.split(' ').collect()), "{group}");
     assert_eq!(group["consensus_type"], "POA");
     assert_eq!(group["encryption_type"], "PUBLIC");
     assert_eq!(group["rex_syncer_status"], "IDLE");
@@ -193,24 +199,16 @@ async fn a_single_producer_walks_through_seed_001() {
 
     let announced = host.good(&path("announced/producers")).await;
     let item = &announced["producers"][0];
-    same_keys(item, &["GroupId", "Content", "AnnouncerPubkey", "Hash", "Signature"]);
-    same_keys(&item["Content"], &["Type", "SignPubkey", "EncryptPubkey", "Memo"]);
+    same_keys(item, "GroupId Content AnnouncerPubkey Hash Signature");
+    same_keys(&item["Content"], "Type SignPubkey EncryptPubkey Memo");
     assert_eq!(item["Content"]["Memo"], "owner announce as the first group producer");
 
     let proof = host.good(&path("consensus/proof/last")).await;
-    same_keys(&proof, &["result", "req", "repononsed_producer"]);
+    same_keys(&proof, "result req repononsed_producer");
     same_keys(
         &proof["req"],
-        &[
-            "Contract",
-            "ReqId",
-            "GroupId",
-            "ProducerPubkeyList",
-            "TrxEpochTickLenInMs",
-            "SenderPubkey",
-            "MsgHash",
-            "SenderSign",
-        ],
+        "Contract ReqId GroupId ProducerPubkeyList TrxEpochTickLenInMs SenderPubkey \
+         MsgHash SenderSign",
     );
     assert_eq!(proof["result"], "SUCCESS");
     assert_eq!(proof["req"]["TrxEpochTickLenInMs"], 1000);
@@ -218,16 +216,10 @@ async fn a_single_producer_walks_through_seed_001() {
 
     for spelling in ["consensus", "consensus/"] {
         let consensus = host.good(&path(spelling)).await;
-        let expected = [
-            "producers",
-            "trx_epoch_interval",
-            "proof_req_id",
-            "curr_epoch",
-            "curr_block_id",
-            "last_update",
-        ];
-        same_keys(&consensus, &expected);
-        same_keys(&consensus["producers"][0], &["GroupId", "ProducerPubkey", "Memo"]);
+        let expected =
+            "producers trx_epoch_interval proof_req_id curr_epoch curr_block_id last_update";
+        same_keys(&consensus, expected);
+        same_keys(&consensus["producers"][0], "GroupId ProducerPubkey Memo");
         assert_eq!(
             consensus["producers"][0]["Memo"],
             "Owner Registated as the first group producer"
@@ -241,19 +233,7 @@ async fn a_single_producer_walks_through_seed_001() {
     let trx_id = answer["trx_id"].as_str().expect("an id").to_owned();
     let trx = host.until(&format!("/api/v1/trx/{gid}/{trx_id}"), |_| true).await;
     // Type 0 (POST) is left out, like all default values.
-    same_keys(
-        &trx,
-        &[
-            "TrxId",
-            "GroupId",
-            "Data",
-            "TimeStamp",
-            "Version",
-            "Expired",
-            "SenderPubkey",
-            "SenderSign",
-        ],
-    );
+    same_keys(&trx, "TrxId GroupId Data TimeStamp Version Expired SenderPubkey SenderSign");
     assert!(trx["TimeStamp"].is_string() && trx["Expired"].is_number());
     let list = host.good(&format!("/app/api/v1/group/{gid}/content?num=20&reverse=False")).await;
     assert_eq!(list.as_array().map(Vec::len), Some(1));
@@ -267,7 +247,7 @@ async fn a_single_producer_walks_through_seed_001() {
     assert_eq!(block["Quorate"]["hash"], hex::encode(&hash));
     assert!(block["Quorate"]["certificate"].is_object());
     let genesis = host.good(&format!("/api/v1/block/{gid}/0")).await;
-    same_keys(&genesis, &["GroupId", "ProducerPubkey", "TimeStamp", "BlockHash", "ProducerSign"]);
+    same_keys(&genesis, "GroupId ProducerPubkey TimeStamp BlockHash ProducerSign");
     assert_eq!(block["PrevHash"], genesis["BlockHash"]);
     for (path, message) in [
         (format!("/api/v1/block/{gid}/99"), "Block not found"),
@@ -299,15 +279,7 @@ async fn a_change_of_the_consensus_ends_under_its_promised_id() {
     let started = host.good_post("/api/v1/group/updconsensus", body).await;
     same_keys(
         &started,
-        &[
-            "group_id",
-            "Producers",
-            "start_from_epoch",
-            "trx_epoch_tick",
-            "trx_id",
-            "failable_producers",
-            "memo",
-        ],
+        "group_id Producers start_from_epoch trx_epoch_tick trx_id failable_producers memo",
     );
     assert_eq!(started["failable_producers"], 0);
     assert_eq!(started["memo"], "");
@@ -317,7 +289,7 @@ async fn a_change_of_the_consensus_ends_under_its_promised_id() {
     let after =
         host.until(&path("consensus/"), |value| value["curr_epoch"].as_u64() >= Some(10000)).await;
     assert_eq!(after["trx_epoch_interval"], 500);
-    same_keys(&after["producers"][0], &["GroupId", "ProducerPubkey", "ProofTrxId"]);
+    same_keys(&after["producers"][0], "GroupId ProducerPubkey ProofTrxId");
     assert_eq!(after["producers"][0]["ProofTrxId"], trx_id);
     let history = host.good(&path("consensus/proof/history")).await;
     let proofs = history["proofs"].as_array().expect("a list");
@@ -388,12 +360,8 @@ async fn updconsensus_checks_in_the_order_of_quorum() {
     }
     body["trx_epoch_tick"] = json!(500);
     // The same request with all keys in upper case.
-    let upper: serde_json::Map<String, Value> = body
-        .as_object()
-        .expect("an object")
-        .iter()
-        .map(|(key, value)| (key.to_uppercase(), value.clone()))
-        .collect();
+    let fields = body.as_object().expect("an object").iter();
+    let upper = fields.map(|(key, value)| (key.to_uppercase(), value.clone())).collect();
     host.good_post(path, Value::Object(upper)).await;
     host.stop().await;
 }
@@ -403,29 +371,15 @@ async fn a_node_joins_by_the_seed_of_seed_001_though_nobody_answers() {
     let host = TestNode::start(&[]).await;
     let path = "/api/v2/group/join";
     let altered = SEED_OF_QUORUM.replace("t=F1eyqmr-x78", "t=F1eyqmr-x74");
-    host.refused(
-        path,
-        json!({ "seed": altered }),
-        "Join Group failed, verify genesis block failed",
-    )
-    .await;
+    let why = "Join Group failed, verify genesis block failed";
+    host.refused(path, json!({ "seed": altered }), why).await;
     // The seed without its URL, so that the node calls no host outside this test.
     let seed = SEED_OF_QUORUM.split("&u=").next();
     let joined = host.good_post(path, json!({ "Seed": seed })).await;
     same_keys(
         &joined,
-        &[
-            "group_id",
-            "group_name",
-            "owner_pubkey",
-            "user_pubkey",
-            "user_encryptpubkey",
-            "consensus_type",
-            "encryption_type",
-            "cipher_key",
-            "app_key",
-            "signature",
-        ],
+        "group_id group_name owner_pubkey user_pubkey user_encryptpubkey consensus_type \
+         encryption_type cipher_key app_key signature",
     );
     let gid = "cd991ce2-7dbb-422e-9f5c-a0f552e4d896";
     for (key, value) in [
@@ -440,12 +394,8 @@ async fn a_node_joins_by_the_seed_of_seed_001_though_nobody_answers() {
         assert_eq!(joined[key], value);
     }
     assert_eq!(joined["signature"].as_str().map(str::len), Some(130));
-    host.refused(
-        path,
-        json!({ "seed": SEED_OF_QUORUM }),
-        &format!("group with group_id <{gid}> already exist"),
-    )
-    .await;
+    let why = format!("group with group_id <{gid}> already exist");
+    host.refused(path, json!({ "seed": SEED_OF_QUORUM }), &why).await;
     let status = host.good(&format!("/api/v1/group/{gid}/status")).await;
     assert_eq!((&status["ready"], &status["head"]), (&json!(false), &json!(0)));
     let (code, value) = host.get(&format!("/api/v1/group/{gid}/consensus/proof/last")).await;
@@ -569,19 +519,13 @@ async fn permissions_and_settings_are_the_owners() {
     assert_eq!(auth, json!({ "TrxType": "POST", "AuthType": "FOLLOW_DNY_LIST" }));
     assert_eq!(host.good(&path("trx/denylist")).await, Value::Null);
     let chain = |kind: &str, config: Value| json!({ "group_id": gid, "type": kind, "config": config.to_string(), "memo": "m" });
-    host.refused(
-        "/api/v1/group/chainconfig",
-        chain(
-            "set_trx_auth_mode",
-            json!({ "trx_type": "CONSENSUS", "trx_auth_mode": "follow_alw_list" }),
-        ),
-        "this trx type can not be configured",
-    )
-    .await;
+    let mode = json!({ "trx_type": "CONSENSUS", "trx_auth_mode": "follow_alw_list" });
+    let why = "this trx type can not be configured";
+    host.refused("/api/v1/group/chainconfig", chain("set_trx_auth_mode", mode), why).await;
     let stranger = "AqdrgpUpRj41BBZmpcfu8VahwZ9IXx8yJl0iaCPW3b7B";
     let deny = json!({ "action": "add", "pubkey": stranger, "trx_type": ["POST"] });
     let answer = host.good_post("/api/v1/group/chainconfig", chain("upd_dny_list", deny)).await;
-    same_keys(&answer, &["group_id", "owner_pubkey", "signature", "trx_id"]);
+    same_keys(&answer, "group_id owner_pubkey signature trx_id");
     let mode = json!({ "trx_type": "announce", "trx_auth_mode": "follow_alw_list" });
     host.good_post("/api/v1/group/chainconfig", chain("set_trx_auth_mode", mode)).await;
     let denied = host.until(&path("trx/denylist"), |value| value.is_array()).await;
@@ -653,11 +597,8 @@ async fn two_nodes_share_a_group_and_become_its_producers() {
     assert_eq!(announced["type"], "AS_PRODUCER");
     assert_eq!(announced["action"], "ADD");
     assert_eq!(announced["sign_pubkey"], key);
-    owner
-        .until(&path("announced/producers"), |value| {
-            value["producers"].as_array().is_some_and(|list| list.len() == 2)
-        })
-        .await;
+    let has_two = |value: &Value| value["producers"].as_array().is_some_and(|list| list.len() == 2);
+    owner.until(&path("announced/producers"), has_two).await;
     let change = json!({ "group_id": gid, "start_from_epoch": 100, "trx_epoch_tick": 500,
         "agreement_tick_length": 5000, "agreement_tick_count": 10,
         "producer_pubkey": [joined["owner_pubkey"], key] });
@@ -665,11 +606,7 @@ async fn two_nodes_share_a_group_and_become_its_producers() {
     assert_eq!(only_owner.1["message"], "Only group owner can do this");
     owner.good_post("/api/v1/group/updconsensus", change).await;
     for host in [&owner, &user] {
-        let after = host
-            .until(&path("consensus/"), |value| {
-                value["producers"].as_array().is_some_and(|list| list.len() == 2)
-            })
-            .await;
+        let after = host.until(&path("consensus/"), has_two).await;
         assert_eq!(after["trx_epoch_interval"], 500);
     }
     let post = user.good_post(&path("content"), json!({ "data": { "n": 2 } })).await;

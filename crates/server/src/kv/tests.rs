@@ -58,6 +58,11 @@ impl Service {
     async fn start() -> Self {
         let host = host().await;
         let (gid, _) = host.create_of("cft").await;
+        Self::on(host, gid).await
+    }
+
+    /// The group of a node, when it is open.
+    async fn on(host: TestNode, gid: String) -> Self {
         let service = Self { host, gid };
         service.open().await;
         service
@@ -126,7 +131,7 @@ async fn keys_are_written_read_and_removed_under_either_root() {
     let root = "/app/kv/public:m/k%00%ff";
     let written = service.put(&format!("{group}?wait=committed"), "one").await;
     assert_eq!(written.status(), StatusCode::OK, "{:?}", written.body());
-    same_keys(&value(&written), &["transaction_id", "status"]);
+    same_keys(&value(&written), "transaction_id status");
     assert_eq!(value(&written)["status"], "Committed");
     assert_eq!(value(&written)["transaction_id"], tx(&written).as_str());
     for consistency in ["linearizable", "committed", "local"] {
@@ -211,7 +216,7 @@ async fn batches_are_one_transaction_and_ranges_go_on_where_they_ended() {
     let done = service.batch("/app/batch?wait=committed", json!({ "ops": ops })).await;
     assert_eq!(done.status(), StatusCode::OK, "{:?}", done.body());
     let shown = value(&done);
-    same_keys(&shown, &["transaction_id", "status", "results"]);
+    same_keys(&shown, "transaction_id status results");
     assert_eq!(shown["results"], json!([{}, {}, {}, { "value": "b" }, {}]));
     let ops =
         json!([put("e"), { "op": "cas", "map": "m", "key": "a", "expected": "x", "value": "y" }]);
@@ -280,7 +285,7 @@ async fn transactions_have_a_status_and_a_receipt_that_does_not_change() {
         Service::is_error(&response, 400, "InvalidQueryParameterValue");
     }
     let commit = service.good("/node/commit").await;
-    same_keys(&commit, &["transaction_id"]);
+    same_keys(&commit, "transaction_id");
     let history = service.good("/app/commit?view_history=true").await;
     assert_eq!(
         history["view_history"].as_array().and_then(|list| list.last()),
@@ -298,7 +303,7 @@ async fn transactions_have_a_status_and_a_receipt_that_does_not_change() {
     {
         assert!(shown.get(key).is_some(), "{key}: {shown}");
     }
-    same_keys(&shown["leaf_components"], &["write_set_digest", "commit_evidence", "claims_digest"]);
+    same_keys(&shown["leaf_components"], "write_set_digest commit_evidence claims_digest");
     for n in 0..3 {
         let path = format!("/app/kv/m/{n}?wait=committed");
         assert_eq!(service.put(&path, "v").await.status(), StatusCode::OK);
@@ -420,8 +425,7 @@ async fn a_restarted_node_is_the_same_node_with_the_same_data() {
     let mut again = quick(&dir, &[]);
     again.service.restart = Restart::Rejoin;
     let host = TestNode::with(dir, again, NodeKind::Full).await;
-    let service = Service { host, gid };
-    service.open().await;
+    let service = Service::on(host, gid).await;
     assert_eq!(service.good("/node/state").await["node_id"], before);
     assert_eq!(service.good("/node/network").await["service_certificate"], certificate);
     assert_eq!(service.get("/app/kv/m/k").await.body(), "v");

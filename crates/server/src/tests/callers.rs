@@ -3,14 +3,13 @@
 use axum::body::Body;
 use axum::http::{HeaderMap, Method, Request, StatusCode, header};
 use futures::StreamExt as _;
-use quorate_node::node::NodeKind;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 
-use super::{DEADLINE, TestNode, config};
+use super::{DEADLINE, TestNode};
 use crate::limits::Limits;
 use crate::server::serve;
 
@@ -25,13 +24,9 @@ fn request(method: Method, path: &str, headers: &[(&str, &str)], body: &Value) -
     request.body(Body::from(body.to_string())).expect("a request")
 }
 
-async fn start() -> TestNode {
-    TestNode::open(tempfile::tempdir().expect("a directory"), &[], NodeKind::Full).await
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_proxy_passes_on_needs_a_token() {
-    let host = start().await;
+    let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
     let (cft, _) = host.create_of("cft").await;
     let chain = json!({ "name": "all", "role": "chain", "expires_at": "2999-01-01T00:00:00Z" });
@@ -64,10 +59,7 @@ async fn what_a_proxy_passes_on_needs_a_token() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_require_token_callers_on_this_machine_need_one_too() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut config = config(&dir, &[]);
-    config.api.require_token = true;
-    let host = TestNode::with(dir, config, NodeKind::Full).await;
+    let host = TestNode::configured(|config| config.api.require_token = true).await;
     for path in ["/api/v1/groups", "/api/quit", "/app/api/v1/token/list"] {
         let (status, answer) = host.get(path).await;
         assert_eq!(status, StatusCode::UNAUTHORIZED, "{path}");
@@ -83,7 +75,7 @@ async fn with_require_token_callers_on_this_machine_need_one_too() {
 /// The requests have the form in which quorum's Python client sends them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tokens_are_made_listed_refreshed_and_revoked_as_in_quorum() {
-    let host = start().await;
+    let host = TestNode::start(&[]).await;
     let (gid, seed) = host.create().await;
     let node = json!({ "name": format!("allow-{gid}"), "role": "node", "group_id": gid,
         "expires_at": "2031-04-28T08:10:36.675204+00:00" });
@@ -151,7 +143,7 @@ async fn tokens_are_made_listed_refreshed_and_revoked_as_in_quorum() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pages_of_other_sites_may_send_their_token() {
-    let host = start().await;
+    let host = TestNode::start(&[]).await;
     let preflight = [
         ("origin", "https://app.example"),
         ("access-control-request-method", "DELETE"),
@@ -175,10 +167,7 @@ async fn pages_of_other_sites_may_send_their_token() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn websockets_are_pinged_and_end_with_their_peer_or_its_token() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut config = config(&dir, &[]);
-    config.api.require_token = true;
-    let host = TestNode::with(dir, config, NodeKind::Full).await;
+    let host = TestNode::configured(|config| config.api.require_token = true).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address");
     let limits = Limits {

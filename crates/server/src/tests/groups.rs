@@ -1,16 +1,13 @@
 //! Groups are created, left and cleared completely or not at all.
 
-use std::time::Duration;
-
 use futures::FutureExt as _;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::view::Protocol;
 use quorate_node::keystore::CftKeys;
 use quorate_node::node::{NewGroup, NodeError};
 use serde_json::json;
-use tokio::time::{sleep, timeout};
 
-use super::{DEADLINE, TestNode};
+use super::{TestNode, eventually};
 
 /// A second attempt would open the same files while the first one still uses them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -24,12 +21,7 @@ async fn a_group_is_made_although_who_asked_for_it_has_gone() {
         format: None,
     };
     assert!(host.node.create_group(new()).now_or_never().is_none(), "it takes time");
-    let made = async {
-        while host.node.groups().is_empty() {
-            sleep(Duration::from_millis(5)).await;
-        }
-    };
-    timeout(DEADLINE, made).await.expect("the group is there");
+    eventually("the group is there", || !host.node.groups().is_empty()).await;
     let node = host.node.clone();
     host.stop().await;
     let late = node.create_group(new()).await;
@@ -60,11 +52,5 @@ async fn a_seed_alone_is_enough_to_join() {
     let seed = owner.node.seed(&group, true, None).expect("a seed");
     user.node.join_group(&seed, false).await.expect("joined");
     let network = user.node.network();
-    let met = async {
-        while network.group_peers(group.id()).is_empty() {
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        }
-    };
-    let met = tokio::time::timeout(super::DEADLINE, met).await;
-    met.unwrap_or_else(|_| panic!("{:?}", network.asked(group.id())));
+    eventually("it meets the owner", || !network.group_peers(group.id()).is_empty()).await;
 }

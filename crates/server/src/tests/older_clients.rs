@@ -120,10 +120,7 @@ async fn sent_trxs_are_listed_until_they_are_acknowledged() {
     };
     let list = owner.until(&queue, arrived).await;
     assert_eq!(list["GroupId"], gid.as_str());
-    same_keys(
-        &list["Data"][0],
-        &["GroupId", "State", "RetryCount", "UpdateAt", "Trx", "StorageType"],
-    );
+    same_keys(&list["Data"][0], "GroupId State RetryCount UpdateAt Trx StorageType");
     let one = format!("{queue}?trx={}", id.as_str().expect("a text"));
     assert!(arrived(&owner.good(&one).await));
     let ack = json!({ "trx_ids": [id, uuid::Uuid::new_v4()] });
@@ -156,10 +153,7 @@ async fn the_older_producer_calls_show_who_orders_and_how_to_change_it() {
     let (gid, _) = host.create().await;
     let group = host.good(&format!("/api/v1/group/{gid}")).await;
     let list = host.good(&format!("/api/v1/group/{gid}/producers")).await;
-    same_keys(
-        &list[0],
-        &["ProducerPubkey", "OwnerPubkey", "OwnerSign", "TimeStamp", "BlockProduced"],
-    );
+    same_keys(&list[0], "ProducerPubkey OwnerPubkey OwnerSign TimeStamp BlockProduced");
     assert_eq!(list[0]["ProducerPubkey"], group["owner_pubkey"]);
     let proof = host.good(&format!("/api/v1/group/{gid}/consensus/proof/last")).await;
     let sign = STANDARD.decode(proof["req"]["SenderSign"].as_str().expect("a text"));
@@ -302,12 +296,8 @@ async fn a_refused_peer_stays_away_until_it_is_admitted() {
     assert_eq!(node.good("/relay/v1/blacklist").await["peers"], json!([id]));
     let own = node.node.peer_id();
     let stranger = libp2p::PeerId::random().to_string();
-    node.refused(
-        "/api/v1/blacklist",
-        json!({ "from_peer": stranger, "to_peer": id }),
-        "from_peer: this node keeps a list for itself only",
-    )
-    .await;
+    let why = "from_peer: this node keeps a list for itself only";
+    node.refused("/api/v1/blacklist", json!({ "from_peer": stranger, "to_peer": id }), why).await;
     let body = json!({ "from_peer": own, "to_peer": id }).to_string();
     let request = Request::delete("/api/v1/blacklist").body(Body::from(body)).expect("a request");
     let (status, answer) = node.send([127, 0, 0, 1], request).await;
@@ -326,12 +316,8 @@ async fn a_node_has_an_address_at_a_relay() {
     let relay = TestNode::with(dir, serves, NodeKind::Bootstrap).await;
     let node = TestNode::start(&[]).await;
     let path = "/api/v1/network/relay";
-    node.refused(
-        path,
-        json!(["/ip4/127.0.0.1/tcp/1"]),
-        "/ip4/127.0.0.1/tcp/1: expected a relay's address, /ip4/ADDRESS/tcp/PORT/p2p/ID",
-    )
-    .await;
+    let why = "/ip4/127.0.0.1/tcp/1: expected a relay's address, /ip4/ADDRESS/tcp/PORT/p2p/ID";
+    node.refused(path, json!(["/ip4/127.0.0.1/tcp/1"]), why).await;
     let answer = node.good_post(path, json!(relay.node.listen_addrs())).await;
     assert_eq!(answer, json!({ "ok": true }));
     let network = node.good("/api/v1/network").await;

@@ -5,14 +5,10 @@ use serde_json::{Value, json};
 
 use super::TestNode;
 
-async fn group(host: &TestNode) -> String {
-    host.create_of("poa").await.0
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_parallel_chain_is_founded_written_and_read() {
     let host = TestNode::start(&[]).await;
-    let gid = group(&host).await;
+    let (gid, _) = host.create().await;
     let path = format!("/api/v1/group/{gid}/parallel");
     let create = json!({ "action": "create", "title": "store" });
     host.good_post(&path, create.clone()).await;
@@ -45,7 +41,7 @@ async fn a_parallel_chain_is_founded_written_and_read() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn assets_move_to_a_chain_and_back() {
     let host = TestNode::start(&[]).await;
-    let gid = group(&host).await;
+    let (gid, _) = host.create().await;
     let chain = format!("/api/v1/group/{gid}/parallel");
     host.good_post(&chain, json!({ "action": "create", "title": "store" })).await;
     host.until(&format!("{chain}/store"), |value| value["here"].is_object()).await;
@@ -80,7 +76,7 @@ async fn assets_move_to_a_chain_and_back() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bad_requests_about_parallel_chains_say_what_is_wrong() {
     let host = TestNode::start(&[]).await;
-    let gid = group(&host).await;
+    let (gid, _) = host.create().await;
     let path = format!("/api/v1/group/{gid}/parallel");
     for (body, message) in [
         (json!({}), "action is a required field"),

@@ -15,7 +15,7 @@ use quorate_node::node::NodeKind;
 use quorate_node::tokens::{Claims, Role};
 use serde_json::{Map, Value, json};
 
-use super::{TestNode, config};
+use super::TestNode;
 use crate::routes::{Endpoint, Field, Kind, Manner, Method, Tag, endpoints};
 
 const HERE: [u8; 4] = [127, 0, 0, 1];
@@ -45,10 +45,8 @@ struct Bad {
 
 impl Fixture {
     async fn start() -> Self {
-        let dir = tempfile::tempdir().expect("a directory");
-        let mut config = config(&dir, &[]);
-        config.api.jwt_key = Some(Secret::new(TOKEN_KEY));
-        let host = TestNode::with(dir, config, NodeKind::Full).await;
+        let host =
+            TestNode::configured(|config| config.api.jwt_key = Some(Secret::new(TOKEN_KEY))).await;
         let (poa, _) = host.create().await;
         let (cft, _) = host.create_of("cft").await;
         // Without a URL, so that the node calls no other machine if it should accept a request to join.
@@ -154,11 +152,7 @@ impl Fixture {
 
     fn bad_paths(&self, endpoint: &Endpoint) -> Vec<Bad> {
         let body = Value::Object(self.examples(endpoint)).to_string().into_bytes();
-        let query = if endpoint.method == Method::Post {
-            String::new()
-        } else {
-            self.query(endpoint, None)
-        };
+        let query = self.plain_query(endpoint);
         let names = endpoint.path.split('/');
         let names = names.filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
         // A service has maps and keys of every name.
@@ -173,6 +167,11 @@ impl Fixture {
             }
         }
         all
+    }
+
+    /// The query with examples of a route whose fields are not in its body.
+    fn plain_query(&self, endpoint: &Endpoint) -> String {
+        if endpoint.method == Method::Post { String::new() } else { self.query(endpoint, None) }
     }
 
     /// The query of a route with examples for its required fields, one of them changed.
@@ -232,17 +231,9 @@ impl Fixture {
         all.push(bad("the body is a list".to_owned(), b"[]".to_vec()));
         let examples = self.examples(endpoint);
         for field in endpoint.fields {
-            let wrong = [
-                json!(7),
-                json!(-1.5),
-                json!("x"),
-                json!(true),
-                json!([]),
-                json!({}),
-                json!([[7]]),
-            ];
-            let mut wrong: Vec<Value> =
-                wrong.into_iter().filter(|v| !is_of(field.kind, v)).collect();
+            let of_each_type = json!([7, -1.5, "x", true, [], {}, [[7]]]);
+            let mut wrong = of_each_type.as_array().expect("a list").clone();
+            wrong.retain(|value| !is_of(field.kind, value));
             match field.kind {
                 Kind::Text | Kind::Key | Kind::OneOf(_) | Kind::Word(_) => {
                     wrong.push(json!("x".repeat(LARGE)))
@@ -409,12 +400,7 @@ async fn every_route_refuses_callers_without_a_good_token() {
             if endpoint.access == crate::http::access::Access::Everybody {
                 continue;
             }
-            let query = if endpoint.method == Method::Post {
-                String::new()
-            } else {
-                world.query(&endpoint, None)
-            };
-            let path = world.path(&endpoint, &[]) + &query;
+            let path = world.path(&endpoint, &[]) + &world.plain_query(&endpoint);
             let body = Value::Object(world.examples(&endpoint)).to_string().into_bytes();
             let ask = request(&endpoint, &path, token.as_deref(), body);
             let (status, answer) = world.host.send(ELSEWHERE, ask).await;

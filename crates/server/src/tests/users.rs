@@ -72,10 +72,10 @@ async fn an_approved_member_reads_later_posts_and_earlier_ones_are_empty_objects
     owner.until(&path("announced/users"), |value| value["users"][0].is_object()).await;
     let approve = json!({ "group_id": gid, "user_pubkey": key, "action": "add", "memo": "m" });
     let approved = owner.good_post("/api/v1/group/upduser", approve).await;
-    same_keys(&approved, &["group_id", "user_pubkey", "action", "memo", "trx_id"]);
+    same_keys(&approved, "group_id user_pubkey action memo trx_id");
     let users = owner.until(&path("users"), |value| value["users"][0].is_object()).await;
     let listed = &users["users"][0];
-    same_keys(listed, &["GroupId", "UserPubkey", "EncryptPubkey", "ProofTrxId", "Memo"]);
+    same_keys(listed, "GroupId UserPubkey EncryptPubkey ProofTrxId Memo");
     assert_eq!((&listed["UserPubkey"], &listed["ProofTrxId"]), (&key, &approved["trx_id"]));
     // What clients need that encrypt their posts themselves: the owner's key, and the user's.
     let keys = owner.good(&format!("/api/v1/node/{gid}/encryptpubkeys")).await;

@@ -14,7 +14,7 @@ use quorate_p2p::budget::{ByteBudget, Purpose};
 use quorate_p2p::limits::MAX_BUFFERED_BYTES;
 use tokio::time::timeout;
 
-use super::{DEADLINE, TestNode};
+use super::{DEADLINE, TestNode, eventually};
 
 struct Watched {
     host: TestNode,
@@ -89,12 +89,8 @@ async fn a_watcher_that_falls_behind_misses_nothing_and_shares_the_reader_again(
 
         let last = Arc::downgrade(&first.0);
         drop((first, second, quick, slow));
-        let ended = async {
-            while last.strong_count() > 0 || group.budget.used(Purpose::Answers) > 0 {
-                tokio::task::yield_now().await;
-            }
-        };
-        timeout(DEADLINE, ended).await.expect("the reader ends with its last watcher");
+        let has_ended = || last.strong_count() == 0 && group.budget.used(Purpose::Answers) == 0;
+        eventually("the reader ends with its last watcher", has_ended).await;
         group.host.stop().await;
     }
 }

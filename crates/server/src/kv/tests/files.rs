@@ -1,7 +1,6 @@
 //! Ledger files and snapshots: serving them, keeping them elsewhere, and removing old ones.
 
 use std::path::Path;
-use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode, header};
@@ -11,18 +10,17 @@ use quorate_crypto::hash::sha256;
 use quorate_node::node::NodeKind;
 
 use super::{Service, tx};
-use crate::tests::{DEADLINE, TestNode, config};
+use crate::tests::{TestNode, config, eventually};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ledger_files_are_served_once_they_never_change() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut config = config(&dir, &[]);
-    config.service.member.chunk_size = 1;
-    config.service.member.snapshot_tx_count = 5;
-    let host = TestNode::with(dir, config, NodeKind::Full).await;
+    let host = TestNode::configured(|config| {
+        config.service.member.chunk_size = 1;
+        config.service.member.snapshot_tx_count = 5;
+    })
+    .await;
     let (gid, _) = host.create_of("cft").await;
-    let service = Service { host, gid };
-    service.open().await;
+    let service = Service::on(host, gid).await;
     for n in 0..20 {
         service.put(&format!("/app/kv/m/{n}?wait=committed"), "v").await;
     }
@@ -92,8 +90,7 @@ async fn what_is_kept_elsewhere_is_removed_here_and_served_from_there() {
     config.service.member.snapshot_tx_count = 0;
     let host = TestNode::with(dir, config.clone(), NodeKind::Full).await;
     let (gid, _) = host.create_of("cft").await;
-    let service = Service { host, gid };
-    service.open().await;
+    let service = Service::on(host, gid).await;
     let written = service.put("/app/kv/m/first?wait=committed", "v").await;
     for n in 0..20 {
         service.put(&format!("/app/kv/m/{n}?wait=committed"), "v").await;
@@ -117,15 +114,8 @@ async fn what_is_kept_elsewhere_is_removed_here_and_served_from_there() {
     config.service.files_cleanup.interval_ms = 20;
     let host = TestNode::with(dir, config.clone(), NodeKind::Full).await;
     let service = Service { host, gid };
-    let gone = async {
-        while committed(&own)
-            .iter()
-            .any(|name| names.contains(name) && name.starts_with("ledger_1-"))
-        {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(DEADLINE, gone).await.expect("what has a copy is removed");
+    let is_first = |name: &String| names.contains(name) && name.starts_with("ledger_1-");
+    eventually("what has a copy is removed", || !committed(&own).iter().any(is_first)).await;
     service.open().await;
     let found = service.get("/node/ledger_chunk?since=1").await;
     let location = found.headers()[header::LOCATION].to_str().expect("visible").to_owned();
@@ -138,8 +128,7 @@ async fn what_is_kept_elsewhere_is_removed_here_and_served_from_there() {
     // The node starts although its own folder lacks the files. Without the read-only directory it
     // reports that as an error.
     let host = TestNode::with(dir, config.clone(), NodeKind::Full).await;
-    let service = Service { host, gid };
-    service.open().await;
+    let service = Service::on(host, gid).await;
     assert_eq!(service.get("/app/kv/m/first").await.body(), "v");
     assert_eq!(service.get(&receipt).await.body(), before.body());
     assert_eq!(committed(&there).len(), names.len(), "nothing is written there");

@@ -45,14 +45,6 @@ async fn recovered(dir: &TempDir, group: GroupId) -> Result<Recovered, CftError>
     tokio::task::spawn_blocking(move || recover(recovery)).await.expect("no panic")
 }
 
-async fn started(dir: TempDir, gid: &str) -> Service {
-    let config = quick(&dir, &[]);
-    let host = TestNode::with(dir, config, NodeKind::Full).await;
-    let service = Service { host, gid: gid.to_owned() };
-    service.open().await;
-    service
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recovery_may_end_anywhere_and_is_done_again() {
     let service = Service::start().await;
@@ -108,7 +100,8 @@ async fn a_recovery_may_end_anywhere_and_is_done_again() {
     // The recovery was interrupted when only the cleaning up was left, so the node starts.
     keys.set_recovering_keys(group, &new).expect("written");
     drop(keys);
-    let service = started(dir, &gid).await;
+    let config = quick(&dir, &[]);
+    let service = Service::on(TestNode::with(dir, config, NodeKind::Full).await, gid).await;
     assert_eq!(service.good("/node/state").await["node_id"], first.node_id);
     assert_eq!(service.get("/app/kv/m/k").await.body(), "v");
     let network = service.good("/node/network").await;

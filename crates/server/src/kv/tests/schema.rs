@@ -4,6 +4,7 @@ use axum::body::Body;
 use axum::http::{Method, StatusCode};
 use serde_json::{Value, json};
 
+use self::FieldType::*;
 use super::{Service, tx, value};
 use crate::tests::same_keys;
 
@@ -42,41 +43,41 @@ fn is_hex(text: &str) -> bool {
 fn check(at: &str, value: &Value, is: FieldType) {
     let text = value.as_str().unwrap_or_default();
     let good = match is {
-        FieldType::Any => true,
-        FieldType::Text => value.is_string(),
-        FieldType::Id => text.len() == 64 && is_hex(text),
-        FieldType::Hex => value.is_string() && is_hex(text),
-        FieldType::Tx => text.split_once('.').is_some_and(|(view, seqno)| {
+        Any => true,
+        Text => value.is_string(),
+        Id => text.len() == 64 && is_hex(text),
+        Hex => value.is_string() && is_hex(text),
+        Tx => text.split_once('.').is_some_and(|(view, seqno)| {
             [view, seqno].iter().all(|n| !n.is_empty() && n.bytes().all(|b| b.is_ascii_digit()))
         }),
-        FieldType::Number => value.is_u64(),
-        FieldType::Flag => value.is_boolean(),
-        FieldType::Pem => text.starts_with("-----BEGIN CERTIFICATE-----"),
-        FieldType::Base64 => {
+        Number => value.is_u64(),
+        Flag => value.is_boolean(),
+        Pem => text.starts_with("-----BEGIN CERTIFICATE-----"),
+        Base64 => {
             use base64::Engine as _;
             !text.is_empty() && base64::engine::general_purpose::STANDARD.decode(text).is_ok()
         }
-        FieldType::One(texts) => texts.contains(&text),
-        FieldType::Null(is) => {
+        One(texts) => texts.contains(&text),
+        Null(is) => {
             if !value.is_null() {
                 check(at, value, *is);
             }
             true
         }
-        FieldType::List(is) => {
+        List(is) => {
             for (n, item) in value.as_array().into_iter().flatten().enumerate() {
                 check(&format!("{at}[{n}]"), item, *is);
             }
             value.is_array()
         }
-        FieldType::Map(is) => {
+        Map(is) => {
             for (name, item) in value.as_object().into_iter().flatten() {
-                check(at, &json!(name), FieldType::Id);
+                check(at, &json!(name), Id);
                 check(&format!("{at}.{name}"), item, *is);
             }
             value.is_object()
         }
-        FieldType::Object(members) => {
+        Object(members) => {
             for (name, is) in members {
                 let name = name.strip_suffix('?').map_or((*name, true), |name| (name, false));
                 match value.get(name.0) {
@@ -93,86 +94,73 @@ fn check(at: &str, value: &Value, is: FieldType) {
     assert!(good, "{at} is no {is:?}: {value}");
 }
 
-const ADDRESS: FieldType = FieldType::Object(&[("address", FieldType::Text)]);
-const CONFIGURATION: FieldType = FieldType::Object(&[
-    ("idx", FieldType::Number),
-    ("nodes", FieldType::Map(&ADDRESS)),
-    ("rid", FieldType::Number),
+const ADDRESS: FieldType = Object(&[("address", Text)]);
+const CONFIGURATION: FieldType =
+    Object(&[("idx", Number), ("nodes", Map(&ADDRESS)), ("rid", Number)]);
+const ACK: FieldType = Object(&[("seqno", Number), ("last_received_ms", Number)]);
+const DETAILS: FieldType = Object(&[
+    ("configs", List(&CONFIGURATION)),
+    ("acks", Map(&ACK)),
+    ("membership_state", One(&["Active", "Retired"])),
+    ("leadership_state?", One(&["Leader", "Follower", "PreVoteCandidate", "Candidate"])),
+    ("retirement_phase?", One(&["Ordered", "Signed", "Completed", "RetiredCommitted"])),
+    ("primary_id", Null(&Id)),
+    ("current_view", Number),
+    ("ticking", Flag),
+    ("reconfiguration_type?", One(&["OneTransaction"])),
+    ("learners?", List(&Id)),
 ]);
-const ACK: FieldType =
-    FieldType::Object(&[("seqno", FieldType::Number), ("last_received_ms", FieldType::Number)]);
-const DETAILS: FieldType = FieldType::Object(&[
-    ("configs", FieldType::List(&CONFIGURATION)),
-    ("acks", FieldType::Map(&ACK)),
-    ("membership_state", FieldType::One(&["Active", "Retired"])),
-    ("leadership_state?", FieldType::One(&["Leader", "Follower", "PreVoteCandidate", "Candidate"])),
-    ("retirement_phase?", FieldType::One(&["Ordered", "Signed", "Completed", "RetiredCommitted"])),
-    ("primary_id", FieldType::Null(&FieldType::Id)),
-    ("current_view", FieldType::Number),
-    ("ticking", FieldType::Flag),
-    ("reconfiguration_type?", FieldType::One(&["OneTransaction"])),
-    ("learners?", FieldType::List(&FieldType::Id)),
-]);
-const CONSENSUS: FieldType = FieldType::Object(&[("details", DETAILS)]);
-const STATUS: FieldType =
-    FieldType::One(&["Opening", "Open", "WaitingForRecoveryShares", "Recovering"]);
-const NETWORK: FieldType = FieldType::Object(&[
+const CONSENSUS: FieldType = Object(&[("details", DETAILS)]);
+const STATUS: FieldType = One(&["Opening", "Open", "WaitingForRecoveryShares", "Recovering"]);
+const NETWORK: FieldType = Object(&[
     ("service_status", STATUS),
-    ("service_certificate", FieldType::Pem),
-    ("current_view", FieldType::Number),
-    ("primary_id", FieldType::Null(&FieldType::Id)),
-    ("recovery_count", FieldType::Number),
-    ("service_data", FieldType::Any),
-    ("current_service_create_txid", FieldType::Tx),
-    ("service_endorsements?", FieldType::List(&FieldType::Pem)),
+    ("service_certificate", Pem),
+    ("current_view", Number),
+    ("primary_id", Null(&Id)),
+    ("recovery_count", Number),
+    ("service_data", Any),
+    ("current_service_create_txid", Tx),
+    ("service_endorsements?", List(&Pem)),
 ]);
-const NODE: FieldType = FieldType::Object(&[
-    ("node_id", FieldType::Id),
-    ("status", FieldType::One(&["Pending", "Trusted", "Retired"])),
-    ("primary", FieldType::Flag),
-    ("rpc_interfaces", FieldType::Any),
-    ("node_data", FieldType::Any),
-    ("last_written", FieldType::Number),
+const NODE: FieldType = Object(&[
+    ("node_id", Id),
+    ("status", One(&["Pending", "Trusted", "Retired"])),
+    ("primary", Flag),
+    ("rpc_interfaces", Any),
+    ("node_data", Any),
+    ("last_written", Number),
 ]);
-const NODES: FieldType = FieldType::Object(&[("nodes", FieldType::List(&NODE))]);
-const BLOCKED: FieldType = FieldType::Object(&[
-    ("node_id", FieldType::Id),
-    ("phase", FieldType::One(&["Ordered", "Signed", "Completed"])),
-    ("reason", FieldType::Text),
+const NODES: FieldType = Object(&[("nodes", List(&NODE))]);
+const BLOCKED: FieldType = Object(&[
+    ("node_id", Id),
+    ("phase", One(&["Ordered", "Signed", "Completed"])),
+    ("reason", Text),
 ]);
-const REMOVABLE: FieldType =
-    FieldType::Object(&[("nodes", FieldType::List(&NODE)), ("blocked", FieldType::List(&BLOCKED))]);
-const COMMIT: FieldType = FieldType::Object(&[("transaction_id", FieldType::Tx)]);
-const HISTORY: FieldType = FieldType::Object(&[
-    ("transaction_id", FieldType::Tx),
-    ("view_history", FieldType::List(&FieldType::Tx)),
+const REMOVABLE: FieldType = Object(&[("nodes", List(&NODE)), ("blocked", List(&BLOCKED))]);
+const COMMIT: FieldType = Object(&[("transaction_id", Tx)]);
+const HISTORY: FieldType = Object(&[("transaction_id", Tx), ("view_history", List(&Tx))]);
+const TX: FieldType = Object(&[
+    ("transaction_id", Tx),
+    ("status", One(&["Unknown", "Pending", "Committed", "Invalid"])),
 ]);
-const TX: FieldType = FieldType::Object(&[
-    ("transaction_id", FieldType::Tx),
-    ("status", FieldType::One(&["Unknown", "Pending", "Committed", "Invalid"])),
-]);
-const STEP: FieldType = FieldType::Object(&[("left?", FieldType::Hex), ("right?", FieldType::Hex)]);
-const RECEIPT: FieldType = FieldType::Object(&[
-    ("cert", FieldType::Pem),
-    ("node_id", FieldType::Id),
-    ("signature", FieldType::Base64),
-    ("proof", FieldType::List(&STEP)),
+const STEP: FieldType = Object(&[("left?", Hex), ("right?", Hex)]);
+const RECEIPT: FieldType = Object(&[
+    ("cert", Pem),
+    ("node_id", Id),
+    ("signature", Base64),
+    ("proof", List(&STEP)),
     (
         "leaf_components",
-        FieldType::Object(&[
-            ("write_set_digest", FieldType::Hex),
-            ("commit_evidence", FieldType::Text),
-            ("claims_digest?", FieldType::Hex),
-        ]),
+        Object(&[("write_set_digest", Hex), ("commit_evidence", Text), ("claims_digest?", Hex)]),
     ),
-    ("is_signature_transaction", FieldType::Flag),
-    ("service_endorsements?", FieldType::List(&FieldType::Pem)),
+    ("is_signature_transaction", Flag),
+    ("service_endorsements?", List(&Pem)),
 ]);
-const STATE: FieldType = FieldType::Object(&[
-    ("node_id", FieldType::Id),
+const STATE: FieldType = Object(&[
+    ("node_id", Id),
     (
         "state",
-        FieldType::One(&[
+        One(&[
             "Uninitialized",
             "Initialized",
             "Pending",
@@ -182,31 +170,30 @@ const STATE: FieldType = FieldType::Object(&[
             "ReadingPrivateLedger",
         ]),
     ),
-    ("last_signed_seqno", FieldType::Number),
-    ("startup_seqno", FieldType::Number),
-    ("stop_notice", FieldType::Flag),
-    ("recovery_target_seqno?", FieldType::Number),
-    ("last_recovered_seqno?", FieldType::Number),
+    ("last_signed_seqno", Number),
+    ("startup_seqno", Number),
+    ("stop_notice", Flag),
+    ("recovery_target_seqno?", Number),
+    ("last_recovered_seqno?", Number),
 ]);
-const MEMBER: FieldType = FieldType::Object(&[
-    ("node_id", FieldType::Id),
-    ("status", FieldType::Text),
-    ("leader", FieldType::Flag),
-    ("match", FieldType::Null(&FieldType::Number)),
-    ("behind", FieldType::Null(&FieldType::Number)),
-    ("address", FieldType::Text),
-    ("peer_id", FieldType::Text),
-    ("phase?", FieldType::Text),
+const MEMBER: FieldType = Object(&[
+    ("node_id", Id),
+    ("status", Text),
+    ("leader", Flag),
+    ("match", Null(&Number)),
+    ("behind", Null(&Number)),
+    ("address", Text),
+    ("peer_id", Text),
+    ("phase?", Text),
 ]);
-const MEMBERS: FieldType = FieldType::Object(&[
-    ("nodes", FieldType::List(&MEMBER)),
-    ("quorum", FieldType::Number),
-    ("tolerates", FieldType::Number),
-    ("change", FieldType::Any),
-    ("health", FieldType::Any),
+const MEMBERS: FieldType = Object(&[
+    ("nodes", List(&MEMBER)),
+    ("quorum", Number),
+    ("tolerates", Number),
+    ("change", Any),
+    ("health", Any),
 ]);
-const VERSION: FieldType =
-    FieldType::Object(&[("ccf_version", FieldType::Text), ("version", FieldType::Text)]);
+const VERSION: FieldType = Object(&[("ccf_version", Text), ("version", Text)]);
 
 /// Paths, and the types of their answers.
 const ANSWERS: [(&str, FieldType); 22] = [
@@ -230,8 +217,8 @@ const ANSWERS: [(&str, FieldType); 22] = [
     ("/node/state", STATE),
     ("/node/version", VERSION),
     ("/node/members", MEMBERS),
-    ("/node/api", FieldType::Any),
-    ("/app/api", FieldType::Any),
+    ("/node/api", Any),
+    ("/app/api", Any),
 ];
 
 /// Requests whose answers have no body, or one that is not JSON.
@@ -335,10 +322,7 @@ async fn replies_of_a_node_are_as_ccf_says() {
 
         let nodes = service.good(&at("/node/network/nodes")).await;
         let node = &nodes["nodes"][0];
-        same_keys(
-            node,
-            &["node_id", "status", "primary", "rpc_interfaces", "node_data", "last_written"],
-        );
+        same_keys(node, "node_id status primary rpc_interfaces node_data last_written");
         assert_eq!(
             (&node["node_id"], &node["status"], &node["primary"]),
             (&json!(id), &json!("Trusted"), &json!(true))
@@ -357,10 +341,7 @@ async fn replies_of_a_node_are_as_ccf_says() {
         assert_eq!(removable, json!({ "nodes": [], "blocked": [] }));
 
         let state = service.good(&at("/node/state")).await;
-        same_keys(
-            &state,
-            &["node_id", "state", "last_signed_seqno", "startup_seqno", "stop_notice"],
-        );
+        same_keys(&state, "node_id state last_signed_seqno startup_seqno stop_notice");
         assert_eq!(
             (&state["state"], &state["stop_notice"]),
             (&json!("PartOfNetwork"), &json!(false))
@@ -376,7 +357,7 @@ async fn replies_of_a_node_are_as_ccf_says() {
         assert!(service.good(&at("/node/api")).await["paths"]["/app/batch"].is_object());
 
         let members = service.good(&at("/node/members")).await;
-        same_keys(&members, &["nodes", "quorum", "tolerates", "change", "health"]);
+        same_keys(&members, "nodes quorum tolerates change health");
         assert_eq!((&members["quorum"], &members["tolerates"]), (&json!(1), &json!(0)));
         assert_eq!(members["nodes"][0]["behind"], 0);
         assert_eq!(members["change"], Value::Null);

@@ -63,7 +63,7 @@ async fn a_stream_answers_every_request_by_its_id() {
     let mut stream = Stream::open(&service, "").await;
     let puts: Vec<Value> = (0..200).map(|n| put(n, &format!("k{n}"), &format!("v{n}"))).collect();
     for (id, answer) in stream.ask(&puts).await {
-        same_keys(&answer, &["id", "transaction_id", "status", "results"]);
+        same_keys(&answer, "id transaction_id status results");
         assert_eq!((&answer["status"], &answer["results"]), (&json!("Committed"), &json!([{}])));
         let read = service.get(&format!("/app/kv/m/k{id}")).await;
         assert_eq!(read.body(), &format!("v{id}"));
@@ -71,23 +71,15 @@ async fn a_stream_answers_every_request_by_its_id() {
     let mut stream = Stream::open(&service, &format!("/api/v1/group/{}", service.gid)).await;
     let gets: Vec<Value> = (0..200).map(|n| get(n, &format!("k{n}"))).collect();
     for (id, answer) in stream.ask(&gets).await {
-        same_keys(&answer, &["id", "transaction_id", "results"]);
+        same_keys(&answer, "id transaction_id results");
         assert_eq!(answer["results"], json!([{ "value": format!("v{id}") }]));
     }
     let mut coded = get(7, "azE=");
     coded["encoding"] = json!("base64");
     coded["consistency"] = json!("local");
-    assert_eq!(
-        stream
-            .ask(&[coded, get(8, "none")])
-            .await
-            .into_values()
-            .collect::<Vec<_>>()
-            .iter()
-            .map(|answer| answer["results"][0]["value"].clone())
-            .collect::<Vec<_>>(),
-        [json!(STANDARD.encode("v1")), Value::Null]
-    );
+    let answers = stream.ask(&[coded, get(8, "none")]).await;
+    let values = Vec::from_iter(answers.values().map(|answer| &answer["results"][0]["value"]));
+    assert_eq!(values, [&json!(STANDARD.encode("v1")), &Value::Null]);
     service.host.stop().await;
     assert!(stream.message().await.is_close(), "the caller is told");
 }
