@@ -150,9 +150,6 @@ pub struct Incident<'a> {
 
 impl<'a> Incident<'a> {
     /// Opens a file. Only one with secrets needs the password.
-    ///
-    /// # Errors
-    /// [`IncidentError`].
     pub fn open(
         mut file: impl Read + 'a,
         password: Option<&Secret>,

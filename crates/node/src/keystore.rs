@@ -228,9 +228,6 @@ impl Keystore {
 
     /// Opens the keystore in `dir`, or makes one. This takes one scrypt, about a second with the
     /// default `work_factor`, which is used only when a keystore is made.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub fn open(
         dir: impl Into<PathBuf>,
         password: &Secret,
@@ -263,9 +260,6 @@ impl Keystore {
 
     /// Encrypts the master key with this password, durably and in one step. The keys stay the same, so a running node
     /// goes on.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub fn set_password(
         &self,
         password: &Secret,
@@ -276,9 +270,6 @@ impl Keystore {
     }
 
     /// The node's identity. Made and stored at the first use.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub fn node_key(&self) -> Result<MemberKey, KeystoreError> {
         let bytes =
             self.read_or_make(NODE, || MemberKey::generate(&mut rand::rng()).to_bytes().to_vec())?;
@@ -287,9 +278,6 @@ impl Keystore {
     }
 
     /// The HMAC key of access tokens. Made and stored at the first use.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub fn token_key(&self) -> Result<Vec<u8>, KeystoreError> {
         self.read_or_make(TOKEN, || SymmetricKey::generate(&mut rand::rng()).as_bytes().to_vec())
     }
@@ -301,9 +289,6 @@ impl Keystore {
 
     /// The keys of a group. Made and stored at the first use. They stay when the group is left or
     /// cleared, so that a node that joins again is the same member.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub fn group_keys(&self, group: GroupId) -> Result<GroupKeys, KeystoreError> {
         let name = group_file(group);
         let bytes = self.read_or_make(&name, || {
@@ -315,18 +300,12 @@ impl Keystore {
     }
 
     /// This node's identity in a `cft` group, if it has one.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub fn cft_keys(&self, group: GroupId) -> Result<Option<CftKeys>, KeystoreError> {
         self.read_service(&service_file(group))
     }
 
     /// The identity that this node will have in a `cft` group that is being recovered. `None` if no
     /// recovery is in progress.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub fn recovering_keys(&self, group: GroupId) -> Result<Option<CftKeys>, KeystoreError> {
         self.read_service(&recovering_file(group))
     }
@@ -338,9 +317,6 @@ impl Keystore {
     }
 
     /// Stores this node's identity in a `cft` group durably.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub fn set_cft_keys(&self, group: GroupId, keys: &CftKeys) -> Result<(), KeystoreError> {
         let bytes = serde_json::to_vec(keys).expect("texts are JSON");
         self.write(&service_file(group), &bytes)
@@ -348,9 +324,6 @@ impl Keystore {
 
     /// Stores durably the identity that this node will have when the recovery of a `cft` group has
     /// ended.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub fn set_recovering_keys(&self, group: GroupId, keys: &CftKeys) -> Result<(), KeystoreError> {
         let bytes = serde_json::to_vec(keys).expect("texts are JSON");
         self.write(&recovering_file(group), &bytes)
@@ -358,18 +331,12 @@ impl Keystore {
 
     /// Removes this node's identity in a `cft` group. Without its log it must not return as the
     /// same node.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub(crate) fn remove_cft_keys(&self, group: GroupId) -> Result<(), KeystoreError> {
         self.remove(&service_file(group))
     }
 
     /// Removes the identity that was stored for the recovery of a `cft` group, because the recovery
     /// has ended.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub(crate) fn remove_recovering_keys(&self, group: GroupId) -> Result<(), KeystoreError> {
         self.remove(&recovering_file(group))
     }

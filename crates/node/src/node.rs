@@ -218,9 +218,6 @@ impl Node {
     /// Starts a node in the present tokio runtime, which needs at least one worker thread, and
     /// opens all groups of which the node is a member. It serves no HTTP, and listens for peers only
     /// on the addresses in `network.listen`. If that list is empty it binds no port, not even for mDNS.
-    ///
-    /// # Errors
-    /// [`NodeError`].
     pub async fn start(config: NodeConfig, kind: NodeKind) -> Result<Self, NodeError> {
         let api_addr = config.api.listen;
         let node = Self::prepare(Claim::new(config)?, kind, api_addr).await?;
@@ -230,9 +227,6 @@ impl Node {
 
     /// The first half of [`Node::start`]: opens the keys and starts the network. A server that
     /// listens at `api_addr` can then answer health checks during [`Node::open_groups`].
-    ///
-    /// # Errors
-    /// [`NodeError`].
     // The compiler builds an `async fn` in the crate that awaits it. With the box it builds it once, here.
     #[inline(never)]
     #[must_use]
@@ -369,9 +363,6 @@ impl Node {
 
     /// A seed URL of a group. With `with_url` it has this node's chain API URL and a token for it, which ends
     /// with the caller's token `by`.
-    ///
-    /// # Errors
-    /// [`NodeError`].
     pub fn seed(
         &self,
         group: &Hosted,

@@ -47,9 +47,6 @@ static WRITING: AtomicBool = AtomicBool::new(false);
 
 /// Sets up logging for the process. From then on the log may lose lines, but no thread waits for it or fails
 /// because of it, whatever happens to standard error.
-///
-/// # Errors
-/// [`TelemetryError`].
 pub fn init(log: &LogConfig) -> Result<(), TelemetryError> {
     let builder = tracing_subscriber::fmt()
         .with_env_filter(level::filter(&log.level)?)

@@ -264,9 +264,6 @@ impl Tokens {
 
     /// Makes a token for a caller with the token `by`, and returns it with its entry. It ends with `by` at the latest.
     /// The list is durable when this returns. Waits for the disk.
-    ///
-    /// # Errors
-    /// [`TokenError`].
     pub fn create(&self, new: NewToken, by: Option<&Grant>) -> Result<CreatedToken, TokenError> {
         check_new(&new, now())?;
         let NewToken { name, role, groups, expires_at, holder } = new;
@@ -334,9 +331,6 @@ impl Tokens {
 
     /// Revokes tokens, and returns their ids. This is durable when it returns. With `remove`,
     /// [`Self::list`] leaves the named one out. Waits for the disk.
-    ///
-    /// # Errors
-    /// [`TokenError`].
     pub fn revoke(&self, what: &Revoke, remove: bool) -> Result<Vec<String>, TokenError> {
         let now = now();
         self.register.change(now, |content| {
@@ -372,9 +366,6 @@ impl Tokens {
 
     /// Accepts suspended tokens again, and returns the ids of the listed ones. Revoked ones stay revoked. Waits for the
     /// disk.
-    ///
-    /// # Errors
-    /// [`TokenError`].
     pub fn resume(&self, what: &Resume) -> Result<Vec<String>, TokenError> {
         self.register.change(now(), |content| {
             let mut ids = match what {
@@ -394,9 +385,6 @@ impl Tokens {
     }
 
     /// Checks a token, but not whether its holder is still a member.
-    ///
-    /// # Errors
-    /// [`TokenError`].
     pub fn check(&self, token: &str) -> Result<Grant, TokenError> {
         self.check_at(token, now())
     }

@@ -100,9 +100,6 @@ pub struct FrameHeader {
 }
 
 /// Reads the head of the next frame.
-///
-/// # Errors
-/// [`FrameError`].
 pub async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> Result<FrameHeader, FrameError> {
     let mut fixed = [0; 4 + FIXED];
     stream.read_exact(&mut fixed).await?;
@@ -121,9 +118,6 @@ pub const PART: usize = 64 * 1024;
 
 /// Appends the next part of a payload of `len` bytes, and returns the size of the part. Memory is allocated
 /// as bytes arrive, so a false length costs nothing.
-///
-/// # Errors
-/// [`FrameError`].
 pub async fn read_part(
     stream: &mut (impl AsyncRead + Unpin),
     payload: &mut Vec<u8>,

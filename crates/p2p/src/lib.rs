@@ -292,9 +292,6 @@ impl std::fmt::Debug for Network {
 impl Network {
     /// Starts the network in the present tokio runtime. Returns when the node listens on all
     /// addresses.
-    ///
-    /// # Errors
-    /// [`NetworkError`].
     pub async fn start(settings: Settings, key: &MemberKey) -> Result<Self, NetworkError> {
         let keypair = keypair(key)?;
         let (started, result) = oneshot::channel();

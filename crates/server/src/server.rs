@@ -46,9 +46,6 @@ pub struct Server {
 impl Server {
     /// Starts a node, and returns when its groups are open. Meanwhile the API answers health checks,
     /// and asks other callers to wait.
-    ///
-    /// # Errors
-    /// [`StartError`].
     // The compiler builds an `async fn` in the crate that awaits it. With the box it builds it once, here.
     #[inline(never)]
     #[must_use]

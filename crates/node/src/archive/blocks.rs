@@ -34,9 +34,6 @@ pub fn genesis(group: GroupId) -> String {
 }
 
 /// Sends the blocks that the archive lacks. Returns the last block in it.
-///
-/// # Errors
-/// [`ArchiveError`].
 pub async fn send(place: &ArchiveStore, group: &Group) -> Result<u64, ArchiveError> {
     let id = group.id();
     let failed = |why: String| ArchiveError::Group { group: id, why };
@@ -123,9 +120,6 @@ pub async fn check(
 
 /// Gives the group the blocks of the archive that it lacks. The group checks them like those of a peer, so that an
 /// archive needs no trust.
-///
-/// # Errors
-/// [`ArchiveError`].
 pub async fn fetch(place: &ArchiveStore, group: &Group) -> Result<(), ArchiveError> {
     let failed = |why: &str| ArchiveError::Group { group: group.id(), why: why.to_owned() };
     let parts = Parts::read(place, group.id()).await?;

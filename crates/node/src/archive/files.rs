@@ -21,9 +21,6 @@ fn newest(group: GroupId) -> String {
 /// Sends the committed files that the archive lacks. Returns the last entry in them.
 ///
 /// If no other node has the ledger, the files after them go, too, and replace those of the last run.
-///
-/// # Errors
-/// [`ArchiveError`].
 pub async fn send(place: &ArchiveStore, group: GroupId, dir: &Path) -> Result<u64, ArchiveError> {
     let failed = |why: String| ArchiveError::Group { group, why };
     let unread = |error: io::Error| failed(format!("its ledger files cannot be read: {error}"));
@@ -84,9 +81,6 @@ async fn send_newest(
 
 /// Writes all files of the ledger into the directory of a restored group. Returns the last entry of the complete
 /// ones, of which there must be some up to `last`; `None` if the archive has nothing of the group.
-///
-/// # Errors
-/// [`ArchiveError`].
 pub async fn bring_back(
     place: &ArchiveStore,
     group: GroupId,

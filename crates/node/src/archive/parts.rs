@@ -52,9 +52,6 @@ fn line(first: u64) -> String {
 
 impl<'a> Parts<'a> {
     /// Reads which parts there are.
-    ///
-    /// # Errors
-    /// [`ArchiveError`].
     pub async fn read(place: &'a ArchiveStore, group: GroupId) -> Result<Self, ArchiveError> {
         let names = place.list(&format!("{group}/manifest")).await?;
         let mut firsts: Vec<u64> =
@@ -114,9 +111,6 @@ impl<'a> Parts<'a> {
     }
 
     /// The part with a height, and its checked content; `None` if the archive ends before it.
-    ///
-    /// # Errors
-    /// [`ArchiveError`].
     pub async fn with(&self, height: u64) -> Result<Option<(Part, Vec<u8>)>, ArchiveError> {
         let Some(part) = self.part(height).await? else { return Ok(None) };
         let name = self.name(&part.file);
@@ -140,9 +134,6 @@ impl<'a> Parts<'a> {
     }
 
     /// Checks that all parts from a height on have a file of the right length, without reading the files.
-    ///
-    /// # Errors
-    /// [`ArchiveError`].
     pub async fn are_there(&self, mut height: u64) -> Result<(), ArchiveError> {
         while let Some(part) = self.part(height).await? {
             let file = self.name(&part.file);
@@ -161,9 +152,6 @@ impl<'a> Parts<'a> {
 
     /// Adds the part that follows the last one. If another node has just added one, this takes over what it has
     /// written.
-    ///
-    /// # Errors
-    /// [`ArchiveError`].
     ///
     /// # Panics
     /// If the part does not follow the last one.

@@ -16,9 +16,6 @@ pub struct BlockReader<'a> {
 
 impl<'a> BlockReader<'a> {
     /// Begins before block 1. Also returns the group's genesis documents.
-    ///
-    /// # Errors
-    /// [`ArchiveError`].
     pub async fn open(
         place: &'a ArchiveStore,
         group: GroupId,
@@ -28,9 +25,6 @@ impl<'a> BlockReader<'a> {
     }
 
     /// The blocks of the next part with their certificates; `None` after the last part.
-    ///
-    /// # Errors
-    /// [`ArchiveError`].
     pub async fn next(&mut self) -> Result<Option<Vec<CertifiedBytes>>, ArchiveError> {
         let Some((part, bytes)) = self.parts.with(self.next).await? else { return Ok(None) };
         let damaged = || ArchiveError::Damaged {

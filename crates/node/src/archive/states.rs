@@ -50,9 +50,6 @@ fn part(group: GroupId, name: &str, number: usize) -> String {
 
 /// Sends the last state that the group has stored, if its block is in the archive already, and removes states that
 /// no backup names. Returns the name of the state that the next backup of this node shall have.
-///
-/// # Errors
-/// [`ArchiveError`].
 pub async fn send(
     place: &ArchiveStore,
     group: &Group,

@@ -68,9 +68,6 @@ pub fn files(
 }
 
 /// Makes a log of restored chunk files, for `quorate recover`, and keeps the group closed until then.
-///
-/// # Errors
-/// [`BackupError`].
 pub fn adopt(dir: &Path, keystore: &Keystore, group: GroupId) -> Result<(), BackupError> {
     let wrong = |why: String| BackupError::Group { group: group.to_string(), why };
     let disk = RealDisk::open(dir).map_err(|error| wrong(error.to_string()))?;

@@ -133,9 +133,6 @@ pub struct Opener<R: Read> {
 
 impl<R: Read> Opener<R> {
     /// Opens a file. `key` derives the key from `master.age` and the salt.
-    ///
-    /// # Errors
-    /// [`BackupError`].
     pub fn begin(
         mut from: R,
         key: impl FnOnce(&[u8], &[u8; 32]) -> Result<SymmetricKey, BackupError>,
@@ -147,9 +144,6 @@ impl<R: Read> Opener<R> {
     }
 
     /// The next item; `None` at the end.
-    ///
-    /// # Errors
-    /// [`BackupError`].
     pub fn item(&mut self) -> Result<Option<(String, Vec<u8>)>, BackupError> {
         if self.read == self.piece.len() {
             if self.last {
@@ -224,9 +218,6 @@ fn length(from: &mut impl Read) -> Result<(usize, bool), BackupError> {
 }
 
 /// Whether a file is complete. Needs no password, so a client can check what it received from a node.
-///
-/// # Errors
-/// [`BackupError`].
 pub fn is_whole(mut from: impl Read) -> Result<(), BackupError> {
     head(&mut from)?;
     number::<32>(&mut from).map_err(|e| short(&e))?;

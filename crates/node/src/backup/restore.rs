@@ -47,9 +47,6 @@ fn open(file: &Path, password: &Secret) -> Result<Items, BackupError> {
 }
 
 /// Reads a backup to its end and returns its contents.
-///
-/// # Errors
-/// [`BackupError`].
 pub fn check(file: &Path, password: &Secret) -> Result<Contents, BackupError> {
     let mut items = open(file, password)?;
     let Some((name, bytes)) = items.item()? else { return Err(BackupError::Damaged) };

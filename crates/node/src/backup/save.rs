@@ -208,9 +208,6 @@ fn of_files(root: &Path, keystore: &Keystore, id: GroupId) -> Result<Option<Ledg
 
 /// Writes a backup of a node that does not run. The caller holds the lock of its data directory. The settings
 /// are included only if `knows_settings`, because the node may have been started with others.
-///
-/// # Errors
-/// [`BackupError`].
 pub fn stopped(
     config: &NodeConfig,
     keystore: &Keystore,

@@ -379,9 +379,6 @@ impl Group {
 
     /// Opens a group from its directory and starts its thread. This reads the ledger, so it may
     /// take a while.
-    ///
-    /// # Errors
-    /// [`GroupError`].
     pub(crate) fn open(opening: Opening) -> Result<Self, GroupError> {
         let group = opening.descriptor.id;
         let disk =
@@ -573,9 +570,6 @@ impl Group {
 
     /// Orders a post of this node's member. The post is encrypted and signed here, because the
     /// group's thread has other work that no other thread can do.
-    ///
-    /// # Errors
-    /// [`AskError`].
     pub async fn post(&self, payload: Vec<u8>) -> Result<TrxId, AskError> {
         self.post_as(self.fresh_id(), payload).await
     }
@@ -621,9 +615,6 @@ impl Group {
 
     /// Runs `read` on the group's thread between two turns. The group orders nothing meanwhile, so
     /// `read` must be short.
-    ///
-    /// # Errors
-    /// [`AskError`].
     pub async fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Ledger<'_>) -> Result<T, QueryError> + Send + 'static,

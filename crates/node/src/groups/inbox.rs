@@ -293,9 +293,6 @@ impl<I, C, Q> Inbox<I, C, Q> {
     }
 
     /// Queues a query.
-    ///
-    /// # Errors
-    /// [`Busy`].
     pub fn query(&self, query: Q) -> Result<(), Busy> {
         let mut queues = self.queues.lock();
         if queues.closed {

@@ -7,9 +7,6 @@ use super::{GroupKeys, Keystore, KeystoreError, NODE, group_file};
 
 impl Keystore {
     /// Stores the node's identity unless it has one. Returns whether the identity is now `key`.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub fn import_node_key(&self, key: &MemberKey) -> Result<bool, KeystoreError> {
         let bytes = key.to_bytes().to_vec();
         Ok(self.read_or_make(NODE, || bytes.clone())? == bytes)

@@ -50,9 +50,6 @@ impl ProducerKeys {
 
 impl Keystore {
     /// The keys of a view in which the group can order nothing without this node, if there is one.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub fn producer_keys(&self, group: GroupId) -> Result<Option<ProducerKeys>, KeystoreError> {
         let name = producer_file(group);
         let Some(bytes) = self.read(&name)? else { return Ok(None) };
@@ -61,9 +58,6 @@ impl Keystore {
     }
 
     /// Stores the keys durably.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub(crate) fn set_producer_keys(
         &self,
         group: GroupId,
@@ -74,9 +68,6 @@ impl Keystore {
     }
 
     /// Removes the keys, because the view is over or the group can now order without this node.
-    ///
-    /// # Errors
-    /// [`KeystoreError`].
     pub(crate) fn remove_producer_keys(&self, group: GroupId) -> Result<(), KeystoreError> {
         self.remove(&producer_file(group))
     }

@@ -212,9 +212,6 @@ impl Node {
     }
 
     /// Leaves a group, even if it could not be opened. Its data and keys stay.
-    ///
-    /// # Errors
-    /// [`NodeError`].
     pub async fn leave_group(&self, id: GroupId) -> Result<(), NodeError> {
         let node = self.clone();
         self.change(async move { node.leave_alone(id).await }).await
@@ -239,9 +236,6 @@ impl Node {
     }
 
     /// Removes the data of a group that this node has left. The member's keys stay in the keystore.
-    ///
-    /// # Errors
-    /// [`NodeError`].
     pub async fn clear_group(&self, id: GroupId) -> Result<(), NodeError> {
         let node = self.clone();
         self.change(async move {

@@ -140,9 +140,6 @@ impl Node {
     }
 
     /// Writes a backup with these groups. Blocks the calling thread, which must not be one of the runtime.
-    ///
-    /// # Errors
-    /// [`BackupError`].
     pub fn back_up(
         &self,
         groups: &save::Groups,

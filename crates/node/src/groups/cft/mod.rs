@@ -146,9 +146,6 @@ pub struct CftGroup {
 impl CftGroup {
     /// Opens a member from its directory and starts its thread. Must be called in a runtime, which
     /// delivers the answers, and on a thread that may block.
-    ///
-    /// # Errors
-    /// [`CftError`].
     pub(crate) fn open(opening: Opening) -> Result<Self, CftError> {
         let (descriptor, keys) = (opening.descriptor.clone(), opening.keys.clone());
         let (dir, network) = (opening.dir.clone(), opening.network.clone());

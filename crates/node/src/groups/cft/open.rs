@@ -194,9 +194,6 @@ pub(super) struct Started {
 }
 
 /// Opens a member and starts its thread.
-///
-/// # Errors
-/// [`CftError`].
 pub(super) fn start(opening: Opening) -> Result<Started, CftError> {
     let group = opening.descriptor.id;
     let identity = Identity::new(Arc::clone(&opening.keystore), group);

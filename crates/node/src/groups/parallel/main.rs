@@ -26,9 +26,6 @@ use crate::groups::{AskError, Hosted};
 const COMMIT_MS: u64 = 10_000;
 
 /// Reads a main group of any kind between two of its turns.
-///
-/// # Errors
-/// [`AskError`].
 pub async fn read_main<T: Send + 'static>(
     group: &Hosted,
     read: impl FnOnce(&dyn MainLedger) -> Result<T, QueryError> + Send + 'static,

@@ -280,9 +280,6 @@ impl Followers {
     }
 
     /// Begins to follow a chain, and continues after a restart.
-    ///
-    /// # Errors
-    /// [`FollowError`].
     pub async fn follow(
         &self,
         group: &Hosted,
@@ -296,9 +293,6 @@ impl Followers {
 
     /// Executes a chain again from its beginning, and commits the results even if this node has
     /// committed others before. Used after a mistake in the program or an error of the disk.
-    ///
-    /// # Errors
-    /// [`FollowError`].
     pub async fn recommit(
         &self,
         group: &Hosted,
@@ -314,9 +308,6 @@ impl Followers {
 
     /// Stops following a chain and removes its data. Only with `force` does it remove a chain that
     /// this node cannot derive again.
-    ///
-    /// # Errors
-    /// [`FollowError`].
     pub async fn unfollow(
         &self,
         group: &Hosted,
@@ -399,9 +390,6 @@ impl Followers {
 }
 
 /// The parallel chains of a group.
-///
-/// # Errors
-/// [`AskError`].
 pub async fn chains_of(group: &Hosted) -> Result<Vec<(Title, Founded)>, AskError> {
     read_main(group, |main| Ok(chains(main.state()).collect())).await
 }

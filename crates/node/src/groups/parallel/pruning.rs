@@ -36,9 +36,6 @@ pub enum PruneError {
 impl Followers {
     /// Removes old blocks of a `poa` or `bft` group, at most those up to `archived`. Returns the
     /// first block that stays.
-    ///
-    /// # Errors
-    /// [`PruneError`].
     pub async fn prune(&self, id: GroupId, archived: BlockId) -> Result<BlockId, PruneError> {
         let hosted = self.groups.lock().get(&id).map(|watched| watched.group.clone());
         let Some(hosted @ Hosted::Group(group)) = &hosted else {

@@ -582,7 +582,7 @@ fn refusal(
 }
 
 #[test]
-fn wrong_parameters_are_refused_in_the_order_and_words_of_the_reference() {
+fn wrong_parameters_are_refused_in_the_order_and_words_of_quorum() {
     let mut world = World::<Hashed>::new(1, 3);
     let (good, bad) = ((500, 1_000, 10), (499, 999, 9));
     let mut said = |node, listed: &[usize], numbers| refusal(&mut world, node, listed, numbers);
