@@ -5,7 +5,7 @@
 //! | `architecture` | the dependency arrows of the design, and what the pure crates may not name |
 //! | `walkthrough` | quorum's walk-through of consensus changes, step by step, on real processes |
 //! | `durability` | `kill -9` of one and of all nodes under load: nothing acknowledged is lost |
-//! | `signed` | `cft` groups: leader killed, all nodes replaced under load, ledgers verified |
+//! | `cft` | `cft` groups: leader killed, all nodes replaced under load, ledgers verified |
 //! | `bad_input` | what must be refused, and that refusing costs nothing |
 //! | `dev_run` | `quorate dev`, and that it leaves nothing behind |
 //! | `access` | which callers a node admits: tokens, proxies, many and silent connections |
@@ -23,7 +23,7 @@
 //! | `quorum_cli` | start scripts of quorum start nodes that find each other |
 //! | `release` | the version names the commit |
 //! | `scale` | one node with hundreds of groups, and with a thousand listeners |
-//! | `service_life` | `cft` groups when nodes move, die, are refused or run out of disk |
+//! | `cft_life` | `cft` groups when nodes move, die, are refused or run out of disk |
 //! | `services` | copies into PostgreSQL and NATS while everything crashes (`make test-services`) |
 //! | `witness` | groups that witness each other; real second histories, and their proofs |
 //! | `committee` | groups with a leader, whose committee changes by votes |

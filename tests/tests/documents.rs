@@ -38,7 +38,8 @@ fn no_text_cites_a_source_that_readers_lack() {
         assert_eq!(marks.find(is_section), None, "{} cites a section", path.display());
         // In a document, "the reference" is docs/reference.
         let is_code = path.extension().is_some_and(|e| e != "md");
-        let cites = text.contains("seed 00") || (is_code && text.contains("the reference"));
+        let cites = text.replace('_', " ").contains("seed 00")
+            || (is_code && text.contains("the reference"));
         assert!(!cites, "{}: name quorum, CCF or a page of the manual", path.display());
     }
 }

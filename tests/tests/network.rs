@@ -14,7 +14,7 @@ use quorate_tests::prelude::*;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::signed::{Writer, has_all};
+use crate::cft::{Writer, has_all};
 use lab::Lab;
 
 /// Time between two posts of the background load.

@@ -181,7 +181,7 @@ pub fn same_keys(value: &Value, expected: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_single_producer_walks_through_seed_001() {
+async fn a_single_producer_walks_through_quorums_tutorial() {
     let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
     let path = |rest: &str| format!("/api/v1/group/{gid}/{rest}");
@@ -367,14 +367,14 @@ async fn updconsensus_checks_in_the_order_of_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_joins_by_the_seed_of_seed_001_though_nobody_answers() {
+async fn a_node_joins_by_a_seed_of_quorum_though_nobody_answers() {
     let host = TestNode::start(&[]).await;
     let path = "/api/v2/group/join";
-    let altered = SEED_OF_QUORUM.replace("t=F1eyqmr-x78", "t=F1eyqmr-x74");
+    // The seed without its URL, so that the node calls no host outside this test.
+    let (seed, _) = SEED_OF_QUORUM.split_once("&u=").expect("a URL");
+    let altered = seed.replace("t=F1eyqmr-x78", "t=F1eyqmr-x74");
     let why = "Join Group failed, verify genesis block failed";
     host.refused(path, json!({ "seed": altered }), why).await;
-    // The seed without its URL, so that the node calls no host outside this test.
-    let seed = SEED_OF_QUORUM.split("&u=").next();
     let joined = host.good_post(path, json!({ "Seed": seed })).await;
     same_keys(
         &joined,
@@ -395,13 +395,13 @@ async fn a_node_joins_by_the_seed_of_seed_001_though_nobody_answers() {
     }
     assert_eq!(joined["signature"].as_str().map(str::len), Some(130));
     let why = format!("group with group_id <{gid}> already exist");
-    host.refused(path, json!({ "seed": SEED_OF_QUORUM }), &why).await;
+    host.refused(path, json!({ "seed": seed }), &why).await;
     let status = host.good(&format!("/api/v1/group/{gid}/status")).await;
     assert_eq!((&status["ready"], &status["head"]), (&json!(false), &json!(0)));
     let (code, value) = host.get(&format!("/api/v1/group/{gid}/consensus/proof/last")).await;
     assert_eq!((code.as_u16(), value["code"].as_str()), (503, Some("not_ready")));
-    let seed = host.good(&format!("/api/v1/group/{gid}/seed?include_chain_url=false")).await;
-    let given = seed["seed"].as_str().expect("a text");
+    let shown = host.good(&format!("/api/v1/group/{gid}/seed?include_chain_url=false")).await;
+    let given = shown["seed"].as_str().expect("a text");
     assert!(SEED_OF_QUORUM.starts_with(given.trim_end_matches("&u=")), "{given}");
 
     let id = json!({ "group_id": gid });
@@ -410,7 +410,7 @@ async fn a_node_joins_by_the_seed_of_seed_001_though_nobody_answers() {
     host.refused("/api/v1/group/leave", id.clone(), &format!("group <{gid}> not exist")).await;
     assert_eq!(host.good("/api/v1/groups").await["groups"], json!([]));
     // A node that joins again is the same member.
-    let again = host.good_post(path, json!({ "seed": SEED_OF_QUORUM })).await;
+    let again = host.good_post(path, json!({ "seed": seed })).await;
     assert_eq!(again["user_pubkey"], joined["user_pubkey"]);
     host.good_post("/api/v1/group/leave", id.clone()).await;
     host.good_post("/api/v1/group/clear", id).await;

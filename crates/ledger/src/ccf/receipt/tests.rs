@@ -121,10 +121,11 @@ fn a_receipt_of_another_service_does_not_hold() {
 fn commit_evidence_names_its_transaction() {
     let nonce = "0f".repeat(32);
     assert_eq!(id_of(&format!("ce:2.18:{nonce}")), Some(TxId::new(2, 18)));
-    for wrong in ["", "ce:", "ce:2.18", "ce:2.18:", "2.18:", "ce:0.0:", "xe:2.18:"] {
+    for wrong in ["", "ce:", "ce:2.18", "2.18:", "ce:0.0:", "xe:2.18:"] {
         assert_eq!(id_of(wrong), None);
-        assert_eq!(id_of(&format!("{wrong}:{nonce}")), id_of(&format!("{wrong}:{nonce}")));
+        assert_eq!(id_of(&format!("{wrong}{nonce}")), None);
     }
+    assert_eq!(id_of("ce:2.18:"), None);
     assert_eq!(id_of(&format!("ce:2.18:{}", nonce.to_uppercase())), None);
     assert_eq!(id_of(&format!("ce:0.18:{nonce}")), None);
 }
