@@ -42,9 +42,6 @@ pub(crate) fn exec_lab() -> CliError {
 
 /// The program that runs the nodes of `quorate-lab`: the `quorate` that started it or that
 /// `QUORATE_BIN` names, or else the one beside it.
-///
-/// # Errors
-/// If that file does not exist.
 pub fn product() -> Result<PathBuf> {
     let product = match std::env::var_os(PRODUCT_VARIABLE) {
         Some(named) => PathBuf::from(named),

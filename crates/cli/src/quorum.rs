@@ -291,9 +291,6 @@ fn read_options(path: &Path, overrides: &mut Overrides, notes: &mut Vec<String>)
 }
 
 /// Translates quorum's flags into settings and notes for the operator.
-///
-/// # Errors
-/// If a flag has a wrong value.
 pub fn settings(
     args: &QuorumArgs,
     kind: NodeKind,

@@ -30,9 +30,6 @@ pub enum Polled<T> {
 }
 
 /// Polls a condition until it holds.
-///
-/// # Errors
-/// [`TimedOut`] if it does not hold within the limit.
 pub async fn until<T, F>(
     what: &str,
     limit: Duration,

@@ -107,9 +107,6 @@ pub struct Group {
 impl Group {
     /// A client of the group with this seed URL. `seen` is what [`Self::seen`] has last returned in
     /// an earlier run. It sends no request.
-    ///
-    /// # Errors
-    /// [`Error::Seed`].
     pub fn new(api: Api, seed: &str, seen: Option<Position>) -> Result<Self, Error> {
         let descriptor = Seed::parse_verified(seed.trim())?.group;
         let (blocks, cft) = (blocks::Known::default(), cft::Known::after(seen));

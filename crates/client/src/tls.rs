@@ -41,9 +41,6 @@ pub struct Settings {
 
 impl Settings {
     /// Reads the files and builds the configuration for rustls.
-    ///
-    /// # Errors
-    /// If a file cannot be read or has no usable certificate or key.
     pub fn config(&self) -> Result<ClientConfig, FileError> {
         self.config_with(rustls::DEFAULT_VERSIONS)
     }

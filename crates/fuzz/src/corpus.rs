@@ -39,17 +39,11 @@ pub fn committed(target: &str) -> Vec<(String, Vec<u8>)> {
 }
 
 /// Writes each input to a file in `dir`.
-///
-/// # Errors
-/// If a file cannot be written.
 pub fn unpack(inputs: &[Vec<u8>], dir: &Path) -> io::Result<()> {
     inputs.iter().try_for_each(|input| fs::write(dir.join(sha256(input).to_string()), input))
 }
 
 /// Packs the files in `dir`. If they exceed the bounds, it takes an even sample by length.
-///
-/// # Errors
-/// If a file cannot be read.
 pub fn pack(dir: &Path) -> io::Result<Vec<u8>> {
     let files = fs::read_dir(dir)?.map(|entry| fs::read(entry?.path()));
     let mut inputs = files.collect::<io::Result<Vec<_>>>()?;

@@ -14,9 +14,6 @@ use quorate_simulator::whatif::{Demand, Prediction, Scenario, predict};
 use serde_json::json;
 
 /// Makes a prediction for each combination of committee size and load.
-///
-/// # Errors
-/// If a file or number is wrong, or the costs of this machine cannot be measured.
 pub async fn run(args: &PlanArgs) -> Result<Report> {
     let conditions = conditions(args)?;
     let cores = args.cores.unwrap_or_else(|| if args.loopback { own_cores() } else { 2 });

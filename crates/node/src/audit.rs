@@ -26,9 +26,6 @@ pub fn act(act: &str, caller: impl Into<String>, details: Value) -> AuditRecord 
 }
 
 /// Records an act that this process does now on a data directory, without the API. Waits for the disk.
-///
-/// # Errors
-/// If the file cannot be written.
 pub fn store_command(dir: &Path, name: &str, details: Value) -> io::Result<()> {
     store(dir, &act(name, format!("uid {}", rustix::process::getuid().as_raw()), details))
 }
@@ -68,9 +65,6 @@ fn append(dir: &Path, record: &AuditRecord, max_file: u64) -> io::Result<()> {
 }
 
 /// The latest `count` records of a data directory, oldest first. Skips lines that were not written completely.
-///
-/// # Errors
-/// If a file cannot be read.
 pub fn latest(dir: &Path, count: usize) -> io::Result<Vec<AuditRecord>> {
     let mut records: Vec<AuditRecord> = Vec::new();
     for name in [CURRENT, PREVIOUS] {

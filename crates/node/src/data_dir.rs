@@ -90,9 +90,6 @@ pub fn lock(root: &Path) -> Result<File, DataDirError> {
 }
 
 /// Opens and locks the data directory, or makes it. Only the node's user can read it afterwards.
-///
-/// # Errors
-/// [`DataDirError::Locked`], [`DataDirError::Io`].
 pub(crate) fn claim(root: &Path) -> Result<File, DataDirError> {
     for dir in [root.to_owned(), root.join(DESCRIPTORS), root.join("groups")] {
         make_private(&dir).map_err(error(&dir))?;
@@ -162,9 +159,6 @@ fn erase(
 ///
 /// A directory with the sticky bit, such as `/tmp`, is shared on purpose and keeps its mode. If the mode
 /// cannot be changed, as on a container's volume that root owns, the log says so.
-///
-/// # Errors
-/// If the directory cannot be made.
 pub(crate) fn make_private(dir: &Path) -> io::Result<()> {
     const OTHERS: u32 = 0o077;
     const STICKY: u32 = 0o1000;
@@ -259,18 +253,12 @@ impl Files {
     }
 
     /// All records, by id. If a record cannot be read, it has the error instead.
-    ///
-    /// # Errors
-    /// [`DataDirError::Io`] if their directory cannot be read.
     pub fn all(&self) -> Result<Vec<(GroupId, Read)>, DataDirError> {
         let record = |id| Some((id, self.read(id).transpose()?));
         Ok(ids(&self.root, ".json")?.into_iter().filter_map(record).collect())
     }
 
     /// A group's record.
-    ///
-    /// # Errors
-    /// [`DataDirError::Io`], [`DataDirError::Descriptor`].
     pub fn read(&self, id: GroupId) -> Result<Option<GroupRecord>, DataDirError> {
         let path = self.descriptor(id);
         let record = read_file(&path)?.map(|file| file.open(&self.key, id));
@@ -278,9 +266,6 @@ impl Files {
     }
 
     /// A group's record. A damaged one is renamed to `<gid>.json.damaged`, and counts as missing.
-    ///
-    /// # Errors
-    /// [`DataDirError::Io`].
     pub fn read_or_put_aside(&self, id: GroupId) -> Result<Option<GroupRecord>, DataDirError> {
         match self.read(id) {
             Err(DataDirError::Descriptor { path, why }) => {
@@ -293,9 +278,6 @@ impl Files {
     }
 
     /// Stores a group's record durably, completely or not at all.
-    ///
-    /// # Errors
-    /// [`DataDirError::Io`].
     pub fn write(&self, id: GroupId, record: &GroupRecord) -> Result<(), DataDirError> {
         let file = RecordFile::seal(&self.key, id, record);
         let bytes = serde_json::to_vec_pretty(&file).expect("a record is JSON");
@@ -306,9 +288,6 @@ impl Files {
 
     /// Removes a group's store, then its record. So after a crash in between, the removal can be
     /// requested again.
-    ///
-    /// # Errors
-    /// [`DataDirError::Io`].
     pub fn remove(&self, id: GroupId) -> Result<(), DataDirError> {
         let store = self.store(id);
         match fs::remove_dir_all(&store) {

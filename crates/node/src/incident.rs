@@ -72,9 +72,6 @@ pub struct Recording {
 
 impl Recording {
     /// Finds the segments of a subject that its group's storage key opens.
-    ///
-    /// # Errors
-    /// [`IncidentError::NotRecorded`].
     pub fn find(
         data_dir: &Path,
         subject: Subject,
@@ -93,18 +90,12 @@ impl Recording {
     }
 
     /// Writes a file without contents and keys.
-    ///
-    /// # Errors
-    /// The writer's.
     pub fn write_outline(&self, out: &mut dyn Write) -> io::Result<()> {
         out.write_all(&OUTLINE_HEADER)?;
         self.copy(Form::Outline, out)
     }
 
     /// Writes a file with contents and keys, sealed with `password`. `work_factor` is as in the keystore.
-    ///
-    /// # Errors
-    /// The writer's.
     pub fn write_secrets(
         &self,
         password: &Secret,
@@ -177,9 +168,6 @@ impl<'a> Incident<'a> {
     }
 
     /// Replays the file with the code that the node's groups run: see [`incident::replay`].
-    ///
-    /// # Errors
-    /// [`IncidentError::Recording`].
     pub fn replay(
         mut self,
         until: Option<&Until>,

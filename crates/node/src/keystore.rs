@@ -192,9 +192,6 @@ impl std::fmt::Debug for Keystore {
 
 /// The password that a configuration gives: the password itself, or the first line of its file that
 /// is not empty. A byte-order mark and the line end are not part of it.
-///
-/// # Errors
-/// [`KeystoreError::NoPassword`], [`KeystoreError::PasswordFile`].
 pub fn password_of(config: &NodeConfig) -> Result<Secret, KeystoreError> {
     if let Some(password) = &config.keystore.password {
         return Ok(password.clone());
@@ -203,9 +200,6 @@ pub fn password_of(config: &NodeConfig) -> Result<Secret, KeystoreError> {
 }
 
 /// The password in a file, as [`password_of`] reads it.
-///
-/// # Errors
-/// [`KeystoreError::PasswordFile`].
 pub fn password_in(path: &Path) -> Result<Secret, KeystoreError> {
     let refused = |why: String| KeystoreError::PasswordFile { path: path.to_owned(), why };
     let bytes =
@@ -356,9 +350,6 @@ impl Keystore {
     }
 
     /// The groups for which there are keys, in order.
-    ///
-    /// # Errors
-    /// [`KeystoreError::Io`].
     pub fn groups(&self) -> Result<Vec<GroupId>, KeystoreError> {
         let mut groups: Vec<GroupId> = names(&self.dir)?
             .iter()

@@ -188,9 +188,6 @@ pub struct Tokens {
 
 impl Tokens {
     /// The tokens of a node, with the key from its configuration or keystore.
-    ///
-    /// # Errors
-    /// If the key or the list cannot be read.
     pub fn of(config: &NodeConfig, keystore: Arc<Keystore>) -> Result<Self, TokenError> {
         let register = Register::open(&config.data_dir)?;
         let rotations = register.content().rotations;
@@ -243,9 +240,6 @@ impl Tokens {
 
     /// Makes the token for a seed, for a caller with the token `by`. `denial` is the time of the newest entry of the
     /// group's deny list.
-    ///
-    /// # Errors
-    /// [`TokenError::Key`].
     pub fn for_seed(
         &self,
         group: GroupId,
@@ -295,9 +289,6 @@ impl Tokens {
 
     /// Makes a token with the same rights that is valid for 30 days from now, or until the end of the first one if
     /// that is earlier. Revoking one of the two revokes both.
-    ///
-    /// # Errors
-    /// [`TokenError::Key`].
     pub fn refresh(&self, grant: Grant) -> Result<String, TokenError> {
         let content = self.register.content();
         let claims = Claims {

@@ -101,9 +101,6 @@ pub struct Verifier {
 
 impl Verifier {
     /// Starts as many threads as there are cores, up to `MAX_VERIFY_THREADS`.
-    ///
-    /// # Errors
-    /// The error of the operating system if no thread can be started.
     pub fn start(network: Network) -> std::io::Result<Self> {
         let threads =
             std::thread::available_parallelism().map_or(1, usize::from).min(MAX_VERIFY_THREADS);

@@ -37,9 +37,6 @@ pub struct CftGroup {
 
 impl CftGroup {
     /// Creates a service of one node.
-    ///
-    /// # Errors
-    /// If the node refuses, or the service does not open in time.
     pub async fn create(first: &NodeProcess, name: &str) -> Result<Self> {
         let created = first.api().create_group(name, "quorate_dev", "cft", true).await?;
         let mut group = Self { id: created.group_id, seed: created.seed, nodes: Vec::new() };
@@ -55,18 +52,12 @@ impl CftGroup {
     }
 
     /// Lets a node join by the seed, and waits until the service knows it: then it is pending.
-    ///
-    /// # Errors
-    /// If the node refuses, or the service does not list it in time.
     pub async fn join(&mut self, node: &NodeProcess) -> Result<()> {
         node.api().join_group(&self.seed, false).await?;
         self.came(node).await
     }
 
     /// Forgets a node's old identity, and waits until the service lists its new one.
-    ///
-    /// # Errors
-    /// If the service does not list it in time.
     pub async fn rejoin(&mut self, node: &NodeProcess) -> Result<()> {
         self.forget(node.name());
         self.came(node).await
@@ -108,9 +99,6 @@ impl CftGroup {
     }
 
     /// The members according to the first node that answers.
-    ///
-    /// # Errors
-    /// If none answers.
     pub async fn members(&self) -> Result<Members> {
         self.members_without(&[]).await
     }
@@ -133,9 +121,6 @@ impl CftGroup {
     }
 
     /// Waits until a node reports itself as the leader, and returns it.
-    ///
-    /// # Errors
-    /// If there is none in time.
     pub async fn leader(&self) -> Result<&CftMember> {
         let found = until("a leader", LIMIT, || async {
             for (n, node) in self.nodes.iter().enumerate() {
@@ -152,9 +137,6 @@ impl CftGroup {
 
     /// Waits until the service has `count` trusted nodes and no change in progress. Returns the
     /// members.
-    ///
-    /// # Errors
-    /// If that times out.
     pub async fn trusted(&self, count: usize) -> Result<Members> {
         let what = format!("{count} trusted nodes");
         let members = until(&what, LIMIT, || async {
@@ -207,9 +189,6 @@ impl CftGroup {
     }
 
     /// Forms a service of these nodes: the first creates it, and the others join and are added.
-    ///
-    /// # Errors
-    /// If a step fails or times out.
     pub async fn form(nodes: &[NodeProcess], name: &str) -> Result<Self> {
         let (first, others) = nodes.split_first().expect("a service has a node");
         let mut group = Self::create(first, name).await?;
@@ -226,9 +205,6 @@ impl CftGroup {
 
     /// Waits until all these nodes have committed the highest seqno that any of them has committed
     /// now. Returns that seqno.
-    ///
-    /// # Errors
-    /// If that times out.
     pub async fn level(&self, names: &[&str]) -> Result<u64> {
         let mut head = 0;
         for name in names {

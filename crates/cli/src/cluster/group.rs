@@ -94,9 +94,6 @@ impl Group {
     }
 
     /// Lets a node join, and waits until it has the group's genesis.
-    ///
-    /// # Errors
-    /// If the node refuses, or does not receive the genesis in time.
     pub async fn join(&mut self, node: &NodeProcess) -> Result<()> {
         node.api().join_group(&self.seed, false).await?;
         self.add(node).await
@@ -175,9 +172,6 @@ impl Group {
 
     /// Changes the consensus through the owner's node, and waits until every node of the group has
     /// the trx and the new configuration.
-    ///
-    /// # Errors
-    /// If the owner's node refuses, or the change is not made in time.
     pub async fn change(&self, change: &ConsensusChange) -> Result<CompletedChange> {
         self.change_on(change, &ChangeOptions::default()).await
     }

@@ -41,9 +41,6 @@ pub struct Cluster {
 impl Cluster {
     /// An empty network. `binary` is the `quorate` program. The data go to `keep`, or else to a
     /// temporary directory.
-    ///
-    /// # Errors
-    /// If the directory cannot be used.
     pub fn new(binary: &Path, keep: Option<&Path>) -> Result<Self> {
         let workdir = match keep {
             Some(path) => Workdir::keep(path)?,
@@ -86,17 +83,11 @@ impl Cluster {
 
     /// Starts a node without waiting for it, and returns its index in [`Cluster::nodes`]. The node
     /// connects to the network's bootstrap node, if there is one.
-    ///
-    /// # Errors
-    /// If the process cannot be started.
     pub fn spawn(&mut self, name: &str, role: Role) -> Result<usize> {
         self.spawn_wrapped(name, role, &[])
     }
 
     /// As [`Cluster::spawn`], through a wrapper program that must `exec` the node.
-    ///
-    /// # Errors
-    /// If the process cannot be started.
     pub fn spawn_wrapped(&mut self, name: &str, role: Role, wrapper: &[String]) -> Result<usize> {
         let bootstrap = self.nodes.iter().find(|n| n.role() == Role::Bootstrap);
         // Without a bootstrap node, a node connects to those that were started before it.
@@ -134,9 +125,6 @@ impl Cluster {
 
     /// Starts a bootstrap node, `producers` nodes `p1`.. and `users` nodes `u1`.., and waits until
     /// all are ready.
-    ///
-    /// # Errors
-    /// If one does not become ready.
     pub async fn start(&mut self, producers: usize, users: usize) -> Result<()> {
         self.spawn("bootstrap", Role::Bootstrap)?;
         self.ready().await?;
@@ -151,9 +139,6 @@ impl Cluster {
 
     /// Starts the nodes `p1`.., which connect to each other without a bootstrap node, and waits
     /// until all are ready.
-    ///
-    /// # Errors
-    /// If one does not become ready.
     pub async fn start_peers(&mut self, count: usize) -> Result<()> {
         for n in 1..=count {
             self.spawn(&format!("p{n}"), Role::Producer)?;

@@ -75,9 +75,6 @@ impl Poster {
     }
 
     /// Stops posting and returns the outcomes.
-    ///
-    /// # Errors
-    /// If the posting task has panicked.
     pub async fn finish(self) -> Result<PostResults> {
         // Wait for the post in flight, because the node may have acknowledged it.
         let _ = self.stop.send(true);

@@ -123,9 +123,6 @@ pub struct NodeProcess {
 
 impl NodeProcess {
     /// Starts the process; [`NodeProcess::ready`] waits for it.
-    ///
-    /// # Errors
-    /// [`ProcessError`] if it cannot be started.
     pub fn spawn(spec: NodeSpec) -> Result<Self, ProcessError> {
         let mut node = Self { spec, child: None, pending: None, ready: None, reserved: Vec::new() };
         node.start()?;
@@ -133,9 +130,6 @@ impl NodeProcess {
     }
 
     /// Starts the process again after it ended, with the same ports as before.
-    ///
-    /// # Errors
-    /// [`ProcessError`] if it cannot be started.
     ///
     /// # Panics
     /// If it is running.

@@ -27,9 +27,6 @@ pub struct Workdir {
 
 impl Workdir {
     /// Uses `path` as a directory that is never removed.
-    ///
-    /// # Errors
-    /// If it cannot be made.
     pub fn keep(path: &Path) -> Result<Self> {
         std::fs::create_dir_all(path).map_err(|e| CliError::file("make", path, &e))?;
         let path = path.canonicalize().map_err(|e| CliError::file("open", path, &e))?;
@@ -37,9 +34,6 @@ impl Workdir {
     }
 
     /// Creates a temporary directory and starts its janitor.
-    ///
-    /// # Errors
-    /// If it cannot be made, or the janitor cannot be started.
     pub fn temporary(binary: &Path) -> Result<Self> {
         let base = std::env::temp_dir();
         let path = tempfile::Builder::new()

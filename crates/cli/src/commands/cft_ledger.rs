@@ -98,9 +98,6 @@ fn text(ledger: &LedgerSummary) -> String {
 }
 
 /// Reads and validates every entry of a ledger whose files may be spread over `dirs`.
-///
-/// # Errors
-/// If a file cannot be read or the ledger is invalid.
 pub fn read_ledger<P: AsRef<Path>>(dirs: &[P]) -> Result<LedgerSummary> {
     visit_ledger(dirs, |_, _| {})
 }

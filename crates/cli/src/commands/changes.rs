@@ -43,9 +43,6 @@ async fn follow(api: &Api, args: &WatchArgs, without_state: bool, format: Format
 }
 
 /// `quorate kv watch`.
-///
-/// # Errors
-/// If the node refuses.
 pub async fn watch(api: &Api, args: &WatchArgs, format: Format) -> Result<()> {
     follow(api, args, false, format).await
 }
@@ -71,9 +68,6 @@ pub async fn indexed<T, F: Future<Output = Result<T, ApiError>>>(
 }
 
 /// `quorate kv history`.
-///
-/// # Errors
-/// If the node refuses.
 pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()> {
     let HistoryArgs { map, key, reverse, limit, from, service: GroupFlag { group } } = args;
     let service = KvApi::new(api.clone(), group.as_deref());

@@ -46,9 +46,6 @@ fn open(path: &Path, password: Option<&Secret>) -> Result<Incident<'static>> {
 }
 
 /// `quorate incident`.
-///
-/// # Errors
-/// If the node has no recording, or the file cannot be written.
 pub async fn save(api: &Api, args: &IncidentArgs) -> Result<Report> {
     let target = args.file.clone().unwrap_or_else(|| {
         let group: String = args.group.chars().filter(char::is_ascii_hexdigit).take(8).collect();

@@ -50,9 +50,6 @@ pub fn password(config: &NodeConfig) -> Result<Secret> {
 }
 
 /// Opens the keystore of a node for a command that only reads.
-///
-/// # Errors
-/// If there is no keystore, no password, or a wrong one.
 pub fn existing(config: &NodeConfig) -> Result<Keystore> {
     let dir = config.keystore_dir();
     // Opening would make a keystore where there is none.
@@ -114,9 +111,6 @@ fn open(args: &KeystoreArgs) -> Result<(NodeConfig, Keystore)> {
 }
 
 /// The tokens of the node with this keystore.
-///
-/// # Errors
-/// If the keystore or the list of tokens cannot be opened.
 pub fn tokens(args: &KeystoreArgs) -> Result<Tokens> {
     let (config, keystore) = open(args)?;
     Tokens::of(&config, Arc::new(keystore)).map_err(failed)

@@ -18,9 +18,6 @@ use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, print_line, table};
 
 /// Runs the command; `None` if it has already printed its output.
-///
-/// # Errors
-/// If the service refuses, or a write is not committed.
 pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option<Report>> {
     let service = |group: &Option<String>| KvApi::new(api.clone(), group.as_deref());
     let report = match command {

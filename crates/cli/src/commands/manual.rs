@@ -18,9 +18,6 @@ pub fn completions(shell: clap_complete::Shell) {
 }
 
 /// `quorate man-pages`: one page for each command.
-///
-/// # Errors
-/// If a file cannot be written.
 pub fn pages(dir: &Path) -> Result<Report> {
     clap_mangen::generate_to(Cli::command(), dir)
         .map_err(|e| CliError::file("write to", dir, &e))?;

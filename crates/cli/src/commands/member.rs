@@ -15,9 +15,6 @@ use crate::output::{Report, count, inline, or_blank, print_note, spinner, table}
 use crate::wait::{Polled, until};
 
 /// Runs the command.
-///
-/// # Errors
-/// If the service refuses, or a change does not finish in time.
 pub async fn run(api: &Api, command: MemberCommand, format: Format) -> Result<Report> {
     let service = |group: &Option<String>| KvApi::new(api.clone(), group.as_deref());
     match command {

@@ -42,9 +42,6 @@ pub async fn bootstrap(
 }
 
 /// Runs a node with quorum's flags.
-///
-/// # Errors
-/// As `quorate node run`.
 pub async fn as_quorum(
     args: &QuorumArgs,
     kind: NodeKind,

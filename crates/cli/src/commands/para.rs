@@ -21,9 +21,6 @@ use crate::output::{Report, or_blank, table};
 use crate::wait::{Polled, until};
 
 /// Runs the command; `None` if it has printed everything already.
-///
-/// # Errors
-/// If the node refuses, or a file cannot be written.
 pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Option<Report>> {
     let report = match command {
         ParaCommand::Stream(args) => {

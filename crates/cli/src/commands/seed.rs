@@ -13,9 +13,6 @@ use crate::error::{CliError, Result};
 use crate::output::{Report, show};
 
 /// Runs the command.
-///
-/// # Errors
-/// If the seed is malformed or its signature is invalid.
 pub fn run(command: SeedCommand) -> Result<Report> {
     let SeedCommand::Inspect { url } = command;
     inspect(&url)
@@ -42,9 +39,6 @@ fn refused(error: &SeedError) -> CliError {
 }
 
 /// Reads and verifies a seed that serves as the trust anchor.
-///
-/// # Errors
-/// If the seed is malformed or its signature is invalid.
 pub fn anchor(url: &str) -> Result<Seed> {
     Seed::parse_verified(&url_of(url)?).map_err(|error| refused(&error))
 }

@@ -24,18 +24,12 @@ pub(super) fn selected(flags: Selection) -> Result<stream::Selection> {
 }
 
 /// `quorate stream`.
-///
-/// # Errors
-/// If the node refuses, or something does not verify.
 pub async fn run(api: &Api, args: StreamArgs, format: Format) -> Result<()> {
     let follower = Follower::new(api, &args.group, args.from, &selected(args.selection)?).await?;
     each(follower, |event| print(event, format, None)).await
 }
 
 /// `quorate para stream`.
-///
-/// # Errors
-/// If the node refuses.
 pub async fn chain(api: &Api, args: ParaStream, format: Format) -> Result<()> {
     let ParaStream { group, chain, from, map, prefix, kinds, once } = args;
     let selection = selected(Selection { map, prefix, kinds, once, seed: None })?;
@@ -67,9 +61,6 @@ pub(super) fn note_missing(Gap { first, last }: &Gap) {
 }
 
 /// `quorate ledger show`.
-///
-/// # Errors
-/// If the node refuses, or does not have the block.
 pub async fn ledger(api: &Api, args: &ShowArgs, format: Format) -> Result<()> {
     let (before, end) = (args.first.saturating_sub(1), args.first.saturating_add(args.count));
     let path = format!(
@@ -166,9 +157,6 @@ async fn main_service(api: &Api, groups: &[&str]) -> Result<String> {
 }
 
 /// The entry of a transaction in the ledger of a `cft` group, in base64.
-///
-/// # Errors
-/// If the node does not have it.
 pub async fn entry(api: &Api, group: Option<&str>, id: &str) -> Result<Value> {
     let id: TxId = id.parse().map_err(|_| {
         CliError::usage(format!("{id} is no transaction id")).hint("an id is VIEW.SEQNO")

@@ -18,9 +18,6 @@ use crate::wait::{Polled, TimedOut, until};
 const RECEIPT_LIMIT: Duration = Duration::from_secs(30);
 
 /// Runs the command.
-///
-/// # Errors
-/// If the service refuses, or a wait ends without success.
 pub async fn run(api: &Api, command: TxCommand) -> Result<Report> {
     match command {
         TxCommand::Status { id, wait, timeout, service } => {

@@ -37,9 +37,6 @@ use crate::output::{self, Report};
 const MAX_FILE: u64 = 256 * 1024 * 1024;
 
 /// Runs the command.
-///
-/// # Errors
-/// If the file cannot be read or fails verification.
 pub async fn run(command: VerifyCommand) -> Result<Report> {
     match command {
         VerifyCommand::Block(args) => block(&by_seed(&args, None)?, read(&args.file)?),

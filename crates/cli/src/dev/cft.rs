@@ -58,9 +58,6 @@ pub(super) fn play() -> Demo<CftResults> {
 }
 
 /// Runs every step.
-///
-/// # Errors
-/// The error of the first step that fails.
 pub async fn run(
     args: &DevArgs,
     cluster: &mut Cluster,

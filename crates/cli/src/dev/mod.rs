@@ -37,9 +37,6 @@ struct Demo<O> {
 }
 
 /// Runs the command.
-///
-/// # Errors
-/// The error of the first step that fails.
 pub async fn run(args: &DevArgs, format: Format) -> Result<Option<Report>> {
     if args.protocol == "cft" {
         return play(args, format, cft::play(), cft::run).await;

@@ -77,9 +77,6 @@ pub(super) fn play() -> Demo<GroupResults> {
 }
 
 /// Runs every step.
-///
-/// # Errors
-/// The error of the first step that fails.
 pub async fn run(
     args: &DevArgs,
     cluster: &mut Cluster,

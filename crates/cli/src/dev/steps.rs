@@ -81,9 +81,6 @@ impl Steps {
     }
 
     /// Runs the first step, which starts the nodes. It prints the dashboard's address before anything else.
-    ///
-    /// # Errors
-    /// The step's error.
     pub async fn start(
         &mut self,
         cluster: &mut Cluster,

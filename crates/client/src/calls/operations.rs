@@ -41,9 +41,6 @@ impl Api {
     }
 
     /// The next part of a backup; `None` at its end.
-    ///
-    /// # Errors
-    /// [`ApiError::Unreachable`].
     pub async fn backup_part(
         &self,
         backup: &mut reqwest::Response,

@@ -54,9 +54,6 @@ impl Offset {
     }
 
     /// Reads where a stream begins: an offset or `genesis`, or `None` for `latest`.
-    ///
-    /// # Errors
-    /// If the text is none of them.
     pub fn start(text: &str) -> Result<Option<Self>, OffsetError> {
         match text {
             "" | "latest" => Ok(None),

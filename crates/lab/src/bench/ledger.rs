@@ -89,9 +89,6 @@ struct LargeState {
 }
 
 /// Runs the benchmark.
-///
-/// # Errors
-/// If a node does not start or refuses a request.
 pub async fn run(args: &LedgerArgs) -> Result<Report> {
     let binary = quorate_cli::programs::product()?;
     let mut figures = Figures::default();

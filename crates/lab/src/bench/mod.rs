@@ -19,9 +19,6 @@ use quorate_cli::error::Result;
 use quorate_cli::output::Report;
 
 /// Runs a benchmark.
-///
-/// # Errors
-/// If a node does not start or a request fails.
 pub async fn run(command: BenchCommand) -> Result<Report> {
     match command {
         BenchCommand::Load(args) => load::run(&args).await,

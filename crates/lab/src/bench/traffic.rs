@@ -14,9 +14,6 @@ pub struct SentBytes {
 
 impl SentBytes {
     /// Reads the counters of all nodes.
-    ///
-    /// # Errors
-    /// If one does not answer, or keeps no such counters.
     pub async fn so_far(apis: &[Api]) -> Result<Self> {
         let (mut all, mut streams) = (Vec::new(), Vec::new());
         for api in apis {

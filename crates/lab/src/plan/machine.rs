@@ -61,9 +61,6 @@ const LOOK_EVERY: Duration = Duration::from_millis(2);
 ///
 /// The speed of a virtual machine varies with the load on its host, so most entries are the median
 /// of three passes.
-///
-/// # Errors
-/// If the disk, the loopback network or the test node fails.
 pub async fn measure(trx_bytes: usize) -> Result<Costs> {
     let bar = spinner("measuring this machine");
     let binary = quorate_cli::programs::product()?;

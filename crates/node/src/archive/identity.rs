@@ -21,9 +21,6 @@ struct IdentityFile {
 }
 
 /// Opens the archive at `to` for reading. If the node has used one there, it must be that one.
-///
-/// # Errors
-/// [`ArchiveError::Place`].
 pub async fn open(to: &str, data_dir: &Path) -> Result<ArchiveStore, ArchiveError> {
     let Some(expected) = noted(to, data_dir)? else { return ArchiveStore::open(to) };
     let other = |what: &str| ArchiveError::Place {
@@ -48,9 +45,6 @@ pub async fn open(to: &str, data_dir: &Path) -> Result<ArchiveStore, ArchiveErro
 
 /// Opens the archive at `to` for writing. If the node has used none there, it takes over the one that it
 /// finds, or begins one.
-///
-/// # Errors
-/// [`ArchiveError::Place`].
 pub async fn open_or_begin(to: &str, data_dir: &Path) -> Result<ArchiveStore, ArchiveError> {
     if noted(to, data_dir)?.is_some() {
         return open(to, data_dir).await;
@@ -65,9 +59,6 @@ pub async fn open_or_begin(to: &str, data_dir: &Path) -> Result<ArchiveStore, Ar
 }
 
 /// Notes that `place` is the archive which the node's settings name as `to`. Writes nothing to the archive.
-///
-/// # Errors
-/// [`ArchiveError::Place`].
 pub async fn adopt(place: &ArchiveStore, to: &str, data_dir: &Path) -> Result<(), ArchiveError> {
     let path = data_dir.join(NOTE);
     let done = match id(place).await? {

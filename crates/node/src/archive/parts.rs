@@ -123,9 +123,6 @@ impl<'a> Parts<'a> {
     }
 
     /// Reads all parts from a height on, of which there must be some up to `last`.
-    ///
-    /// # Errors
-    /// [`ArchiveError`], if something is missing or has been changed.
     pub async fn check(&self, mut height: u64, last: u64) -> Result<(), ArchiveError> {
         while let Some((part, _)) = self.with(height).await? {
             height = part.last + 1;

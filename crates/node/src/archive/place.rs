@@ -36,9 +36,6 @@ pub struct ArchiveStore {
 impl ArchiveStore {
     /// As [`ArchiveStore::open`], and makes the directory if there is none. Its parent must exist, because a missing one
     /// may be a disk that is not mounted.
-    ///
-    /// # Errors
-    /// [`ArchiveError::Place`].
     pub fn create(to: &str) -> Result<Self, ArchiveError> {
         if Self::is_missing(to)
             && let Err(error) = std::fs::DirBuilder::new().mode(0o700).create(to)
@@ -58,9 +55,6 @@ impl ArchiveStore {
     /// The archive at `to`, a directory or `s3://BUCKET/PATH`.
     ///
     /// Access to a bucket comes from the environment variables that S3 clients have in common.
-    ///
-    /// # Errors
-    /// [`ArchiveError::Place`].
     pub fn open(to: &str) -> Result<Self, ArchiveError> {
         let wrong = |why: String| ArchiveError::Place { to: to.to_owned(), why };
         if let Some(rest) = to.strip_prefix("s3://") {

@@ -42,9 +42,6 @@ pub struct Sealer<W: Write> {
 
 impl<W: Write> Sealer<W> {
     /// Begins a file. `key` derives the key from the salt.
-    ///
-    /// # Errors
-    /// An error of the writer.
     pub fn begin(
         mut out: W,
         master: &[u8],
@@ -98,9 +95,6 @@ impl<W: Write> Sealer<W> {
     }
 
     /// Completes the file.
-    ///
-    /// # Errors
-    /// An error of the writer.
     pub fn end(mut self) -> io::Result<()> {
         self.seal(true)?;
         self.out.flush()

@@ -56,9 +56,6 @@ pub struct Groups {
 
 impl Groups {
     /// Reads the descriptors in a data directory.
-    ///
-    /// # Errors
-    /// [`BackupError::Read`] if the directory cannot be read.
     pub fn read(data_dir: &Path, keystore: &Keystore) -> Result<Self, BackupError> {
         let (mut listed, mut left_out) = (Vec::new(), Vec::new());
         let records = Files::new(data_dir, keystore, None).all();

@@ -43,9 +43,6 @@ pub fn bytes(input: impl Read) -> Result<Vec<u8>> {
 }
 
 /// The text of a file's bytes, see [`read`].
-///
-/// # Errors
-/// A description of what is wrong with the text and what to do.
 pub fn decode(bytes: &[u8]) -> Result<String> {
     let refused = |why: String| Error::new(ErrorKind::InvalidData, why);
     let utf16 = |units: Vec<u16>| {
@@ -74,9 +71,6 @@ pub fn decode(bytes: &[u8]) -> Result<String> {
 }
 
 /// The JSON of a request's body as UTF-8, see [`read`]. Copies the body only if it is UTF-16.
-///
-/// # Errors
-/// A description of what is wrong with the text and what to do.
 pub fn json(body: &[u8]) -> Result<Cow<'_, [u8]>> {
     match body {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Ok(Cow::Owned(decode(body)?.into_bytes())),

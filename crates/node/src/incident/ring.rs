@@ -118,9 +118,6 @@ pub struct Ring {
 
 impl Ring {
     /// Starts the thread. It also runs if the node records nothing, to remove what earlier runs have recorded.
-    ///
-    /// # Errors
-    /// The error of the operating system if no thread can be started.
     pub(crate) fn start(config: &NodeConfig) -> std::io::Result<Self> {
         let shared = Arc::new(Shared {
             data_dir: config.data_dir.clone(),

@@ -12,18 +12,12 @@ use crate::config::Secret;
 
 impl Keystore {
     /// The content of `master.age`, which the password decrypts.
-    ///
-    /// # Errors
-    /// [`KeystoreError::Io`].
     pub(crate) fn master_file(&self) -> Result<Vec<u8>, KeystoreError> {
         let path = self.dir.join(MASTER);
         fs::read(&path).map_err(|source| io_error(&path, source))
     }
 
     /// All key files but `master.age`, by name.
-    ///
-    /// # Errors
-    /// [`KeystoreError::Io`].
     pub(crate) fn key_files(&self) -> Result<Vec<(String, Vec<u8>)>, KeystoreError> {
         let mut files = Vec::new();
         for name in names(&self.dir)? {

@@ -25,9 +25,6 @@ use crate::limits::MAX_GROUPS;
 
 impl Node {
     /// The maps of a group, with all rights of this node's member.
-    ///
-    /// # Errors
-    /// [`NodeError::NotFound`], or [`NodeError::NotOpen`].
     pub fn kv(&self, id: GroupId) -> Result<crate::kv::Store, NodeError> {
         let group = self.group(id).ok_or_else(|| match self.unopened(id) {
             Some(group) => NodeError::NotOpen { id, reason: group.reason, recover: group.recover },

@@ -261,9 +261,6 @@ impl From<Params> for JsonInput {
 
 impl JsonInput {
     /// Reads a JSON object.
-    ///
-    /// # Errors
-    /// If it is none.
     pub fn read(json: &[u8]) -> Result<Self, ApiError> {
         check_values(json)?;
         match serde_json::from_slice(json) {
@@ -284,9 +281,6 @@ impl JsonInput {
     }
 
     /// A text; empty if absent.
-    ///
-    /// # Errors
-    /// If it is no text.
     pub fn text(&self, name: &str) -> Result<String, ApiError> {
         match self.value(name) {
             None => Ok(String::new()),
@@ -296,18 +290,12 @@ impl JsonInput {
     }
 
     /// A text that is required.
-    ///
-    /// # Errors
-    /// If it is absent, empty or no text.
     pub fn required_text(&self, name: &str) -> Result<String, ApiError> {
         let text = self.text(name)?;
         if text.is_empty() { Err(required(name)) } else { Ok(text) }
     }
 
     /// A required text of `min` to `max` characters.
-    ///
-    /// # Errors
-    /// If it is absent, too short or too long.
     pub fn sized_text(&self, name: &str, min: usize, max: usize) -> Result<String, ApiError> {
         let text = self.required_text(name)?;
         let count = text.chars().count();
@@ -325,9 +313,6 @@ impl JsonInput {
     }
 
     /// A required text that must be one of `words`.
-    ///
-    /// # Errors
-    /// If it is absent or another word.
     pub fn one_of(&self, name: &str, words: &[&str]) -> Result<String, ApiError> {
         one_of(name, &self.required_text(name)?, words).map(str::to_owned)
     }
@@ -373,18 +358,12 @@ impl JsonInput {
     }
 
     /// A required list of texts, which may be empty.
-    ///
-    /// # Errors
-    /// If it is absent or not a list of texts.
     pub fn required_texts(&self, name: &str) -> Result<Vec<String>, ApiError> {
         let value = self.value(name).ok_or_else(|| required(name))?;
         texts(value).ok_or_else(|| wrong_type("[]string", value, name))
     }
 
     /// A boolean. If it is absent: `default`.
-    ///
-    /// # Errors
-    /// If it is no boolean.
     pub fn flag(&self, name: &str, default: bool) -> Result<bool, ApiError> {
         match self.value(name) {
             None => Ok(default),
@@ -403,9 +382,6 @@ impl JsonInput {
     }
 
     /// A required text that contains a JSON object (`config` of chainconfig).
-    ///
-    /// # Errors
-    /// If it is absent or contains no object.
     pub fn nested(&self, name: &str) -> Result<Self, ApiError> {
         let text = self.required_text(name)?;
         check_values(text.as_bytes())?;
@@ -488,9 +464,6 @@ impl Params {
     }
 
     /// A boolean, in every spelling that Go accepts. If it is absent: `default`.
-    ///
-    /// # Errors
-    /// If it is no boolean.
     pub fn flag(&self, name: &str, default: bool) -> Result<bool, ApiError> {
         match self.get(name) {
             None => Ok(default),
@@ -501,9 +474,6 @@ impl Params {
     }
 
     /// A number. If it is absent: `default`.
-    ///
-    /// # Errors
-    /// If it is no number.
     pub fn number(&self, name: &str, default: usize) -> Result<usize, ApiError> {
         match self.get(name) {
             None => Ok(default),

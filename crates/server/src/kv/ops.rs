@@ -132,9 +132,6 @@ impl Operation<'_> {
 }
 
 /// Reads JSON.
-///
-/// # Errors
-/// If the bytes are not valid JSON of this type.
 pub fn json_of<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Refusal> {
     serde_json::from_slice(bytes).map_err(|error| Refusal::input(format!("JSON: {error}")))
 }

@@ -44,9 +44,6 @@ pub fn word<'a, T: Deserialize<'a>>(text: Option<&str>, wrong: &str) -> Result<O
 }
 
 /// The terms in the query and the headers of a request.
-///
-/// # Errors
-/// If one is invalid, or has two values.
 pub fn terms_of(store: &Store, parts: &Parts) -> Result<Terms, Refusal> {
     let session = header(&parts.headers, SESSION)?.map(|value| {
         str::from_utf8(value).ok().and_then(|text| store.position(text)).ok_or_else(|| {
@@ -91,9 +88,6 @@ fn single<T: PartialEq>(mut values: impl Iterator<Item = T>) -> Result<Option<T>
 }
 
 /// The value of a parameter, as it is written.
-///
-/// # Errors
-/// If it has two values.
 pub fn parameter<'a>(query: &'a str, name: &str) -> Result<Option<&'a str>, Refusal> {
     single(pairs(query).filter(|(given, _)| *given == name).map(|(_, value)| value))
         .map_err(|()| Refusal::parameter(format!("the parameter `{name}` has two values")))
@@ -109,17 +103,11 @@ fn wrong_header(message: impl Into<String>) -> Refusal {
 }
 
 /// When a caller that asks about a transaction wants its answer: at once, unless it says otherwise.
-///
-/// # Errors
-/// If a term is invalid.
 pub fn wait_of(query: &str) -> Result<Wait, Refusal> {
     Ok(of_query(query)?.wait(false))
 }
 
 /// Checks a `timeout_ms`.
-///
-/// # Errors
-/// If it is too long.
 pub fn good_timeout(timeout_ms: u64) -> Result<u64, Refusal> {
     if timeout_ms <= MAX_WAIT_MS {
         return Ok(timeout_ms);
@@ -168,9 +156,6 @@ pub fn condition<T>(
 }
 
 /// The condition in the query and the headers of a write to one key.
-///
-/// # Errors
-/// If it is invalid or contradictory.
 pub fn condition_of(parts: &Parts) -> Result<Condition, Refusal> {
     let query = parts.uri.query().unwrap_or_default();
     let absent = parameter(query, "absent")?.map(str::parse::<bool>).transpose();

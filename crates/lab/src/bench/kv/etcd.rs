@@ -105,9 +105,6 @@ impl Etcd {
     }
 
     /// Starts three members with their data in `dir`.
-    ///
-    /// # Errors
-    /// If they do not agree on a leader in time.
     pub async fn start(program: &Path, dir: &Path, election_timeout: Duration) -> Result<Self> {
         let ports = free_ports(6)?;
         let peers: Vec<String> = (0..3).map(|n| format!("m{n}=http://{}", ports[n])).collect();

@@ -46,9 +46,6 @@ const READ_KEYS: usize = 4096;
 const SYNCS: u32 = 200;
 
 /// Runs the benchmark.
-///
-/// # Errors
-/// If a system does not come up, or any request fails.
 pub async fn run(args: &KvArgs) -> Result<Report> {
     let program = quorate_cli::programs::product()?;
     let workdir = Workdir::temporary(&program)?;

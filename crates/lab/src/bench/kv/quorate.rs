@@ -61,9 +61,6 @@ impl Quorate {
     }
 
     /// Waits for a leader and returns its index.
-    ///
-    /// # Errors
-    /// If no node becomes leader in time.
     pub async fn leader(&self) -> Result<usize> {
         let leader = self.group.leader().await?;
         let place = self.cluster.nodes().iter().position(|n| n.name() == leader.name);
@@ -76,9 +73,6 @@ impl Quorate {
     }
 
     /// Removes the leader from the group, which makes it transfer leadership.
-    ///
-    /// # Errors
-    /// If the change is refused or not committed in time.
     pub async fn retire(&self, leader: usize) -> Result<()> {
         let name = self.cluster.nodes()[leader].name();
         self.group.change(&[], &[name]).await
@@ -121,9 +115,6 @@ impl Quorate {
     }
 
     /// Stops all nodes gracefully.
-    ///
-    /// # Errors
-    /// If a node does not exit cleanly.
     pub async fn stop(&mut self) -> Result<()> {
         self.cluster.stop().await
     }

@@ -43,9 +43,6 @@ struct Writes {
 }
 
 /// Runs the benchmark.
-///
-/// # Errors
-/// If a group does not come up, or a write fails.
 pub async fn run(bench: Bench<'_>, dir: &Path) -> Result<Report> {
     let mut args = bench.args.clone();
     args.settings.push(("service.snapshots.tx_count".to_owned(), "0".to_owned()));

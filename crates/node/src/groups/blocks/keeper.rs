@@ -43,9 +43,6 @@ impl ProducerKeyStore {
 
     /// Writes the keys from the keystore into a store that is empty. Returns whether it did; then the caller
     /// has to open the store again.
-    ///
-    /// # Errors
-    /// An error of the store.
     pub fn give_back<D: Disk>(
         &self,
         store: &mut GroupStore<D>,

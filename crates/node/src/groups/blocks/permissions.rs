@@ -59,9 +59,6 @@ impl Permissions {
     }
 
     /// Checks that the rules about writers let a member make these writes.
-    ///
-    /// # Errors
-    /// [`CommandError::NotAWriter`].
     pub fn permit_writes(
         &self,
         owner: &MemberPublicKey,

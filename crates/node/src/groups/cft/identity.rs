@@ -21,33 +21,21 @@ impl Identity {
     }
 
     /// Reads the identity, if there is one.
-    ///
-    /// # Errors
-    /// An error of the keystore.
     pub fn read(&self) -> Result<Option<CftKeys>, KeystoreError> {
         self.keystore.cft_keys(self.group)
     }
 
     /// Stores the identity durably, in place of the old one.
-    ///
-    /// # Errors
-    /// An error of the keystore.
     pub fn write(&self, keys: &CftKeys) -> Result<(), KeystoreError> {
         self.keystore.set_cft_keys(self.group, keys)
     }
 
     /// Removes the identity, because this node will be another one.
-    ///
-    /// # Errors
-    /// An error of the keystore.
     pub fn forget(&self) -> Result<(), KeystoreError> {
         self.keystore.remove_cft_keys(self.group)
     }
 
     /// Stores durably what the service has given this node.
-    ///
-    /// # Errors
-    /// An error of the keystore.
     pub fn admitted(&self, admission: Admission) -> Result<(), KeystoreError> {
         let mut keys = self.read()?.ok_or_else(|| KeystoreError::Damaged {
             path: self.keystore.service_path(self.group),
@@ -57,9 +45,6 @@ impl Identity {
     }
 
     /// Records that the log has an entry.
-    ///
-    /// # Errors
-    /// An error of the keystore.
     pub fn began(&self) -> Result<(), KeystoreError> {
         match self.read()? {
             Some(CftKeys { node_key, membership: Some(kept) }) if !kept.began => {

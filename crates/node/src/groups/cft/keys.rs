@@ -45,9 +45,6 @@ impl NodeKeys {
     }
 
     /// The node with this private key (PKCS #8).
-    ///
-    /// # Errors
-    /// If the bytes are no key.
     pub fn open(node_key: &[u8]) -> Result<Self, KeyError> {
         Ok(Self(NodeNotary::new(EcKey::from_pkcs8(node_key).map_err(wrong)?)))
     }
@@ -58,9 +55,6 @@ impl NodeKeys {
     }
 
     /// Founds a service whose first member is the node with this key.
-    ///
-    /// # Errors
-    /// If no certificate can be made.
     pub fn found(node_key: &[u8], address: &str, now_ms: u64) -> Result<Membership, KeyError> {
         let node = EcKey::from_pkcs8(node_key).map_err(wrong)?;
         let service = EcKey::generate(&mut rand::rng());

@@ -27,9 +27,6 @@ pub struct KnownNode {
 }
 
 /// Writes the nodes to the file.
-///
-/// # Errors
-/// An error of the disk.
 pub fn write(path: &Path, nodes: &[NodeInfo]) -> io::Result<()> {
     let known: Vec<KnownNode> = nodes
         .iter()

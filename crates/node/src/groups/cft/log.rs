@@ -30,9 +30,6 @@ impl LogObserver for SyncTimes {
 }
 
 /// Opens the log in a directory; see [`MemberLog::open`].
-///
-/// # Errors
-/// An error of the disk, or damage.
 pub fn open(
     disk: RealDisk,
     read_only: &[PathBuf],

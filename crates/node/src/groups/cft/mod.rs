@@ -265,9 +265,6 @@ impl CftGroup {
     }
 
     /// Gives the member a command. The answer comes when everything that it promises is durable.
-    ///
-    /// # Errors
-    /// An error of the member.
     pub async fn command(&self, command: Command) -> Result<Reply, Error> {
         let limit = patience(&command);
         let (answer, wait) = oneshot::channel();
@@ -310,9 +307,6 @@ impl CftGroup {
     }
 
     /// Runs `read` between two turns of the member, which waits meanwhile.
-    ///
-    /// # Errors
-    /// An error of the member.
     pub async fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Ledger<'_>) -> Result<T, Error> + Send + 'static,
@@ -331,9 +325,6 @@ impl CftGroup {
     }
 
     /// Starts a change of the members.
-    ///
-    /// # Errors
-    /// An error of the member.
     pub async fn start_change(
         &self,
         add: Vec<NodeId>,
@@ -347,9 +338,6 @@ impl CftGroup {
     }
 
     /// Cancels the change of the members, if it still waits for its learners.
-    ///
-    /// # Errors
-    /// An error of the member.
     pub async fn abort_change(&self) -> Result<(), Error> {
         self.write(Command::Member(MemberChange::Abort)).await?;
         if let Some(change) = &mut *self.change.lock() {

@@ -275,9 +275,6 @@ fn end_recovery(keystore: &Keystore, group: GroupId) -> Result<(), CftError> {
 
 /// The group's folders in the read-only directories. If a directory is missing, it is not mounted
 /// or its name is wrong. Without it the log might look damaged.
-///
-/// # Errors
-/// [`CftError::ReadOnly`].
 pub(super) fn read_only(group: GroupId, config: &ServiceConfig) -> Result<Vec<PathBuf>, CftError> {
     for path in &config.read_only_directories {
         if let Err(source) = std::fs::read_dir(path) {

@@ -68,9 +68,6 @@ pub struct Follower {
 
 impl Follower {
     /// Opens the chain's directory, or makes it, and starts the chain's thread. Blocks.
-    ///
-    /// # Errors
-    /// The reason why the chain's data cannot be opened.
     pub(super) fn open(
         main: Main,
         title: Title,
