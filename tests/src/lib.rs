@@ -37,6 +37,7 @@
 //! | `clients/` | third-party clients in Python (`make test-clients`) |
 
 mod command;
+mod mock;
 mod net;
 mod observe;
 
@@ -58,6 +59,7 @@ pub mod prelude {
     pub use serde_json::{Value, json};
 
     pub use crate::command::*;
+    pub use crate::mock::*;
     pub use crate::net::*;
     pub use crate::observe::*;
     pub use crate::{binary, root, run, utf8, vectors};

@@ -103,10 +103,15 @@ impl Net {
 
     /// Kills a node if it runs, starts it again, and waits until it is ready.
     pub async fn restart(&mut self, node: &str) {
-        let node = self.node_mut(node);
-        node.kill();
-        node.start().expect("the node starts again");
-        node.ready().await.expect("the node is ready again");
+        self.node_mut(node).restart().await.expect("the node is ready again");
+    }
+
+    /// Starts nodes that are down at the same time, and waits until all are ready.
+    pub async fn start_together(&mut self, nodes: &[impl AsRef<str>]) {
+        for node in nodes {
+            self.node_mut(node.as_ref()).start().expect("the node starts again");
+        }
+        self.ready().await.expect("the nodes are ready again");
     }
 
     /// The node of a data directory on other ports and without its wrapper, as after a move to another machine.

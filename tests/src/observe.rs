@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use quorate_cli::cluster::{Group, NodeProcess};
 use quorate_cli::wait::{Polled, until};
 use quorate_client::Api;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// A step that takes longer than this has failed.
 pub const LIMIT: Duration = Duration::from_secs(120);
@@ -46,6 +46,15 @@ pub async fn wait_for<T: Debug>(
         if fits(&found) { Polled::Done(found) } else { Polled::NotYet(format!("{found:?}")) }
     })
     .await
+}
+
+/// Repeats a request until it succeeds with an answer that fits.
+pub async fn wait_ok<T: Debug, E: Debug>(
+    what: &str,
+    ask: impl AsyncFn() -> Result<T, E>,
+    fits: impl Fn(&T) -> bool,
+) {
+    let _ = wait_for(what, ask, |answer| answer.as_ref().is_ok_and(&fits)).await;
 }
 
 /// The status of a group at a node.
@@ -97,4 +106,12 @@ pub async fn log_with(node: &NodeProcess, words: &[&str]) -> String {
     let read = async || std::fs::read_to_string(node.log_path()).expect("a node has a log");
     let has = |line: &str| words.iter().all(|word| line.contains(word));
     wait_for(&format!("a line with {words:?}"), read, |log| log.lines().any(has)).await
+}
+
+/// Adds a member to the deny list for one type of trxs, or removes it, through the owner's node. Returns the id of the trx.
+pub async fn deny_list(api: &Api, group: &str, action: &str, member: &str, kind: &str) -> String {
+    let rule = json!({ "action": action, "pubkey": member, "trx_type": [kind] });
+    let body = json!({ "group_id": group, "type": "upd_dny_list", "config": rule.to_string() });
+    let sent: Value = api.post("/api/v1/group/chainconfig", &body).await.expect("accepted");
+    sent["trx_id"].as_str().expect("an id").to_owned()
 }

@@ -232,10 +232,6 @@ fn configuration(port: u16, node: &str, dir: &str) -> String {
     text
 }
 
-fn free_port() -> TcpListener {
-    TcpListener::bind("127.0.0.1:0").expect("a port")
-}
-
 impl Proxy {
     /// Starts it before a node, on the port of `free`.
     async fn start(dir: &Path, node: &str, free: TcpListener) -> Self {
@@ -318,7 +314,7 @@ impl Proxy {
 #[tokio::test]
 async fn a_seed_leads_through_the_proxy_to_the_group() {
     let mut cluster = network();
-    let (dir, free) = (cluster.dir().join("proxy"), free_port());
+    let (dir, free) = (cluster.dir().join("proxy"), listener().0);
     std::fs::create_dir(&dir).expect("a directory");
     let port = free.local_addr().expect("an address").port();
     cluster.set_settings(&[("api.public_url", &format!("https://{HOST}:{port}"))]);
@@ -354,7 +350,7 @@ async fn behind_the_proxy_of_the_documents_everybody_needs_a_token() {
     let (api, dir) = (node.api(), cluster.dir().join("proxy"));
     let group = Group::create(node, "proxied").await.expect("a group");
     std::fs::create_dir(&dir).expect("a directory");
-    let proxy = Proxy::start(&dir, api.url(), free_port()).await;
+    let proxy = Proxy::start(&dir, api.url(), listener().0).await;
 
     let leave = json!({ "group_id": group.id }).to_string();
     for (method, path, body) in [

@@ -131,15 +131,9 @@ pub async fn has_all(group: &CftGroup, done: &[Acknowledged]) {
 
 /// Waits until a node that has left may be shut down.
 async fn removable(group: &CftGroup, gone: &str) {
-    wait("the old node being removable", || async {
-        let leader = group.leader().await.expect("a leader");
-        match leader.service.removable().await {
-            Ok(list) if list.nodes.iter().any(|node| node.node_id == gone) => Polled::Done(()),
-            Ok(list) => Polled::NotYet(format!("{list:?}")),
-            Err(error) => Polled::NotYet(error.to_string()),
-        }
-    })
-    .await;
+    let list = async || group.leader().await.expect("a leader").service.removable().await;
+    let what = "the old node being removable";
+    wait_ok(what, list, |list| list.nodes.iter().any(|node| node.node_id == gone)).await;
 }
 
 fn dir_of(cluster: &Net, name: &str, group: &CftGroup) -> PathBuf {

@@ -192,14 +192,8 @@ async fn a_full_disk_stops_writes_and_not_reads() {
 
     drop(file);
     std::fs::remove_file(&ballast).expect("space comes back");
-    wait("writes committed again", || async {
-        match service.put(MAP, "l", b"new".to_vec(), &options).await {
-            Ok(written) if written.status == TxStatus::Committed => Polled::Done(()),
-            Ok(written) => Polled::NotYet(format!("{written:?}")),
-            Err(error) => Polled::NotYet(error.to_string()),
-        }
-    })
-    .await;
+    let put = async || service.put(MAP, "l", b"new".to_vec(), &options).await;
+    wait_ok("writes committed again", put, |written| written.status == TxStatus::Committed).await;
     cluster.stop().await;
 }
 

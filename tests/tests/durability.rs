@@ -10,19 +10,16 @@ use rand::{RngExt as _, SeedableRng as _};
 async fn more(poster: &Poster, count: usize) {
     let wanted = poster.count() + count;
     wait("acknowledged posts", || async {
-        match poster.count() {
-            now if now >= wanted => Polled::Done(()),
-            now => Polled::NotYet(format!("{now} of {wanted}; {}", poster.posted().trouble)),
-        }
+        let now = poster.count();
+        done_if(now >= wanted, format!("{now} of {wanted}; {}", poster.posted().trouble))
     })
     .await;
 }
 
-async fn restart(cluster: &mut Net, names: &[String]) {
-    for name in names {
-        cluster.node_mut(name).start().expect("the node starts again");
-    }
-    cluster.ready().await.expect("the nodes are ready again");
+/// Posts to all nodes of a group in turn.
+fn posting(group: &Group, every_ms: u64) -> Poster {
+    let apis = group.members.iter().map(|m| m.api.clone()).collect();
+    Poster::start(apis, &group.id, Duration::from_millis(every_ms))
 }
 
 /// Every acknowledged post is in exactly one block, the same on all nodes.
@@ -45,8 +42,7 @@ fn members(cluster: &Net) -> Vec<String> {
 #[tokio::test]
 async fn one_of_four_producers_at_a_time() {
     let (mut cluster, group) = formed(4, 1).await;
-    let apis = group.members.iter().map(|m| m.api.clone()).collect();
-    let poster = Poster::start(apis, &group.id, Duration::from_millis(30));
+    let poster = posting(&group, 30);
     let mut random = StdRng::seed_from_u64(1);
     let all = members(&cluster);
     for _ in 0..6 {
@@ -54,7 +50,7 @@ async fn one_of_four_producers_at_a_time() {
         let name = all[random.random_range(0..all.len())].clone();
         cluster.kill(&name);
         more(&poster, 10).await;
-        restart(&mut cluster, &[name]).await;
+        cluster.restart(&name).await;
         group.level().await.expect("the node catches up");
     }
     check(&mut cluster, &group, poster).await;
@@ -63,15 +59,14 @@ async fn one_of_four_producers_at_a_time() {
 #[tokio::test]
 async fn all_nodes_at_once() {
     let (mut cluster, group) = formed(4, 1).await;
-    let apis = group.members.iter().map(|m| m.api.clone()).collect();
-    let poster = Poster::start(apis, &group.id, Duration::from_millis(20));
+    let poster = posting(&group, 20);
     let all = members(&cluster);
     for _ in 0..4 {
         more(&poster, 15).await;
         for name in &all {
             cluster.kill(name);
         }
-        restart(&mut cluster, &all).await;
+        cluster.start_together(&all).await;
     }
     more(&poster, 5).await;
     check(&mut cluster, &group, poster).await;
@@ -80,12 +75,10 @@ async fn all_nodes_at_once() {
 #[tokio::test]
 async fn the_only_producer_again_and_again() {
     let (mut cluster, group) = formed(1, 1).await;
-    let apis = group.members.iter().map(|m| m.api.clone()).collect();
-    let poster = Poster::start(apis, &group.id, Duration::from_millis(10));
+    let poster = posting(&group, 10);
     for _ in 0..8 {
         more(&poster, 10).await;
-        cluster.kill("p1");
-        restart(&mut cluster, &["p1".to_owned()]).await;
+        cluster.restart("p1").await;
     }
     check(&mut cluster, &group, poster).await;
 }
@@ -93,8 +86,7 @@ async fn the_only_producer_again_and_again() {
 #[tokio::test]
 async fn a_node_that_joins_late_gets_every_block() {
     let (mut cluster, mut group) = formed(4, 1).await;
-    let apis = group.members.iter().map(|m| m.api.clone()).collect();
-    let poster = Poster::start(apis, &group.id, Duration::from_millis(20));
+    let poster = posting(&group, 20);
     more(&poster, 60).await;
     cluster.add("late", Role::User).await;
     group.join(cluster.node("late")).await.expect("the late node joins");

@@ -121,13 +121,8 @@ async fn a_change_that_timed_out_names_who_did_not_answer() {
     assert_eq!(proof.json["repononsed_producer"], json!([key("p1"), key("p2")]));
     assert_eq!(proof.json["missing_producer"], json!([key("p3")]));
     let other = &group.member("p2").api;
-    wait("the same proof on the other node", || async {
-        match other.proof(&group.id, "last").await {
-            Ok(found) if found.json == proof.json => Polled::Done(()),
-            other => Polled::NotYet(format!("{other:?}")),
-        }
-    })
-    .await;
+    let last = async || other.proof(&group.id, "last").await;
+    wait_ok("the same proof on the other node", last, |found| found.json == proof.json).await;
     let history = quorate(&["consensus", "history", &group.id, "--api", api.url()]);
     let text = history.printed();
     assert!(text.lines().any(|line| line.contains("TIMEOUT") && line.contains("Z ")), "{text}");

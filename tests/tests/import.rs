@@ -1,7 +1,6 @@
 //! Moves groups from quorum. Other implementations have made the keys and posts: see `vectors/import`.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpListener;
+use std::io::Write as _;
 
 use quorate_cli::output::text;
 use quorate_tests::prelude::*;
@@ -9,13 +8,10 @@ use quorate_tests::prelude::*;
 /// Serves rows as quorum's `groupctn` does. A null stands for a post that quorum cannot read, and omits. Without
 /// `sees_query` it is behind a proxy that drops the query. Returns the URL.
 fn serve(rows: Vec<Value>, sees_query: bool) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    let (listener, port) = listener();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().map_while(Result::ok) {
-            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
-            let head: String = lines.take_while(|line| !line.is_empty()).collect();
-            let head = head.replace("%2D", "-");
+            let head = request_head(&stream).concat().replace("%2D", "-");
             let parameter = |name: &str| {
                 head.split(['?', '&', ' '])
                     .find_map(|pair| pair.strip_prefix(name))
@@ -30,7 +26,7 @@ fn serve(rows: Vec<Value>, sees_query: bool) -> String {
             stream.write_all(answer.as_bytes()).expect("the command reads");
         }
     });
-    url
+    format!("http://127.0.0.1:{port}")
 }
 
 fn import_keys(from: &Path, to: &Path, old_password: &str, new_password: &str) -> Output {

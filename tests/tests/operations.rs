@@ -2,7 +2,6 @@
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::TcpListener;
 use std::os::fd::OwnedFd;
 use std::process::ChildStderr;
 
@@ -91,8 +90,7 @@ async fn lost_lines(api: &Api) -> u64 {
 #[test]
 fn ports_of_other_processes_are_refused_at_the_start() {
     let dir = tempfile::tempdir().expect("a directory");
-    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
-    let [api, peers] = listeners.each_ref().map(|l| l.local_addr().expect("an address").port());
+    let ((_api, api), (_peers, peers)) = (listener(), listener());
     // The API's port first: without it no keystore is made and no other node called.
     let why = refused(dir.path(), api, peers);
     assert!(why.contains(&format!("127.0.0.1:{api}: ")) && why.contains("in use"), "{why}");

@@ -123,10 +123,7 @@ async fn a_chain_over_a_cft_group_goes_back_with_a_lost_leader() {
     })
     .await;
     cluster.kill(&leader);
-    others.iter().for_each(|node| cluster.node_mut(node).start().expect("it starts again"));
-    for node in &others {
-        cluster.node_mut(node).ready().await.expect("it is ready");
-    }
+    cluster.start_together(&others).await;
     written(&cluster, &id, others[0], "3", &[]).await;
     cluster.restart(&leader).await;
     // All three members are needed to agree, and they agree on what the next leader wrote.
@@ -160,8 +157,7 @@ async fn a_chain_over_a_cft_group_goes_back_with_a_lost_leader() {
     // All members crash with a block that nobody has committed yet.
     cluster.at("p2", &["para", "put", &id, "store", "stock", "apples", "5"]);
     nodes.iter().for_each(|node| cluster.kill(node));
-    nodes.iter().for_each(|node| cluster.node_mut(node).start().expect("it starts again"));
-    cluster.ready().await.expect("they are ready");
+    cluster.start_together(&nodes).await;
     written(&cluster, &id, "p3", "6", &nodes).await;
     // What two of three have committed waits for the third, and becomes final when it is back.
     cluster.kill("p1");

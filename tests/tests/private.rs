@@ -188,10 +188,7 @@ async fn members_of_a_poa_group_read_what_they_may_also_on_other_disks_and_later
     let restore = ["restore", &file, "--data-dir", dir.to_str().expect("a path in UTF-8")];
     private.cluster.with_password(&restore).succeeded();
     private.cluster.stop_node("p1").await;
-    for name in ["p1", "u1"] {
-        private.cluster.node_mut(name).start().expect("it starts again");
-    }
-    private.cluster.ready().await.expect("both are ready");
+    private.cluster.start_together(&["p1", "u1"]).await;
     let posts = private.posts.clone();
     for name in ["p1", "u1"] {
         let api = &private.group.member(name).api;

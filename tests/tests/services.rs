@@ -286,8 +286,7 @@ fn certify(place: &Path) {
 }
 
 fn free_port() -> String {
-    let free = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    free.local_addr().expect("it has an address").port().to_string()
+    listener().1.to_string()
 }
 
 /// Copies a group of three posts through an encrypted connection, and refuses servers whose

@@ -1,6 +1,5 @@
 //! Polls a condition until it holds or a deadline passes.
 
-use std::future::Future;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};

@@ -21,8 +21,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 pub use self::error::Error;
-use self::error::{if_found, require};
+use self::error::require;
 pub use self::position::Position;
+use crate::http::if_found;
 use crate::{Api, ApiError};
 
 /// A write to one key.

@@ -70,6 +70,14 @@ impl ApiError {
     }
 }
 
+/// Turns the error `not_found` into `None`. An unknown group remains an error.
+pub(crate) fn if_found<T>(answer: Result<T, ApiError>) -> Result<Option<T>, ApiError> {
+    match answer {
+        Err(ApiError::Refused { code, .. }) if code == "not_found" => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
 /// The error in a node's answer.
 pub fn refusal(path: &str, status: reqwest::StatusCode, body: &[u8]) -> ApiError {
     let nested = serde_json::from_slice(body).map(|NestedError { error }| error);

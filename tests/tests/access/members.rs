@@ -8,12 +8,9 @@ use super::*;
 
 /// The owner adds a member to the deny list for one type, or removes it. Returns when that is in a block.
 async fn deny(group: &Group, action: &str, member: &str, kind: &str) {
-    let rule = json!({ "action": action, "pubkey": member, "trx_type": [kind] });
-    let request =
-        json!({ "group_id": group.id, "type": "upd_dny_list", "config": rule.to_string() });
-    let sent: Value =
-        group.owner().api.post("/api/v1/group/chainconfig", &request).await.expect("accepted");
-    ordered(group, &sent).await;
+    let api = &group.owner().api;
+    let trx = deny_list(api, &group.id, action, member, kind).await;
+    group.packaged(api, &[trx], LIMIT).await.expect("ordered");
 }
 
 async fn ordered(group: &Group, trx: &Value) {

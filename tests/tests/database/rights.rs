@@ -21,11 +21,9 @@ impl Database {
 
     /// Adds the member of `u1` to the deny list for a type.
     async fn deny(&self, kind: &str) {
-        let rule = json!({ "action": "add", "pubkey": self.key("u1"), "trx_type": [kind] });
-        let deny = json!({ "group_id": self.group.id, "type": "upd_dny_list", "config": rule.to_string() });
         let api = &self.group.owner().api;
-        let sent: Value = api.post("/api/v1/group/chainconfig", &deny).await.expect("accepted");
-        self.end_of("u1", sent["trx_id"].as_str().expect("a trx")).await;
+        let trx = deny_list(api, &self.group.id, "add", self.key("u1"), kind).await;
+        self.end_of("u1", &trx).await;
     }
 
     /// The statuses with which a token writes a key of `m` by each path: PUT, DELETE, a batch, the

@@ -1,7 +1,5 @@
 //! Runs the commands of docs/use/database.md and of the README's first screen, on free ports.
 
-use std::net::TcpListener;
-
 use quorate_tests::prelude::*;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
@@ -17,8 +15,7 @@ struct Tutorial {
 impl Tutorial {
     async fn start() -> Self {
         let page = std::fs::read_to_string(root().join("docs/use/database.md")).expect("the page");
-        let free = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
-        let apis = free.map(|socket| socket.local_addr().expect("an address").to_string());
+        let apis = [listener(), listener()].map(|(_, port)| format!("127.0.0.1:{port}"));
         let page = page
             .replace("127.0.0.1:8002", &apis[0])
             .replace("127.0.0.1:8003", &apis[1])

@@ -55,13 +55,8 @@ impl Store {
 
     /// Waits until a path below the chain's has an answer that fits.
     async fn awaits(&self, node: &str, rest: &str, fits: impl Fn(&Value) -> bool) {
-        wait(&format!("store{rest} on {node}"), || async {
-            match self.cluster.api(node).get::<Value>(&self.path(rest)).await {
-                Ok(value) if fits(&value) => Polled::Done(()),
-                other => Polled::NotYet(format!("{other:?}")),
-            }
-        })
-        .await;
+        let get = async || self.cluster.api(node).get::<Value>(&self.path(rest)).await;
+        wait_ok(&format!("store{rest} on {node}"), get, fits).await;
     }
 
     /// Sends a write to `p1`, and returns the id of its trx.
@@ -209,15 +204,12 @@ async fn a_dropped_trx_ends_the_wait_for_its_result() {
     let mut store = Store::over("bft").await;
     let id = store.id.clone();
     store.told("p2", "follow", &[]);
-    let key = store.cluster.at("p2", &["group", "list"])["groups"][0]["user_pubkey"].clone();
+    let listed = store.cluster.at("p2", &["group", "list"]);
+    let key = listed["groups"][0]["user_pubkey"].as_str().expect("a key");
     // `p2` accepts the write before it learns that the owner has denied it.
     store.cluster.kill("p2");
-    let rule = json!({ "action": "add", "pubkey": key, "trx_type": ["PARALLEL"] });
-    let deny = json!({ "group_id": id, "type": "upd_dny_list", "config": rule.to_string() });
-    let api = store.cluster.api("p1");
-    let denied: Value = api.post("/api/v1/group/chainconfig", &deny).await.expect("accepted");
-    let denied = denied["trx_id"].as_str().expect("an id");
-    store.cluster.at("p1", &["trx", "get", &id, denied, "--wait"]);
+    let denied = deny_list(&store.cluster.api("p1"), &id, "add", key, "PARALLEL").await;
+    store.cluster.at("p1", &["trx", "get", &id, &denied, "--wait"]);
     store.cluster.kill("p1");
     store.cluster.restart("p2").await;
     store.awaits("p2", "", |chain| chain["here"].is_object()).await;

@@ -3,8 +3,8 @@
 //! Every program here gets an environment of its own, in which all endpoints are on loopback.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::io::{Read as _, Write as _};
+use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 
@@ -12,12 +12,6 @@ use quorate_tests::prelude::*;
 
 const TO: &str = "s3://ledgers/quorate";
 const KEYS: [&str; 2] = ["AWS_ACCESS_KEY_ID=node", "AWS_SECRET_ACCESS_KEY=node-secret"];
-
-fn listener() -> (TcpListener, u16) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let port = listener.local_addr().expect("it is bound").port();
-    (listener, port)
-}
 
 /// A server whose bucket has Object Lock, with an account that may not delete.
 struct Store {
@@ -299,8 +293,7 @@ fn agent() -> String {
     let (listener, port) = listener();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
-            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
-            let head: String = lines.take_while(|line| !line.is_empty()).collect();
+            let head = request_head(&stream).concat();
             let keys = r#"{"AccessKeyId": "node", "SecretAccessKey": "node-secret", "Token": "",
                            "Expiration": "2100-01-01T00:00:00Z"}"#;
             let body = match head.split(' ').nth(1).unwrap_or_default() {

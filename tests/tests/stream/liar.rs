@@ -1,7 +1,6 @@
 //! `quorate stream` behind a proxy that has no key, and changes what a real node has sent.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpListener;
+use std::io::Write as _;
 use std::sync::mpsc;
 
 use quorate_cli::output::text;
@@ -10,15 +9,13 @@ use quorate_tests::prelude::*;
 /// Runs `quorate stream` against a server that gives these views, and one of `streams` to each request for a stream.
 /// Also returns the first lines of these requests.
 fn through(views: &Value, streams: &[Vec<String>], arguments: &[&str]) -> (Output, Vec<String>) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = listener.local_addr().expect("an address");
+    let (listener, port) = listener();
     let (asked, requests) = mpsc::channel();
     let mut streams = streams.iter().map(|events| events.join("\n\n") + "\n\n");
     let output = std::thread::scope(|scope| {
         scope.spawn(move || {
             for mut connection in listener.incoming().flatten() {
-                let lines = BufReader::new(&connection).lines().map_while(Result::ok);
-                let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+                let head = request_head(&connection);
                 // A connection without a request ends the server.
                 let Some(request) = head.first() else { return };
                 let (status, body) = if request.contains("/views") {
@@ -31,9 +28,9 @@ fn through(views: &Value, streams: &[Vec<String>], arguments: &[&str]) -> (Outpu
                     write!(connection, "HTTP/1.1 {status} X\r\nconnection: close\r\n\r\n{body}");
             }
         });
-        let api = format!("http://{address}");
+        let api = format!("http://127.0.0.1:{port}");
         let output = quorate(&[&["stream", "--api", &api], arguments].concat());
-        std::net::TcpStream::connect(address).expect("the server listens");
+        std::net::TcpStream::connect(("127.0.0.1", port)).expect("the server listens");
         output
     });
     (output, requests.try_iter().collect())

@@ -164,12 +164,8 @@ impl CftGroup {
         let (add, remove) = (ids(add), ids(remove));
         let leader = self.leader().await?;
         leader.service.change(&add, &remove).await?;
-        self.changed(&add, &remove).await
-    }
-
-    async fn changed(&self, add: &[String], remove: &[String]) -> Result<()> {
         until("the change of nodes", LIMIT, || async {
-            let members = match self.members_without(remove).await {
+            let members = match self.members_without(&remove).await {
                 Ok(members) => members,
                 Err(error) => return Polled::NotYet(error.to_string()),
             };

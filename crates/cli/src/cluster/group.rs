@@ -112,9 +112,6 @@ impl Group {
     }
 
     /// The owner's node.
-    ///
-    /// # Panics
-    /// Never: a group has its owner's node from the start.
     #[must_use]
     pub fn owner(&self) -> &GroupNode {
         self.members.first().expect("a group has its owner's node")

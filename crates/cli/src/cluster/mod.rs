@@ -81,14 +81,13 @@ impl Cluster {
         &self.password
     }
 
-    /// Starts a node without waiting for it, and returns its index in [`Cluster::nodes`]. The node
-    /// connects to the network's bootstrap node, if there is one.
-    pub fn spawn(&mut self, name: &str, role: Role) -> Result<usize> {
+    /// Starts a node without waiting for it. It connects to the bootstrap node, if there is one.
+    pub fn spawn(&mut self, name: &str, role: Role) -> Result<()> {
         self.spawn_wrapped(name, role, &[])
     }
 
     /// As [`Cluster::spawn`], through a wrapper program that must `exec` the node.
-    pub fn spawn_wrapped(&mut self, name: &str, role: Role, wrapper: &[String]) -> Result<usize> {
+    pub fn spawn_wrapped(&mut self, name: &str, role: Role, wrapper: &[String]) -> Result<()> {
         let bootstrap = self.nodes.iter().find(|n| n.role() == Role::Bootstrap);
         // Without a bootstrap node, a node connects to those that were started before it.
         let known: Vec<&NodeProcess> = match bootstrap {
@@ -109,7 +108,7 @@ impl Cluster {
             settings: self.settings.clone(),
         };
         self.nodes.push(NodeProcess::spawn(spec)?);
-        Ok(self.nodes.len() - 1)
+        Ok(())
     }
 
     /// Waits until every node that was started is ready.

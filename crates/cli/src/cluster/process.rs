@@ -156,6 +156,13 @@ impl NodeProcess {
         Ok(())
     }
 
+    /// Kills the process if it runs, starts it again, and waits until it is ready.
+    pub async fn restart(&mut self) -> Result<(), ProcessError> {
+        self.kill();
+        self.start()?;
+        self.ready().await
+    }
+
     fn command(&self, log: File) -> Command {
         let spec = &self.spec;
         let mut command = match spec.wrapper.split_first() {

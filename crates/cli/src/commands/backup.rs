@@ -12,11 +12,12 @@ use quorate_node::backup::{
     BackupError, Contents, GroupRole, LEFT_OUT, Ledgers, SETTINGS, Saved, file,
     restore as restoring, save as saving,
 };
-use quorate_node::config::{NodeConfig, Overrides, Secret};
+use quorate_node::config::Secret;
 use quorate_node::data_dir::lock;
 use quorate_node::keystore::{Keystore, password_of};
 use serde_json::json;
 
+use super::keys::config_of;
 use crate::args::{BackupArgs, BackupLedgers, RestoreArgs};
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note};
@@ -178,19 +179,6 @@ async fn of_running(api: &Api, args: &BackupArgs, mut out: impl Write) -> Result
     Ok(left_out)
 }
 
-pub(super) fn config(
-    data_dir: &Path,
-    file: Option<&Path>,
-    password_file: Option<&PathBuf>,
-) -> Result<NodeConfig> {
-    let overrides = Overrides {
-        data_dir: Some(data_dir.to_owned()),
-        keystore_password_file: password_file.cloned(),
-        ..Overrides::default()
-    };
-    NodeConfig::load(file, std::env::vars(), overrides).map_err(|e| CliError::usage(e.to_string()))
-}
-
 /// Writes a backup of a stopped node. Returns the groups that it lacks.
 fn of_stopped(args: &BackupArgs, dir: &Path, out: impl Write) -> Result<Vec<String>> {
     let settings =
@@ -198,7 +186,7 @@ fn of_stopped(args: &BackupArgs, dir: &Path, out: impl Write) -> Result<Vec<Stri
     if settings.is_none() {
         print_note("the backup has no settings; `--config FILE` includes those of the node");
     }
-    let config = config(dir, settings.as_deref(), args.password_file.as_ref())?;
+    let config = config_of(dir, settings.as_deref(), args.password_file.as_deref())?;
     let keys = config.keystore_dir();
     if !keys.is_dir() {
         let message = format!("there is no keystore in {}", keys.display());
@@ -230,7 +218,7 @@ pub async fn restore(api: &Api, args: &RestoreArgs) -> Result<Report> {
     let Some(dir) = &args.data_dir else {
         return Err(CliError::usage("name the directory to make with --data-dir"));
     };
-    let config = config(dir, None, args.password_file.as_ref())?;
+    let config = config_of(dir, None, args.password_file.as_deref())?;
     // Do not prompt: no keystore exists yet, so the prompt would ask for a new password.
     let password = password_of(&config).map_err(|e| CliError::usage(e.to_string()))?;
     let contents = match (&args.file, &args.from_archive) {

@@ -6,7 +6,6 @@ use std::time::{Duration, SystemTime};
 use quorate_crypto::bls::BlsGeneration;
 use quorate_ledger::checkpoint::StateError;
 use quorate_ledger::ids::BlockId;
-use quorate_node::config::{NodeConfig, Overrides};
 use quorate_node::data_dir::{StoredGroup, lock, stored_groups};
 use quorate_node::keystore::{KeystoreError, password_of};
 use quorate_p2p::clocks::{self, Comparison};
@@ -17,6 +16,7 @@ use quorate_storage::check::{
 use quorate_storage::disk::{DiskError, RealDisk};
 use serde_json::{Value, json};
 
+use super::keys::config_of;
 use crate::args::DoctorArgs;
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note, progress, table};
@@ -38,13 +38,7 @@ const WRONG_PROOF: &str = "leave the group, clear its data, and join it again";
 /// If something is wrong and was not repaired.
 pub fn run(args: &DoctorArgs) -> Result<Report> {
     let groups = groups(&args.data_dir)?;
-    let overrides = Overrides {
-        data_dir: Some(args.data_dir.clone()),
-        keystore_password_file: args.password_file.clone(),
-        ..Overrides::default()
-    };
-    let config = NodeConfig::load(args.config.as_deref(), std::env::vars(), overrides)
-        .map_err(|e| CliError::usage(e.to_string()))?;
+    let config = config_of(&args.data_dir, args.config.as_deref(), args.password_file.as_deref())?;
     let read_only = &config.service.read_only_directories;
     // The lock fails if a node is running, and keeps a node from starting meanwhile.
     let _lock = lock(&args.data_dir).map_err(|e| {

@@ -88,7 +88,8 @@ pub async fn save(api: &Api, args: &IncidentArgs) -> Result<Report> {
 
 fn of_directory(args: &IncidentArgs, dir: &Path, out: &File, target: &Path) -> Result<()> {
     let seal_with = password(args.seal_with.as_deref())?;
-    let config = super::backup::config(dir, args.config.as_deref(), args.password_file.as_ref())?;
+    let config =
+        super::keys::config_of(dir, args.config.as_deref(), args.password_file.as_deref())?;
     let keys = config.keystore_dir();
     if !Keystore::is_made(&keys) {
         let message = format!("there is no keystore in {}", keys.display());

@@ -89,13 +89,21 @@ pub fn ask(question: &str) -> Result<String> {
 
 /// The settings of the node with this keystore.
 pub fn config(args: &KeystoreArgs) -> Result<NodeConfig> {
+    config_of(&args.data_dir, args.config.as_deref(), args.password_file.as_deref())
+}
+
+/// The settings of the node with this data directory, from the environment and its configuration `file`.
+pub fn config_of(
+    data_dir: &Path,
+    file: Option<&Path>,
+    password_file: Option<&Path>,
+) -> Result<NodeConfig> {
     let overrides = Overrides {
-        data_dir: Some(args.data_dir.clone()),
-        keystore_password_file: args.password_file.clone(),
+        data_dir: Some(data_dir.to_owned()),
+        keystore_password_file: password_file.map(Path::to_owned),
         ..Overrides::default()
     };
-    NodeConfig::load(args.config.as_deref(), std::env::vars(), overrides)
-        .map_err(|e| CliError::usage(e.to_string()))
+    NodeConfig::load(file, std::env::vars(), overrides).map_err(|e| CliError::usage(e.to_string()))
 }
 
 fn open(args: &KeystoreArgs) -> Result<(NodeConfig, Keystore)> {

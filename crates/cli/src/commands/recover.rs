@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_ledger::proofs::LedgerSummary;
-use quorate_node::config::{NodeConfig, Overrides};
+use quorate_node::config::NodeConfig;
 use quorate_node::data_dir::lock;
 use quorate_node::groups::cft::{self, CftError, Recovered, Recovery};
 use quorate_node::keystore::Keystore;
@@ -13,6 +13,7 @@ use quorate_node::node::address_of;
 use serde_json::{Value, json};
 
 use super::cft_ledger::read_ledger;
+use super::keys::config_of;
 use super::member::confirm;
 use crate::args::{Format, RecoverArgs};
 use crate::error::{CliError, Result};
@@ -36,7 +37,7 @@ pub fn run(args: &RecoverArgs, format: Format) -> Result<Report> {
     let _lock = lock(&args.data_dir).map_err(|e| {
         CliError::failed(e.to_string()).hint("stop the node first; it must not write meanwhile")
     })?;
-    let config = config(args)?;
+    let config = config_of(&args.data_dir, args.config.as_deref(), args.password_file.as_deref())?;
     let read_only = &config.service.read_only_directories;
     let dirs: Vec<PathBuf> =
         [dir.clone()].into_iter().chain(read_only.iter().map(|d| d.join(&group))).collect();
@@ -78,17 +79,6 @@ pub fn run(args: &RecoverArgs, format: Format) -> Result<Report> {
         certificate.display(),
     );
     Ok(Report::new(value, human))
-}
-
-/// The node's own configuration.
-fn config(args: &RecoverArgs) -> Result<NodeConfig> {
-    let overrides = Overrides {
-        data_dir: Some(args.data_dir.clone()),
-        keystore_password_file: args.password_file.clone(),
-        ..Overrides::default()
-    };
-    NodeConfig::load(args.config.as_deref(), std::env::vars(), overrides)
-        .map_err(|e| CliError::usage(e.to_string()))
 }
 
 /// Opens the node's keystore and performs the recovery.

@@ -10,10 +10,10 @@ use std::time::Duration;
 use quorate_client::answers::kv::TxStatus;
 use quorate_client::calls::kv::{Consistency, WriteOptions};
 use quorate_ledger::proofs::{CftReceiptFile, Trust};
-use serde_json::json;
+use serde::Serialize;
 use tokio::time::Instant;
 
-use super::{Demo, Steps};
+use super::Steps;
 use crate::args::DevArgs;
 use crate::cluster::{CftGroup, Cluster};
 use crate::commands::{cft_ledger, seed};
@@ -27,34 +27,21 @@ const WRITES: usize = 20;
 /// The map that is written.
 const MAP: &str = "public:dev";
 /// Short timeouts, so that the group replaces a killed leader quickly.
-const SETTINGS: [(&str, &str); 2] =
+pub const SETTINGS: [(&str, &str); 2] =
     [("service.election_timeout", "1000ms"), ("service.message_timeout", "100ms")];
 
 /// The results of a run.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize)]
 pub struct CftResults {
     first_commit_ms: Option<u64>,
     failover_ms: Option<u64>,
     receipts_verified: bool,
     same_ledger_on_all: bool,
     last_transaction: String,
+    #[serde(skip)]
     group: Option<CftGroup>,
+    #[serde(skip)]
     written: usize,
-}
-
-/// The demonstration of a `cft` group.
-pub(super) fn play() -> Demo<CftResults> {
-    let object = |outcome: &CftResults, steps: &Steps| {
-        json!({
-            "steps": steps.done(),
-            "first_commit_ms": outcome.first_commit_ms,
-            "failover_ms": outcome.failover_ms,
-            "receipts_verified": outcome.receipts_verified,
-            "same_ledger_on_all": outcome.same_ledger_on_all,
-            "last_transaction": outcome.last_transaction,
-        })
-    };
-    Demo { settings: &SETTINGS, outcome: CftResults::default(), next_commands, object }
 }
 
 /// Runs every step.
@@ -214,9 +201,7 @@ async fn kill(
 }
 
 async fn restart(cluster: &mut Cluster, group: &CftGroup, name: &str) -> Result<((), String)> {
-    let node = cluster.node_mut(name);
-    node.start()?;
-    node.ready().await?;
+    cluster.node_mut(name).restart().await?;
     let head = level(group).await?;
     Ok(((), format!("{name} has caught up to seqno {head}")))
 }
@@ -270,7 +255,7 @@ async fn ledgers(cluster: &Cluster, group: &CftGroup) -> Result<((), String)> {
 }
 
 /// Commands to try on the network.
-fn next_commands(outcome: &CftResults, cluster: &Cluster) -> String {
+pub fn next_commands(outcome: &CftResults, cluster: &Cluster) -> String {
     let Some(group) = &outcome.group else { return String::new() };
     let api = &cluster.node("p1").info().api;
     format!(

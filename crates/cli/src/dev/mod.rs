@@ -3,7 +3,7 @@
 //! It starts a bootstrap node, producers and a user node, creates a group, and changes its
 //! committee from one producer to all. The user node posts while one producer is killed and
 //! restarted. The command then compares the blocks of all nodes, and verifies a block and the proof
-//! of the change offline. [`scenario`] has these steps, [`service`] those of `--protocol cft`, and
+//! of the change offline. [`scenario`] has these steps, [`cft`] those of `--protocol cft`, and
 //! [`parallel`] those of `--protocol para`.
 
 mod cft;
@@ -14,7 +14,8 @@ mod steps;
 
 use std::path::Path;
 
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::json;
 
 use crate::args::{DevArgs, Format};
 use crate::cluster::{Cluster, Role};
@@ -24,47 +25,36 @@ use crate::signals;
 
 pub use steps::{StepReport, Steps};
 
-/// The settings and the output of the demonstration of one protocol.
-struct Demo<O> {
-    /// Settings of all nodes.
-    settings: &'static [(&'static str, &'static str)],
-    /// The results so far.
-    outcome: O,
-    /// Commands to try on a network that stays up.
-    next_commands: fn(&O, &Cluster) -> String,
-    /// The object of `--output json`.
-    object: fn(&O, &Steps) -> Value,
-}
-
 /// Runs the command.
 pub async fn run(args: &DevArgs, format: Format) -> Result<Option<Report>> {
-    if args.protocol == "cft" {
-        return play(args, format, cft::play(), cft::run).await;
+    match args.protocol.as_str() {
+        "cft" => play(args, format, &cft::SETTINGS, cft::run, cft::next_commands).await,
+        "para" => play(args, format, &[], parallel::run, parallel::next_commands).await,
+        _ => play(args, format, &[], scenario::run, scenario::GroupResults::next_commands).await,
     }
-    if args.protocol == "para" {
-        return play(args, format, parallel::play(), parallel::run).await;
-    }
-    play(args, format, scenario::play(), scenario::run).await
 }
 
 /// Runs all steps on a network of child processes. Without `--exit` the network then stays up.
-async fn play<O>(
+/// The fields of `O` and the steps make the object of `--output json`.
+async fn play<O: Default + Serialize>(
     args: &DevArgs,
     format: Format,
-    mut play: Demo<O>,
+    settings: &[(&str, &str)],
     run: impl AsyncFnOnce(&DevArgs, &mut Cluster, &mut Steps, &mut O) -> Result<()>,
+    next_commands: fn(&O, &Cluster) -> String,
 ) -> Result<Option<Report>> {
     let binary = crate::programs::current()?;
     let mut steps = Steps::new(format);
     let mut cluster = Cluster::new(&binary, args.keep.as_deref())?;
     cluster.set_log(&args.log);
-    cluster.set_settings(play.settings);
+    cluster.set_settings(settings);
+    let mut outcome = O::default();
     let result = tokio::select! {
-        result = run(args, &mut cluster, &mut steps, &mut play.outcome) => result,
+        result = run(args, &mut cluster, &mut steps, &mut outcome) => result,
         () = signals::stop() => Err(CliError::new(ErrorKind::Interrupted, "stopped by a signal")),
     };
     if result.is_ok() && !args.exit {
-        let next = (play.next_commands)(&play.outcome, &cluster) + &by_name(&binary);
+        let next = next_commands(&outcome, &cluster) + &by_name(&binary);
         stay(&cluster, &steps, &next).await;
     }
     if result.is_err() && !steps.done().is_empty() {
@@ -75,7 +65,8 @@ async fn play<O>(
         Err(_) => Ok(()),
     };
     drop(cluster);
-    let value = (play.object)(&play.outcome, &steps);
+    let mut value = json!(outcome);
+    value["steps"] = json!(steps.done());
     match result.and(stopped) {
         Ok(()) => {
             let seconds = steps.elapsed().as_secs_f32();

@@ -9,10 +9,11 @@ use std::time::Duration;
 use quorate_client::answers::own::{ChainChange, ChainDetails, ChainTrxResult};
 use quorate_client::answers::quorum::AcceptedTrx;
 use quorate_ledger::proofs::FinalFile;
+use serde::Serialize;
 use serde_json::json;
 
-use super::scenario::{announce, change, join};
-use super::{Demo, Steps};
+use super::Steps;
+use super::scenario::{announce, change, create, join};
 use crate::args::DevArgs;
 use crate::cluster::{Cluster, Group, Role};
 use crate::commands::{para, seed, verify};
@@ -29,25 +30,13 @@ const MEMBERS: [&str; 4] = ["p1", "p2", "p3", "p4"];
 const FAULT: [&str; 2] = ["env", "QUORATE_PARALLEL_WRONG_RESULTS=true"];
 
 /// The results of a run.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize)]
 pub struct ChainResults {
     final_height: u64,
     faulty_member_told: bool,
     proof_verified: bool,
+    #[serde(skip)]
     group: Option<Group>,
-}
-
-/// The demonstration of a parallel chain.
-pub(super) fn play() -> Demo<ChainResults> {
-    let object = |outcome: &ChainResults, steps: &Steps| {
-        json!({
-            "steps": steps.done(),
-            "final_height": outcome.final_height,
-            "faulty_member_told": outcome.faulty_member_told,
-            "proof_verified": outcome.proof_verified,
-        })
-    };
-    Demo { settings: &[], outcome: ChainResults::default(), next_commands, object }
 }
 
 /// Runs every step.
@@ -58,7 +47,7 @@ pub async fn run(
     outcome: &mut ChainResults,
 ) -> Result<()> {
     steps.start(cluster, start).await?;
-    let mut group = steps.run("create-group", create(cluster)).await?;
+    let mut group = steps.run("create-group", create("poa", cluster)).await?;
     steps.run("join", join(cluster, &mut group)).await?;
     outcome.group = Some(group.clone());
     let names = MEMBERS.map(str::to_owned);
@@ -85,12 +74,6 @@ async fn start(cluster: &mut Cluster) -> Result<((), String)> {
     cluster.spawn_wrapped(MEMBERS[3], Role::Producer, &FAULT.map(str::to_owned))?;
     cluster.ready().await?;
     Ok(((), format!("{} processes; {} is faulty", cluster.nodes().len(), MEMBERS[3])))
-}
-
-async fn create(cluster: &Cluster) -> Result<(Group, String)> {
-    let group = Group::create(cluster.node("p1"), "quorate dev").await?;
-    let what = format!("group {}", group.id);
-    Ok((group, what))
 }
 
 /// Waits until `find` finds something in the chain as a node shows it.
@@ -171,9 +154,7 @@ async fn kill(cluster: &mut Cluster, group: &Group) -> Result<((), String)> {
 }
 
 async fn restart(cluster: &mut Cluster, group: &Group) -> Result<(u64, String)> {
-    let node = cluster.node_mut("p3");
-    node.start()?;
-    node.ready().await?;
+    cluster.node_mut("p3").restart().await?;
     let height = watch("p1 follows the chain", group, "p1", |shown| shown.chain.here).await?.height;
     settled(group, height, &MEMBERS[..3]).await?;
     Ok((height, format!("p3 is back, height {height} is final")))
@@ -187,7 +168,7 @@ async fn prove(group: &Group, height: u64) -> Result<((), String)> {
 }
 
 /// Commands to try on the network.
-fn next_commands(outcome: &ChainResults, cluster: &Cluster) -> String {
+pub fn next_commands(outcome: &ChainResults, cluster: &Cluster) -> String {
     let Some(group) = &outcome.group else { return String::new() };
     let (id, api) = (&group.id, &cluster.node("p1").info().api);
     let faulty = &cluster.node(MEMBERS[3]).info().api;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use quorate_client::calls::quorum::ConsensusChange;
 use quorate_ledger::proofs::ChangeFile;
-use serde_json::json;
+use serde::Serialize;
 
-use super::{Demo, Steps};
+use super::Steps;
 use crate::args::DevArgs;
 use crate::cluster::{Cluster, Group, Poster, hash_of, note, same_blocks};
 use crate::commands::{block, seed, verify};
@@ -23,7 +23,7 @@ const POSTS: usize = 20;
 const POSTS_WHILE_DOWN: usize = 10;
 
 /// The results of a run.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize)]
 pub struct GroupResults {
     /// From the start of the program to the first certified block, in milliseconds.
     pub first_commit_ms: Option<u64>,
@@ -33,12 +33,13 @@ pub struct GroupResults {
     pub same_hash_on_all: bool,
     /// Whether the proof of the change was verified offline.
     pub proof_verified: bool,
+    #[serde(skip)]
     group: Option<Group>,
 }
 
 impl GroupResults {
     /// Commands to try on the network.
-    fn next_commands(&self, cluster: &Cluster) -> String {
+    pub fn next_commands(&self, cluster: &Cluster) -> String {
         let Some(group) = &self.group else { return String::new() };
         let (id, user) = (&group.id, &cluster.node("u1").info().api);
         let owner = &cluster.node("p1").info().api;
@@ -61,21 +62,6 @@ impl GroupResults {
     }
 }
 
-/// The demonstration of a `poa` or `bft` group.
-pub(super) fn play() -> Demo<GroupResults> {
-    let object = |outcome: &GroupResults, steps: &Steps| {
-        json!({
-            "steps": steps.done(),
-            "first_commit_ms": outcome.first_commit_ms,
-            "blocks": outcome.blocks,
-            "same_hash_on_all": outcome.same_hash_on_all,
-            "proof_verified": outcome.proof_verified,
-        })
-    };
-    let outcome = GroupResults::default();
-    Demo { settings: &[], outcome, next_commands: GroupResults::next_commands, object }
-}
-
 /// Runs every step.
 pub async fn run(
     args: &DevArgs,
@@ -85,7 +71,7 @@ pub async fn run(
 ) -> Result<()> {
     let producers = usize::from(args.nodes);
     steps.start(cluster, async |cluster| start(cluster, producers).await).await?;
-    let mut group = steps.run("create-group", create(args, cluster)).await?;
+    let mut group = steps.run("create-group", create(&args.protocol, cluster)).await?;
     steps.run("first-commit", first_commit(&group)).await?;
     outcome.first_commit_ms = u64::try_from(steps.elapsed().as_millis()).ok();
     steps.run("join", join(cluster, &mut group)).await?;
@@ -118,8 +104,8 @@ async fn start(cluster: &mut Cluster, producers: usize) -> Result<((), String)> 
     Ok(((), format!("{} processes", cluster.nodes().len())))
 }
 
-async fn create(args: &DevArgs, cluster: &Cluster) -> Result<(Group, String)> {
-    let group = Group::create_of(&args.protocol, cluster.node("p1"), "quorate dev").await?;
+pub(super) async fn create(protocol: &str, cluster: &Cluster) -> Result<(Group, String)> {
+    let group = Group::create_of(protocol, cluster.node("p1"), "quorate dev").await?;
     let what = format!("group {}", group.id);
     Ok((group, what))
 }
@@ -218,9 +204,7 @@ async fn kill(
 }
 
 async fn restart(cluster: &mut Cluster, group: &Group, name: &str) -> Result<((), String)> {
-    let node = cluster.node_mut(name);
-    node.start()?;
-    node.ready().await?;
+    cluster.node_mut(name).restart().await?;
     let head = group.level().await?;
     Ok(((), format!("{name} has caught up to block {head}")))
 }

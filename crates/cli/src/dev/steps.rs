@@ -1,6 +1,5 @@
 //! Runs, times and prints the steps of a demonstration, and records them for the report.
 
-use std::future::Future;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;

@@ -9,6 +9,7 @@ use crate::answers::quorum::{
     GroupInfo, Groups, JoinedGroup, LeftGroup, PrunedGroup, SeedUrl, ShownBlock, ShownTrx,
     StartedChange,
 };
+use crate::http::if_found;
 use crate::{Api, ApiError};
 
 /// The parameters of an `updconsensus` request.
@@ -139,7 +140,7 @@ impl Api {
 
     /// An ordered trx; `None` if there is no such trx (yet).
     pub async fn trx(&self, group: &str, trx: &str) -> Result<Option<ShownTrx>, ApiError> {
-        known(self.get(&format!("/api/v1/trx/{group}/{trx}")).await)
+        if_found(self.get(&format!("/api/v1/trx/{group}/{trx}")).await)
     }
 
     /// A block; `None` if there is no such block (yet).
@@ -148,7 +149,7 @@ impl Api {
         group: &str,
         block: u64,
     ) -> Result<Option<Received<ShownBlock>>, ApiError> {
-        known(self.get(&format!("/api/v1/block/{group}/{block}")).await)
+        if_found(self.get(&format!("/api/v1/block/{group}/{block}")).await)
     }
 
     /// Announces this node's member.
@@ -220,14 +221,5 @@ impl Api {
     pub async fn proofs(&self, group: &str) -> Result<Vec<ChangeProof>, ApiError> {
         let path = format!("/api/v1/group/{group}/consensus/proof/history");
         Ok(self.get::<ChangeProofs>(&path).await?.proofs)
-    }
-}
-
-/// Turns the error `not_found` into `None`. An unknown group remains an error.
-fn known<T>(result: Result<T, ApiError>) -> Result<Option<T>, ApiError> {
-    match result {
-        Ok(value) => Ok(Some(value)),
-        Err(ApiError::Refused { code, .. }) if code == "not_found" => Ok(None),
-        Err(error) => Err(error),
     }
 }

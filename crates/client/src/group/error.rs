@@ -47,14 +47,6 @@ impl Error {
     }
 }
 
-/// Turns the answer that the node lacks a block, an entry or a receipt into `None`.
-pub(super) fn if_found<T>(answer: Result<T, ApiError>) -> Result<Option<T>, ApiError> {
-    match answer {
-        Err(ApiError::Refused { code, .. }) if code == "not_found" => Ok(None),
-        answer => answer.map(Some),
-    }
-}
-
 pub(super) const fn require(holds: bool, or: &'static str) -> Result<(), Error> {
     if holds { Ok(()) } else { Err(Error::False(or)) }
 }

@@ -172,8 +172,7 @@ async fn long(binary: &Path, args: &LedgerArgs) -> Result<LongLedger> {
 
     let started = Instant::now();
     let process = cluster.node_mut("p1");
-    process.start()?;
-    process.ready().await?;
+    process.restart().await?;
     let api = process.api();
     while head(&api, &group.id).await < blocks {
         sleep(LOOK).await;
@@ -255,9 +254,9 @@ async fn large(binary: &Path, args: &LedgerArgs) -> Result<LargeState> {
     let usual = longest_pause(&owner, &group.id, from - (to - from)..from).await?;
     let pause = longest_pause(&owner, &group.id, from..to).await?;
     bar.set_message("a node joins");
-    let place = cluster.spawn("u1", Role::User)?;
+    cluster.spawn("u1", Role::User)?;
     cluster.ready().await?;
-    let new = cluster.nodes()[place].api();
+    let new = cluster.node("u1").api();
     let (began, target) = (Instant::now(), head(&owner, &group.id).await);
     new.join_group(&group.seed, true).await?;
     while head(&new, &group.id).await < target {

@@ -145,7 +145,6 @@ async fn restart(cluster: &mut Cluster) -> Result<u64> {
     let process = cluster.node_mut("p1");
     process.kill();
     let from = Instant::now();
-    process.start()?;
-    process.ready().await?;
+    process.restart().await?;
     Ok(u64::try_from(from.elapsed().as_nanos()).unwrap_or(u64::MAX))
 }

@@ -253,16 +253,19 @@ mod tests {
     use super::*;
     use crate::limits::Limits;
 
-    fn connections(limit: usize) -> Arc<Connections> {
+    /// An acceptor for so many connections, and its address.
+    async fn door(limit: usize) -> (Acceptor, std::net::SocketAddr) {
         let limits = Limits { connections: limit, ..Limits::default() };
-        Arc::new(Connections::new(limits, quorate_p2p::budget::ByteBudget::default()))
+        let all = Connections::new(limits, quorate_p2p::budget::ByteBudget::default());
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let door = Acceptor::new(listener, Arc::new(all));
+        let address = door.local_addr().expect("an address");
+        (door, address)
     }
 
     /// A peer that sends so much before it reads, and what it reads then.
     async fn told(sent: usize) -> io::Result<Vec<u8>> {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let mut door = Acceptor::new(listener, connections(4));
-        let address = door.local_addr().expect("an address");
+        let (mut door, address) = door(4).await;
         let peer = tokio::task::spawn_blocking(move || {
             let mut stream = std::net::TcpStream::connect(address)?;
             stream.write_all(&vec![7; sent])?;
@@ -289,10 +292,8 @@ mod tests {
 
     #[tokio::test]
     async fn connections_that_are_left_are_bounded() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let mut door = Acceptor::new(listener, connections(4));
+        let (mut door, address) = door(4).await;
         door.leaving = Arc::new(Semaphore::new(2));
-        let address = door.local_addr().expect("an address");
         let mut peers = Vec::new();
         for _ in 0..3 {
             peers.push(TcpStream::connect(address).await.expect("a connection"));
@@ -306,10 +307,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_closed_connection_wakes_its_reader_and_is_cut_off() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let all = connections(1);
-        let mut door = Acceptor::new(listener, Arc::clone(&all));
-        let address = door.local_addr().expect("an address");
+        let (mut door, address) = door(1).await;
         let mut first = TcpStream::connect(address).await.expect("a connection");
         let (mut connection, _) = door.accept().await;
         let reader = tokio::spawn(async move { connection.read(&mut [0; 1]).await });

@@ -39,8 +39,7 @@ pub async fn kill(cluster: &mut Cluster, group: &Group, args: &LoadArgs) -> Resu
         node.kill();
         sleep(DOWN).await;
         let started = Instant::now();
-        node.start()?;
-        node.ready().await?;
+        node.restart().await?;
         let ready = Instant::now();
         let head = other.consensus(&group.id).await?.curr_block_id;
         let level = async {

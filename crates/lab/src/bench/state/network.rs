@@ -186,8 +186,7 @@ impl Network {
         self.idle().await?;
         self.last().stop().await?;
         let began = Instant::now();
-        self.last().start()?;
-        self.last().ready().await?;
+        self.last().restart().await?;
         self.group.members[usize::from(self.args.nodes) - 1].api = self.last().api();
         self.idle().await?;
         Ok(began.elapsed().as_secs_f64() * 1e3)

@@ -14,6 +14,13 @@ impl<I, C, Q> Inbox<I, C, Q> {
         self.call(queues);
         result.map_err(|(_, busy)| busy)
     }
+
+    /// Returns when the group's thread waits for work.
+    fn await_sleep(&self) {
+        while self.queues.lock().sleeps.is_none() {
+            std::thread::yield_now();
+        }
+    }
 }
 
 const LIMITS: QueueLimits = QueueLimits {
@@ -251,9 +258,7 @@ fn the_thread_is_reminded() {
     let inbox: Inbox<u8, (), ()> = Inbox::new(LIMITS);
     std::thread::scope(|scope| {
         let thread = scope.spawn(|| inbox.take(IDLE).map(|work| work.inputs));
-        while inbox.queues.lock().sleeps.is_none() {
-            std::thread::yield_now();
-        }
+        inbox.await_sleep();
         inbox.remind(Duration::from_secs(3_600));
         inbox.remind(Duration::ZERO);
         inbox.remind(Duration::from_secs(3_600));
@@ -298,9 +303,7 @@ fn the_thread_waits_for_the_end_of_a_turn_and_keeps_its_time() {
         let inbox: Inbox<u8, (), ()> = Inbox::new(LIMITS);
         std::thread::scope(|scope| {
             let thread = scope.spawn(|| inbox.take(IDLE));
-            while inbox.queues.lock().sleeps.is_none() {
-                std::thread::yield_now();
-            }
+            inbox.await_sleep();
             let turn = inbox.packet_at_once(Class::Protocol, 1, 1).expect("nobody turns");
             if closes {
                 inbox.close();
@@ -320,9 +323,7 @@ fn the_thread_ends_when_a_turn_of_another_did_not() {
     let inbox: Inbox<u8, (), ()> = Inbox::new(LIMITS);
     std::thread::scope(|scope| {
         let thread = scope.spawn(|| inbox.take(IDLE).map(|_| ()));
-        while inbox.queues.lock().sleeps.is_none() {
-            std::thread::yield_now();
-        }
+        inbox.await_sleep();
         drop(inbox.packet_at_once(Class::Protocol, 1, 1));
         if let Err(panic) = thread.join() {
             std::panic::resume_unwind(panic);

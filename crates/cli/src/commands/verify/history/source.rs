@@ -12,7 +12,6 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::proofs::{LedgerSummary, Trust};
 use quorate_node::archive::BlockReader;
 use quorate_node::archive::place::ArchiveStore;
-use quorate_node::config::{NodeConfig, Overrides};
 use quorate_node::data_dir::{StoredGroup, stored_groups};
 use quorate_node::keystore::Keystore;
 use quorate_replica::blocks::HistoryCheck;
@@ -148,13 +147,7 @@ fn stored_group(id: &str, dir: &Path, password: Option<&Path>) -> Result<GroupDe
     if has_key || descriptor.consensus.is_service() {
         return Ok(descriptor);
     }
-    let overrides = Overrides {
-        data_dir: Some(dir.to_owned()),
-        keystore_password_file: password.map(Path::to_owned),
-        ..Overrides::default()
-    };
-    let config = NodeConfig::load(None, std::env::vars(), overrides)
-        .map_err(|e| CliError::usage(e.to_string()))?;
+    let config = keys::config_of(dir, None, password)?;
     let keystore = keys::existing(&config).map_err(|error| {
         error.hint("the seed in the data directory is encrypted: give the group's seed URL instead of its id, or --password-file")
     })?;
