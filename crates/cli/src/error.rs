@@ -22,7 +22,6 @@ pub enum ErrorKind {
 
 impl ErrorKind {
     /// The exit code.
-    #[must_use]
     pub const fn exit_code(self) -> u8 {
         match self {
             Self::Failed => 1,
@@ -100,7 +99,6 @@ impl CliError {
     }
 
     /// The JSON object of the error.
-    #[must_use]
     pub fn to_json(&self) -> Value {
         let mut object = self.partial.clone();
         let mut error = json!({ "code": self.kind.name(), "message": self.message });

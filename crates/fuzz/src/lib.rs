@@ -45,7 +45,6 @@ impl Target {
 
     /// The inputs from which fuzzing starts. Call this before [`Self::run`]: it also builds the
     /// fixtures of the target, which must not count against the limit of the heap.
-    #[must_use]
     pub fn seeds(&self) -> Vec<Vec<u8>> {
         let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
         let _ = HEAP.set_limit(usize::MAX);

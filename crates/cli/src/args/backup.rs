@@ -40,7 +40,6 @@ pub struct BackupArgs {
 
 impl BackupArgs {
     /// Whether the backup goes to standard output.
-    #[must_use]
     pub fn is_piped(&self) -> bool {
         self.file.as_os_str() == "-"
     }

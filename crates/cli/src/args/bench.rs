@@ -119,7 +119,6 @@ fn setting(text: &str) -> Result<(String, String), String> {
 
 impl KvArgs {
     /// Number of failovers that a round measures.
-    #[must_use]
     pub fn events(&self) -> usize {
         usize::from(self.kill_leader) + usize::from(self.retire_leader)
     }
@@ -136,7 +135,6 @@ pub enum KvSystem {
 
 impl KvSystem {
     /// Its name.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Quorate => "quorate",
@@ -158,7 +156,6 @@ pub enum KvWire {
 
 impl KvWire {
     /// Its name.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Http1 => "HTTP/1.1",

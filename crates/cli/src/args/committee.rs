@@ -76,7 +76,6 @@ pub enum AdmissionPolicy {
 
 impl AdmissionPolicy {
     /// Its name in the API.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Votes => "votes",

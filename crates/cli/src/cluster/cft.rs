@@ -93,7 +93,6 @@ impl CftGroup {
     ///
     /// # Panics
     /// If it is not in the service.
-    #[must_use]
     pub fn node(&self, name: &str) -> &CftMember {
         self.nodes.iter().find(|n| n.name == name).expect("the node joined")
     }

@@ -112,7 +112,6 @@ impl Group {
     }
 
     /// The owner's node.
-    #[must_use]
     pub fn owner(&self) -> &GroupNode {
         self.members.first().expect("a group has its owner's node")
     }
@@ -121,7 +120,6 @@ impl Group {
     ///
     /// # Panics
     /// If it is not in the group.
-    #[must_use]
     pub fn member(&self, name: &str) -> &GroupNode {
         self.members.iter().find(|m| m.name == name).expect("the node is in the group")
     }
@@ -150,7 +148,6 @@ impl Group {
     }
 
     /// The change that makes these nodes the producers, with epochs of 500 ms.
-    #[must_use]
     pub fn committee(&self, names: &[impl AsRef<str>]) -> ConsensusChange {
         ConsensusChange {
             producers: names.iter().map(|name| self.member(name.as_ref()).key.clone()).collect(),

@@ -70,13 +70,11 @@ impl Cluster {
     }
 
     /// The directory with the nodes' data and logs.
-    #[must_use]
     pub fn dir(&self) -> &Path {
         self.workdir.path()
     }
 
     /// Password of the nodes' keystores.
-    #[must_use]
     pub fn password(&self) -> &str {
         &self.password
     }
@@ -147,7 +145,6 @@ impl Cluster {
     }
 
     /// All nodes.
-    #[must_use]
     pub fn nodes(&self) -> &[NodeProcess] {
         &self.nodes
     }
@@ -161,7 +158,6 @@ impl Cluster {
     ///
     /// # Panics
     /// If there is none.
-    #[must_use]
     pub fn node(&self, name: &str) -> &NodeProcess {
         self.nodes.iter().find(|n| n.name() == name).expect("the node was started")
     }

@@ -63,13 +63,11 @@ impl Poster {
     }
 
     /// How many were acknowledged so far.
-    #[must_use]
     pub fn count(&self) -> usize {
         self.state.borrow().trxs.len()
     }
 
     /// The outcomes of the posts so far.
-    #[must_use]
     pub fn posted(&self) -> PostResults {
         self.state.borrow().clone()
     }

@@ -43,7 +43,6 @@ pub enum Role {
 
 impl Role {
     /// Its name.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Bootstrap => "bootstrap",
@@ -280,25 +279,21 @@ impl NodeProcess {
     }
 
     /// Its name.
-    #[must_use]
     pub fn name(&self) -> &str {
         &self.spec.name
     }
 
     /// The node's role.
-    #[must_use]
     pub const fn role(&self) -> Role {
         self.spec.role
     }
 
     /// Its data directory.
-    #[must_use]
     pub fn dir(&self) -> &Path {
         &self.spec.dir
     }
 
     /// Its process id, while it runs.
-    #[must_use]
     pub fn pid(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
     }
@@ -307,13 +302,11 @@ impl NodeProcess {
     ///
     /// # Panics
     /// If the node has never been ready.
-    #[must_use]
     pub fn info(&self) -> &Ready {
         self.ready.as_ref().expect("the node was waited for")
     }
 
     /// Whether it was ready once, so that it has addresses.
-    #[must_use]
     pub const fn has_been_ready(&self) -> bool {
         self.ready.is_some()
     }
@@ -322,19 +315,16 @@ impl NodeProcess {
     ///
     /// # Panics
     /// If it never was ready.
-    #[must_use]
     pub fn api(&self) -> Api {
         Api::new(&self.info().api, None)
     }
 
     /// File of its log.
-    #[must_use]
     pub fn log_path(&self) -> PathBuf {
         self.spec.dir.with_extension("log")
     }
 
     /// The end of its log.
-    #[must_use]
     pub fn log_tail(&self) -> String {
         tail(&self.log_path()).unwrap_or_default()
     }

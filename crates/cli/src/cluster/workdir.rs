@@ -59,7 +59,6 @@ impl Workdir {
     }
 
     /// The directory's path.
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }

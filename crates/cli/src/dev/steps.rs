@@ -37,7 +37,6 @@ impl Steps {
     }
 
     /// Time since the start.
-    #[must_use]
     pub fn elapsed(&self) -> Duration {
         self.started.elapsed()
     }
@@ -97,7 +96,6 @@ impl Steps {
     }
 
     /// The steps that ended.
-    #[must_use]
     pub fn done(&self) -> &[StepReport] {
         &self.done
     }

@@ -31,7 +31,6 @@ impl SentBytes {
     }
 
     /// What each sent since `before`, in Mbit/s: in all, and on streams.
-    #[must_use]
     pub fn mbit_since(&self, before: &Self, seconds: f64) -> (Vec<f64>, Vec<f64>) {
         let rate = |now: &[u64], before: &[u64]| {
             let sent = now.iter().zip(before).map(|(now, before)| now.saturating_sub(*before));
