@@ -187,6 +187,7 @@ pub struct Event {
     /// JSON, as text.
     pub data: String,
     /// The offset to go on from.
+    #[schema(nullable = false)]
     pub id: Option<String>,
 }
 

@@ -154,7 +154,7 @@ macro_rules! hunts {
             hunted.extend(ELSEWHERE);
             hunted.sort_unstable();
             hunted.dedup();
-            assert_eq!(hunted, [Mutant::ALL.as_slice(), &Mutant::STATE, &Mutant::BFT].concat());
+            assert_eq!(hunted, [Mutant::ALL.as_slice(), &Mutant::BFT, &Mutant::STATE].concat());
         }
     };
 }

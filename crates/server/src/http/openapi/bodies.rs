@@ -31,18 +31,6 @@ fn bytes() -> Schema {
     of(Type::String).format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary))).into()
 }
 
-/// One server-sent event. It is no JSON, so no type stands for it.
-fn event(shared: &mut Shared) -> Schema {
-    let text = |about| of(Type::String).description(Some(about));
-    let event = of(Type::Object)
-        .description(Some("One server-sent event."))
-        .property("event", of(Type::String))
-        .property("data", text("JSON, as text."))
-        .property("id", text("The offset to go on from."));
-    shared.push(("Event".to_owned(), event.required("event").required("data").into()));
-    schema::<Event>(shared)
-}
-
 /// The schema of a parameter.
 pub fn parameter(field: &Field, shared: &mut Shared) -> Schema {
     // An empty text counts as missing.
@@ -88,7 +76,7 @@ pub fn answer(endpoint: &Endpoint, shared: &mut Shared) -> Vec<Content> {
             Body::Json(describe) => json.push(describe(shared)),
             Body::Bytes => contents.push((BYTES, bytes())),
             Body::PlainText => contents.push(("text/plain", of(Type::String).into())),
-            Body::Events => contents.push(("text/event-stream", event(shared))),
+            Body::Events => contents.push(("text/event-stream", schema::<Event>(shared))),
             Body::Cose => contents.push(("application/cose", bytes())),
             Body::Empty => {}
         }
