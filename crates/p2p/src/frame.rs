@@ -63,7 +63,7 @@ pub struct Frame {
 
 impl Frame {
     /// Length of the encoded frame, in bytes.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         4 + FIXED + self.payload.len()
     }
 
