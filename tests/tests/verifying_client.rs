@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_cli::cluster::{self};
+use quorate_cli::cluster;
 use quorate_client::group::{Error, Group, Position, Write};
 use quorate_tests::prelude::*;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -186,4 +186,28 @@ fn no_lie_of_a_proxy_is_believed() {
             world.cluster.stop().await;
         });
     }
+}
+
+#[tokio::test]
+async fn a_client_follows_a_recovery_and_only_the_service_that_it_trusts() {
+    let mut world = World::new("cft").await;
+    let mut group = world.client(0, None);
+    group.put(MAP, "1001", "open").await.expect("a write");
+    world.cluster.stop_node("p1").await;
+    let dir = world.cluster.data_dir("p1");
+    world.cluster.run(&["recover", "--data-dir", &dir, "--group", &world.groups[0].0, "--yes"]);
+    world.cluster.restart("p1").await;
+    wait("a write after the recovery", || async {
+        look(world.client(0, None).put(MAP, "1001", "paid").await.map(Some))
+    })
+    .await;
+    assert_eq!(group.get(MAP, "1001").await.expect("a handover").value, Some(b"paid".into()));
+    for (index, is_ours) in [(0, true), (1, false)] {
+        let path = format!("/api/v1/group/{}/node/network", world.groups[index].0);
+        let network: Value = world.proxy.get(&path).await.expect("an answer");
+        let mut client = world.client(0, None);
+        client.trust_service(network["service_certificate"].as_str().expect("PEM").to_owned());
+        assert_eq!(client.get(MAP, "1001").await.is_ok(), is_ours);
+    }
+    world.cluster.stop().await;
 }
