@@ -68,7 +68,13 @@ fn parameters(endpoint: &Endpoint, shared: &mut Shared) -> Vec<Parameter> {
     let mut all: Vec<Parameter> =
         endpoint.parameters().map(|name| parameter(name, ParameterIn::Path, true, &text)).collect();
     for field in endpoint.query {
-        all.push(parameter(field.name, ParameterIn::Query, field.required, field));
+        let mut parameter = parameter(field.name, ParameterIn::Query, field.required, field);
+        if !field.required && matches!(field.kind, Kind::Integer) {
+            // An empty number counts as absent. utoipa has no field for this key of OpenAPI.
+            let keys = parameter.extensions.get_or_insert_default();
+            keys.insert("allowEmptyValue".to_owned(), true.into());
+        }
+        all.push(parameter);
     }
     for (term, name) in [(Term::Idempotency, "Idempotency-Key"), (Term::Condition, "If-None-Match")]
     {

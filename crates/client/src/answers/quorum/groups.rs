@@ -59,7 +59,7 @@ pub struct GroupInfo {
     /// The key of this node's member.
     pub user_pubkey: String,
     pub user_eth_addr: String,
-    /// The protocol with which the group began.
+    // The protocol with which the group began. With a doc comment, utoipa would demand an object here.
     #[schema(inline, value_type = schemas::ConsensusType)]
     pub consensus_type: String,
     #[schema(inline, value_type = schemas::EncryptionType)]
