@@ -23,7 +23,7 @@ fn parse(description: &str) -> Option<(String, &str)> {
     Some((words.fold(version, |version, word| version + "." + word), hash))
 }
 
-/// The version, such as `0.1.0+20261225.101500.1a2b3c4`; `0.1.0` if the commit is unknown.
+/// The version, such as `0.4.0+20261225.101500.1a2b3c4`; `0.4.0` if the commit is unknown.
 #[must_use]
 pub fn version() -> &'static str {
     RELEASE.get().map_or(env!("CARGO_PKG_VERSION"), |(version, _)| version.as_str())
