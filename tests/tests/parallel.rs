@@ -108,7 +108,7 @@ async fn a_chain_over_a_cft_group_goes_back_with_a_lost_leader() {
     written(&cluster, &id, "p2", "1", &nodes).await;
     let leader = service.leader().await.expect("one leads").name.clone();
     let others: Vec<&str> = nodes.into_iter().filter(|name| *name != leader).collect();
-    // Nobody but the leader has what it writes now.
+    // Only the leader has what it writes now.
     others.iter().for_each(|node| cluster.kill(node));
     let api = cluster.api(&leader);
     let path = format!("/api/v1/group/{id}/parallel/store/write");
@@ -154,7 +154,7 @@ async fn a_chain_over_a_cft_group_goes_back_with_a_lost_leader() {
     assert!(!verify().status.success());
     let tip = cluster.at("p1", &["para", "status", &id, "store"]);
     assert_eq!(tip["here"]["height"], 3, "the lost block is gone: {tip}");
-    // All members crash with a block that nobody has committed yet.
+    // All members crash with a block that no member has committed yet.
     cluster.at("p2", &["para", "put", &id, "store", "stock", "apples", "5"]);
     nodes.iter().for_each(|node| cluster.kill(node));
     cluster.start_together(&nodes).await;

@@ -55,7 +55,7 @@ mutants! {
         VoteForgotten,
         /// Recovery believes a torn frame.
         TornTailTrusted,
-        /// Nobody looks whether a trx is in the ledger already.
+        /// A member does not check whether a trx is in the ledger already.
         DuplicateTrx,
         /// An own trx is dropped when its timer is due, as a gossiped one is.
         OwnEvicted,
@@ -130,7 +130,7 @@ mutants! {
         RaftVoteFreedByFollowing,
         /// Raft: a follower commits as far as its leader, beyond what the message verified.
         RaftCommitBeyondMessage,
-        /// Raft: a leader that hears nobody leads on.
+        /// Raft: a leader that hears no follower stays leader.
         RaftNoCheckQuorum,
         /// Raft: votes compare last entries, not last signatures.
         RaftVoteByLastEntry,
