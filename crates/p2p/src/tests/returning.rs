@@ -196,7 +196,8 @@ async fn who_comes_back_while_its_old_connection_is_still_held_hears_gossip_agai
     // Before that, a second connection may be one of several made at once.
     tokio::time::sleep(SETTLED).await;
     cable.cut.send_replace(true);
-    until("the second node notices at once", || !b.peers().contains_key(&a.peer_id())).await;
+    // The node may be without a connection for less than a millisecond, which polling would miss.
+    super::connected(&mut at_b).await;
     hears(&a, &mut at_b, 3).await;
     hears(&b, &mut at_a, 4).await;
     assert_eq!(b.group_peers(group()), [a.peer_id()]);
