@@ -122,20 +122,22 @@ async fn the_warnings_end_when_a_dead_member_is_taken_out() {
         format!("group status {} --check", service.id),
         format!("member list --group {}", service.id),
     ];
-    for line in &lines {
-        let is_named = |human: &String| {
-            human.split_once("cannot be reached").is_some_and(|(_, rest)| rest.contains(address))
-        };
-        wait_for(line, async || shown(&first, line), is_named).await;
-    }
+    // `--check` fails for a moment while a group chooses a leader, or a producer has yet to report its new view.
+    let all_show = async |fits: &dyn Fn(&str) -> bool| {
+        for line in &lines {
+            let run = async || quorate(&words(&format!("{line} --api {}", first.url())));
+            wait_for(line, run, |ran| ran.status.success() && fits(&ran.printed())).await;
+        }
+    };
+    let warning = "cannot be reached";
+    all_show(&|human| human.split_once(warning).is_some_and(|(_, rest)| rest.contains(address)))
+        .await;
     cluster.at("p1", &["consensus", "change", &group.id, &format!("--remove{four}"), "--wait"]);
     warns_of(&cluster, 1).await;
     let gone = &service.node("p4").node_id;
     cluster.at("p1", &["member", "remove", gone, "--group", &service.id, "--yes"]);
     warns_of(&cluster, 0).await;
-    for line in &lines {
-        assert!(!shown(&first, line).contains("cannot be reached"), "{line}");
-    }
+    all_show(&|human| !human.contains(warning)).await;
     // The address book still has the dead node.
     cluster.stop_node("p1").await;
     cluster.restart("p1").await;
