@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use quorate_consensus::limits::MAX_RAFT_MEMBERS;
 use quorate_consensus::raft::{RaftMessage, Seqno};
+use quorate_ledger::cft::request::encode_write;
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, Value};
 
@@ -71,17 +72,8 @@ fn write_op(writer: &mut Writer, op: &Op) {
             writer.option(to.as_ref(), |writer, to| writer.bytes(to));
             writer.u32(*limit);
         }
-        Op::Put { map, key, value } => {
-            writer.u8(2);
-            writer.bytes(map.as_bytes());
-            writer.bytes(key);
-            writer.bytes(value);
-        }
-        Op::Delete { map, key } => {
-            writer.u8(3);
-            writer.bytes(map.as_bytes());
-            writer.bytes(key);
-        }
+        Op::Put { map, key, value } => encode_write(writer, (map, key), None, Some(value)),
+        Op::Delete { map, key } => encode_write(writer, (map, key), None, None),
         Op::Parallel(trx) => {
             writer.u8(5);
             // Every operation begins with a map and a key, so this one has empty ones.
@@ -90,11 +82,7 @@ fn write_op(writer: &mut Writer, op: &Op) {
             write_value(writer, trx);
         }
         Op::CompareAndSet { map, key, expected, value } => {
-            writer.u8(4);
-            writer.bytes(map.as_bytes());
-            writer.bytes(key);
-            writer.option(expected.as_ref(), write_value);
-            writer.option(value.as_ref(), write_value);
+            encode_write(writer, (map, key), Some(expected.as_deref()), value.as_deref());
         }
     }
 }

@@ -1,0 +1,29 @@
+//! The bytes of a write in a request. Nodes forward requests in this form, and the row of an idempotency key
+//! ends with their SHA-256, which a client compares with that of its own request.
+
+use crate::codec::Writer;
+
+/// Encodes one write. Without `value` it removes the key. `expected` is the condition, if there is one: the value that
+/// the key must have, or that it must have none.
+pub fn encode_write(
+    writer: &mut Writer,
+    (map, key): (&str, &[u8]),
+    expected: Option<Option<&[u8]>>,
+    value: Option<&[u8]>,
+) {
+    writer.u8(match (expected, value) {
+        (None, Some(_)) => 2,
+        (None, None) => 3,
+        (Some(_), _) => 4,
+    });
+    writer.bytes(map.as_bytes());
+    writer.bytes(key);
+    match expected {
+        None => value.iter().for_each(|value| writer.bytes(value)),
+        Some(expected) => {
+            for part in [expected, value] {
+                writer.option(part.as_ref(), |writer, bytes| writer.bytes(bytes));
+            }
+        }
+    }
+}
