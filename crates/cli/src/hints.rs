@@ -1,6 +1,6 @@
 //! Turns the errors of the libraries into those of commands, with hints that name commands and flags.
 
-use quorate_client::answers::error::Cause;
+use quorate_client::answers::error::{Cause, see};
 use quorate_client::stream::FollowError;
 use quorate_client::{ApiError, tls};
 use serde_json::json;
@@ -64,13 +64,7 @@ impl From<ApiError> for CliError {
                     .with(json!({ "status": status, "reason": code }));
                 match cause.map_or_else(|| hint_for_code(status, &code), hint_for_cause) {
                     Some(hint) => error.hint(hint),
-                    // The node's usual hints name documents of the API, which do not help users of commands.
-                    None if hint.is_empty()
-                        || hint.contains("/openapi.json")
-                        || hint.contains("api.md") =>
-                    {
-                        error
-                    }
+                    None if ["", see::FIELDS, see::INSTEAD, see::CODE].contains(&&*hint) => error,
                     None => error.hint(hint),
                 }
             }
@@ -114,6 +108,7 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
         Cause::NotAWriter => {
             "`quorate kv writers list` shows the rules, and `quorate kv writers set` changes them"
         }
+        Cause::NoSuchKey => "`quorate kv list MAP` lists the keys of a map",
         Cause::UnknownToken => "`quorate token list` shows the tokens",
         // The node's own hints serve users of commands, too.
         Cause::SuspendedToken | Cause::Pruned | Cause::ConditionTooLarge => return None,

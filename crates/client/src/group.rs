@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 pub use self::error::Error;
 use self::error::require;
 pub use self::position::Position;
+use crate::answers::kv::{ProvedValue, Written};
 use crate::http::if_found;
 use crate::{Api, ApiError};
 
@@ -181,7 +182,7 @@ impl Group {
         format!("/api/v1/group/{}/{rest}", self.descriptor.id)
     }
 
-    async fn ask(&self, rest: &str) -> Result<Value, ApiError> {
+    async fn ask<T: DeserializeOwned>(&self, rest: &str) -> Result<T, ApiError> {
         self.api.get(&self.path(rest)).await
     }
 
@@ -194,18 +195,19 @@ impl Group {
         let [map, key] = [map.as_bytes(), key].map(|name| percent_encode(name, NON_ALPHANUMERIC));
         let path = self.path(&format!("app/kv?map={map}&key={key}&prove=true"));
         let answer = self.api.call(Method::GET, &path, Vec::new(), headers).await?;
-        let answer: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-        T::deserialize(&answer["proof"]).map_err(|_| Error::False("the answer has no proof"))
+        serde_json::from_slice(&answer.body)
+            .and_then(|answer: ProvedValue| T::deserialize(answer.proof))
+            .map_err(|_| Error::False("the answer has no proof"))
     }
 
     /// Sends writes, and returns the node's answer after their commit or its timeout.
-    async fn send(&mut self, writes: &[Write], key: &str) -> Result<Value, Error> {
+    async fn send(&mut self, writes: &[Write], key: &str) -> Result<Option<Written>, Error> {
         self.match_seen().await?;
         let ops = Vec::from_iter(writes.iter().map(Write::to_json));
         let body = json!({ "ops": ops, "encoding": "base64" }).to_string().into();
         let path = self.path("app/batch?wait=committed");
         let answer = self.api.call(Method::POST, &path, body, &[("idempotency-key", key)]).await?;
-        Ok(serde_json::from_slice(&answer.body).unwrap_or_default())
+        Ok(serde_json::from_slice(&answer.body).ok())
     }
 
     /// Compares a verified position with the newest one so far, and keeps the newer. `previous` is

@@ -5,7 +5,7 @@ mod history;
 use std::time::Duration;
 
 use quorate_client::answers::error::Cause;
-use quorate_client::answers::own::Committee;
+use quorate_client::answers::own::{Committee, Standstill};
 use quorate_client::answers::quorum::ChangeProof;
 use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
 use quorate_client::{Api, ApiError, KvApi};
@@ -20,7 +20,7 @@ use super::standing;
 use super::trx::write_json;
 use crate::args::{ChangeArgs, ConsensusCommand};
 use crate::error::{CliError, Result};
-use crate::output::{Report, inline, or_blank, plain, print_note, spinner, table, text};
+use crate::output::{Report, inline, or_blank, plain, print_note, spinner, table};
 use crate::wait::{Polled, TimedOut, until};
 
 /// How long the command retries a change whose producer "is not announced". The announcement's
@@ -249,9 +249,9 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
     let result = match ended {
         Ok(result) => result,
         Err(late) => {
-            let status =
-                api.status(&args.group).await.map(|status| status.json).unwrap_or_default();
-            return Err(unfinished(late, &args.group, &status, started));
+            let status = api.status(&args.group).await.ok();
+            let waiting = status.as_ref().and_then(|status| status.waiting_for.as_ref());
+            return Err(unfinished(late, &args.group, waiting, started));
         }
     };
     started["result"] = Value::String(result.clone());
@@ -299,11 +299,15 @@ fn advice(result: &str, proof: &ChangeProof, tick: u64) -> String {
 }
 
 /// The error for a change that has not ended in time, with the members that the group waits for.
-fn unfinished(late: TimedOut, group: &str, status: &Value, mut started: Value) -> CliError {
-    let waiting = &status["waiting_for"];
-    let missing = waiting["members"].as_array().into_iter().flatten();
-    let missing: Vec<String> = missing.map(|member| plain(text(member, "key"))).collect();
-    started["waiting_for"] = waiting.clone();
+fn unfinished(
+    late: TimedOut,
+    group: &str,
+    waiting: Option<&Standstill>,
+    mut started: Value,
+) -> CliError {
+    let missing = waiting.iter().flat_map(|waiting| &waiting.members);
+    let missing: Vec<String> = missing.map(|member| plain(&member.key)).collect();
+    started["waiting_for"] = json!(waiting);
     let error = if missing.is_empty() {
         CliError::from(late).hint(format!(
             "the change goes on without this command; `quorate consensus history {group}` shows how it ended"
@@ -337,12 +341,13 @@ mod tests {
         let after = |waiting: Value| {
             let (what, last) = ("the end".to_owned(), "; last answer: 5 proofs".to_owned());
             let late = TimedOut { what, limit: Duration::from_secs(40), last };
-            let status = json!({ "waiting_for": waiting });
-            unfinished(late, "G", &status, json!({ "trx_id": "T" })).to_json()
+            let waiting: Option<_> = serde_json::from_value(waiting).expect("a standstill");
+            unfinished(late, "G", waiting.as_ref(), json!({ "trx_id": "T" })).to_json()
         };
-        let waiting = json!({ "what": "epoch", "members": [{ "key": "A" }, { "key": "B" }] });
-        let error = after(waiting.clone());
-        assert_eq!((&error["trx_id"], &error["waiting_for"]), (&json!("T"), &waiting), "{error}");
+        let members = ["A", "B"].map(|key| json!({ "key": key, "since": "", "seconds": 9 }));
+        let error = after(json!({ "what": "epoch", "since": "", "seconds": 9, "there": 1,
+            "needed": 3, "members": members }));
+        assert!(error["trx_id"] == "T" && error["waiting_for"]["what"] == "epoch", "{error}");
         let text = |part: &str| error["error"][part].as_str().expect("a text").to_owned();
         assert!(text("message").ends_with("40 s: the group waits for A, B"), "{error}");
         assert!(text("hint").contains("goes on by itself"), "{error}");

@@ -32,6 +32,16 @@ pub struct ErrorBody {
     pub details: Option<Value>,
 }
 
+/// The hints that only refer to the description of the API. They do not help the user of a command.
+pub mod see {
+    /// For a request with a wrong field.
+    pub const FIELDS: &str = "GET /openapi.json describes the fields of this path, and docs/reference/api.md their values";
+    /// For what the node does not support.
+    pub const INSTEAD: &str = "docs/reference/api.md says what there is instead";
+    /// For a code without a hint of its own.
+    pub const CODE: &str = "docs/reference/api.md explains this code";
+}
+
 /// A later release may name a cause that this one does not know, and a proxy has codes of its own.
 fn or_default<'de, D: Deserializer<'de>, T: DeserializeOwned + Default>(
     from: D,
@@ -68,6 +78,8 @@ pub enum Cause {
     UnknownToken,
     /// A restore has suspended the token.
     SuspendedToken,
+    /// The map has no such key.
+    NoSuchKey,
     /// The body is over 1 MiB, or that of a batch for a `cft` group over 3 MiB.
     BodyTooLarge,
     /// Only the service itself writes this map.

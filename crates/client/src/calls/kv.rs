@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
+use crate::answers::error::Cause;
 use crate::answers::kv::{Entries, Listed, MapInfo, Maps, ProvedValue, TransactionStatus, Written};
 use crate::http::RawResponse;
 use crate::{Api, ApiError};
@@ -230,8 +231,8 @@ impl KvApi {
         let path = place(map, key) + &level(consistency.into());
         match self.call(Method::GET, &path, Vec::new(), &[]).await {
             Ok(answer) => Ok(Some(answer)),
-            // A missing group or path has the same code.
-            Err(ApiError::Refused { status: 404, message, .. }) if message == NO_KEY => Ok(None),
+            Err(ApiError::Refused { cause: Some(Cause::NoSuchKey), .. }) => Ok(None),
+            Err(ApiError::Refused { message, .. }) if message == NO_KEY_WITHOUT_CAUSE => Ok(None),
             Err(error) => Err(error),
         }
     }
@@ -319,8 +320,8 @@ pub struct KeyRange<'a> {
     pub to: Option<&'a str>,
 }
 
-/// A node's message for a missing key.
-const NO_KEY: &str = "the map has no such key";
+/// Nodes before release 0.4.0 tell a missing key from a missing group only by this message.
+const NO_KEY_WITHOUT_CAUSE: &str = "the map has no such key";
 
 /// The path of a key, ready for further parameters.
 fn place(map: &str, key: &str) -> String {

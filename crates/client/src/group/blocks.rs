@@ -1,12 +1,10 @@
 //! Verified answers of `poa` and `bft` groups.
 
-use quorate_ledger::block::{Block, BlockHeader};
-use quorate_ledger::certificate::Certificate;
+use quorate_ledger::block::BlockHeader;
 use quorate_ledger::format::Format;
 use quorate_ledger::ids::TrxId;
-use quorate_ledger::proofs::{Content, Encoded, ProofError, Trust, ValueFile, VerifiedViews};
+use quorate_ledger::proofs::{Content, ProofError, Trust, ValueFile, VerifiedViews};
 use quorate_ledger::proto::{MapWriteOp, Trx, TrxType};
-use quorate_ledger::receipt::Receipt;
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::sealed;
 use quorate_ledger::trx::{decrypt_payload, read_map_writes};
@@ -18,6 +16,7 @@ use super::{
     if_found, require,
 };
 use crate::ApiError;
+use crate::answers::ledger::{CertifiedBlock, EncodedReceipt, Views};
 
 /// What the client has verified of such a group.
 #[derive(Debug, Default)]
@@ -34,8 +33,7 @@ impl Group {
         enough: impl Fn(&VerifiedViews) -> bool,
     ) -> Result<&(ViewChain, VerifiedViews), Error> {
         if self.blocks.chain.as_ref().is_none_or(|(_, known)| !enough(known)) {
-            let chain = Encoded::<ViewChain>::from(self.ask("views").await?["encoded"].clone());
-            let chain = chain.decode("encoded")?;
+            let chain = self.ask::<Views>("views").await?.encoded.decode("encoded")?;
             let found = Trust::group(self.descriptor.clone()).views(&chain)?;
             let known = self.blocks.chain.as_ref();
             require(
@@ -67,12 +65,12 @@ impl Group {
 
     /// The node's block with this id, if it has one.
     pub(super) async fn block_at(&mut self, id: u64) -> Result<Option<Position>, Error> {
-        let Some(answer) = if_found(self.ask(&format!("certified/{id}")).await)? else {
+        let Some(answer) = if_found(self.ask::<CertifiedBlock>(&format!("certified/{id}")).await)?
+        else {
             return Ok(None);
         };
-        let block = Encoded::<Block>::from(answer["block"].clone()).decode("block")?;
-        let certificate = Encoded::<Certificate>::from(answer["certificate"].clone());
-        let certificate = certificate.decode("certificate")?;
+        let block = answer.block.decode("block")?;
+        let certificate = answer.certificate.decode("certificate")?;
         let found = self.certified((&block.header, block.trxs.last()), |views| {
             let verified = block.verify_among(&certificate, &views.all);
             verified.map(drop).map_err(|error| ProofError::Block(block.header.id, error))
@@ -131,11 +129,11 @@ impl Group {
             _ => {}
         }
         let id = TrxId::of_key(&self.descriptor.cipher_key, key.as_bytes()).to_string();
-        let answer = match self.ask(&format!("receipt/{id}")).await {
+        let answer = match self.ask::<EncodedReceipt>(&format!("receipt/{id}")).await {
             Err(error) if error.is_pruned() => return Err(error.into()),
             answer => if_found(answer)?.ok_or(Error::NotFinal)?,
         };
-        let receipt = Encoded::<Receipt>::from(answer["encoded"].clone()).decode("encoded")?;
+        let receipt = answer.encoded.decode("encoded")?;
         let verify = |views: &VerifiedViews| Ok(receipt.verify_among(&views.all)?);
         let position = self.certified((&receipt.header, None), verify).await?;
         self.note(position, Some(receipt.header.previous)).await?;

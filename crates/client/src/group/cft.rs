@@ -14,6 +14,7 @@ use quorate_ledger::ccf::notary::hands_over;
 use quorate_ledger::ccf::receipt::ProofStep;
 use quorate_ledger::ccf::tree::parent;
 use quorate_ledger::ccf::{Receipt, Transaction, TxId};
+use quorate_ledger::cft::request::encode_write;
 use quorate_ledger::cft::root::Lineage;
 use quorate_ledger::codec::Writer;
 use quorate_ledger::proofs::{ProofError, ProvedEntry, Trust, WriteFile};
@@ -26,6 +27,8 @@ use super::{
     if_found, require,
 };
 use crate::ApiError;
+use crate::answers::cft::CftNetwork;
+use crate::answers::kv::{Entries, History, TxStatus};
 use crate::limits::{MAX_RECALLED, MAX_RECOVERIES, MAX_REMEMBERED_KEYS, MAX_SIGNATURES_IN_A_ROW};
 use crate::stream::{EventKind, Events};
 
@@ -97,8 +100,8 @@ impl Group {
 
     /// Follows the signatures from the seed, or from the trusted certificate, to the present one.
     async fn learn_certificate(&mut self) -> Result<(), Error> {
-        let network = self.ask("node/network").await?;
-        let present = network["service_certificate"].as_str().unwrap_or_default();
+        let network: CftNetwork = self.ask("node/network").await?;
+        let present = network.service_certificate.as_str();
         if self.cft.certificate.as_deref().map(str::trim) == Some(present.trim()) {
             return Ok(());
         }
@@ -127,19 +130,17 @@ impl Group {
 
     /// What the node says about the service's certificates in order, and about their handovers.
     async fn recoveries(&self) -> Result<(Vec<String>, Vec<Vec<u8>>), ApiError> {
-        fn values<'a>(page: &'a Value, list: &str) -> impl Iterator<Item = &'a str> + use<'a> {
-            let rows = page[list].as_array().into_iter().flatten().take(2 * MAX_RECOVERIES);
-            rows.filter_map(|row| row["value"].as_str())
-        }
         // A recovery writes the row twice: with the new certificate, and when the service opens.
         let (key, limit) = ("%00".repeat(8), 2 * MAX_RECOVERIES);
         let path = format!("app/history?map={SERVICE_INFO}&key={key}&order=oldest&limit={limit}");
-        let history = self.ask(&path).await?;
-        let handovers = self.ask(&format!("app/kv/{SERVICE_HANDOVERS}")).await?;
+        let history: History = self.ask(&path).await?;
+        let handovers: Entries = self.ask(&format!("app/kv/{SERVICE_HANDOVERS}")).await?;
         let service = |row: &str| read_row::<ServiceInfo>(SERVICE_INFO, row.as_bytes()).ok();
+        let services = history.changes.iter().filter_map(|change| change.write.value.as_deref());
+        let handovers = handovers.entries.iter().filter_map(|entry| entry.value.as_deref());
         Ok((
-            values(&history, "changes").filter_map(service).map(|service| service.cert).collect(),
-            values(&handovers, "entries").filter_map(|row| STANDARD.decode(row).ok()).collect(),
+            services.take(limit).filter_map(service).map(|service| service.cert).collect(),
+            handovers.take(limit).filter_map(|row| STANDARD.decode(row).ok()).collect(),
         ))
     }
 
@@ -269,8 +270,9 @@ impl Group {
             self.learn_certificate().await?;
         }
         let answer = self.send(writes, key).await?;
-        let id = answer["transaction_id"].as_str().and_then(|id| id.parse::<TxId>().ok());
-        let id = id.filter(|_| answer["status"] == "Committed").ok_or(Error::NotFinal)?;
+        let answer = answer.filter(|answer| answer.status == TxStatus::Committed);
+        let id = answer.and_then(|answer| answer.transaction_id.parse::<TxId>().ok());
+        let id = id.ok_or(Error::NotFinal)?;
         let mut events = self.frames(id.seqno, true).await?;
         let frame = self.next_frame(&mut events).await?.ok_or(Error::NotFinal)?;
         let (transaction, position) = self.accept(&frame).await?;
@@ -285,21 +287,7 @@ impl Group {
 fn request_digest(writes: &[Write]) -> Digest {
     let mut writer = Writer::new();
     writer.list(writes, |writer, Write { map, key, value, expected }| {
-        writer.u8(match (expected, value) {
-            (None, Some(_)) => 2,
-            (None, None) => 3,
-            (Some(_), _) => 4,
-        });
-        writer.bytes(map.as_bytes());
-        writer.bytes(key);
-        for part in expected.iter().chain([value]) {
-            if expected.is_some() {
-                writer.u8(part.is_some().into());
-            }
-            if let Some(bytes) = part {
-                writer.bytes(bytes);
-            }
-        }
+        encode_write(writer, (map, key), expected.as_ref().map(Option::as_deref), value.as_deref());
     });
     sha256(&writer.finish())
 }

@@ -214,13 +214,14 @@ impl BlockVerifier {
 
 /// Fetches the views, and checks them from the seed on.
 async fn views_of(api: &Api, seed: &Seed) -> Result<VerifiedViews> {
-    let views = api.own(&seed.group.id.to_string(), "views").await?;
-    let chain = decode("encoded", views["encoded"].as_str())?;
-    Trust::group(seed.group.clone()).views(&chain).map_err(|error| match error {
-        ProofError::OtherGroup(..) => {
-            FollowError::Failed("the node has another group than the seed".to_owned())
+    let chain = api.views(&seed.group.id.to_string()).await?.encoded.decode("encoded");
+    chain.and_then(|chain| Trust::group(seed.group.clone()).views(&chain)).map_err(|error| {
+        match error {
+            ProofError::OtherGroup(..) => {
+                FollowError::Failed("the node has another group than the seed".to_owned())
+            }
+            other => FollowError::Failed(other.to_string()),
         }
-        other => FollowError::Failed(other.to_string()),
     })
 }
 

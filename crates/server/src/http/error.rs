@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use quorate_client::answers::error::{Cause, ErrorBody};
+use quorate_client::answers::error::{Cause, ErrorBody, see};
 use quorate_ledger::ids::TrxId;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::api::CommandError;
@@ -45,20 +45,18 @@ pub struct ApiError {
 /// What to do about an error of this code, if the place that reports it does not know more.
 fn usual_hint(code: &str) -> &'static str {
     match code {
-        "invalid_request" => {
-            "GET /openapi.json describes the fields of this path, and docs/reference/api.md their values"
-        }
+        "invalid_request" => see::FIELDS,
         "not_found" => "check the id; what is new can be read when it is in a block",
         "forbidden" => "ask the owner of the group, or whoever runs this node",
         "already_joined" => {
             "the group can be used at once; to join it anew, leave and clear it first"
         }
-        "not_supported" => "docs/reference/api.md says what there is instead",
+        "not_supported" => see::INSTEAD,
         "too_many_groups" => "leave and clear a group that is not needed",
         "busy" => "nothing was accepted; send again later",
         "timeout" => "the request may have been accepted; look whether it was before you repeat it",
         "stopping" => "send again when the node has been started again",
-        _ => "docs/reference/api.md explains this code",
+        _ => see::CODE,
     }
 }
 

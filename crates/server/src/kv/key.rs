@@ -15,6 +15,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use percent_encoding::percent_decode_str;
+use quorate_client::answers::error::Cause;
 use quorate_client::answers::kv::ProvedValue;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::state;
@@ -192,7 +193,8 @@ async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
     let answer = store.call(call).await?;
     let at = answer.at;
     let Some(value) = answer.value()? else {
-        let refusal = Refusal::not_found("the map has no such key").seen(at);
+        let refusal =
+            Refusal::not_found("the map has no such key").cause(Cause::NoSuchKey).seen(at);
         return Err(refusal.hint("GET /app/kv/{map} lists the keys of a map"));
     };
     let mut response = Response::new(Body::from(Bytes::from_owner(value)));
