@@ -71,7 +71,7 @@ impl Writer {
 }
 
 fn services(group: &CftGroup) -> Arc<[KvApi]> {
-    group.nodes.iter().map(|n| n.service.clone()).collect()
+    group.nodes.iter().map(|n| n.kv.clone()).collect()
 }
 
 /// Writes a key that must be absent, under a name of its own: were it done twice, the second time
@@ -106,7 +106,7 @@ pub async fn has_all(group: &CftGroup, done: &[Acknowledged]) {
         loop {
             let consistency = Consistency::Linearizable;
             let range = KeyRange { from: from.as_deref(), ..KeyRange::default() };
-            let listed = node.service.list(MAP, range, 1000, consistency).await;
+            let listed = node.kv.list(MAP, range, 1000, consistency).await;
             let listed = listed.expect("keys are listed");
             found.extend(
                 listed.entries.into_iter().map(|(key, value)| (key, value.expect("readable"))),
@@ -123,7 +123,7 @@ pub async fn has_all(group: &CftGroup, done: &[Acknowledged]) {
         assert_eq!(found.len(), expected.len(), "keys on {}", node.name);
         assert_eq!(found, expected, "keys on {}", node.name);
         for write in [done.first(), done.last()].into_iter().flatten() {
-            let status = node.service.tx(&write.transaction).await.expect("a status").status;
+            let status = node.kv.tx(&write.transaction).await.expect("a status").status;
             assert_eq!(status, TxStatus::Committed, "{} on {}", write.transaction, node.name);
         }
     }
@@ -131,7 +131,7 @@ pub async fn has_all(group: &CftGroup, done: &[Acknowledged]) {
 
 /// Waits until a node that has left may be shut down.
 async fn removable(group: &CftGroup, gone: &str) {
-    let list = async || group.leader().await.expect("a leader").service.removable().await;
+    let list = async || group.leader().await.expect("a leader").kv.removable().await;
     let what = "the old node being removable";
     wait_ok(what, list, |list| list.nodes.iter().any(|node| node.node_id == gone)).await;
 }
@@ -261,7 +261,7 @@ async fn a_lost_quorum_is_recovered_from_one_directory() {
     writer.writes_more(20).await;
     let done = writer.finish().await;
     let last = done.last().expect("writes").transaction.clone();
-    let service = group.node("p1").service.clone();
+    let service = group.node("p1").kv.clone();
     let receipt = wait("a receipt", || async { look(service.receipt(&last).await) }).await;
     group.level(&["p1", "p2", "p3"]).await.expect("all have it");
     for name in ["p1", "p2", "p3"] {
@@ -306,7 +306,7 @@ async fn a_lost_quorum_is_recovered_from_one_directory() {
     group.trusted(1).await.expect("it is alone");
     group.leader().await.expect("it leads");
     has_all(&group, &done).await;
-    let service = group.node("p2").service.clone();
+    let service = group.node("p2").kv.clone();
     let options = WriteOptions::default();
     let written = service.put(MAP, "after", b"x".to_vec(), &options).await.expect("a write");
     assert_eq!(written.status, TxStatus::Committed);

@@ -27,7 +27,7 @@ async fn the_service_knows_where_a_node_is_after_it_moved() {
     let api = node.info().api.clone();
     assert_ne!(port_of(&before), port_of(&api));
     wait("the new address in the ledger", || async {
-        let members = match leader.service.members().await {
+        let members = match leader.kv.members().await {
             Ok(members) => members,
             Err(error) => return Polled::NotYet(error.to_string()),
         };
@@ -36,7 +36,7 @@ async fn the_service_knows_where_a_node_is_after_it_moved() {
         done_if(api == format!("http://{address}"), address)
     })
     .await;
-    let written = leader.service.put(MAP, "k", b"v".to_vec(), &WriteOptions::default()).await;
+    let written = leader.kv.put(MAP, "k", b"v".to_vec(), &WriteOptions::default()).await;
     assert_eq!(written.expect("a write").status, TxStatus::Committed);
 }
 
@@ -57,7 +57,7 @@ async fn a_recovered_service_has_the_address_of_its_node() {
     let before: Value = serde_json::from_str(&known.expect("a file")).expect("JSON");
     assert_eq!(api, format!("http://{}", before[0]["address"].as_str().expect("an address")));
     cluster.restart(&name).await;
-    let service = &group.nodes[0].service;
+    let service = &group.nodes[0].kv;
     let own =
         wait("its row in the ledger", || async { look(service.own_node().await.map(Some)) }).await;
     let shown = &own.rpc_interfaces["primary_rpc_interface"]["published_address"];
@@ -84,7 +84,7 @@ async fn clients_keep_their_service_when_a_second_one_comes() {
     }
     assert_eq!(kv(&["get", MAP, "k"]), "after");
     assert_eq!(kv(&["get", MAP, "k", "--group", &first.id]), "after");
-    let other = &second.nodes[0].service;
+    let other = &second.nodes[0].kv;
     let found = other.read(MAP, "k", Consistency::Committed).await.expect("an answer");
     assert!(found.is_none(), "the second service has got nothing");
     cluster.stop().await;
@@ -104,7 +104,7 @@ async fn a_service_whose_logs_cannot_be_written_survives_its_leader() {
     cluster.kill(&leader);
     group.forget(&leader);
     let next = group.leader().await.expect("another one leads");
-    let written = next.service.put(MAP, "k", b"v".to_vec(), &WriteOptions::default()).await;
+    let written = next.kv.put(MAP, "k", b"v".to_vec(), &WriteOptions::default()).await;
     assert_eq!(written.expect("a write").status, TxStatus::Committed);
 }
 
@@ -114,7 +114,7 @@ async fn a_refused_join_is_over_when_it_is_refused() {
     let mut cluster = peers_with(2, &[("service.ledger.chunk_size", "10KB")]).await;
     let first = cluster.node("p1");
     let mut group = CftGroup::create(first, "refusing").await.expect("a service");
-    let service = group.nodes[0].service.clone();
+    let service = group.nodes[0].kv.clone();
     for n in 0..4 {
         let value = vec![b'v'; 6_000];
         let key = n.to_string();
@@ -158,7 +158,7 @@ async fn a_full_disk_stops_writes_and_not_reads() {
     let wrapper = small_disk(&cluster, "p1");
     cluster.add_wrapped("p1", Role::Producer, &wrapper).await;
     let group = CftGroup::create(cluster.node("p1"), "full disk").await.expect("a service");
-    let service = group.nodes[0].service.clone();
+    let service = group.nodes[0].kv.clone();
     let options = WriteOptions::default();
     service.put(MAP, "k", b"old".to_vec(), &options).await.expect("a write");
 

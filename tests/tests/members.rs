@@ -32,7 +32,7 @@ fn member(cluster: &Net, group: &CftGroup, arguments: &[&str]) -> (bool, Value) 
 async fn write(group: &CftGroup, key: &str) {
     let leader = group.leader().await.expect("a leader");
     let options = WriteOptions::default();
-    let written = leader.service.put(MAP, key, b"v".to_vec(), &options).await.expect("a write");
+    let written = leader.kv.put(MAP, key, b"v".to_vec(), &options).await.expect("a write");
     assert_eq!(written.status, TxStatus::Committed);
 }
 
@@ -81,7 +81,7 @@ async fn a_joiner_that_died_keeps_nobody_out() {
     assert!(!ok && hint.contains(&dead[..12]), "{unknown}");
     // The list shows how long the dead node has been silent, and the change does not wait for it.
     wait("the dead node shown as silent", || async {
-        let members = group.node("p1").service.members().await.expect("members");
+        let members = group.node("p1").kv.members().await.expect("members");
         let node = members.nodes.iter().find(|node| node.node_id == dead).expect("it asked");
         match node.silent_seconds() {
             Some(_) => Polled::Done(()),
@@ -150,7 +150,7 @@ async fn a_data_directory_that_is_older_than_its_archive_writes_no_second_histor
     id.clone_into(&mut group.nodes[0].node_id);
     cluster.restart("p1").await;
     write(&group, "after").await;
-    let service = &group.node("p1").service;
+    let service = &group.node("p1").kv;
     for key in ["early", "late-0", "late-3"] {
         let found = service.read(MAP, key, Consistency::Linearizable).await.expect("a read");
         assert!(found.is_some(), "{key} is lost");

@@ -11,7 +11,7 @@ use super::GroupFlag;
 pub struct ChangeFlags {
     /// Which group.
     #[command(flatten)]
-    pub service: GroupFlag,
+    pub target: GroupFlag,
     /// Do not ask for confirmation.
     #[arg(long)]
     pub yes: bool,
@@ -30,7 +30,7 @@ pub enum MemberCommand {
     List {
         /// Which group.
         #[command(flatten)]
-        service: GroupFlag,
+        target: GroupFlag,
     },
     /// Show the consequences of a change without making it.
     Plan {
@@ -42,7 +42,7 @@ pub enum MemberCommand {
         remove: Vec<String>,
         /// Which group.
         #[command(flatten)]
-        service: GroupFlag,
+        target: GroupFlag,
     },
     /// Add nodes that have joined with the seed; by default all pending nodes.
     Add {
@@ -75,13 +75,13 @@ pub enum MemberCommand {
     Abort {
         /// Which group.
         #[command(flatten)]
-        service: GroupFlag,
+        target: GroupFlag,
     },
     /// Make the leader transfer leadership to another node.
     Nominate {
         /// Which group.
         #[command(flatten)]
-        service: GroupFlag,
+        target: GroupFlag,
         /// How long to wait, in seconds.
         #[arg(long, default_value_t = 30)]
         timeout: u64,

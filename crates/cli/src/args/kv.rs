@@ -38,7 +38,7 @@ pub struct GroupFlag {
 pub struct WriteFlags {
     /// Which group.
     #[command(flatten)]
-    pub service: GroupFlag,
+    pub target: GroupFlag,
     /// Return before the write is committed. A poa or bft group has not decided its condition then.
     #[arg(long)]
     pub early: bool,
@@ -71,7 +71,7 @@ pub enum KvCommand {
         consistency: Option<Consistency>,
         /// Which group.
         #[command(flatten)]
-        service: GroupFlag,
+        target: GroupFlag,
     },
     /// Write a value.
     Put {
@@ -141,7 +141,7 @@ pub enum KvCommand {
         system: bool,
         /// Which group.
         #[command(flatten)]
-        service: GroupFlag,
+        target: GroupFlag,
     },
     /// Show and change which members of a poa or bft group may write which keys.
     #[command(subcommand)]
@@ -171,7 +171,7 @@ pub enum KvCommand {
         consistency: Option<Consistency>,
         /// Which group.
         #[command(flatten)]
-        service: GroupFlag,
+        target: GroupFlag,
     },
 }
 
@@ -190,7 +190,7 @@ pub enum TxCommand {
         timeout: u64,
         /// Which group.
         #[command(flatten)]
-        service: GroupFlag,
+        target: GroupFlag,
     },
     /// Write the receipt of a committed transaction to a file, in CCF's format.
     Receipt {
@@ -210,6 +210,6 @@ pub enum TxCommand {
         service_cert: Option<PathBuf>,
         /// Which group.
         #[command(flatten)]
-        service: GroupFlag,
+        target: GroupFlag,
     },
 }

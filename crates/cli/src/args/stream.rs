@@ -56,7 +56,7 @@ pub struct WatchArgs {
     pub from: String,
     /// Which group.
     #[command(flatten)]
-    pub service: GroupFlag,
+    pub target: GroupFlag,
 }
 
 /// `quorate kv history`.
@@ -77,5 +77,5 @@ pub struct HistoryArgs {
     pub from: Option<String>,
     /// Which group.
     #[command(flatten)]
-    pub service: GroupFlag,
+    pub target: GroupFlag,
 }

@@ -21,7 +21,7 @@ pub struct CftMember {
     /// Its id in the service.
     pub node_id: String,
     /// A client of the service on this node.
-    pub service: KvApi,
+    pub kv: KvApi,
 }
 
 /// A service with its trusted and pending nodes.
@@ -41,9 +41,9 @@ impl CftGroup {
         let created = first.api().create_group(name, "quorate_dev", "cft", true).await?;
         let mut group = Self { id: created.group_id, seed: created.seed, nodes: Vec::new() };
         group.know(first).await?;
-        let service = group.nodes[0].service.clone();
+        let kv = group.nodes[0].kv.clone();
         until("the service opening", LIMIT, || async {
-            let status = service.network().await.map(|network| network.service_status);
+            let status = kv.network().await.map(|network| network.service_status);
             look(status.map(|status| (status == ServiceStatus::Open).then_some(())))
         })
         .await?;
@@ -81,11 +81,11 @@ impl CftGroup {
     }
 
     async fn know(&mut self, node: &NodeProcess) -> Result<()> {
-        let service = KvApi::new(node.api(), Some(&self.id));
+        let kv = KvApi::new(node.api(), Some(&self.id));
         let what = format!("{} having an id in the service", node.name());
-        let state = until(&what, LIMIT, || async { look(service.state().await.map(Some)) });
+        let state = until(&what, LIMIT, || async { look(kv.state().await.map(Some)) });
         let node_id = state.await?.node_id;
-        self.nodes.push(CftMember { name: node.name().to_owned(), node_id, service });
+        self.nodes.push(CftMember { name: node.name().to_owned(), node_id, kv });
         Ok(())
     }
 
@@ -106,7 +106,7 @@ impl CftGroup {
     async fn members_without(&self, leaving: &[String]) -> Result<Members> {
         let mut last = CliError::failed("the service has no nodes");
         for node in self.nodes.iter().filter(|n| !leaving.contains(&n.node_id)) {
-            match node.service.members().await {
+            match node.kv.members().await {
                 Ok(members) => return Ok(members.answer),
                 Err(error) => last = error.into(),
             }
@@ -123,7 +123,7 @@ impl CftGroup {
     pub async fn leader(&self) -> Result<&CftMember> {
         let found = until("a leader", LIMIT, || async {
             for (n, node) in self.nodes.iter().enumerate() {
-                let Ok(members) = node.service.members().await else { continue };
+                let Ok(members) = node.kv.members().await else { continue };
                 if members.leader().is_some_and(|l| l.node_id == node.node_id) {
                     return Polled::Done(n);
                 }
@@ -162,7 +162,7 @@ impl CftGroup {
         };
         let (add, remove) = (ids(add), ids(remove));
         let leader = self.leader().await?;
-        leader.service.change(&add, &remove).await?;
+        leader.kv.change(&add, &remove).await?;
         until("the change of nodes", LIMIT, || async {
             let members = match self.members_without(&remove).await {
                 Ok(members) => members,
@@ -203,12 +203,12 @@ impl CftGroup {
     pub async fn level(&self, names: &[&str]) -> Result<u64> {
         let mut head = 0;
         for name in names {
-            head = head.max(seqno(&self.node(name).service.commit().await?));
+            head = head.max(seqno(&self.node(name).kv.commit().await?));
         }
         for name in names {
             let what = format!("seqno {head} committed on {name}");
             until(&what, LIMIT, || async {
-                match self.node(name).service.commit().await {
+                match self.node(name).kv.commit().await {
                     Ok(id) if seqno(&id) >= head => Polled::Done(()),
                     Ok(id) => Polled::NotYet(id),
                     Err(error) => Polled::NotYet(error.to_string()),

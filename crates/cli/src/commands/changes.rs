@@ -17,7 +17,7 @@ const PAGE: u64 = 1000;
 
 /// Prints the writes to a map that the node's stream has.
 async fn follow(api: &Api, args: &WatchArgs, without_state: bool, format: Format) -> Result<()> {
-    let group = match &args.service.group {
+    let group = match &args.target.group {
         Some(group) => group.clone(),
         None => service_group(api, None).await?,
     };
@@ -69,15 +69,11 @@ pub async fn indexed<T, F: Future<Output = Result<T, ApiError>>>(
 
 /// `quorate kv history`.
 pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()> {
-    let HistoryArgs { map, key, reverse, limit, from, service: GroupFlag { group } } = args;
-    let service = KvApi::new(api.clone(), group.as_deref());
+    let HistoryArgs { map, key, reverse, limit, from, target: GroupFlag { group } } = args;
+    let kv = KvApi::new(api.clone(), group.as_deref());
     let order = if *reverse { "newest" } else { "oldest" };
-    let path = format!(
-        "{}/app/history?map={}&key={}&order={order}",
-        service.root(),
-        escape(map),
-        escape(key)
-    );
+    let path =
+        format!("{}/app/history?map={}&key={}&order={order}", kv.root(), escape(map), escape(key));
     let (mut next, mut shown, mut missing) = (from.clone().unwrap_or_default(), 0, 0);
     loop {
         let left = limit.unwrap_or(u64::MAX).saturating_sub(shown).min(PAGE);
@@ -91,14 +87,14 @@ pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()
             Err(ApiError::Refused { status: 404, .. })
                 if next.is_empty() && !reverse && limit.is_none() =>
             {
-                let (map, key, service) = (map.clone(), Some(key.clone()), args.service.clone());
+                let (map, key, target) = (map.clone(), Some(key.clone()), args.target.clone());
                 let all = WatchArgs {
                     map,
                     key,
                     prefix: None,
                     from: "genesis".to_owned(),
                     once: true,
-                    service,
+                    target,
                 };
                 return follow(api, &all, true, format).await;
             }

@@ -204,27 +204,27 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
             | WitnessCommand::Remove(WitnessPair { group, witness }),
         ) => vec![group, witness],
         Command::Member(
-            MemberCommand::List { service }
-            | MemberCommand::Plan { service, .. }
-            | MemberCommand::Add { flags: ChangeFlags { service, .. }, .. }
-            | MemberCommand::Remove { flags: ChangeFlags { service, .. }, .. }
-            | MemberCommand::Replace { flags: ChangeFlags { service, .. }, .. }
-            | MemberCommand::Abort { service }
-            | MemberCommand::Nominate { service, .. },
+            MemberCommand::List { target }
+            | MemberCommand::Plan { target, .. }
+            | MemberCommand::Add { flags: ChangeFlags { target, .. }, .. }
+            | MemberCommand::Remove { flags: ChangeFlags { target, .. }, .. }
+            | MemberCommand::Replace { flags: ChangeFlags { target, .. }, .. }
+            | MemberCommand::Abort { target }
+            | MemberCommand::Nominate { target, .. },
         )
         | Command::Kv(
-            KvCommand::Get { service, .. }
-            | KvCommand::Put { flags: WriteFlags { service, .. }, .. }
-            | KvCommand::Cas { flags: WriteFlags { service, .. }, .. }
-            | KvCommand::Delete { flags: WriteFlags { service, .. }, .. }
-            | KvCommand::Batch { flags: WriteFlags { service, .. }, .. }
-            | KvCommand::Maps { service, .. }
-            | KvCommand::List { service, .. }
-            | KvCommand::Watch(WatchArgs { service, .. })
-            | KvCommand::History(HistoryArgs { service, .. }),
+            KvCommand::Get { target, .. }
+            | KvCommand::Put { flags: WriteFlags { target, .. }, .. }
+            | KvCommand::Cas { flags: WriteFlags { target, .. }, .. }
+            | KvCommand::Delete { flags: WriteFlags { target, .. }, .. }
+            | KvCommand::Batch { flags: WriteFlags { target, .. }, .. }
+            | KvCommand::Maps { target, .. }
+            | KvCommand::List { target, .. }
+            | KvCommand::Watch(WatchArgs { target, .. })
+            | KvCommand::History(HistoryArgs { target, .. }),
         )
-        | Command::Tx(TxCommand::Status { service, .. } | TxCommand::Receipt { service, .. }) => {
-            service.group.iter_mut().collect()
+        | Command::Tx(TxCommand::Status { target, .. } | TxCommand::Receipt { target, .. }) => {
+            target.group.iter_mut().collect()
         }
         Command::Token(TokenCommand::Create(CreateTokenArgs {
             groups, member_of, place, ..

@@ -19,47 +19,38 @@ use crate::output::{Report, print_line, table};
 
 /// Runs the command; `None` if it has already printed its output.
 pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option<Report>> {
-    let service = |group: &Option<String>| KvApi::new(api.clone(), group.as_deref());
+    let kv = |group: &Option<String>| KvApi::new(api.clone(), group.as_deref());
     let report = match command {
-        KvCommand::Get {
-            map,
-            key,
-            prove: Some(file),
-            service_cert,
-            consistency,
-            service: args,
-        } => {
-            let service = service(&args.group);
-            let answer = super::changes::indexed(|| service.prove(&map, &key, consistency));
+        KvCommand::Get { map, key, prove: Some(file), service_cert, consistency, target: args } => {
+            let kv = kv(&args.group);
+            let answer = super::changes::indexed(|| kv.prove(&map, &key, consistency));
             let answer = answer.await.map_err(explain)?;
             if let Some(path) = service_cert {
-                super::tx::write_certificate(&service, &path).await?;
+                super::tx::write_certificate(&kv, &path).await?;
             }
             return proven(&map, &key, &answer, &file, format);
         }
-        KvCommand::Batch { ops, flags } => {
-            batch(&service(&flags.service.group), ops, &flags).await?
-        }
-        KvCommand::Maps { system, service: args } => maps(&service(&args.group), system).await?,
+        KvCommand::Batch { ops, flags } => batch(&kv(&flags.target.group), ops, &flags).await?,
+        KvCommand::Maps { system, target: args } => maps(&kv(&args.group), system).await?,
         KvCommand::Writers(command) => super::writers::run(api, command).await?,
-        KvCommand::Get { map, key, prove: None, consistency, service: args, .. } => {
-            return get(&service(&args.group), &map, &key, consistency, format).await;
+        KvCommand::Get { map, key, prove: None, consistency, target: args, .. } => {
+            return get(&kv(&args.group), &map, &key, consistency, format).await;
         }
         KvCommand::Put { map, key, value, absent, flags } => {
             let condition = if absent { Condition::Absent } else { Condition::None };
-            let service = service(&flags.service.group);
-            put(&service, &map, &key, bytes_of(value)?, condition, &flags).await?
+            let kv = kv(&flags.target.group);
+            put(&kv, &map, &key, bytes_of(value)?, condition, &flags).await?
         }
         KvCommand::Cas { map, key, value, expected, expected_file, flags, .. } => {
             let condition = equals(expected, expected_file)?.unwrap_or(Condition::Absent);
-            let service = service(&flags.service.group);
-            put(&service, &map, &key, bytes_of(value)?, condition, &flags).await?
+            let kv = kv(&flags.target.group);
+            put(&kv, &map, &key, bytes_of(value)?, condition, &flags).await?
         }
         KvCommand::Delete { map, key, expected, expected_file, flags } => {
-            let service = service(&flags.service.group);
+            let kv = kv(&flags.target.group);
             let condition = equals(expected, expected_file)?.unwrap_or(Condition::None);
             let (options, once) = options(&flags, condition)?;
-            report(service.delete(&map, &key, &options).await, &once, &flags)?
+            report(kv.delete(&map, &key, &options).await, &once, &flags)?
         }
         KvCommand::Watch(args) => {
             super::changes::watch(api, &args, format).await?;
@@ -69,11 +60,11 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             super::changes::history(api, &args, format).await?;
             return Ok(None);
         }
-        KvCommand::List { map, prefix, from, to, limit, consistency, service: args } => {
-            let service = service(&args.group);
+        KvCommand::List { map, prefix, from, to, limit, consistency, target: args } => {
+            let kv = kv(&args.group);
             let range =
                 KeyRange { prefix: prefix.as_deref(), from: from.as_deref(), to: to.as_deref() };
-            let listed = service.list(&map, range, limit, consistency).await.map_err(explain)?;
+            let listed = kv.list(&map, range, limit, consistency).await.map_err(explain)?;
             list(&map, &listed)
         }
     };
@@ -103,7 +94,7 @@ fn options(flags: &WriteFlags, condition: Condition) -> Result<(WriteOptions, Ke
 }
 
 async fn put(
-    service: &KvApi,
+    kv: &KvApi,
     map: &str,
     key: &str,
     value: Vec<u8>,
@@ -111,21 +102,21 @@ async fn put(
     flags: &WriteFlags,
 ) -> Result<Report> {
     let (options, once) = options(flags, condition)?;
-    report(service.put(map, key, value, &options).await, &once, flags)
+    report(kv.put(map, key, value, &options).await, &once, flags)
 }
 
-async fn batch(service: &KvApi, ops: String, flags: &WriteFlags) -> Result<Report> {
+async fn batch(kv: &KvApi, ops: String, flags: &WriteFlags) -> Result<Report> {
     // The node must see a field that an operation has twice, so the operations stay text.
     let ops: Vec<Box<RawValue>> = serde_json::from_slice(&bytes_of(ops)?).map_err(|error| {
         CliError::usage(format!("the operations are no JSON list: {error}"))
             .hint(r#"for example: '[{"op": "put", "map": "m", "key": "k", "value": "v"}]'"#)
     })?;
     let (options, once) = options(flags, Condition::None)?;
-    report(service.batch(&ops, &options).await, &once, flags)
+    report(kv.batch(&ops, &options).await, &once, flags)
 }
 
-async fn maps(service: &KvApi, system: bool) -> Result<Report> {
-    let mut maps = service.maps().await?;
+async fn maps(kv: &KvApi, system: bool) -> Result<Report> {
+    let mut maps = kv.maps().await?;
     maps.retain(|map| system || !map.system);
     let mut rows = table(["map", "keys", "values"]);
     for map in &maps {
@@ -152,7 +143,7 @@ fn report(written: Result<Written, ApiError>, key: &Key, flags: &WriteFlags) -> 
     }
     let id = &written.transaction_id;
     let group =
-        flags.service.group.as_ref().map(|group| format!(" --group {group}")).unwrap_or_default();
+        flags.target.group.as_ref().map(|group| format!(" --group {group}")).unwrap_or_default();
     if !flags.early && written.status != TxStatus::Committed {
         let message = format!(
             "transaction {id} was not committed within {} s; its status is {}",
@@ -180,13 +171,13 @@ fn report(written: Result<Written, ApiError>, key: &Key, flags: &WriteFlags) -> 
 }
 
 async fn get(
-    service: &KvApi,
+    kv: &KvApi,
     map: &str,
     key: &str,
     consistency: Option<Consistency>,
     format: Format,
 ) -> Result<Option<Report>> {
-    let found = service.read(map, key, consistency).await.map_err(explain)?;
+    let found = kv.read(map, key, consistency).await.map_err(explain)?;
     let found = found.ok_or_else(|| {
         CliError::failed(format!("there is no key {key:?} in map {map:?}"))
             .hint(format!("`quorate kv list {map}` shows the keys"))

@@ -16,33 +16,33 @@ use crate::wait::{Polled, until};
 
 /// Runs the command.
 pub async fn run(api: &Api, command: MemberCommand, format: Format) -> Result<Report> {
-    let service = |group: &Option<String>| KvApi::new(api.clone(), group.as_deref());
+    let kv = |group: &Option<String>| KvApi::new(api.clone(), group.as_deref());
     match command {
-        MemberCommand::List { service: args } => list(&service(&args.group)).await,
-        MemberCommand::Plan { service: args, add, remove } => {
-            let (plan, _) = possible_plan(&service(&args.group), &add, &remove).await?;
+        MemberCommand::List { target: args } => list(&kv(&args.group)).await,
+        MemberCommand::Plan { target: args, add, remove } => {
+            let (plan, _) = possible_plan(&kv(&args.group), &add, &remove).await?;
             Ok(Report::new(plan.json, plan_text(&plan.answer, &add, &remove)))
         }
         MemberCommand::Add { nodes, flags } => {
-            let service = service(&flags.service.group);
-            let nodes = if nodes.is_empty() { pending(&service).await? } else { nodes };
-            change(&service, &nodes, &[], &flags, format).await
+            let kv = kv(&flags.target.group);
+            let nodes = if nodes.is_empty() { pending(&kv).await? } else { nodes };
+            change(&kv, &nodes, &[], &flags, format).await
         }
         MemberCommand::Remove { nodes, flags } => {
-            change(&service(&flags.service.group), &[], &nodes, &flags, format).await
+            change(&kv(&flags.target.group), &[], &nodes, &flags, format).await
         }
         MemberCommand::Replace { old, new, flags } => {
-            change(&service(&flags.service.group), &[new], &[old], &flags, format).await
+            change(&kv(&flags.target.group), &[new], &[old], &flags, format).await
         }
-        MemberCommand::Abort { service: args } => abort(&service(&args.group)).await,
-        MemberCommand::Nominate { service: args, timeout } => {
-            nominate(&service(&args.group), Duration::from_secs(timeout)).await
+        MemberCommand::Abort { target: args } => abort(&kv(&args.group)).await,
+        MemberCommand::Nominate { target: args, timeout } => {
+            nominate(&kv(&args.group), Duration::from_secs(timeout)).await
         }
     }
 }
 
-async fn list(service: &KvApi) -> Result<Report> {
-    let Received { answer: members, json } = service.members().await?;
+async fn list(kv: &KvApi) -> Result<Report> {
+    let Received { answer: members, json } = kv.members().await?;
     let mut rows =
         table(["node", "status", "", "has", "behind", "address", "retirement"]).with_ids(&["node"]);
     for node in &members.nodes {
@@ -62,7 +62,7 @@ async fn list(service: &KvApi) -> Result<Report> {
         count(members.quorum, "node"),
         count(members.tolerates, "node"),
     );
-    let mut absent = peer::absent(service.api()).await.unwrap_or_default();
+    let mut absent = peer::absent(kv.api()).await.unwrap_or_default();
     absent.retain(|one| members.of("Trusted").any(|node| node.node_id == one.member));
     human.push_str(&standing::findings(members.health.as_ref(), None, &absent));
     if let Some(change) = &members.change {
@@ -76,7 +76,7 @@ async fn list(service: &KvApi) -> Result<Report> {
             count(waiting, "node")
         ));
     }
-    if let Ok(removable) = service.removable().await {
+    if let Ok(removable) = kv.removable().await {
         for node in removable.nodes {
             human.push_str(&format!("\nnode {} may be shut down", inline(&node.node_id)));
         }
@@ -89,8 +89,8 @@ async fn list(service: &KvApi) -> Result<Report> {
 }
 
 /// The pending nodes that the leader has heard recently. `member add` without names adds these.
-async fn pending(service: &KvApi) -> Result<Vec<String>> {
-    let members = service.members().await?;
+async fn pending(kv: &KvApi) -> Result<Vec<String>> {
+    let members = kv.members().await?;
     let (silent, waiting): (Vec<_>, Vec<_>) =
         members.of("Pending").partition(|node| node.silent_seconds().is_some());
     let ids: Vec<String> = waiting.iter().map(|node| node.node_id.clone()).collect();
@@ -111,12 +111,12 @@ async fn pending(service: &KvApi) -> Result<Vec<String>> {
 
 /// The plan of a change that the group would accept, and the present nodes.
 async fn possible_plan(
-    service: &KvApi,
+    kv: &KvApi,
     add: &[String],
     remove: &[String],
 ) -> Result<(Received<ChangePlan>, Vec<MemberInfo>)> {
-    let known = service.members().await?.answer.nodes;
-    let plan = service.plan(add, remove).await.map_err(|e| explain(e, &known))?;
+    let known = kv.members().await?.answer.nodes;
+    let plan = kv.plan(add, remove).await.map_err(|e| explain(e, &known))?;
     if plan.possible {
         return Ok((plan, known));
     }
@@ -127,30 +127,30 @@ async fn possible_plan(
 }
 
 async fn change(
-    service: &KvApi,
+    kv: &KvApi,
     add: &[String],
     remove: &[String],
     flags: &ChangeFlags,
     format: Format,
 ) -> Result<Report> {
-    let (plan, known) = possible_plan(service, add, remove).await?;
+    let (plan, known) = possible_plan(kv, add, remove).await?;
     if !flags.yes {
         print_note(&plan_text(&plan, add, remove));
         confirm("do it?", format)?;
     }
-    let started = service.change(add, remove).await.map_err(|e| explain(e, &known))?;
+    let started = kv.change(add, remove).await.map_err(|e| explain(e, &known))?;
     if flags.no_wait {
         let human = "started; `quorate member list` shows how far it is".to_owned();
         return Ok(Report::new(json!({ "plan": plan.json, "change": started.change }), human));
     }
-    let ended = follow(service, Duration::from_secs(flags.timeout)).await?;
+    let ended = follow(kv, Duration::from_secs(flags.timeout)).await?;
     let value = json!({ "plan": plan.json, "change": ended });
     match &*ended.state {
         "Committed" => {
             let human = format!(
                 "committed: {}\n{}",
                 or_blank(ended.transaction_id.as_ref()),
-                after_text(service, add, remove).await,
+                after_text(kv, add, remove).await,
             );
             Ok(Report::new(value, human))
         }
@@ -161,8 +161,8 @@ async fn change(
 }
 
 /// The summary after a committed change.
-async fn after_text(service: &KvApi, added: &[String], removed: &[String]) -> String {
-    let Ok(members) = service.members().await else {
+async fn after_text(kv: &KvApi, added: &[String], removed: &[String]) -> String {
+    let Ok(members) = kv.members().await else {
         return "this node does not show the members any more; ask another one".to_owned();
     };
     let mut text = format!(
@@ -186,13 +186,13 @@ async fn after_text(service: &KvApi, added: &[String], removed: &[String]) -> St
 }
 
 /// Watches a change until it is committed or aborted.
-async fn follow(service: &KvApi, limit: Duration) -> Result<MemberChange> {
+async fn follow(kv: &KvApi, limit: Duration) -> Result<MemberChange> {
     let bar = spinner("starting the change");
     let ended = until("the change of members", limit, || async {
-        match service.current_change().await.map(|latest| latest.change) {
+        match kv.current_change().await.map(|latest| latest.change) {
             Ok(Some(change)) if change.has_ended() => Polled::Done(change),
             Ok(Some(change)) => {
-                let progress = format!("{}{}", change.state, progress_text(service, &change).await);
+                let progress = format!("{}{}", change.state, progress_text(kv, &change).await);
                 bar.set_message(progress.clone());
                 Polled::NotYet(progress)
             }
@@ -211,25 +211,25 @@ async fn follow(service: &KvApi, limit: Duration) -> Result<MemberChange> {
 }
 
 /// How many entries the slowest learner lags, as text for the spinner.
-async fn progress_text(service: &KvApi, change: &MemberChange) -> String {
-    let Ok(members) = service.members().await else { return String::new() };
+async fn progress_text(kv: &KvApi, change: &MemberChange) -> String {
+    let Ok(members) = kv.members().await else { return String::new() };
     let is_added = |node: &&MemberInfo| change.add.contains(&node.node_id);
     let behind = members.nodes.iter().filter(is_added).filter_map(|n| n.behind).max();
     behind.map_or_else(String::new, |n| format!(", {n} entries behind"))
 }
 
-async fn abort(service: &KvApi) -> Result<Report> {
-    service.abort().await.map_err(|e| explain(e, &[]))?;
+async fn abort(kv: &KvApi) -> Result<Report> {
+    kv.abort().await.map_err(|e| explain(e, &[]))?;
     let human = "given up; the nodes are as they were";
     Ok(Report::new(json!({ "aborted": true }), human))
 }
 
-async fn nominate(service: &KvApi, limit: Duration) -> Result<Report> {
-    let before = leader_id(service).await?;
-    service.nominate().await.map_err(|e| explain(e, &[]))?;
+async fn nominate(kv: &KvApi, limit: Duration) -> Result<Report> {
+    let before = leader_id(kv).await?;
+    kv.nominate().await.map_err(|e| explain(e, &[]))?;
     let bar = spinner("waiting for another leader");
     let after = until("another leader", limit, || async {
-        match leader_id(service).await {
+        match leader_id(kv).await {
             Ok(Some(id)) if Some(&id) != before.as_ref() => Polled::Done(id),
             Ok(Some(_)) => Polled::NotYet("the same one leads".to_owned()),
             Ok(None) => Polled::NotYet("nobody is known to lead".to_owned()),
@@ -247,8 +247,8 @@ async fn nominate(service: &KvApi, limit: Duration) -> Result<Report> {
     Ok(Report::new(json!({ "before": before, "leader": after }), human))
 }
 
-async fn leader_id(service: &KvApi) -> Result<Option<String>> {
-    Ok(service.members().await?.leader().map(|leader| leader.node_id.clone()))
+async fn leader_id(kv: &KvApi) -> Result<Option<String>> {
+    Ok(kv.members().await?.leader().map(|leader| leader.node_id.clone()))
 }
 
 /// Asks for confirmation on the terminal, and fails unless the user gives it.

@@ -164,8 +164,8 @@ pub async fn proof(
     let settled: FinalHeight = api.get(&format!("{}/{chain}/final/{height}", path(group))).await?;
     let (title, height) = (chain.to_owned(), Some(height));
     if let Some(id) = &settled.transaction_id {
-        let service = KvApi::new(api.clone(), Some(group));
-        let receipt = service.receipt(id).await?.ok_or_else(|| {
+        let kv = KvApi::new(api.clone(), Some(group));
+        let receipt = kv.receipt(id).await?.ok_or_else(|| {
             CliError::failed("the node is still loading the receipt").hint("try again in a moment")
         })?;
         let entry = super::stream::entry(api, Some(group), id).await?.as_str().map(str::to_owned);

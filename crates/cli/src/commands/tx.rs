@@ -20,25 +20,25 @@ const RECEIPT_LIMIT: Duration = Duration::from_secs(30);
 /// Runs the command.
 pub async fn run(api: &Api, command: TxCommand) -> Result<Report> {
     match command {
-        TxCommand::Status { id, wait, timeout, service } => {
-            let service = KvApi::new(api.clone(), service.group.as_deref());
-            status(&service, &id, wait.then(|| Duration::from_secs(timeout))).await
+        TxCommand::Status { id, wait, timeout, target } => {
+            let kv = KvApi::new(api.clone(), target.group.as_deref());
+            status(&kv, &id, wait.then(|| Duration::from_secs(timeout))).await
         }
-        TxCommand::Receipt { id, out, cose, with_writes, service_cert, service } => {
-            let entry = super::stream::entry(api, service.group.as_deref(), &id);
-            let service = KvApi::new(api.clone(), service.group.as_deref());
+        TxCommand::Receipt { id, out, cose, with_writes, service_cert, target } => {
+            let entry = super::stream::entry(api, target.group.as_deref(), &id);
+            let kv = KvApi::new(api.clone(), target.group.as_deref());
             let entry = with_writes.then_some(entry);
-            receipt(&service, &id, &out, cose, service_cert.as_deref(), entry).await
+            receipt(&kv, &id, &out, cose, service_cert.as_deref(), entry).await
         }
     }
 }
 
-async fn status(service: &KvApi, id: &str, wait: Option<Duration>) -> Result<Report> {
-    let mut found = service.tx(id).await?;
+async fn status(kv: &KvApi, id: &str, wait: Option<Duration>) -> Result<Report> {
+    let mut found = kv.tx(id).await?;
     if let Some(limit) = wait {
         let bar = spinner("waiting for the commit");
         let ended = until(&format!("the end of transaction {id}"), limit, || async {
-            match service.tx(id).await {
+            match kv.tx(id).await {
                 Ok(tx) if matches!(tx.status, TxStatus::Committed | TxStatus::Invalid) => {
                     Polled::Done(Ok(tx))
                 }
@@ -88,7 +88,7 @@ fn unknown(tx: &TransactionStatus) -> String {
 }
 
 async fn receipt(
-    service: &KvApi,
+    kv: &KvApi,
     id: &str,
     out: &Path,
     cose: bool,
@@ -99,9 +99,9 @@ async fn receipt(
     let what = format!("the receipt of transaction {id}");
     let found = until(&what, RECEIPT_LIMIT, || async {
         let answer = if cose {
-            service.receipt_cose(id).await.map(|r| r.map(FetchedReceipt::Cose))
+            kv.receipt_cose(id).await.map(|r| r.map(FetchedReceipt::Cose))
         } else {
-            service.receipt(id).await.map(|r| r.map(FetchedReceipt::Json))
+            kv.receipt(id).await.map(|r| r.map(FetchedReceipt::Json))
         };
         match answer {
             Ok(Some(found)) => Polled::Done(Ok(found)),
@@ -131,7 +131,7 @@ async fn receipt(
         }
     }
     if let Some(path) = certificate {
-        write_certificate(service, path).await?;
+        write_certificate(kv, path).await?;
     }
     let value = json!({ "transaction_id": id, "file": out, "cose": cose });
     let human = format!(
@@ -143,8 +143,8 @@ async fn receipt(
 }
 
 /// Writes the present certificate of a service to a file.
-pub(super) async fn write_certificate(service: &KvApi, path: &Path) -> Result<()> {
-    let pem = service.network().await?.service_certificate;
+pub(super) async fn write_certificate(kv: &KvApi, path: &Path) -> Result<()> {
+    let pem = kv.network().await?.service_certificate;
     std::fs::write(path, pem).map_err(|e| CliError::file("write", path, &e))
 }
 

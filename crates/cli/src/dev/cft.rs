@@ -116,10 +116,10 @@ fn value(n: usize) -> Vec<u8> {
 
 /// Writes [`WRITES`] new keys, and waits for the commit of each.
 async fn write(group: &CftGroup, at: &str, outcome: &mut CftResults) -> Result<((), String)> {
-    let service = &group.node(at).service;
+    let kv = &group.node(at).kv;
     for _ in 0..WRITES {
         let n = outcome.written;
-        let written = service.put(MAP, &key(n), value(n), &WriteOptions::default()).await?;
+        let written = kv.put(MAP, &key(n), value(n), &WriteOptions::default()).await?;
         if written.status != TxStatus::Committed {
             let (id, status) = (written.transaction_id, written.status.name());
             return Err(CliError::failed(format!("transaction {id} is {status}")));
@@ -134,7 +134,7 @@ async fn write(group: &CftGroup, at: &str, outcome: &mut CftResults) -> Result<(
 async fn read(group: &CftGroup, written: usize) -> Result<((), String)> {
     for node in &group.nodes {
         for n in 0..written {
-            let found = node.service.read(MAP, &key(n), Consistency::Linearizable).await?;
+            let found = node.kv.read(MAP, &key(n), Consistency::Linearizable).await?;
             if found.map(|answer| answer.body) != Some(value(n)) {
                 let message = format!("{} does not have what was written to {}", node.name, key(n));
                 return Err(CliError::failed(message));
@@ -148,9 +148,9 @@ async fn read(group: &CftGroup, written: usize) -> Result<((), String)> {
 async fn receipts(cluster: &Cluster, group: &CftGroup, id: &str) -> Result<((), String)> {
     let last = group.nodes.last().expect("a service has a node");
     let what = format!("the receipt of {id} on {}", last.name);
-    let receipt = until(&what, LIMIT, || async { look(last.service.receipt(id).await) }).await?;
-    let cose = until(&what, LIMIT, || async { look(last.service.receipt_cose(id).await) }).await?;
-    let pem = group.nodes[0].service.network().await?.service_certificate;
+    let receipt = until(&what, LIMIT, || async { look(last.kv.receipt(id).await) }).await?;
+    let cose = until(&what, LIMIT, || async { look(last.kv.receipt_cose(id).await) }).await?;
+    let pem = group.nodes[0].kv.network().await?.service_certificate;
     let certificate = cluster.dir().join("service.pem");
     std::fs::write(&certificate, &pem).map_err(|e| CliError::file("write", &certificate, &e))?;
     let trust = Trust::service(pem);
@@ -180,8 +180,8 @@ async fn kill(
     let written = until("a write without the killed leader", LIMIT, || async {
         let mut said = String::new();
         for name in &others {
-            let service = &group.node(name).service;
-            match service.put(MAP, &key(n), value(n), &options).await {
+            let kv = &group.node(name).kv;
+            match kv.put(MAP, &key(n), value(n), &options).await {
                 Ok(written) if written.status == TxStatus::Committed => {
                     return Polled::Done(written);
                 }

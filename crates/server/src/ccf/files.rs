@@ -53,8 +53,8 @@ async fn names(directories: Vec<PathBuf>) -> Result<Vec<String>, Refusal> {
 }
 
 /// The directories with committed ledger files. The member's own folder comes first.
-fn chunk_directories(service: &CftGroup) -> Vec<PathBuf> {
-    [service.dir().join(LEDGER)].into_iter().chain(service.read_only().iter().cloned()).collect()
+fn chunk_directories(cft: &CftGroup) -> Vec<PathBuf> {
+    [cft.dir().join(LEDGER)].into_iter().chain(cft.read_only().iter().cloned()).collect()
 }
 
 fn since(params: &Params, default: u64) -> Result<u64, Refusal> {
@@ -76,7 +76,7 @@ pub fn moved(location: String) -> Served {
 /// The URL at which the leader may have what this node lacks. `None` if this node leads or knows no
 /// leader.
 fn at_leader(target: &CftTarget, path: &str) -> Option<String> {
-    let live = target.service.live();
+    let live = target.cft.live();
     let address = if live.leads() { None } else { live.leader_address() }?;
     Some(format!("{}{}{path}", target.node.url_at(address), target.root))
 }
@@ -84,7 +84,7 @@ fn at_leader(target: &CftTarget, path: &str) -> Option<String> {
 /// `GET /node/ledger_chunk?since=N`: the file with entry N.
 pub async fn find_chunk(target: CftTarget, params: Params) -> Served {
     let since = since(&params, 1)?.max(1);
-    let names = names(chunk_directories(&target.service)).await?;
+    let names = names(chunk_directories(&target.cft)).await?;
     let mut ranges: Vec<(u64, u64, &String)> =
         names.iter().filter_map(|name| committed_chunk(name).map(|(a, b)| (a, b, name))).collect();
     ranges.sort_unstable();
@@ -109,10 +109,10 @@ pub async fn chunk_file(target: CftTarget, request: Request) -> Served {
     let Some((first, _)) = committed_chunk(&name) else {
         return Err(Refusal::not_found("that is not the name of a committed ledger file"));
     };
-    let mut paths = chunk_directories(&target.service).into_iter().map(|dir| dir.join(&name));
+    let mut paths = chunk_directories(&target.cft).into_iter().map(|dir| dir.join(&name));
     let Some(path) = paths.find(|path| path.is_file()) else {
         let elsewhere = at_leader(&target, &format!("/node/ledger_chunk/{name}"));
-        let own = target.service.live().committed().seqno;
+        let own = target.cft.live().committed().seqno;
         return match elsewhere.filter(|_| first <= own) {
             Some(elsewhere) => moved(elsewhere),
             None => Err(Refusal::not_found(format!("there is no ledger file {name}"))),
@@ -124,7 +124,7 @@ pub async fn chunk_file(target: CftTarget, request: Request) -> Served {
 /// `GET /node/snapshot?since=N`: the latest snapshot, if it is of a later entry than N.
 pub async fn find_snapshot(target: CftTarget, params: Params) -> Served {
     let since = since(&params, 0)?;
-    let names = names(vec![target.service.dir().join(SNAPSHOTS)]).await?;
+    let names = names(vec![target.cft.dir().join(SNAPSHOTS)]).await?;
     let committed =
         names.iter().filter_map(|name| name.parse::<SnapshotName>().ok()).filter(|n| n.committed);
     match committed.max().filter(|name| name.seqno > since) {
@@ -140,7 +140,7 @@ pub async fn find_snapshot(target: CftTarget, params: Params) -> Served {
 /// `GET /node/snapshot/{name}`
 pub async fn snapshot_file(target: CftTarget, request: Request) -> Served {
     let name = target.parameter("name").to_owned();
-    let path = target.service.dir().join(SNAPSHOTS).join(&name);
+    let path = target.cft.dir().join(SNAPSHOTS).join(&name);
     if !name.parse::<SnapshotName>().is_ok_and(|name| name.committed) || !path.is_file() {
         return Err(Refusal::not_found(format!("there is no committed snapshot {name}"))
             .hint("GET /node/snapshot leads to the latest one"));

@@ -53,11 +53,11 @@ pub fn find_node(nodes: &[NodeInfo], text: &str) -> Result<NodeId, Refusal> {
 
 /// `GET /node/members`
 pub async fn list(target: CftTarget) -> Typed<Members> {
-    let service = &target.service;
-    let (nodes, info, blocked) = service
+    let cft = &target.cft;
+    let (nodes, info, blocked) = cft
         .read(|ledger| Ok((ledger.nodes()?, ledger.consensus()?, ledger.removable()?.blocked)))
         .await?;
-    let live = service.live();
+    let live = cft.live();
     let (last, own) = (live.status.last.seqno, live.status.node_id);
     let shown = nodes.iter().map(|node| {
         let id = node.node_id;
@@ -88,7 +88,7 @@ pub async fn list(target: CftTarget) -> Typed<Members> {
         nodes: shown,
         quorum: trusted / 2 + 1,
         tolerates: trusted.saturating_sub(1) / 2,
-        change: current(service).await?.map(|(_, change)| change),
+        change: current(cft).await?.map(|(_, change)| change),
         health: Some(target.health()),
     }))
 }
@@ -154,9 +154,9 @@ fn shown(change: &RequestedChange, progress: ChangeProgress) -> MemberChange {
 
 /// The change in progress, whoever has requested it. If there is none, the last one that was
 /// requested on this node.
-async fn current(service: &CftGroup) -> Result<Option<(ChangeProgress, MemberChange)>, Refusal> {
-    let last = service.change();
-    let read = service.read(|ledger| {
+async fn current(cft: &CftGroup) -> Result<Option<(ChangeProgress, MemberChange)>, Refusal> {
+    let last = cft.change();
+    let read = cft.read(|ledger| {
         let row = ledger.local_value(MEMBER_CHANGE, &SINGLE)?;
         let members = || Ok((ledger.nodes()?, ledger.consensus()?));
         Ok(describe(last, ledger.last().seqno, row.as_deref(), members))
@@ -206,10 +206,7 @@ fn describe(
 }
 
 /// The nodes that a request adds and removes.
-async fn wanted(
-    service: &CftGroup,
-    request: Request,
-) -> Result<(Vec<NodeId>, Vec<NodeId>), Refusal> {
+async fn wanted(cft: &CftGroup, request: Request) -> Result<(Vec<NodeId>, Vec<NodeId>), Refusal> {
     let body = body_of(request.into_body()).await?;
     let body = quorate_node::config::text::json(&body)
         .map_err(|error| Refusal::input(error.to_string()))?;
@@ -219,7 +216,7 @@ async fn wanted(
     if let Some(name) = names.find(|name| !["add", "remove"].contains(name)) {
         return Err(Refusal::input(format!("unknown field `{name}`, expected `add` or `remove`")));
     }
-    let known = service.read(|ledger| ledger.nodes()).await?;
+    let known = cft.read(|ledger| ledger.nodes()).await?;
     let ids = |name: &str| -> Result<Vec<NodeId>, Refusal> {
         let list = match &body[name] {
             Value::Null => return Ok(Vec::new()),
@@ -251,10 +248,10 @@ fn unknown_node(refusal: Refusal) -> Refusal {
 
 /// `POST /node/members/plan`
 pub async fn plan(target: CftTarget, request: Request) -> Typed<ChangePlan> {
-    let service = &target.service;
-    let (add, remove) = wanted(service, request).await?;
+    let cft = &target.cft;
+    let (add, remove) = wanted(cft, request).await?;
     let change = member_change(&add, &remove)?;
-    let plan = service.read(move |ledger| ledger.plan(&change)).await?;
+    let plan = cft.read(move |ledger| ledger.plan(&change)).await?;
     let before = plan.before.len();
     Ok(Json(ChangePlan {
         quorum_before: before / 2 + 1,
@@ -276,22 +273,22 @@ pub async fn start(
     target: CftTarget,
     request: Request,
 ) -> Result<(StatusCode, Json<LatestChange>), Refusal> {
-    let (add, remove) = wanted(&target.service, request).await?;
-    let change = target.service.start_change(add, remove).await?;
+    let (add, remove) = wanted(&target.cft, request).await?;
+    let change = target.cft.start_change(add, remove).await?;
     let change = Some(shown(&change, ChangeProgress::at_first(&change)));
     Ok((StatusCode::ACCEPTED, Json(LatestChange { change })))
 }
 
 /// `GET /node/members/change`
 pub async fn change(target: CftTarget) -> Typed<LatestChange> {
-    Ok(Json(LatestChange { change: current(&target.service).await?.map(|(_, change)| change) }))
+    Ok(Json(LatestChange { change: current(&target.cft).await?.map(|(_, change)| change) }))
 }
 
 /// `DELETE /node/members/change`
 pub async fn abort(target: CftTarget) -> Typed<LatestChange> {
-    match current(&target.service).await? {
+    match current(&target.cft).await? {
         Some((ChangeProgress::CatchingUp, change)) => {
-            target.service.abort_change().await?;
+            target.cft.abort_change().await?;
             let state = format!("{:?}", ChangeProgress::Aborted);
             Ok(Json(LatestChange { change: Some(MemberChange { state, ..change }) }))
         }
@@ -311,7 +308,7 @@ pub async fn abort(target: CftTarget) -> Typed<LatestChange> {
 
 /// `POST /node/members/nominate`
 pub async fn nominate(target: CftTarget) -> Result<(StatusCode, Json<Nomination>), Refusal> {
-    target.service.command(Command::Nominate).await?;
+    target.cft.command(Command::Nominate).await?;
     Ok((StatusCode::ACCEPTED, Json(Nomination { nominated: true })))
 }
 

@@ -21,7 +21,7 @@ use crate::kv::{CftTarget, Refusal};
 
 /// `GET /node/consensus`
 pub async fn consensus(target: CftTarget) -> Typed<Raft> {
-    let info = target.service.read(|ledger| ledger.consensus()).await?;
+    let info = target.cft.read(|ledger| ledger.consensus()).await?;
     let configs = info.configs.iter().map(|config| {
         let nodes = config.nodes.iter().map(|(id, at)| (id.to_string(), json!({ "address": at })));
         RaftConfiguration { idx: config.idx, nodes: nodes.collect(), rid: config.idx }
@@ -46,7 +46,7 @@ pub async fn consensus(target: CftTarget) -> Typed<Raft> {
 
 /// `GET /node/network`
 pub async fn network(target: CftTarget) -> Typed<CftNetwork> {
-    let info = target.service.read(|ledger| ledger.network()).await?;
+    let info = target.cft.read(|ledger| ledger.network()).await?;
     Ok(Json(CftNetwork {
         service_status: info.service_status,
         service_certificate: info.service_certificate,
@@ -78,7 +78,7 @@ fn shown(node: &NodeInfo) -> CftNode {
 }
 
 async fn all(target: &CftTarget) -> Result<Vec<NodeInfo>, Refusal> {
-    Ok(target.service.read(|ledger| ledger.nodes()).await?)
+    Ok(target.cft.read(|ledger| ledger.nodes()).await?)
 }
 
 /// `GET /node/network/nodes`
@@ -107,13 +107,13 @@ fn one(nodes: &[NodeInfo], id: api::NodeId) -> Typed<CftNode> {
 
 /// `GET /node/network/nodes/self`
 pub async fn own_node(target: CftTarget) -> Typed<CftNode> {
-    let own = target.service.read(|ledger| ledger.node_state()).await?.node_id;
+    let own = target.cft.read(|ledger| ledger.node_state()).await?.node_id;
     one(&all(&target).await?, own)
 }
 
 /// `GET /node/network/nodes/primary`
 pub async fn primary_node(target: CftTarget) -> Typed<CftNode> {
-    let primary = target.service.read(|ledger| ledger.primary()).await?;
+    let primary = target.cft.read(|ledger| ledger.primary()).await?;
     Ok(Json(shown(&primary.ok_or_else(|| Refusal::not_found("no leader is known"))?)))
 }
 
@@ -125,7 +125,7 @@ pub async fn one_node(target: CftTarget) -> Typed<CftNode> {
 
 /// `GET /node/network/removable_nodes`
 pub async fn removable(target: CftTarget) -> Typed<RemovableNodes> {
-    let Removable { nodes, blocked } = target.service.read(|ledger| ledger.removable()).await?;
+    let Removable { nodes, blocked } = target.cft.read(|ledger| ledger.removable()).await?;
     let blocked = blocked.into_iter().map(|node| BlockedNode {
         node_id: node.node_id.to_string(),
         phase: node.phase.to_owned(),
@@ -140,13 +140,13 @@ pub async fn removable(target: CftTarget) -> Typed<RemovableNodes> {
 /// `DELETE /node/network/nodes/{node}`
 pub async fn forget(target: CftTarget) -> Typed<bool> {
     let id = find_node(&all(&target).await?, target.parameter("node"))?;
-    target.service.write(Command::Member(MemberChange::Forget(id))).await?;
+    target.cft.write(Command::Member(MemberChange::Forget(id))).await?;
     Ok(Json(true))
 }
 
 /// `GET /node/state`
 pub async fn state(target: CftTarget) -> Typed<NodeState> {
-    let state = target.service.read(|ledger| ledger.node_state()).await?;
+    let state = target.cft.read(|ledger| ledger.node_state()).await?;
     Ok(Json(NodeState {
         node_id: state.node_id.to_string(),
         state: state.state.to_owned(),
@@ -158,8 +158,8 @@ pub async fn state(target: CftTarget) -> Typed<NodeState> {
 
 /// Whether this node leads. If not, the leader, if it is known.
 async fn leader(target: &CftTarget) -> Result<(bool, Option<NodeInfo>), Refusal> {
-    let own = target.service.read(|ledger| ledger.node_state()).await?.node_id;
-    let node = target.service.read(|ledger| ledger.primary()).await?;
+    let own = target.cft.read(|ledger| ledger.node_state()).await?.node_id;
+    let node = target.cft.read(|ledger| ledger.primary()).await?;
     Ok((node.as_ref().is_some_and(|node| node.node_id == own), node))
 }
 
@@ -187,7 +187,7 @@ pub async fn head_primary(target: CftTarget) -> Response {
 
 /// `GET /node/ready/app`, `GET /node/ready/gov`
 pub async fn ready(target: CftTarget) -> Result<StatusCode, Refusal> {
-    let ready = target.service.read(|ledger| ledger.is_ready()).await? && target.health().ready;
+    let ready = target.cft.read(|ledger| ledger.is_ready()).await? && target.health().ready;
     Ok(if ready { StatusCode::NO_CONTENT } else { StatusCode::SERVICE_UNAVAILABLE })
 }
 
@@ -199,7 +199,7 @@ pub async fn version(_target: CftTarget) -> Json<CcfVersion> {
 
 /// `GET /node/metrics`
 pub async fn metrics(target: CftTarget) -> Json<CftMetrics> {
-    let live = target.service.live();
+    let live = target.cft.live();
     let status = &live.status;
     Json(CftMetrics {
         role: live.role().map(str::to_owned),
@@ -211,7 +211,7 @@ pub async fn metrics(target: CftTarget) -> Json<CftMetrics> {
         stalled: live.stalled.clone(),
         stopped: status.stopped.clone(),
         nodes: live.nodes.len(),
-        connected_peers: target.service.network().group_peers(target.service.id()).len(),
+        connected_peers: target.cft.network().group_peers(target.cft.id()).len(),
     })
 }
 

@@ -43,8 +43,8 @@ fn history(params: &Params) -> Result<Option<View>, Refusal> {
 
 /// `GET /node/commit`, `GET /app/commit`
 pub async fn commit(store: Store, params: Params) -> Result<Json<Commit>, Refusal> {
-    let service = match &store.group {
-        Hosted::Cft(service) => service,
+    let cft = match &store.group {
+        Hosted::Cft(cft) => cft,
         Hosted::Group(group) => {
             let head = group.read(|ledger| ledger.head()).await?;
             return Ok(Json(Commit {
@@ -55,7 +55,7 @@ pub async fn commit(store: Store, params: Params) -> Result<Json<Commit>, Refusa
         }
     };
     let history_since = history(&params)?;
-    let answer = service.read(move |ledger| {
+    let answer = cft.read(move |ledger| {
         Ok((ledger.commit()?, history_since.map(|since| ledger.view_history(since)).transpose()?))
     });
     let (tx, history) = answer.await.map_err(|error| match error.code {
@@ -130,14 +130,14 @@ pub async fn cose_receipt(target: CftTarget, params: Params, query: RawQuery) ->
 }
 
 async fn serve_receipt(
-    CftTarget { service, .. }: CftTarget,
+    CftTarget { cft, .. }: CftTarget,
     params: &Params,
     RawQuery(query): RawQuery,
     media_type: &'static str,
     read: fn(&Ledger<'_>, TxId) -> Result<Vec<u8>, Error>,
 ) -> Served {
     let (tx, wait) = (transaction(params)?, wait_of(query.as_deref().unwrap_or_default())?);
-    let store = kv::Store { group: Hosted::Cft(Arc::clone(&service)), caller: Local };
+    let store = kv::Store { group: Hosted::Cft(Arc::clone(&cft)), caller: Local };
     if wait != Wait::Response {
         let found = store.status(tx.into(), wait).await?;
         // For an invalid transaction, the query for the receipt returns the right error.
@@ -147,7 +147,7 @@ async fn serve_receipt(
             return Ok((StatusCode::ACCEPTED, headers, Json(found)).into_response());
         }
     }
-    match service.read(move |ledger| read(ledger, tx)).await {
+    match cft.read(move |ledger| read(ledger, tx)).await {
         Ok(receipt) => {
             let media_type = HeaderValue::from_static(media_type);
             let headers = [(header::CONTENT_TYPE, media_type), (TRANSACTION, tx_header(tx))];

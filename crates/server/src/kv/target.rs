@@ -66,7 +66,7 @@ pub struct CftTarget {
     /// The node.
     pub node: Node,
     /// The service.
-    pub service: Arc<CftGroup>,
+    pub cft: Arc<CftGroup>,
     /// The beginning of the service's paths. Empty for the main service.
     pub root: String,
     path: RawPathParams,
@@ -78,7 +78,7 @@ pub struct CftTarget {
 /// If there is no such service, or the group is of another kind.
 pub fn find(context: &Context, gid: Option<&str>) -> Result<Arc<CftGroup>, Refusal> {
     match hosted(context, gid)? {
-        Hosted::Cft(service) => Ok(service),
+        Hosted::Cft(cft) => Ok(cft),
         Hosted::Group(_) => Err(Refusal::new(
             StatusCode::BAD_REQUEST,
             "wrong_protocol",
@@ -128,16 +128,16 @@ impl FromRequestParts<Context> for CftTarget {
         let path = RawPathParams::from_request_parts(parts, context).await;
         let path = path.map_err(|error| Refusal::input(error.to_string()))?;
         let gid = in_path(&path, "gid");
-        let service = find(context, gid)?;
+        let cft = find(context, gid)?;
         let root = gid.map(|gid| format!("/api/v1/group/{gid}")).unwrap_or_default();
-        Ok(Self { node: context.node.clone(), service, root, path })
+        Ok(Self { node: context.node.clone(), cft, root, path })
     }
 }
 
 impl CftTarget {
     /// The service's health on this node.
     pub fn health(&self) -> quorate_client::answers::own::Health {
-        self.node.health().of(&Hosted::Cft(Arc::clone(&self.service)))
+        self.node.health().of(&Hosted::Cft(Arc::clone(&self.cft)))
     }
 
     /// A parameter of the path.
