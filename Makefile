@@ -40,6 +40,7 @@ if_short = $(if $(filter short,$(QUORATE_TEST_FORM)),$(1))
 # Tests are built once and whole. While you edit, plain cargo commands build incrementally.
 export CARGO_INCREMENTAL ?= 0
 export CARGO_PROFILE_DEV_CODEGEN_UNITS ?= 1
+TEST_CARGO := RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/.ci/rustc-for-tests cargo
 TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
@@ -74,7 +75,7 @@ endif
 # Both programs, all tests and the examples, with one set of features.
 test-build:
 	.ci/setup build
-	cargo build --locked --workspace --bins --tests --examples --message-format json-render-diagnostics | \
+	$(TEST_CARGO) build --locked --workspace --bins --tests --examples --message-format json-render-diagnostics | \
 	    sed -nE '/quorate-tests@.*"name":"suite"/s/.*"executable":"([^"]+)".*/\1/p' | \
 	    xargs -d '\n' -I {} ln -sf {} $(SUITE)
 
@@ -82,13 +83,13 @@ test-build:
 test: test-build ## Every test, those with real processes included.
 	.ci/setup proxy age git
 	@if cargo nextest --version >/dev/null 2>&1; then \
-	    QUORATE_BIN=$(TESTED) cargo nextest run --locked --workspace --tests --test-threads $$(($$(nproc) + 1)); \
+	    QUORATE_BIN=$(TESTED) $(TEST_CARGO) nextest run --locked --workspace --tests --test-threads $$(($$(nproc) + 1)); \
 	else \
-	    QUORATE_BIN=$(TESTED) cargo test --locked --workspace --tests; \
+	    QUORATE_BIN=$(TESTED) $(TEST_CARGO) test --locked --workspace --tests; \
 	fi
 
 check-long: test-build ## The long forms of simulator, services and torture, which CI leaves out. Needs root.
-	QUORATE_TEST_FORM=long cargo test --locked --workspace --test simulation
+	QUORATE_TEST_FORM=long $(TEST_CARGO) test --locked --workspace --test simulation
 	$(MAKE) --assume-old=test-build QUORATE_TEST_FORM=long test-services test-torture
 
 test-clients: test-build $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python and JavaScript against real nodes.
