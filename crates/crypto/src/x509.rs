@@ -139,6 +139,12 @@ impl Certificate {
         encode_pem(&self.der)
     }
 
+    /// SHA-256 of the certificate in DER.
+    #[must_use]
+    pub fn fingerprint(&self) -> crate::hash::Digest {
+        crate::hash::sha256(&self.der)
+    }
+
     /// The public key it is about.
     #[must_use]
     pub const fn key(&self) -> &EcPublic {

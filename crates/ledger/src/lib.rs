@@ -20,6 +20,7 @@
 //! | [`view`] | views, links and the view chain |
 //! | [`receipt`] | trx to genesis, offline |
 //! | [`written`] | proof of what a block has written |
+//! | [`anchor`] | the public text from which a verifier checks the files of a group |
 //! | [`proofs`] | the files that prove blocks, transactions, values and forks to others, and their checks |
 //! | [`witness`] | the head of one group as a record in another |
 //! | [`changes`] | the trx of each write of a block, and the value before it |
@@ -38,6 +39,7 @@
 #[cfg(test)]
 extern crate self as quorate_ledger;
 
+pub mod anchor;
 pub mod announce;
 pub mod batch;
 pub mod block;
