@@ -12,6 +12,7 @@
 //! | [`x509`] | their certificates |
 //! | [`cose`] | COSE signatures of their ledgers' roots, and receipts |
 //! | [`view`] | Ed25519 consensus keys of one view: envelopes and certificates |
+//! | [`ed25519`] | Ed25519 without a domain, for signed notes |
 //! | [`cipher`] | AES-256-GCM sealing with a 32-byte key |
 //! | [`recipient`] | age (X25519) encryption to members, and password encryption of files at rest |
 //! | [`threshold`] | threshold coin and threshold encryption: what a committee's joint key can do |
@@ -22,6 +23,7 @@ pub mod bls;
 pub mod cipher;
 pub mod cose;
 pub mod ec;
+pub mod ed25519;
 pub mod erasure;
 pub mod ethereum;
 pub mod hash;
