@@ -2,7 +2,7 @@
 //!
 //! A sealed text is `nonce (12) ciphertext tag (16)`: the layout of trx payloads in private groups,
 //! used for everything sealed under a symmetric key. Nonces are random, so a key must not seal more
-//! than about 2^32 texts.
+//! than about 2^32 texts. A key that may be shown to strangers seals one text only, by [`seal_committed`].
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,7 +13,7 @@ use rand_core::CryptoRng;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
-use crate::hash::{HexError, from_hex, hex_text};
+use crate::hash::{Digest, HexError, from_hex, hex_text, sha256_concat};
 
 /// Length of the nonce in front of a sealed text.
 pub const NONCE: usize = 12;
@@ -21,6 +21,8 @@ pub const NONCE: usize = 12;
 pub const TAG: usize = 16;
 /// What [`seal`] adds to the length of a plaintext.
 pub const OVERHEAD: usize = NONCE + TAG;
+/// What [`seal_committed`] adds to the length of a plaintext.
+pub const COMMITTED_OVERHEAD: usize = 32 + TAG;
 
 /// A symmetric key. `Display` and serde show the secret as 64 hex digits, for seed URLs and the
 /// API, which carry a group's key; `Debug` does not show it. Erased when dropped.
@@ -108,6 +110,33 @@ pub fn open(key: &SymmetricKey, aad: &[u8], sealed: &[u8]) -> Result<Vec<u8>, Op
     let (nonce, text) = sealed.split_first_chunk::<NONCE>().ok_or(OpenError)?;
     let (text, tag) = text.split_last_chunk::<TAG>().ok_or(OpenError)?;
     GcmKey::new(key).open(*nonce, aad, text, tag)
+}
+
+/// A hash that names a key without showing it.
+#[must_use]
+pub fn commit(key: &SymmetricKey) -> Digest {
+    sha256_concat(&[b"quorate.key.v5", &key.0])
+}
+
+/// Seals the only plaintext of a key: `commitment (32) ciphertext tag (16)`. The nonce is fixed, so a second
+/// plaintext under the same key would reveal both.
+///
+/// AES-GCM alone lets a writer make a text that opens under two keys. The commitment leaves one.
+#[must_use]
+pub fn seal_committed(key: &SymmetricKey, plaintext: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(COMMITTED_OVERHEAD + plaintext.len());
+    out.extend_from_slice(&commit(key).0);
+    out.extend_from_slice(plaintext);
+    let tag = GcmKey::new(key).seal_in_place([0; NONCE], &[], &mut out[32..]);
+    out.extend_from_slice(&tag);
+    out
+}
+
+/// Opens what [`seal_committed`] made.
+pub fn open_committed(key: &SymmetricKey, sealed: &[u8]) -> Result<Vec<u8>, OpenError> {
+    let text = sealed.strip_prefix(commit(key).0.as_slice()).ok_or(OpenError)?;
+    let (text, tag) = text.split_last_chunk::<TAG>().ok_or(OpenError)?;
+    GcmKey::new(key).open([0; NONCE], &[], text, tag)
 }
 
 /// A key made ready once, for texts that carry their nonce elsewhere and stand in a larger buffer

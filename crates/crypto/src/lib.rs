@@ -3,7 +3,7 @@
 //! | module | what it gives |
 //! |---|---|
 //! | [`hash`] | SHA-256 digests and a canonical, length-prefixed hasher |
-//! | [`mac`] | HMAC-SHA-256 |
+//! | [`mac`] | HMAC-SHA-256, and the keys and salts derived with it |
 //! | [`member`] | secp256k1 keys of group members: signatures of trxs, requests, announces; Ethereum addresses |
 //! | [`ethereum`] | Ethereum transactions signed with these keys |
 //! | [`key_file`] | reads such keys from Ethereum key files |

@@ -1,4 +1,4 @@
-//! HMAC-SHA-256: says that a text was written by whoever holds the key (access tokens).
+//! HMAC-SHA-256: says that a text was written by whoever holds the key (access tokens), and derives keys and salts.
 
 use aws_lc_rs::hmac::{self, HMAC_SHA256, Key};
 
@@ -28,6 +28,26 @@ impl MacKey {
         hmac::sign(&self.0, message).as_ref().try_into().expect("a tag has 32 bytes")
     }
 
+    /// The tag of a label, a zero byte and the parts. The parts have no lengths, so a label must fix them.
+    ///
+    /// # Panics
+    /// Never: the tags of this HMAC have 32 bytes.
+    #[must_use]
+    pub fn derive(&self, label: &str, parts: &[&[u8]]) -> [u8; 32] {
+        let mut context = hmac::Context::with_key(&self.0);
+        context.update(label.as_bytes());
+        context.update(&[0]);
+        parts.iter().for_each(|part| context.update(part));
+        context.sign().as_ref().try_into().expect("a tag has 32 bytes")
+    }
+
+    /// The first half of [`Self::derive`].
+    #[must_use]
+    pub fn salt(&self, label: &str, parts: &[&[u8]]) -> [u8; 16] {
+        let tag = self.derive(label, parts);
+        std::array::from_fn(|place| tag[place])
+    }
+
     /// Whether a tag is the message's; takes as long for a wrong one as for the right one.
     #[must_use]
     pub fn verify(&self, message: &[u8], tag: &[u8]) -> bool {
@@ -50,6 +70,8 @@ mod tests {
         assert!(key.verify(message, &tag));
         assert!(!key.verify(message, &tag[..31]));
         assert!(!key.verify(b"what do ya want for nothing!", &tag));
+        assert_eq!(key.derive("what", &[b"do", b" ya"]), key.tag(b"what\0do ya"));
+        assert_eq!(key.salt("what", &[b"do"]), key.tag(b"what\0do")[..16]);
         assert!(!MacKey::new(b"Jeff").verify(message, &tag));
     }
 }

@@ -181,6 +181,12 @@ impl MemberPublicKey {
         address_of(&self.point())
     }
 
+    /// The bytes of that address.
+    #[must_use]
+    pub fn address(&self) -> [u8; 20] {
+        address_bytes(&self.point())
+    }
+
     fn point(&self) -> PublicKey {
         points::find(&self.0).expect("checked when the key was made")
     }
@@ -291,8 +297,12 @@ pub fn is_address(text: &str) -> bool {
 }
 
 fn address_of(key: &PublicKey) -> String {
+    with_checksum(&address_bytes(key))
+}
+
+fn address_bytes(key: &PublicKey) -> [u8; 20] {
     let hash = keccak256(&key.serialize_uncompressed()[1..]);
-    with_checksum(hash[12..].try_into().expect("a hash has 32 bytes"))
+    hash[12..].try_into().expect("a hash has 32 bytes")
 }
 
 /// The text of an Ethereum address with the checksum of EIP-55: a letter is upper case if the digit

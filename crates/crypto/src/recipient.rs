@@ -225,6 +225,22 @@ pub fn decrypt_with(key: &EncryptKey, file: &[u8]) -> Result<Vec<u8>, RecipientE
     age::decrypt_with(key, file)
 }
 
+/// The key of an age file for this member. It opens that file and no other.
+///
+/// # Errors
+/// As [`decrypt_with`], but it reads only the header.
+pub fn file_key(key: &EncryptKey, file: &[u8]) -> Result<[u8; 16], RecipientError> {
+    age::file_key_of(key, file)
+}
+
+/// Reads an age file with its [`file_key`]. The header's MAC admits only one key, so a file has one plaintext.
+///
+/// # Errors
+/// [`RecipientError::Decrypt`].
+pub fn decrypt_with_file_key(file_key: &[u8; 16], file: &[u8]) -> Result<Vec<u8>, RecipientError> {
+    age::decrypt_with_file_key(file_key, file)
+}
+
 /// Writes an age file under a password. `work_factor` is log2 of scrypt's N, by default
 /// [`DEFAULT_WORK_FACTOR`]; a lower one is for tests.
 ///

@@ -113,3 +113,17 @@ fn a_key_made_ready_seals_and_opens_alike() {
     assert_eq!(ready.open(nonce, b"aad", &[], &empty), Ok(Vec::new()));
     assert_eq!(format!("{ready:?}"), "GcmKey(redacted)");
 }
+
+#[test]
+fn a_committed_text_opens_only_with_the_key_that_it_names() {
+    let (key, other) = (SymmetricKey([1; 32]), SymmetricKey([2; 32]));
+    let sealed = seal_committed(&key, b"text");
+    assert_eq!(sealed.len(), 4 + COMMITTED_OVERHEAD);
+    assert_eq!(open_committed(&key, &sealed), Ok(b"text".to_vec()));
+    assert_eq!(open_committed(&other, &sealed), Err(OpenError));
+    // The cipher alone would accept this one with `key`.
+    let renamed = [commit(&other).0.as_slice(), &sealed[32..]].concat();
+    assert_eq!(open_committed(&key, &renamed), Err(OpenError));
+    assert_eq!(open_committed(&other, &renamed), Err(OpenError));
+    assert_eq!(open_committed(&key, &sealed[..40]), Err(OpenError));
+}

@@ -67,6 +67,23 @@ pub(super) fn encrypt_by_password(password: &str, factor: u8, plaintext: &[u8]) 
 /// Reads a file that has an X25519 stanza for this key.
 pub(super) fn decrypt_with(identity: &EncryptKey, file: &[u8]) -> Result<Vec<u8>> {
     let file = File::parse(file).ok_or(Unreadable::Header)?;
+    file.open(&unwrap(identity, &file)?)
+}
+
+/// The file key in the X25519 stanza for this key, if it is the one of the header's MAC.
+pub(super) fn file_key_of(identity: &EncryptKey, file: &[u8]) -> Result<[u8; 16]> {
+    let file = File::parse(file).ok_or(Unreadable::Header)?;
+    let file_key = unwrap(identity, &file)?;
+    file.authenticate(&file_key)?;
+    Ok(*file_key)
+}
+
+/// Reads a file of any recipients.
+pub(super) fn decrypt_with_file_key(file_key: &[u8; 16], file: &[u8]) -> Result<Vec<u8>> {
+    File::parse(file).ok_or(Unreadable::Header)?.open(&Zeroizing::new(*file_key))
+}
+
+fn unwrap(identity: &EncryptKey, file: &File<'_>) -> Result<FileKey> {
     let stanzas = || file.stanzas.iter().filter(|stanza| stanza.kind == "X25519");
     if stanzas().count() > MAX_RECIPIENTS {
         return Err(RecipientError::TooManyRecipients(stanzas().count()));
@@ -75,7 +92,7 @@ pub(super) fn decrypt_with(identity: &EncryptKey, file: &[u8]) -> Result<Vec<u8>
         let share = EncryptPublicKey(decode(stanza.arguments).ok_or(Unreadable::Header)?);
         let key = x25519_key(identity, &share, [share.0, identity.public.0]);
         if let Some(file_key) = stanza.file_key(&key.ok_or(Unreadable::Header)?)? {
-            return file.open(&file_key);
+            return Ok(file_key);
         }
     }
     Err(Unreadable::NoMatch.into())
@@ -142,8 +159,12 @@ impl<'a> File<'a> {
         Some(Self { stanzas, header, mac, nonce, chunks })
     }
 
+    fn authenticate(&self, file_key: &FileKey) -> Result<()> {
+        hmac::verify(&mac_key(file_key), self.header, &self.mac).map_err(|_| Unreadable::Mac.into())
+    }
+
     fn open(&self, file_key: &FileKey) -> Result<Vec<u8>> {
-        hmac::verify(&mac_key(file_key), self.header, &self.mac).map_err(|_| Unreadable::Mac)?;
+        self.authenticate(file_key)?;
         let cipher = payload_cipher(file_key, self.nonce);
         let count = self.chunks.len().div_ceil(CHUNK + TAG);
         let ends_empty = self.chunks.len() % (CHUNK + TAG) == TAG;

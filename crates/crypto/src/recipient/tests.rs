@@ -133,3 +133,17 @@ proptest! {
         prop_assert!(open_sealed(&key(1), b"", &bytes).is_err());
     }
 }
+
+#[test]
+fn a_file_key_opens_its_file_and_no_other() {
+    let [file, other] = [(); 2].map(|()| encrypt_to(&[key(1).public()], b"text").unwrap());
+    let disclosed = file_key(&key(1), &file).unwrap();
+    assert_eq!(decrypt_with_file_key(&disclosed, &file), Ok(b"text".to_vec()));
+    assert!(decrypt_with_file_key(&disclosed, &other).is_err());
+    assert!(file_key(&key(2), &file).is_err());
+    // The payload still fits the key, but the header's MAC does not.
+    let added = b"age-encryption.org/v1\n-> other\n\n";
+    let altered = [added.as_slice(), &file[22..]].concat();
+    assert!(decrypt_with_file_key(&disclosed, &altered).is_err());
+    assert!(file_key(&key(1), &altered).is_err());
+}
