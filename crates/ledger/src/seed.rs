@@ -5,6 +5,9 @@
 //! Name, application key, cipher key, types and URLs are *not* covered, as in quorum; a seed
 //! of ours has `x` behind, the owner's signature over everything but `u` (each node that hands a
 //! seed out puts its own URLs there), which is checked if it is present.
+//!
+//! The last field, `anchor`, is the [anchor](crate::anchor) of the member that hands the seed out. No signature covers
+//! it: it protects against the owner, too. Releases without anchors ignore it.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -18,6 +21,7 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
 use serde::Serialize;
 use uuid::Uuid;
 
+use crate::anchor::{Anchor, AnchorError};
 use crate::genesis::GenesisBlock;
 use crate::group::{Encryption, GroupDescriptor, MAX_APP_KEY, MAX_NAME};
 use crate::ids::GroupId;
@@ -57,6 +61,9 @@ pub enum SeedError {
          e, n, c, a, y, x was changed"
     )]
     SeedSignature,
+    /// The field `anchor` is no anchor.
+    #[error("seed field anchor: {0}")]
+    Anchor(#[from] AnchorError),
 }
 
 impl SeedError {
@@ -64,7 +71,7 @@ impl SeedError {
     #[must_use]
     pub fn fields(&self) -> Vec<char> {
         match self {
-            Self::Form(_) => Vec::new(),
+            Self::Form(_) | Self::Anchor(_) => Vec::new(),
             Self::Version => vec!['v'],
             Self::Field { field, .. } => vec![*field],
             Self::GenesisSignature => vec!['s', 'k', 't', 'g'],
@@ -115,6 +122,8 @@ pub struct Seed {
     pub urls: Vec<ChainUrl>,
     /// The owner's signature over everything but the URLs, if there is one.
     pub owner_sign: Option<MemberSignature>,
+    /// The anchor of the member that has handed the seed out, at that time.
+    pub anchor: Option<Anchor>,
 }
 
 /// What there is to see in a seed.
@@ -145,13 +154,16 @@ pub struct SeedInspection {
     pub signature_valid: bool,
     /// Whether there is a signature over the whole seed.
     pub whole_seed_signed: bool,
+    /// The anchor, if the seed has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub anchor: Option<Anchor>,
 }
 
 impl Seed {
     /// A seed for `group` with these URLs; signed as a whole if `owner` is given.
     #[must_use]
     pub fn new(group: GroupDescriptor, urls: Vec<ChainUrl>, owner: Option<&MemberKey>) -> Self {
-        let mut seed = Self { group, urls, owner_sign: None };
+        let mut seed = Self { group, urls, owner_sign: None, anchor: None };
         seed.owner_sign = owner.map(|key| key.sign(&seed.digest()));
         seed
     }
@@ -232,7 +244,10 @@ impl Seed {
             app_key: fields.text('y', MAX_APP_KEY)?,
             genesis,
         };
-        Ok(Self { group: descriptor, urls: fields.urls()?, owner_sign })
+        if fields.anchor.is_some_and(|anchor| anchor.group != group) {
+            return Err(SeedError::Form("its anchor is of another group"));
+        }
+        Ok(Self { group: descriptor, urls: fields.urls()?, owner_sign, anchor: fields.anchor })
     }
 
     /// Writes the seed URL. `u` is left out if there are no URLs.
@@ -266,6 +281,9 @@ impl Seed {
         if let Some(sign) = &self.owner_sign {
             let _ = write!(url, "&x={}", URL_SAFE_NO_PAD.encode(sign.0));
         }
+        if let Some(anchor) = &self.anchor {
+            let _ = write!(url, "&anchor={anchor}");
+        }
         Ok(url)
     }
 
@@ -286,6 +304,7 @@ impl Seed {
             urls: self.urls.iter().map(ChainUrl::to_text).collect(),
             signature_valid: self.verify().is_ok(),
             whole_seed_signed: self.owner_sign.is_some(),
+            anchor: self.anchor,
         }
     }
 }
@@ -314,7 +333,10 @@ fn unescape(field: char, text: &str) -> Result<String, SeedError> {
 }
 
 /// The fields of a seed URL, unescaped once.
-struct Fields(BTreeMap<char, String>);
+struct Fields {
+    letters: BTreeMap<char, String>,
+    anchor: Option<Anchor>,
+}
 
 impl Fields {
     fn split(text: &str) -> Result<Self, SeedError> {
@@ -325,11 +347,14 @@ impl Fields {
             .trim()
             .strip_prefix(PREFIX)
             .ok_or(SeedError::Form("it does not begin with rum://seed?"))?;
-        let mut fields = BTreeMap::new();
+        let (mut fields, mut anchor) = (BTreeMap::new(), None);
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+            if name == "anchor" && anchor.replace(value.parse::<Anchor>()?).is_some() {
+                return Err(SeedError::Form("it has two anchors"));
+            }
             let mut letters = name.chars();
-            // Longer names are left to whoever adds them later, as is `b` of old seeds.
+            // Other long names are left to whoever adds them later, as is `b` of old seeds.
             let (Some(field), None) = (letters.next(), letters.next()) else {
                 continue;
             };
@@ -337,11 +362,11 @@ impl Fields {
                 return Err(wrong(field, "given twice"));
             }
         }
-        Ok(Self(fields))
+        Ok(Self { letters: fields, anchor })
     }
 
     fn get(&self, field: char) -> Option<&str> {
-        self.0.get(&field).map(String::as_str)
+        self.letters.get(&field).map(String::as_str)
     }
 
     fn required(&self, field: char) -> Result<&str, SeedError> {

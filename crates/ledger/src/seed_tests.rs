@@ -57,6 +57,32 @@ fn a_seed_survives_in_any_order() {
 }
 
 #[test]
+fn an_anchor_travels_outside_the_signature_and_is_never_dropped() {
+    let anchor = Anchor {
+        kind: crate::anchor::AnchorKind::History,
+        group: WORLD.descriptor().id,
+        view: crate::ids::ViewNumber(2),
+        view_digest: Digest([1; 32]),
+        head: crate::ids::BlockId(9),
+        head_hash: Digest([2; 32]),
+    };
+    let (plain, seed) = (signed().to_url().unwrap(), Seed { anchor: Some(anchor), ..signed() });
+    let url = seed.to_url().unwrap();
+    assert_eq!(url, format!("{plain}&anchor={anchor}"));
+    assert_eq!(Seed::parse_verified(&url), Ok(seed));
+    let foreign = Anchor { group: GroupId(Uuid::nil()), ..anchor };
+    for wrong in [
+        format!("{plain}&anchor={foreign}"),
+        format!("{url}&anchor={anchor}"),
+        format!("{plain}&anchor="),
+        url[..url.len() - 1].to_owned(),
+    ] {
+        let error = Seed::parse(&wrong).unwrap_err().to_string();
+        assert!(error.contains("anchor"), "{error}");
+    }
+}
+
+#[test]
 fn names_are_escaped_once() {
     let mut seed = sample();
     seed.group.name = "Größe & =?+|/ 群".to_owned();
