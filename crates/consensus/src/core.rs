@@ -232,6 +232,25 @@ pub enum Record {
         /// The ids of that block and of some that follow it.
         ids: BlockTrxIds,
     },
+    /// A full tile of the tree over the block hashes. It replaces an earlier one at its place, and pruning keeps it.
+    Tile {
+        /// Its place.
+        id: TileId,
+        /// Its encoding, at most [`TILE_BYTES`].
+        bytes: Arc<[u8]>,
+    },
+}
+
+/// Largest encoding of a tile, in bytes: two lists of 256 hashes.
+pub const TILE_BYTES: usize = 2 * (4 + 256 * 32);
+
+/// The place of a tile in the tree over the block hashes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Image)]
+pub struct TileId {
+    /// Level 0 has the hashes of blocks. Each further level has the roots of the full tiles below it.
+    pub level: u8,
+    /// The position in that level, from 0.
+    pub index: u64,
 }
 
 /// The ids of the trxs of consecutive blocks, one list for each block.
@@ -595,6 +614,12 @@ pub trait Journal: Durable {
     /// # Errors
     /// As [`Journal::block`].
     fn segment(&self, id: BlockId, index: usize) -> Result<Option<Arc<[u8]>>, Self::Error>;
+
+    /// The bytes of a [`Record::Tile`]; `None` if there is none, or if it is damaged.
+    ///
+    /// # Errors
+    /// The disk's.
+    fn tile(&self, id: TileId) -> Result<Option<Arc<[u8]>>, Self::Error>;
 }
 
 /// What a core is opened with.

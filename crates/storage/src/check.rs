@@ -28,12 +28,13 @@ use crate::error::{Corruption, StoreError};
 use crate::frame::Salt;
 use crate::journal::{self, Heads, Live, NoteLog};
 use crate::store::{CERTIFICATES, LEDGER, mark_amnesia};
-use crate::{cft, index, snapshot, vault, witness};
+use crate::{cft, index, snapshot, tiles, vault, witness};
 
 const FROM_PEERS: &str = "repair puts it and all that follow aside; they come back from peers";
 const REWRITE: &str = "all entries are good; repair writes the chunk again";
 const NOTES: &str = "repair keeps what is good; the member then abstains where it may have voted";
 const DERIVED: &str = "derived data: made again when the store is opened";
+const HASHES: &str = "the node makes them again from its blocks, or fetches them from peers";
 const SECRET: &str = "repair drops it; the member needs new keys (a change of view)";
 
 /// One finding.
@@ -370,6 +371,9 @@ pub fn check_with<D: Disk>(disk: &D, read_only: Vec<D>) -> Result<Report, DiskEr
             }
         }
     }
+    let (files, bad) = tiles::survey(disk)?;
+    report.files += files;
+    report.problems.extend(bad.into_iter().map(|damage| Problem::new(damage, HASHES)));
     for id in &notes.live.snapshots {
         report.files += 1;
         if let Err(damage) = sort(snapshot::read(disk, *id))? {
@@ -553,7 +557,7 @@ fn put_aside(
     Ok(())
 }
 
-/// Snapshots, secrets and indexes.
+/// Snapshots, secrets, tiles and indexes.
 fn repair_derived(
     disk: &mut impl Disk,
     live: &mut Live,
@@ -573,6 +577,10 @@ fn repair_derived(
             quarantine(disk, &vault::path(&name, version), done)?;
             disk.sync_dir(vault::DIR)?;
         }
+    }
+    for slot in tiles::survey(disk)?.1 {
+        tiles::clear(disk, &slot)?;
+        done.actions.push(format!("cleared {} at byte {}; {HASHES}", slot.file, slot.offset));
     }
     let chunks = list_chunks(disk, LEDGER)?;
     for (first, last) in disk.list("")?.iter().filter_map(|name| index::parse_name(name)) {

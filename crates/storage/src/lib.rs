@@ -11,6 +11,7 @@
 //! | `frame` | the frames of this journal and of that of a `cft` node |
 //! | `witness` | how far the journal was durable |
 //! | [`vault`] | sealed secrets, one file each, erasable |
+//! | `tiles` | the hashes of all blocks, also of pruned ones, with the tree over them |
 //! | `snapshot` | snapshots of the state |
 //! | [`store`] | all of them behind the trait `Journal`. After a crash an append is there as a whole or not at all |
 //! | [`cft`] | the log of a `cft` node in CCF's files, with its vote, snapshots and secrets |
@@ -36,5 +37,6 @@ mod snapshot;
 pub mod store;
 #[cfg(test)]
 mod testing;
+mod tiles;
 pub mod vault;
 mod witness;

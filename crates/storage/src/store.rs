@@ -38,7 +38,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorate_consensus::core::{Durable, Record, Recovered};
+use quorate_consensus::core::{Durable, Record, Recovered, TileId};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::BlockId;
@@ -52,7 +52,7 @@ use crate::error::{OpenError, StoreError};
 use crate::frame::Salt;
 use crate::index::{self, ClosedIndex, Key, TrxIndex};
 use crate::journal::{Heads, Live, NoteLog, Op};
-use crate::{posts, snapshot, vault, witness};
+use crate::{posts, snapshot, tiles, vault, witness};
 
 /// Prefix of the files of blocks.
 pub(crate) const LEDGER: &str = "ledger";
@@ -183,6 +183,7 @@ struct AppendPlan<'a> {
     /// The ledger goes on with this block.
     skip: Option<u64>,
     earlier_ids: Vec<(u64, &'a [Vec<Key>])>,
+    tiles: Vec<(TileId, &'a [u8])>,
     ops: Vec<Op>,
 }
 
@@ -390,6 +391,7 @@ impl<D: Disk> GroupStore<D> {
                     next_certificate = next_certificate.max(plan.skip);
                 }
                 Record::EarlierIds { first, ids } => plan.earlier_ids.push((first.0, ids)),
+                Record::Tile { id, bytes } => plan.tiles.push((*id, bytes)),
             }
         }
         Ok(plan)
@@ -410,6 +412,7 @@ impl<D: Disk> GroupStore<D> {
         for (first, ids) in &plan.earlier_ids {
             self.index.add_earlier(&mut self.disk, *first, ids)?;
         }
+        tiles::write(&mut self.disk, &plan.tiles)?;
         let blocks = self.blocks.stage(&mut self.disk, &plan.blocks)?;
         let certificates = self.certificates.stage(&mut self.disk, &plan.certificates)?;
         let writes = self.writes.stage(&mut self.disk, &plan.writes)?;

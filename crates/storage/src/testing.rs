@@ -522,7 +522,10 @@ impl Model {
                         next.snapshots.pop_first();
                     }
                 }
-                Record::Prune { .. } | Record::Skip { .. } | Record::EarlierIds { .. } => {
+                Record::Prune { .. }
+                | Record::Skip { .. }
+                | Record::EarlierIds { .. }
+                | Record::Tile { .. } => {
                     unreachable!("tests of pruning have no model")
                 }
             }

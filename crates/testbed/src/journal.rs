@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use quorate_consensus::core::{BlockTrxIds, Durable, Journal, Record, Recovered, Topic};
+use quorate_consensus::core::{BlockTrxIds, Durable, Journal, Record, Recovered, TileId, Topic};
 use quorate_ledger::checkpoint::{SEGMENT, Segments};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::BlockId;
@@ -28,6 +28,7 @@ pub struct MemoryDisk {
     blocks: Vec<Arc<[u8]>>,
     certificates: Vec<Arc<[u8]>>,
     writes: BTreeMap<BlockId, Arc<[u8]>>,
+    tiles: BTreeMap<TileId, Arc<[u8]>>,
     trxs: BTreeMap<[u8; 16], (BlockId, u32)>,
     notes: BTreeMap<(Topic, Vec<u8>), Stored>,
     order: u64,
@@ -102,6 +103,7 @@ impl Durable for MemoryDisk {
                     }
                 }
                 Record::Writes { id, bytes } => drop(self.writes.insert(id, bytes)),
+                Record::Tile { id, bytes } => drop(self.tiles.insert(id, bytes)),
                 Record::Certificate { id, bytes } => {
                     self.certificates.push(bytes);
                     let last = self.base + self.certificates.len() as u64;
@@ -196,6 +198,11 @@ impl MemoryJournal {
         disk.certificates.truncate(blocks);
         disk.writes.retain(|id, _| *id <= left);
         disk.trxs.retain(|_, (id, _)| *id <= left);
+    }
+
+    /// Loses the hashes of old blocks.
+    pub fn drop_tiles(&self) {
+        self.0.borrow_mut().tiles.clear();
     }
 
     /// Loses the snapshot.
@@ -306,5 +313,9 @@ impl Journal for MemoryJournal {
         let state = disk.older.iter().chain(&disk.snapshot).find(|(of, _)| *of == id);
         let segment = state.and_then(|(_, state)| state.chunks(SEGMENT).nth(index));
         Ok(segment.map(Arc::from))
+    }
+
+    fn tile(&self, id: TileId) -> Result<Option<Arc<[u8]>>, DiskFull> {
+        Ok(self.0.borrow().tiles.get(&id).cloned())
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use quorate_consensus::core::{BlockTrxIds, Durable, Journal, Record};
+use quorate_consensus::core::{BlockTrxIds, Durable, Journal, Record, TileId};
 use quorate_consensus::image::Image;
 use quorate_ledger::checkpoint::Segments;
 use quorate_ledger::ids::BlockId;
@@ -33,6 +33,7 @@ impl<J: Journal<Error: Display>> Readable for J {
             Question::Certificate(id) => self.certificate(id),
             Question::Writes(id) => self.writes(id),
             Question::Segment(id, index) => self.segment(id, index),
+            Question::Tile(id) => self.tile(id),
             other => unreachable!("{other:?} does not ask a journal for bytes"),
         };
         bytes.map_err(|error| error.to_string())
@@ -106,6 +107,10 @@ impl Journal for Reads<'_> {
     fn segment(&self, id: BlockId, index: usize) -> Found<Arc<[u8]>> {
         self.read(Question::Segment(id, index))
     }
+
+    fn tile(&self, id: TileId) -> Found<Arc<[u8]>> {
+        self.read(Question::Tile(id))
+    }
 }
 
 /// The writes of a driver to its journal.
@@ -135,6 +140,7 @@ impl<J: Durable<Error: Display>> Durable for Appends<'_, J> {
                     }
                     Record::Skip { to } => add("skip of blocks", &[], &to.0.to_le_bytes()),
                     Record::EarlierIds { first, .. } => add("trx ids", &[], &first.0.to_le_bytes()),
+                    Record::Tile { bytes, .. } => add("block hashes", bytes, &[]),
                 }
             }
         });
@@ -184,6 +190,10 @@ impl Journal for EmptyDisk {
     }
 
     fn segment(&self, _: BlockId, _: usize) -> Found<Arc<[u8]>> {
+        Ok(None)
+    }
+
+    fn tile(&self, _: TileId) -> Found<Arc<[u8]>> {
         Ok(None)
     }
 }

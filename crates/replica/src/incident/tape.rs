@@ -6,6 +6,7 @@
 
 use std::cell::RefCell;
 
+use quorate_consensus::core::TileId;
 use quorate_consensus::image::{Image, Loader, Saver};
 use quorate_ledger::ids::BlockId;
 
@@ -26,6 +27,7 @@ pub enum Question {
     MissingIds,
     Checkpoints,
     Segment(BlockId, usize),
+    Tile(TileId),
     // An author.
     Stamp,
     // The log of a `cft` member.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorate_consensus::core::{BlockTrxIds, Journal};
+use quorate_consensus::core::{BlockTrxIds, Journal, TileId};
 use quorate_ledger::checkpoint::Segments;
 use quorate_ledger::ids::BlockId;
 
@@ -11,7 +11,7 @@ use super::GroupStore;
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::index::{self, BadIndexPage, Key, TrxLocation};
-use crate::snapshot;
+use crate::{snapshot, tiles};
 
 impl<D: Disk> GroupStore<D> {
     /// The block of the older of two stored states. Pruning keeps the blocks from this one on.
@@ -104,5 +104,9 @@ impl<D: Disk> Journal for GroupStore<D> {
             return Ok(None);
         }
         Ok(Some(snapshot::segment(&self.disk, id.0, index)?))
+    }
+
+    fn tile(&self, id: TileId) -> Result<Option<Arc<[u8]>>, StoreError> {
+        Ok(tiles::read(&self.disk, id)?)
     }
 }
