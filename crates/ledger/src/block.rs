@@ -7,13 +7,24 @@
 //! `ProducerSign` are taken from the certificate. Block 0 has a form of its own
 //! ([`crate::genesis`]).
 
+mod body;
+mod header;
+mod run;
+mod secret;
+
 use prost::Message as _;
 use quorate_crypto::hash::{Digest, Hasher, sha256};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::body::RawBody;
+pub use self::body::{Draft, TrxLeaf};
+pub use self::header::{Commitments, HEADER_BYTES, block_hash};
+pub use self::run::Run;
+pub use self::secret::{BlockSecret, Salt, Salting, content_hash};
 use crate::certificate::Certificate;
 use crate::codec::{
-    Canonical, CodecError, Reader, VERSION, VERSION_WITH_FORMATS, Writer, decode_message,
+    Canonical, CodecError, Reader, VERSION, VERSION_WITH_FORMATS, VERSION_WITH_HISTORY, Writer,
+    decode_message,
 };
 use crate::format::Format;
 use crate::ids::{BlockId, Epoch, GroupId, ViewNumber};
@@ -21,6 +32,7 @@ pub use crate::limits::{MAX_CONTENT, MAX_TRXS};
 use crate::merkle::{MerkleTree, leaf_hash};
 use crate::proto::{ProtoBlock, Trx};
 use crate::result::{TrxResult, result_tree};
+use crate::summary::Summary;
 use crate::trx::MAX_TRX;
 use crate::view::View;
 
@@ -37,11 +49,11 @@ pub struct BlockHeader {
     pub view: ViewNumber,
     /// Hash of the block before it.
     pub previous: Digest,
-    /// Merkle root over the trxs (leaf: the trx's full encoding).
+    /// Merkle root over the trxs (leaf: the trx's full encoding; in format 5 a [`TrxLeaf`]).
     pub trx_root: Digest,
     /// Number of trxs.
     pub trx_count: u32,
-    /// Digest of the block's write set.
+    /// Digest of the block's write set. In format 5: the root of the tree over its write records.
     pub write_set: Digest,
     /// Last block a checkpoint was taken of; 0 if none.
     pub last_checkpoint: BlockId,
@@ -59,22 +71,25 @@ pub struct BlockHeader {
 /// What the headers of later formats cover beside that of format 1.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Roots {
-    /// Merkle root over the results of the trxs, in the order of the trxs.
+    /// Merkle root over the results of the trxs, in the order of the trxs; in format 5 over their [runs](Run).
     pub result_root: Digest,
     /// Root of the [`StateTree`](crate::state::StateTree) after this block; zeros before format 4.
     pub checkpoint_root: Digest,
-    /// What the block says of the view that it makes ([`View::announcement`]); zeros if the view in force goes on.
+    /// What the block says of the view that it makes ([`BlockHeader::announces`]); zeros if the view in force goes on.
     /// Absent in format 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_view: Option<Digest>,
     /// The format, from format 4 on. The fields above tell the earlier formats apart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<Format>,
+    /// What format 5 adds.
+    #[serde(flatten)]
+    pub commitments: Option<Commitments>,
 }
 
 impl Roots {
     /// The roots of a block in this format, with zeros for that of the state; `next_view` is the view that the block
-    /// makes. `None` in format 1.
+    /// makes. `None` in format 1. For format 5 see [`Block::salted`].
     #[must_use]
     pub fn new(format: Format, results: &[TrxResult], next_view: Option<&View>) -> Option<Self> {
         let announced = || next_view.map(View::announcement).unwrap_or_default();
@@ -83,6 +98,7 @@ impl Roots {
             checkpoint_root: Digest::default(),
             next_view: (format >= Format::WITH_NEXT_VIEW).then(announced),
             format: (format >= Format::WITH_REFUSALS).then_some(format),
+            commitments: None,
         })
     }
 }
@@ -105,9 +121,28 @@ impl BlockHeader {
         self.roots.filter(|_| self.format().has_state_root()).map(|roots| roots.checkpoint_root)
     }
 
+    /// What it says of the view that its block makes. `None` if the view goes on, and in formats 1 and 2.
+    #[must_use]
+    pub fn next_view(&self) -> Option<Digest> {
+        self.roots?.next_view.filter(|digest| *digest != Digest::default())
+    }
+
+    /// Whether it says that its block makes the view `next`, or no view. Formats 1 and 2 say nothing, so any fits.
+    #[must_use]
+    pub fn announces(&self, next: Option<&View>) -> bool {
+        let announcement = |view: &View| match self.format().has_history() {
+            true => Summary::of(view).announcement(),
+            false => view.announcement(),
+        };
+        self.format() < Format::WITH_NEXT_VIEW || self.next_view() == next.map(announcement)
+    }
+
     /// The block hash.
     #[must_use]
     pub fn hash(&self) -> Digest {
+        if let Some((history, digest)) = self.history().zip(self.digest()) {
+            return block_hash(self.id, &history, &digest);
+        }
         let domain = match self.roots {
             None => "quorate.block.v1",
             Some(Roots { next_view: None, .. }) => "quorate.block.v2",
@@ -136,16 +171,23 @@ impl BlockHeader {
 }
 
 impl Canonical for BlockHeader {
-    const MAX_BYTES: usize = 1 + 16 + 3 * 8 + 2 * 32 + 4 + 32 + 3 * 8 + 1 + 3 * 32;
-    const NEWEST_VERSION: u8 = VERSION_WITH_FORMATS;
+    const MAX_BYTES: usize = 1 + HEADER_BYTES;
+    const NEWEST_VERSION: u8 = VERSION_WITH_HISTORY;
 
     fn version(&self) -> u8 {
-        if self.roots.is_none() { VERSION } else { VERSION_WITH_FORMATS }
+        match &self.roots {
+            None => VERSION,
+            Some(Roots { commitments: None, .. }) => VERSION_WITH_FORMATS,
+            Some(_) => VERSION_WITH_HISTORY,
+        }
     }
 
     /// # Panics
     /// If the version written cannot hold the header: our own mistake, see [`Canonical::version`].
     fn write(&self, writer: &mut Writer) {
+        if let Some((roots, commitments)) = self.roots.as_ref().zip(self.commitments()) {
+            return self.write_with_history(roots, commitments, writer);
+        }
         self.group.write(writer);
         self.id.write(writer);
         self.epoch.write(writer);
@@ -172,6 +214,9 @@ impl Canonical for BlockHeader {
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        if reader.version() == VERSION_WITH_HISTORY {
+            return Self::read_with_history(reader);
+        }
         Ok(Self {
             group: GroupId::read(reader)?,
             id: BlockId::read(reader)?,
@@ -204,6 +249,7 @@ fn read_roots(reader: &mut Reader<'_>) -> Result<Option<Roots>, CodecError> {
                 _ => Some(Digest::read(reader)?),
             },
             format: (format >= Format::WITH_REFUSALS).then_some(format),
+            commitments: None,
         })),
         _ => Err(CodecError::Invalid("block format")),
     }
@@ -224,6 +270,8 @@ pub struct Block {
     pub trxs: Vec<Trx>,
     /// What became of each trx; empty in format 1.
     pub results: Vec<TrxResult>,
+    /// What format 5 adds.
+    pub salting: Option<Salting>,
 }
 
 impl Block {
@@ -233,19 +281,32 @@ impl Block {
         self.header.hash()
     }
 
+    /// The tree whose root is the header's `trx_root`.
+    #[must_use]
+    pub fn trx_tree(&self) -> MerkleTree {
+        match &self.salting {
+            None => trx_tree(&self.trxs),
+            Some(salting) => {
+                body::leaf_tree(self.trxs.iter().map(Trx::encode_to_vec), &salting.contents)
+            }
+        }
+    }
+
     /// Whether trxs and results are those the header names.
     #[must_use]
     pub fn body_fits(&self) -> bool {
         self.trxs.len() == self.header.trx_count as usize
-            && trx_tree(&self.trxs).root() == self.header.trx_root
+            && self.trx_tree().root() == self.header.trx_root
             && self.results_fit()
     }
 
     fn results_fit(&self) -> bool {
-        match &self.header.roots {
-            None => self.results.is_empty(),
-            Some(roots) => {
-                self.results.len() == self.trxs.len()
+        match (&self.salting, &self.header.roots) {
+            (Some(salting), _) => self.runs_fit(salting),
+            (None, None) => self.results.is_empty(),
+            (None, Some(roots)) => {
+                roots.commitments.is_none()
+                    && self.results.len() == self.trxs.len()
                     && result_tree(&self.results).root() == roots.result_root
             }
         }
@@ -254,18 +315,21 @@ impl Block {
     /// The block's encoding, made from the encodings of its trxs, which the caller has already.
     #[must_use]
     pub fn to_bytes_with(&self, trxs: &[impl AsRef<[u8]>]) -> Vec<u8> {
-        let lengths = trxs.iter().map(|trx| 4 + trx.as_ref().len() + TrxResult::MAX_BYTES);
+        let framing = 4 + TrxResult::MAX_BYTES + self.salting.as_ref().map_or(0, |_| 37);
+        let lengths = trxs.iter().map(|trx| framing + trx.as_ref().len());
         let mut writer =
-            Writer::versioned(self.version(), BlockHeader::MAX_BYTES + 8 + lengths.sum::<usize>());
-        self.write_with(&mut writer, |writer| {
-            writer.list(trxs, |writer, trx| writer.bytes(trx.as_ref()))
-        });
+            Writer::versioned(self.version(), BlockHeader::MAX_BYTES + 44 + lengths.sum::<usize>());
+        self.write_with(&mut writer, |writer, place| writer.bytes(trxs[place].as_ref()));
         writer.finish()
     }
 
-    fn write_with(&self, writer: &mut Writer, trxs: impl FnOnce(&mut Writer)) {
+    fn write_with(&self, writer: &mut Writer, trx: impl Fn(&mut Writer, usize)) {
         self.header.write(writer);
-        trxs(writer);
+        if let Some(salting) = &self.salting {
+            return self.write_salted(salting, writer, trx);
+        }
+        writer.count(self.trxs.len());
+        (0..self.trxs.len()).for_each(|place| trx(writer, place));
         if self.header.roots.is_some() {
             writer.list(&self.results, |writer, result| result.write(writer));
         }
@@ -277,7 +341,12 @@ impl Block {
     /// [`CodecError`] if that is no header.
     pub fn peek(bytes: &[u8]) -> Result<BlockHeader, CodecError> {
         let mut reader = Reader::versioned(bytes, Self::NEWEST_VERSION)?;
-        BlockHeader::read(&mut reader)
+        let header = BlockHeader::read(&mut reader)?;
+        if header.version() == reader.version() {
+            Ok(header)
+        } else {
+            Err(CodecError::Invalid("version"))
+        }
     }
 
     /// The block as quorum's clients read it. `ProducerPubkey` and `ProducerSign` are those of
@@ -301,12 +370,7 @@ impl Block {
 }
 
 impl Canonical for Block {
-    const MAX_BYTES: usize = BlockHeader::MAX_BYTES
-        + 4
-        + MAX_CONTENT
-        + 4 * MAX_TRXS
-        + 4
-        + TrxResult::MAX_BYTES * MAX_TRXS;
+    const MAX_BYTES: usize = BlockHeader::MAX_BYTES + MAX_CONTENT + body::MAX_FRAMING;
     const NEWEST_VERSION: u8 = BlockHeader::NEWEST_VERSION;
 
     fn version(&self) -> u8 {
@@ -314,12 +378,15 @@ impl Canonical for Block {
     }
 
     fn write(&self, writer: &mut Writer) {
-        self.write_with(writer, |writer| writer.list(&self.trxs, |writer, trx| trx.write(writer)));
+        self.write_with(writer, |writer, place| self.trxs[place].write(writer));
     }
 
     /// Reads a block; one whose trxs or results do not fit its header is refused.
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let header = BlockHeader::read(reader)?;
+        if header.commitments().is_some() {
+            return Self::read_salted(header, reader);
+        }
         let (mut content, mut leaves) = (0, Vec::new());
         let trxs = reader.list("trxs", MAX_TRXS, |reader| {
             let bytes = reader.bytes("trx", MAX_TRX)?;
@@ -340,7 +407,7 @@ impl Canonical for Block {
             None => Vec::new(),
             Some(_) => reader.list("results", MAX_TRXS, TrxResult::read)?,
         };
-        let block = Self { header, trxs, results };
+        let block = Self { header, trxs, results, salting: None };
         if block.results_fit() { Ok(block) } else { Err(CodecError::Invalid("block results")) }
     }
 }

@@ -91,7 +91,8 @@ fn fixed_header() -> BlockHeader {
 fn headers_of_all_formats_have_fixed_bytes_and_hashes() {
     let first = fixed_header();
     let (result_root, checkpoint_root) = (Digest([0xaa; 32]), Digest::default());
-    let roots = Roots { result_root, checkpoint_root, next_view: None, format: None };
+    let roots =
+        Roots { result_root, checkpoint_root, next_view: None, format: None, commitments: None };
     let second = BlockHeader { roots: Some(roots), ..first.clone() };
     let roots = Roots { next_view: Some(Digest([0xbb; 32])), ..roots };
     let third = BlockHeader { roots: Some(roots), ..first.clone() };
@@ -155,7 +156,7 @@ proptest! {
             last_checkpoint: BlockId(last_checkpoint),
             last_view_change: BlockId(last_view_change),
             timestamp,
-            roots: (format > 1).then_some(Roots { result_root, checkpoint_root, next_view, format: later }),
+            roots: (format > 1).then_some(Roots { result_root, checkpoint_root, next_view, format: later, commitments: None }),
             ..fixed_header()
         };
         let read = BlockHeader::from_bytes(&header.to_bytes()).unwrap();

@@ -1,23 +1,31 @@
 //! Block votes and certificates: who signed, and the producers' signatures over a block hash.
 //!
-//! A producer votes once it has the block of a decision; `2f + 1` votes of one view make the
+//! A producer votes once it has the block of a decision; [enough](certificate_quorum) votes of one view make the
 //! certificate, of which at least `f + 1` are by correct producers. Signatures are over the block
 //! hash, which covers group, view and block id.
+
+mod bare;
+mod json;
+mod takeover;
 
 use std::collections::BTreeMap;
 
 use quorate_crypto::hash::Digest;
-use quorate_crypto::member::{MemberKey, MemberSignature};
+use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature, recover_eth_address};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::{ViewKey, ViewSignature, verify_batch};
 use serde::{Deserialize, Serialize};
 
+pub use self::bare::{BareCertificate, Takeovers};
+use self::json::CertificateJson;
+pub use self::takeover::{Owners, Takeover};
 use crate::block::BlockHeader;
-use crate::codec::{Canonical, CodecError, Reader, Writer};
+use crate::codec::{Canonical, CodecError, Reader, VERSION, VERSION_WITH_HISTORY, Writer};
 use crate::format::Format;
 use crate::ids::{BlockId, ViewNumber};
 use crate::mutants::{Mutant, mutated};
-use crate::view::{MAX_COMMITTEE, View, certificate_quorum};
+use crate::summary::Summary;
+use crate::view::{MAX_COMMITTEE, Producer, View, certificate_quorum};
 
 /// One producer's signatures over a block hash.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -96,7 +104,21 @@ impl Canonical for BlockVote {
     }
 }
 
-/// Proof that `2f + 1` producers of a view hold the same block.
+/// Positions in a committee, ascending, with their signatures of a block hash in [`VOTE_DOMAIN`].
+pub type Votes = Vec<(NodeIndex, ViewSignature)>;
+
+/// What a certificate rests on. It also decides the encoding.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Grounds {
+    /// Formats 1 to 4: the votes of `2f + 1` producers.
+    Majority,
+    /// Format 5: the votes of `n - f` producers.
+    AllButFaulty,
+    /// Format 5: at least one vote, and the owners' signatures.
+    Takeover(Box<Takeover>),
+}
+
+/// Proof that enough producers of a view hold the same block.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(try_from = "CertificateJson", into = "CertificateJson")]
 pub struct Certificate {
@@ -106,10 +128,12 @@ pub struct Certificate {
     pub id: BlockId,
     /// Its hash.
     pub hash: Digest,
-    /// Who signed, ascending, with their signatures in [`VOTE_DOMAIN`].
-    pub signatures: Vec<(NodeIndex, ViewSignature)>,
+    /// Who signed.
+    pub signatures: Votes,
     /// `ProducerSign`: the member signature of the lowest index in `signatures`.
     pub producer_sign: MemberSignature,
+    /// What it rests on.
+    pub grounds: Grounds,
 }
 
 /// Why a certificate is refused.
@@ -148,16 +172,51 @@ pub enum CertificateError {
     /// A signature does not verify.
     #[error("certificate with a wrong signature")]
     Signature,
+    /// The block is not at one of the view's own heights.
+    #[error("the block lies outside view {0}")]
+    OutsideView(ViewNumber),
+    /// The owners have replaced votes, and the verifier does not accept that here.
+    #[error(
+        "the owners have ended a view without all of its producers: ask a member for a later anchor, or allow takeovers"
+    )]
+    Takeover,
+    /// A takeover does not hold.
+    #[error("the takeover does not hold: {0}")]
+    WrongTakeover(&'static str),
 }
 
 impl Certificate {
-    /// Puts a certificate together from votes that were verified ([`BlockVote::verify`]): the
-    /// `2f + 1` lowest voters. Votes for another block than the first are left out, as are second
-    /// votes of a voter. `None` if that is not enough for a committee of `committee` producers.
+    /// Puts a certificate together from votes that were verified ([`BlockVote::verify`]): those of the
+    /// lowest voters that are enough for `committee` producers in this format, or `None`. Votes for another
+    /// block than the first are left out, as are second votes of a voter.
     #[must_use]
     pub fn assemble<'a>(
         votes: impl IntoIterator<Item = &'a BlockVote>,
         committee: usize,
+        format: Format,
+    ) -> Option<Self> {
+        let grounds = if format.has_history() { Grounds::AllButFaulty } else { Grounds::Majority };
+        let mut certificate = Self::of_all(votes, committee, grounds)?;
+        let quorum = certificate_quorum(committee, format);
+        let is_enough = votes_of(certificate.signatures.len()) >= quorum;
+        certificate.signatures.truncate(quorum);
+        is_enough.then_some(certificate)
+    }
+
+    /// The certificate of a takeover, with the verified votes that there are. `None` without any.
+    #[must_use]
+    pub fn taken_over<'a>(
+        votes: impl IntoIterator<Item = &'a BlockVote>,
+        committee: usize,
+        takeover: Takeover,
+    ) -> Option<Self> {
+        Self::of_all(votes, committee, Grounds::Takeover(Box::new(takeover)))
+    }
+
+    fn of_all<'a>(
+        votes: impl IntoIterator<Item = &'a BlockVote>,
+        committee: usize,
+        grounds: Grounds,
     ) -> Option<Self> {
         let mut votes = votes.into_iter();
         let first = votes.next()?;
@@ -168,49 +227,67 @@ impl Certificate {
             }
         }
         by_voter.retain(|voter, _| voter.get() < committee);
-        let quorum = certificate_quorum(committee);
-        if votes_of(by_voter.len()) < quorum {
-            return None;
-        }
-        let lowest = by_voter.first_key_value().map(|(_, vote)| vote.member_sign)?;
-        let signers = by_voter.into_iter().take(quorum);
         Some(Self {
             view: first.view,
             id: first.id,
             hash: first.hash,
-            signatures: signers.map(|(voter, vote)| (voter, vote.view_sign)).collect(),
-            producer_sign: lowest,
+            producer_sign: by_voter.first_key_value().map(|(_, vote)| vote.member_sign)?,
+            signatures: by_voter.into_iter().map(|(voter, vote)| (voter, vote.view_sign)).collect(),
+            grounds,
         })
+    }
+
+    /// The takeover, if the owners have replaced votes.
+    #[must_use]
+    pub fn takeover(&self) -> Option<&Takeover> {
+        match &self.grounds {
+            Grounds::Takeover(takeover) => Some(takeover),
+            Grounds::Majority | Grounds::AllButFaulty => None,
+        }
     }
 
     /// Checks that enough distinct producers of `view` signed the hash, and that `ProducerSign` is
     /// the first one's. That the hash is the block's is checked by [`Certificate::certifies`].
     pub fn verify(&self, view: &View) -> Result<(), CertificateError> {
+        self.takeover()
+            .map_or_else(|| self.verify_as_node(view), |_| Err(CertificateError::Takeover))
+    }
+
+    /// As [`Certificate::verify`], but a valid takeover passes, too.
+    pub fn verify_as_node(&self, view: &View) -> Result<(), CertificateError> {
         if self.view != view.number {
             let (found, expected) = (self.view, view.number);
             return Err(CertificateError::View { found, expected });
         }
-        let have = votes_of(self.signatures.len());
-        let need = certificate_quorum(view.producers.len());
-        if have < need {
-            return Err(CertificateError::TooFew { have, need });
+        if (self.grounds == Grounds::Majority) == view.format.has_history() {
+            return Err(CertificateError::Block);
         }
-        if !ascending(&self.signatures) {
-            return Err(CertificateError::Signers);
+        let (votes, hash) = (&self.signatures, &self.hash);
+        match self.takeover() {
+            None => check_quorum(votes, hash, &view.producers, view.format)?,
+            Some(takeover) => check_takeover(votes, takeover, (self.id, hash), &Summary::of(view))?,
         }
-        let mut items = Vec::with_capacity(have);
-        for (index, signature) in &self.signatures {
-            let producer = view.producer(*index).ok_or(CertificateError::Signers)?;
-            items.push((producer.view_key, VOTE_DOMAIN, self.hash, *signature));
-        }
-        let lowest = self.signatures.first().and_then(|(index, _)| view.producer(*index));
-        let shown = lowest.is_some_and(|p| p.member.verify(&self.hash, &self.producer_sign.0));
-        if shown && verify_batch(&items) { Ok(()) } else { Err(CertificateError::Signature) }
+        let lowest = votes.first().and_then(|(index, _)| view.producer(*index));
+        let shown = lowest.is_some_and(|p| p.member.verify(hash, &self.producer_sign.0));
+        if shown { Ok(()) } else { Err(CertificateError::Signature) }
     }
 
     /// Checks that this certifies the block with this header in `view`, and that the block has the view's
-    /// format.
+    /// format. It refuses a takeover, which the owners and one producer can make.
     pub fn certifies(&self, header: &BlockHeader, view: &View) -> Result<(), CertificateError> {
+        self.names(header, view).and_then(|()| self.verify(view))
+    }
+
+    /// As [`Certificate::certifies`], but a valid takeover passes, too: a node follows the owners.
+    pub fn certifies_for_node(
+        &self,
+        header: &BlockHeader,
+        view: &View,
+    ) -> Result<(), CertificateError> {
+        self.names(header, view).and_then(|()| self.verify_as_node(view))
+    }
+
+    fn names(&self, header: &BlockHeader, view: &View) -> Result<(), CertificateError> {
         let named = (header.group, header.view, header.id, header.hash());
         if named != (view.group, self.view, self.id, self.hash) {
             return Err(CertificateError::Block);
@@ -219,7 +296,7 @@ impl Certificate {
         if found != expected {
             return Err(CertificateError::Format { found, expected });
         }
-        self.verify(view)
+        if header.is_well_formed() { Ok(()) } else { Err(CertificateError::Block) }
     }
 }
 
@@ -228,93 +305,103 @@ fn votes_of(signers: usize) -> usize {
     if mutated(Mutant::SignerCountedTwice) { signers * 2 } else { signers }
 }
 
-fn ascending(signatures: &[(NodeIndex, ViewSignature)]) -> bool {
-    signatures.windows(2).all(|pair| pair[0].0 < pair[1].0)
+fn ascending<P: Ord, S>(signatures: &[(P, S)]) -> bool {
+    signatures.is_sorted_by(|one, next| one.0 < next.0)
+}
+
+/// Checks that enough producers for a certificate of this format have signed the hash.
+fn check_quorum(
+    votes: &Votes,
+    hash: &Digest,
+    producers: &[Producer],
+    format: Format,
+) -> Result<(), CertificateError> {
+    check_votes(votes, hash, producers, certificate_quorum(producers.len(), format))
+}
+
+/// Checks that a producer has voted for the block with this id and hash, and that the owners have taken it over.
+fn check_takeover(
+    votes: &Votes,
+    takeover: &Takeover,
+    (id, hash): (BlockId, &Digest),
+    view: &Summary,
+) -> Result<(), CertificateError> {
+    check_votes(votes, hash, &view.producers, 1)?;
+    takeover.check((id.0, hash), view)
+}
+
+fn check_votes(
+    votes: &Votes,
+    hash: &Digest,
+    producers: &[Producer],
+    need: usize,
+) -> Result<(), CertificateError> {
+    let have = votes_of(votes.len());
+    if have < need {
+        return Err(CertificateError::TooFew { have, need });
+    }
+    if !ascending(votes) {
+        return Err(CertificateError::Signers);
+    }
+    let mut items = Vec::with_capacity(votes.len());
+    for (index, signature) in votes {
+        let producer = producers.get(index.get()).ok_or(CertificateError::Signers)?;
+        items.push((producer.view_key, VOTE_DOMAIN, *hash, *signature));
+    }
+    if verify_batch(&items) { Ok(()) } else { Err(CertificateError::Signature) }
+}
+
+/// Whether a signature is this key's, V included, so that it has one spelling.
+pub(crate) fn is_signed_by(key: &MemberPublicKey, digest: &Digest, sign: &MemberSignature) -> bool {
+    sign.0[64] <= 1
+        && key.verify(digest, &sign.0)
+        && recover_eth_address(digest, &sign.0).is_some_and(|address| address == key.eth_address())
+}
+
+fn write_votes(writer: &mut Writer, votes: &Votes) {
+    writer.list(votes, |writer, (index, signature)| {
+        writer.u16(index.0);
+        signature.write(writer);
+    });
+}
+
+fn read_votes(reader: &mut Reader<'_>) -> Result<Votes, CodecError> {
+    let votes = reader.list("signatures", MAX_COMMITTEE, |reader| {
+        Ok((NodeIndex(reader.u16()?), ViewSignature::read(reader)?))
+    })?;
+    if ascending(&votes) { Ok(votes) } else { Err(CodecError::Invalid("signers")) }
 }
 
 impl Canonical for Certificate {
-    const MAX_BYTES: usize = 1 + 8 + 8 + 32 + 4 + MAX_COMMITTEE * (2 + 64) + 65;
+    const MAX_BYTES: usize = 1 + 8 + 8 + 32 + BareCertificate::MAX_BYTES + 65;
+    const NEWEST_VERSION: u8 = VERSION_WITH_HISTORY;
+
+    fn version(&self) -> u8 {
+        if self.grounds == Grounds::Majority { VERSION } else { VERSION_WITH_HISTORY }
+    }
 
     fn write(&self, writer: &mut Writer) {
         self.view.write(writer);
         self.id.write(writer);
         self.hash.write(writer);
-        writer.list(&self.signatures, |writer, (index, signature)| {
-            writer.u16(index.0);
-            signature.write(writer);
-        });
+        match self.grounds {
+            Grounds::Majority => write_votes(writer, &self.signatures),
+            _ => bare::write_bare(writer, &self.signatures, self.takeover()),
+        }
         self.producer_sign.write(writer);
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
-        let certificate = Self {
-            view: ViewNumber::read(reader)?,
-            id: BlockId::read(reader)?,
-            hash: Digest::read(reader)?,
-            signatures: reader.list("signatures", MAX_COMMITTEE, |reader| {
-                Ok((NodeIndex(reader.u16()?), ViewSignature::read(reader)?))
-            })?,
-            producer_sign: MemberSignature::read(reader)?,
-        };
-        if ascending(&certificate.signatures) {
-            Ok(certificate)
+        let (view, id) = (ViewNumber::read(reader)?, BlockId::read(reader)?);
+        let hash = Digest::read(reader)?;
+        let (signatures, grounds) = if reader.version() == VERSION_WITH_HISTORY {
+            let BareCertificate { votes, takeover } = BareCertificate::read(reader)?;
+            (votes, takeover.map_or(Grounds::AllButFaulty, Grounds::Takeover))
         } else {
-            Err(CodecError::Invalid("signers"))
-        }
-    }
-}
-
-/// JSON form of a [`Certificate`]: hashes and signatures in hexadecimal.
-#[derive(Serialize, Deserialize)]
-struct CertificateJson {
-    view: ViewNumber,
-    id: BlockId,
-    hash: Digest,
-    signatures: Vec<SignatureJson>,
-    producer_sign: String,
-}
-
-#[derive(Serialize, Deserialize)]
-struct SignatureJson {
-    producer: u16,
-    signature: ViewSignature,
-}
-
-impl From<Certificate> for CertificateJson {
-    fn from(certificate: Certificate) -> Self {
-        let signatures = certificate.signatures.into_iter();
-        Self {
-            view: certificate.view,
-            id: certificate.id,
-            hash: certificate.hash,
-            signatures: signatures
-                .map(|(index, signature)| SignatureJson { producer: index.0, signature })
-                .collect(),
-            producer_sign: hex::encode(certificate.producer_sign.0),
-        }
-    }
-}
-
-impl TryFrom<CertificateJson> for Certificate {
-    type Error = CodecError;
-
-    fn try_from(json: CertificateJson) -> Result<Self, CodecError> {
-        let mut producer_sign = [0; 65];
-        hex::decode_to_slice(&json.producer_sign, &mut producer_sign)
-            .map_err(|_| CodecError::Invalid("producer_sign"))?;
-        let signatures = json.signatures.into_iter();
-        let certificate = Self {
-            view: json.view,
-            id: json.id,
-            hash: json.hash,
-            signatures: signatures.map(|s| (NodeIndex(s.producer), s.signature)).collect(),
-            producer_sign: MemberSignature(producer_sign),
+            (read_votes(reader)?, Grounds::Majority)
         };
-        if ascending(&certificate.signatures) && certificate.signatures.len() <= MAX_COMMITTEE {
-            Ok(certificate)
-        } else {
-            Err(CodecError::Invalid("signers"))
-        }
+        let producer_sign = MemberSignature::read(reader)?;
+        Ok(Self { view, id, hash, signatures, producer_sign, grounds })
     }
 }
 

@@ -65,15 +65,34 @@ impl ChangeConsensusResp {
 pub struct Contract {
     /// Protocol of the new view; `None`: unchanged.
     pub protocol: Option<Protocol>,
-    /// Newest format that its blocks may have; `None`: the newest that all participants know.
+    /// Newest format that its blocks may have; `None`: the newest that all participants [claim](Self::claim).
     pub format: Option<Format>,
+    /// In an upgrade to format 5: the last block that the history [leaves blank](crate::history::is_blanked).
+    pub blanked: u64,
 }
 
 impl Contract {
+    /// The format that a participant names in its response, if it `knows` that one and the group has `in_force`.
+    ///
+    /// Earlier releases derive the next view from the responses alone. So only a lower claim can keep a group from
+    /// a format for which its owner has not asked.
+    #[must_use]
+    pub fn claim(self, knows: Format, in_force: Format) -> Format {
+        let unasked = Format::OF_NEW_GROUPS.max(in_force);
+        knows.min(self.format.map_or(unasked, |asked| asked.max(unasked)))
+    }
+
+    /// What a request says.
+    #[must_use]
+    pub fn of(request: &ChangeConsensusReq) -> Self {
+        Self::from_proto(request.contract.as_ref())
+    }
+
     fn to_proto(self) -> Option<ConsensusContract> {
         (self != Self::default()).then(|| ConsensusContract {
             contract: self.protocol.map(|protocol| protocol.name().to_owned()).unwrap_or_default(),
             version: self.format.map(|format| format.to_string()).unwrap_or_default(),
+            nonce: self.blanked,
             ..ConsensusContract::default()
         })
     }
@@ -86,6 +105,7 @@ impl Contract {
         Self {
             protocol: Protocol::from_name(&contract.contract).filter(eligible),
             format: contract.version.parse().ok().map(Format).filter(|f| *f >= Format::FIRST),
+            blanked: contract.nonce,
         }
     }
 }
@@ -258,7 +278,7 @@ pub fn verify_request(
         agreement_tick_count: req.agreement_tick_count,
         start_epoch: Epoch(req.start_from_epoch),
         epoch_tick_ms: req.trx_epoch_tick_len_in_ms,
-        contract: Contract::from_proto(req.contract.as_ref()),
+        contract: Contract::of(req),
     })
 }
 
@@ -373,7 +393,7 @@ pub fn genesis_request(
         agreement_tick_count: 0,
         start_from_epoch: 0,
         epoch_tick_ms: GENESIS_TICK_MS,
-        contract: Contract { protocol, format },
+        contract: Contract { protocol, format, blanked: 0 },
     };
     build_request(owner, &params)
 }
@@ -427,7 +447,7 @@ impl VerifiedChange {
     /// [`ChangeError::Format`] names a participant that does not know the format in force, or the one that the
     /// protocol asked for needs. Blocks never go back to an older one.
     pub fn format(&self, in_force: Format) -> Result<Format, ChangeError> {
-        let Contract { protocol, format: most } = self.request.contract;
+        let Contract { protocol, format: most, .. } = self.request.contract;
         let oldest = protocol.map_or(Format::FIRST, Protocol::first_format).max(in_force);
         let known = self.responders.iter().zip(&self.known_formats);
         let (member, newest) =

@@ -29,6 +29,8 @@ pub const VERSION_WITH_FORMATS: u8 = 2;
 /// Third version of the encoding, for view chains in which a committee has chosen its successors: it says of each
 /// link what it is.
 pub const VERSION_WITH_SUCCESSIONS: u8 = 3;
+/// The version of each value that holds a part of block format 5. There is no version 4.
+pub const VERSION_WITH_HISTORY: u8 = 5;
 
 /// Room for most values, so that few grow while they are written.
 const USUAL_BYTES: usize = 64;
@@ -95,6 +97,14 @@ pub trait Canonical: Sized {
         writer.finish()
     }
 
+    /// The encoding without its version byte, as it stands inside a hash.
+    #[must_use]
+    fn to_bare_bytes(&self) -> Vec<u8> {
+        let mut writer = Writer::bare(self.version(), self.expected_bytes());
+        self.write(&mut writer);
+        writer.finish()
+    }
+
     /// Reads a whole encoding, to its last byte.
     ///
     /// # Errors
@@ -140,9 +150,15 @@ impl Writer {
         Self { bytes: Vec::with_capacity(bytes), version: VERSION }
     }
 
+    /// One that writes in this version without a version byte, with room for so many bytes.
+    #[must_use]
+    pub fn bare(version: u8, bytes: usize) -> Self {
+        Self { version, ..Self::with_capacity(bytes) }
+    }
+
     /// One that has written its version byte, with room for so many bytes.
     pub(crate) fn versioned(version: u8, bytes: usize) -> Self {
-        let mut writer = Self { version, ..Self::with_capacity(bytes) };
+        let mut writer = Self::bare(version, bytes);
         writer.u8(version);
         writer
     }
@@ -222,6 +238,18 @@ impl Writer {
         self.count(items.len());
         for item in items {
             write(self, item);
+        }
+    }
+
+    /// A part that may be of an older block format than its whole. In [`VERSION_WITH_HISTORY`] it is a byte string
+    /// with its own version byte; in earlier versions its fields follow at once.
+    ///
+    /// # Panics
+    /// As [`Writer::count`].
+    pub fn part(&mut self, part: &impl Canonical) {
+        match self.version {
+            VERSION_WITH_HISTORY => self.bytes(&part.to_bytes()),
+            _ => part.write(self),
         }
     }
 
@@ -414,6 +442,25 @@ impl<'a> Reader<'a> {
             items.push(read(self)?);
         }
         Ok(items)
+    }
+
+    /// A byte string that is the whole encoding of a value, with its version byte.
+    ///
+    /// # Errors
+    /// As [`Reader::bytes`] and [`Canonical::from_bytes`].
+    pub fn whole<T: Canonical>(&mut self, what: &'static str) -> Result<T, CodecError> {
+        T::from_bytes(self.bytes(what, T::MAX_BYTES)?)
+    }
+
+    /// What [`Writer::part`] has written.
+    ///
+    /// # Errors
+    /// As [`Reader::whole`].
+    pub fn part<T: Canonical>(&mut self, what: &'static str) -> Result<T, CodecError> {
+        match self.version {
+            VERSION_WITH_HISTORY => self.whole(what),
+            _ => T::read(self),
+        }
     }
 
     /// A protobuf message of at most `max` bytes, in its canonical spelling.

@@ -3,7 +3,8 @@
 //! Every view names the format of its blocks; the genesis view has the first one of its protocol,
 //! unless the owner names another. A change of the consensus
 //! takes the newest format that all its participants know ([`VerifiedChange::format`]), so that none of them is
-//! given blocks that it cannot read.
+//! given blocks that it cannot read. Participants name a format above [`Format::OF_NEW_GROUPS`] only if the request asks
+//! for it or the group has it ([`Contract::claim`](crate::change::Contract::claim)).
 //!
 //! A participant says which formats it knows in the id of its signed response:
 //!
@@ -39,16 +40,25 @@ impl Format {
     /// ([`TrxResult::Refused`](crate::result::TrxResult::Refused)). The header has the fields of format 3,
     /// and the root of the state in one of them.
     pub const WITH_REFUSALS: Self = Self(4);
+    /// For proofs to strangers: a header has the root of the [history](crate::history), all that it covers is salted,
+    /// and a certificate has `n - f` votes.
+    pub const WITH_HISTORY: Self = Self(5);
     /// The newest one that this release reads and writes.
-    pub const NEWEST: Self = Self::WITH_REFUSALS;
-    /// The format of a new group whose owner names none: the newest that the last release knows, so that
-    /// its nodes can join during an update.
+    pub const NEWEST: Self = Self::WITH_HISTORY;
+    /// The format of a new group whose owner names none, and the newest to which a change raises a group unasked:
+    /// the newest that the last release knows, so that its nodes can join during an update.
     pub const OF_NEW_GROUPS: Self = Self::WITH_REFUSALS;
 
     /// Whether headers have the root of the state after their block.
     #[must_use]
     pub const fn has_state_root(self) -> bool {
         self.0 >= Self::WITH_REFUSALS.0
+    }
+
+    /// Whether headers have the root of the [history](crate::history), with all else that format 5 brings.
+    #[must_use]
+    pub const fn has_history(self) -> bool {
+        self.0 >= Self::WITH_HISTORY.0
     }
 
     /// The id of a response by a participant that knows this format and all before it. `random` makes it unique.

@@ -5,8 +5,9 @@
 //! three; no trxs, no previous hash.
 
 use quorate_crypto::hash::Digest;
-use quorate_crypto::member::{self, MemberKey, MemberPublicKey, MemberSignature};
+use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
 
+use crate::certificate::is_signed_by;
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::ids::GroupId;
 use crate::proto::ProtoBlock;
@@ -68,11 +69,7 @@ impl GenesisBlock {
     /// # Errors
     /// [`GenesisError::Signature`].
     pub fn verify(&self) -> Result<(), GenesisError> {
-        let hash = self.hash();
-        let valid = self.sign.0[64] <= 1
-            && self.owner.verify(&hash, &self.sign.0)
-            && member::recover_eth_address(&hash, &self.sign.0)
-                .is_some_and(|address| address == self.owner.eth_address());
+        let valid = is_signed_by(&self.owner, &self.hash(), &self.sign);
         if valid { Ok(()) } else { Err(GenesisError::Signature) }
     }
 

@@ -3,16 +3,19 @@
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::{Digest, sha256_concat};
 use quorate_crypto::keygen::KeyGeneration;
-use quorate_crypto::member::MemberPublicKey;
+use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use serde::{Deserialize, Serialize};
 
 use crate::announce::{self, AnnounceError};
-use crate::codec::{Canonical, CodecError, Reader, Writer};
+use crate::change::Contract;
+use crate::codec::{Canonical, CodecError, Reader, VERSION, VERSION_WITH_HISTORY, Writer};
+use crate::format::Format;
 use crate::genesis::GenesisBlock;
 use crate::ids::GroupId;
 use crate::limits::MAX_ANNOUNCE;
 pub use crate::limits::{MAX_APP_KEY, MAX_NAME};
 use crate::proto::{ActionType, AnnounceItem, AnnounceType, ChangeConsensusResultBundle};
+use crate::summary::{Charter, CharterError, Summary};
 use crate::view::{ChainError, GenesisLink, MAX_BUNDLE, Protocol, View};
 
 /// Who may read the posts of a group (`encryption_type`).
@@ -143,6 +146,9 @@ pub enum DocumentsError {
     /// The announcement is not the owner's as a producer.
     #[error("the first announcement is not the owner's as a producer")]
     NotOwner,
+    /// The charter is wrong or missing, or there is one where view 0 has an older format.
+    #[error(transparent)]
+    Charter(#[from] CharterError),
 }
 
 /// What the owner signs once, when it makes the group; joiners fetch it from any peer.
@@ -154,10 +160,32 @@ pub struct GenesisDocuments {
     pub announce: AnnounceItem,
     /// The genesis proof: nonce 0, by the owner alone.
     pub bundle: ChangeConsensusResultBundle,
+    /// Present if view 0 has format 5.
+    pub charter: Option<Charter>,
 }
 
 impl GenesisDocuments {
-    /// Checks the documents against the genesis block that the seed gave, and derives view 0.
+    /// The documents of a new group, with a charter if view 0 has format 5.
+    ///
+    /// # Errors
+    /// [`ChainError`] if the genesis proof of such a group makes no view.
+    pub fn sign<G: KeyGeneration>(
+        founder: &MemberKey,
+        group: &GroupDescriptor,
+        announce: AnnounceItem,
+        bundle: ChangeConsensusResultBundle,
+    ) -> Result<Self, ChainError> {
+        let mut documents =
+            Self { genesis: group.genesis.clone(), announce, bundle, charter: None };
+        if needs_charter(&documents.bundle) {
+            let first = Summary::of(&documents.link().verify::<G>()?);
+            documents.charter = Some(Charter::sign(founder, group, &first));
+        }
+        Ok(documents)
+    }
+
+    /// Checks the documents against the genesis block that the seed gave, and derives view 0. The caller compares
+    /// the charter with the rest of its seed ([`Charter::agrees_with`]).
     pub fn verify<G>(&self, genesis: &GenesisBlock) -> Result<View, DocumentsError>
     where
         G: KeyGeneration,
@@ -171,7 +199,15 @@ impl GenesisDocuments {
         {
             return Err(DocumentsError::NotOwner);
         }
-        Ok(self.link().verify::<G>()?)
+        let view = self.link().verify::<G>()?;
+        match (&self.charter, view.format.has_history()) {
+            (None, false) => {}
+            (Some(charter), true) if charter.genesis == *genesis => {
+                charter.verify(&Summary::of(&view))?;
+            }
+            _ => return Err(CharterError::Signature.into()),
+        }
+        Ok(view)
     }
 
     /// The first element of the view chain.
@@ -181,21 +217,34 @@ impl GenesisDocuments {
     }
 }
 
+/// Whether a genesis proof asks for format 5.
+fn needs_charter(bundle: &ChangeConsensusResultBundle) -> bool {
+    bundle.req.as_ref().and_then(|req| Contract::of(req).format).is_some_and(Format::has_history)
+}
+
+/// The genesis proof tells whether a charter follows, because packets have the documents without a version byte.
 impl Canonical for GenesisDocuments {
-    const MAX_BYTES: usize = GenesisBlock::MAX_BYTES + 8 + MAX_ANNOUNCE + MAX_BUNDLE;
+    const MAX_BYTES: usize =
+        GenesisBlock::MAX_BYTES + 8 + MAX_ANNOUNCE + MAX_BUNDLE + Charter::MAX_BYTES;
+    const NEWEST_VERSION: u8 = VERSION_WITH_HISTORY;
+
+    fn version(&self) -> u8 {
+        self.charter.as_ref().map_or(VERSION, Charter::version)
+    }
 
     fn write(&self, writer: &mut Writer) {
         self.genesis.write(writer);
         writer.message(&self.announce);
         writer.message(&self.bundle);
+        self.charter.iter().for_each(|charter| charter.write(writer));
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
-        Ok(Self {
-            genesis: GenesisBlock::read(reader)?,
-            announce: reader.message("announce", MAX_ANNOUNCE)?,
-            bundle: reader.message("bundle", MAX_BUNDLE)?,
-        })
+        let genesis = GenesisBlock::read(reader)?;
+        let announce = reader.message("announce", MAX_ANNOUNCE)?;
+        let bundle = reader.message("bundle", MAX_BUNDLE)?;
+        let charter = needs_charter(&bundle).then(|| Charter::read(reader)).transpose()?;
+        Ok(Self { genesis, announce, bundle, charter })
     }
 }
 

@@ -151,6 +151,23 @@ pub(crate) mod decimal_i64 {
     }
 }
 
+/// A salt as a field, in hexadecimal.
+pub(crate) mod hex_salt {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use crate::block::Salt;
+
+    pub(crate) fn serialize<S: Serializer>(salt: &Salt, serializer: S) -> Result<S::Ok, S::Error> {
+        hex::encode(salt).serialize(serializer)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Salt, D::Error> {
+        hex::FromHex::from_hex(String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+    }
+}
+
 #[cfg(test)]
 #[path = "json_tests.rs"]
 mod tests;

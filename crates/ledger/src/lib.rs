@@ -18,6 +18,9 @@
 //! | [`change`] | consensus-change requests, responses, result bundles |
 //! | [`announce`] | announcements of members |
 //! | [`view`] | views, links and the view chain |
+//! | [`summary`] | format 5: what verifiers see of views, the charter, and the links in proofs |
+//! | [`history`] | format 5: the tree over the hashes of all blocks |
+//! | [`heads`] | format 5: signed heads, for fresh answers of an idle group |
 //! | [`receipt`] | trx to genesis, offline |
 //! | [`written`] | proof of what a block has written |
 //! | [`anchor`] | the public text from which a verifier checks the files of a group |
@@ -53,6 +56,8 @@ pub mod codec;
 pub mod format;
 pub mod genesis;
 pub mod group;
+pub mod heads;
+pub mod history;
 pub mod ids;
 pub mod json;
 pub mod limits;
@@ -69,6 +74,7 @@ pub mod sealed;
 pub mod seed;
 pub mod state;
 pub mod stored;
+pub mod summary;
 pub mod trx;
 pub mod value_proof;
 pub mod view;

@@ -142,8 +142,8 @@ pub const MAX_COMMITTEE: usize = 100;
 /// Longest public key material, in bytes.
 pub const MAX_KEY_MATERIAL: usize = 64 * 1024;
 
-/// Most links of an exported view chain.
-pub const MAX_LINKS: usize = 16 * 1024;
+/// Most owners of a group.
+pub const MAX_OWNERS: usize = 64;
 
 /// Longest id of a request or trx in a view, in bytes.
 pub const MAX_ID_TEXT: usize = 64;

@@ -14,7 +14,9 @@ pub fn leaf_hash(leaf: &[u8]) -> Digest {
     sha256_concat(&[&[0], leaf])
 }
 
-fn node_hash(left: &Digest, right: &Digest) -> Digest {
+/// Hash of an inner node.
+#[must_use]
+pub fn node_hash(left: &Digest, right: &Digest) -> Digest {
     sha256_concat(&[&[1], &left.0, &right.0])
 }
 

@@ -10,7 +10,7 @@ use quorate_crypto::hash::Digest;
 use serde::{Deserialize, Serialize};
 
 pub use self::writes::NoWrites;
-use crate::block::{Block, BlockHeader, trx_tree};
+use crate::block::{Block, BlockHeader, Run, Salt, TrxLeaf};
 use crate::certificate::{Certificate, CertificateError};
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::ids::{TrxId, ViewNumber};
@@ -45,6 +45,80 @@ pub struct ProvenResult {
     pub result: TrxResult,
     /// Siblings from the result up to the header's `result_root`.
     pub result_path: Vec<Digest>,
+    /// What the two leaves have in format 5 beside trx and result.
+    #[serde(flatten)]
+    pub salted: Option<SaltedLeaves>,
+}
+
+/// The rest of the [`TrxLeaf`] and the [`Run`] of a receipt.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SaltedLeaves {
+    /// The salted hash of the trx's plaintext.
+    pub content: Digest,
+    /// The run's index among the runs of the block.
+    pub run_index: u32,
+    /// Its salt.
+    #[serde(with = "crate::json::hex_salt")]
+    pub run_salt: Salt,
+    /// Its first place.
+    pub run_first: u32,
+    /// Its last place.
+    pub run_last: u32,
+}
+
+impl ProvenResult {
+    fn of(block: &Block, place: u32) -> Option<Self> {
+        let Some(salting) = &block.salting else {
+            let result_path = result_tree(&block.results).proof(place as usize)?;
+            return Some(Self { result: block.results[place as usize], result_path, salted: None });
+        };
+        let content = *salting.contents.get(place as usize)?;
+        let (run_index, Run { salt, first, last, result }, result_path) = block.run_of(place)?;
+        let salted =
+            SaltedLeaves { content, run_index, run_salt: salt, run_first: first, run_last: last };
+        Some(Self { result, result_path, salted: Some(salted) })
+    }
+
+    /// Whether the header has this result for the trx at a place.
+    fn holds(&self, header: &BlockHeader, place: u32) -> bool {
+        let (leaf, index, count) = match (self.salted, header.commitments()) {
+            (None, None) => (self.result.leaf(), place, header.trx_count),
+            (Some(SaltedLeaves { run_index, run_salt, run_first, run_last, .. }), Some(named))
+                if (run_first..=run_last).contains(&place) =>
+            {
+                let run =
+                    Run { salt: run_salt, first: run_first, last: run_last, result: self.result };
+                (run.leaf(), run_index, named.runs)
+            }
+            _ => return false,
+        };
+        let (index, count, path) = (index as usize, count as usize, &self.result_path);
+        header
+            .roots
+            .is_some_and(|roots| merkle::verify(&roots.result_root, &leaf, index, count, path))
+    }
+}
+
+impl Canonical for SaltedLeaves {
+    const MAX_BYTES: usize = 1 + 32 + 4 + 16 + 2 * 4;
+
+    fn write(&self, writer: &mut Writer) {
+        self.content.write(writer);
+        writer.u32(self.run_index);
+        writer.raw(&self.run_salt);
+        writer.u32(self.run_first);
+        writer.u32(self.run_last);
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self {
+            content: Digest::read(reader)?,
+            run_index: reader.u32()?,
+            run_salt: reader.array()?,
+            run_first: reader.u32()?,
+            run_last: reader.u32()?,
+        })
+    }
 }
 
 /// Why a receipt, a block or a header does not hold.
@@ -73,7 +147,8 @@ pub enum ReceiptError {
     UnknownView(ViewNumber),
 }
 
-/// Checks that `view` has certified a header, at one of its [own heights](View::spans).
+/// Checks that `view` has certified a header, at one of its [own heights](View::spans). A takeover counts only
+/// for the parent of `next`, whose link has proved it.
 ///
 /// # Errors
 /// [`ReceiptError`] if the certificate is wrong, or the view was not in force for this block.
@@ -83,8 +158,22 @@ pub fn certified_by(
     view: &View,
     next: Option<&View>,
 ) -> Result<(), ReceiptError> {
-    certificate.certifies(header, view)?;
+    if next.is_some_and(|next| next.parent.0 == header.id) {
+        certificate.certifies_for_node(header, view)?;
+    } else {
+        certificate.certifies(header, view)?;
+    }
     if view.spans(header, next) { Ok(()) } else { Err(ReceiptError::OutsideView(view.number)) }
+}
+
+/// Checks the header of a link that ends `view`. The owners may have taken that block over.
+pub(crate) fn ends_view(
+    header: &BlockHeader,
+    certificate: &Certificate,
+    view: &View,
+) -> Result<(), ReceiptError> {
+    certificate.certifies_for_node(header, view)?;
+    if view.spans(header, None) { Ok(()) } else { Err(ReceiptError::OutsideView(view.number)) }
 }
 
 /// Checks that a group has certified a header, and returns its view. `views` are the group's verified views.
@@ -135,17 +224,15 @@ impl Receipt {
     #[must_use]
     pub fn new(block: &Block, certificate: &Certificate, id: TrxId) -> Option<Self> {
         let index = block.trxs.iter().position(|trx| trx.id() == Some(id))?;
+        let place = u32::try_from(index).ok()?;
         let result = match block.header.roots {
             None => None,
-            Some(_) => Some(ProvenResult {
-                result: *block.results.get(index)?,
-                result_path: result_tree(&block.results).proof(index)?,
-            }),
+            Some(_) => Some(ProvenResult::of(block, place)?),
         };
         Some(Self {
             trx: block.trxs[index].clone(),
-            index: u32::try_from(index).ok()?,
-            path: trx_tree(&block.trxs).proof(index)?,
+            index: place,
+            path: block.trx_tree().proof(index)?,
             header: block.header.clone(),
             certificate: certificate.clone(),
             result,
@@ -159,19 +246,21 @@ impl Receipt {
     }
 
     /// Checks the trx, and that the header covers it and its result.
-    fn verify_inclusion(&self) -> Result<(), ReceiptError> {
+    pub fn verify_inclusion(&self) -> Result<(), ReceiptError> {
         trx::check(&self.trx, self.header.group)?;
-        let leaf = self.trx.encode_to_vec();
+        let leaf = match self.result.as_ref().and_then(|proven| proven.salted) {
+            None => self.trx.encode_to_vec(),
+            Some(SaltedLeaves { content, .. }) => {
+                TrxLeaf { place: self.index, trx: self.trx.clone(), content }.encode()
+            }
+        };
         let (index, count) = (self.index as usize, self.header.trx_count as usize);
         if !merkle::verify(&self.header.trx_root, &leaf, index, count, &self.path) {
             return Err(ReceiptError::Path);
         }
-        let result_holds = match (&self.header.roots, &self.result) {
-            (None, None) => true,
-            (Some(roots), Some(ProvenResult { result, result_path })) => {
-                merkle::verify(&roots.result_root, &result.leaf(), index, count, result_path)
-            }
-            _ => false,
+        let result_holds = match &self.result {
+            None => self.header.roots.is_none(),
+            Some(proven) => proven.holds(&self.header, self.index),
         };
         if result_holds { Ok(()) } else { Err(ReceiptError::Result) }
     }
@@ -193,6 +282,7 @@ impl Canonical for Receipt {
         + BlockHeader::MAX_BYTES
         + Certificate::MAX_BYTES
         + TrxResult::MAX_BYTES
+        + SaltedLeaves::MAX_BYTES
         + 4
         + 32 * merkle::MAX_PATH;
     const NEWEST_VERSION: u8 = BlockHeader::NEWEST_VERSION;
@@ -207,9 +297,10 @@ impl Canonical for Receipt {
         writer.list(&self.path, |writer, sibling| sibling.write(writer));
         self.header.write(writer);
         self.certificate.write(writer);
-        if let Some(ProvenResult { result, result_path }) = &self.result {
+        if let Some(ProvenResult { result, result_path, salted }) = &self.result {
             result.write(writer);
             writer.list(result_path, |writer, sibling| sibling.write(writer));
+            salted.iter().for_each(|salted| salted.write(writer));
         }
     }
 
@@ -224,6 +315,7 @@ impl Canonical for Receipt {
             Some(_) => Some(ProvenResult {
                 result: TrxResult::read(reader)?,
                 result_path: reader.list("result path", merkle::MAX_PATH, Digest::read)?,
+                salted: header.commitments().map(|_| SaltedLeaves::read(reader)).transpose()?,
             }),
         };
         Ok(Self { trx, index, path, header, certificate, result })

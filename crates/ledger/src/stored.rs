@@ -5,7 +5,7 @@
 
 use prost::Message as _;
 
-use crate::block::{Block, BlockHeader, MAX_TRXS};
+use crate::block::{Block, BlockHeader, MAX_TRXS, RawBody};
 use crate::codec::{Canonical as _, CodecError, Reader};
 use crate::ids::TrxId;
 use crate::proto::{Trx, TrxType};
@@ -47,16 +47,18 @@ impl StoredPost<'_> {
 fn envelopes(block: &[u8]) -> Result<Vec<(Envelope, &[u8])>, CodecError> {
     let mut reader = Reader::versioned(block, Block::NEWEST_VERSION)?;
     let header = BlockHeader::read(&mut reader)?;
-    let trxs = reader.list("trxs", MAX_TRXS, |reader| {
-        let bytes = reader.bytes("trx", MAX_TRX)?;
-        let envelope = Envelope::decode(bytes).map_err(|_| CodecError::Invalid("trx"))?;
-        Ok((envelope, bytes))
-    })?;
-    if header.roots.is_some() {
-        reader.list("results", MAX_TRXS, TrxResult::read)?;
-    }
+    let trxs = if header.commitments().is_some() {
+        RawBody::read(&mut reader)?.trxs
+    } else {
+        let trxs = reader.list("trxs", MAX_TRXS, |reader| reader.bytes("trx", MAX_TRX))?;
+        if header.roots.is_some() {
+            reader.list("results", MAX_TRXS, TrxResult::read)?;
+        }
+        trxs
+    };
     reader.finish()?;
-    Ok(trxs)
+    let decode = |bytes| Envelope::decode(bytes).map_err(|_| CodecError::Invalid("trx"));
+    trxs.into_iter().map(|bytes| Ok((decode(bytes)?, bytes))).collect()
 }
 
 /// The ids of the trxs in a stored block, in their order.

@@ -12,17 +12,20 @@ use rand_core::SeedableRng as _;
 use uuid::Uuid;
 
 use crate::announce;
-use crate::block::{Block, BlockHeader, Roots, trx_tree};
-use crate::certificate::{BlockVote, Certificate};
+use crate::block::{Block, BlockHeader, Draft, Roots, Salting, trx_tree};
+use crate::certificate::{BlockVote, Certificate, Owners, Takeover};
 use crate::change::{self, ChangeParams, ChangeResult, Contract};
 use crate::format::Format;
 use crate::genesis::GenesisBlock;
 use crate::group::{Encryption, GenesisDocuments, GroupDescriptor};
+use crate::history::History;
 use crate::ids::{BlockId, Epoch, GroupId, TrxId};
+use crate::merkle::MerkleTree;
 use crate::proto::{ChangeConsensusReq, ChangeConsensusResultBundle, KeyMaterial, Trx, TrxType};
 use crate::receipt::Receipt;
 use crate::result::TrxResult;
 use crate::state::WriteSet;
+use crate::summary::{self, Summary};
 use crate::trx;
 use crate::view::{Link, Protocol, View, ViewChain, ViewLink};
 
@@ -42,7 +45,8 @@ pub fn id(number: u8) -> Uuid {
     TrxId::from_random(bytes).0
 }
 
-/// A group, its owner and the secrets of its current committee.
+/// A group, its owner and the secrets of its current committee. A clone can go on with another history.
+#[derive(Clone)]
 pub struct GroupFixture {
     pub group: GroupId,
     pub owner: MemberKey,
@@ -57,6 +61,16 @@ pub struct GroupFixture {
     pub known: Vec<Format>,
     /// What the next request says about protocol and blocks.
     pub contract: Contract,
+    /// The hashes of all blocks so far.
+    pub history: History,
+    /// Header and certificate of each block so far; block 1 is first.
+    pub certified: Vec<(BlockHeader, Certificate)>,
+    /// The state root of the next blocks of format 5.
+    pub state_root: Digest,
+    /// The write root of the next blocks of format 5, and the number of records under it.
+    pub write_root: (Digest, u32),
+    /// Whether the next blocks are taken over: only the first producer votes, and the founder signs.
+    pub taken_over: bool,
     next_id: u8,
 }
 
@@ -93,10 +107,32 @@ pub fn generate(
     keys.into_iter().zip(material.collect::<Vec<_>>()).collect()
 }
 
+fn describe(genesis: &GenesisBlock, cipher: &SymmetricKey) -> GroupDescriptor {
+    GroupDescriptor {
+        id: genesis.group,
+        name: "my test group".to_owned(),
+        owner: genesis.owner,
+        consensus: Protocol::Poa,
+        encryption: Encryption::Public,
+        cipher_key: cipher.clone(),
+        app_key: "test_app".to_owned(),
+        genesis: genesis.clone(),
+    }
+}
+
 impl GroupFixture {
     /// A group with its genesis view.
     pub fn new() -> Self {
         Self::owned_by(member(1), None)
+    }
+
+    /// A group that is founded in format 5. With several producers it has one block, and view 1 is in force.
+    pub fn with_history(producers: u64) -> Self {
+        let mut group = Self::owned_by(member(1), Some(Format::WITH_HISTORY));
+        if producers > 1 {
+            group.change(&(1..=producers).map(member).collect::<Vec<_>>());
+        }
+        group
     }
 
     /// A group whose genesis view has blocks of `format`. All such groups have the same id.
@@ -107,15 +143,22 @@ impl GroupFixture {
         let (view_key, material) = generate(&req, &owner, 1).remove(0);
         let bundle = change::genesis_bundle(&owner, &req, id(2), material);
         let announce = announce::build_owner(&owner, group, "age1owner");
-        let documents = GenesisDocuments { genesis, announce, bundle };
-        let view = documents.verify::<BlsGeneration>(&documents.genesis).unwrap();
         let cipher = SymmetricKey([9; 32]);
+        let descriptor = describe(&genesis, &cipher);
+        let documents =
+            GenesisDocuments::sign::<BlsGeneration>(&owner, &descriptor, announce, bundle).unwrap();
+        let view = documents.verify::<BlsGeneration>(&documents.genesis).unwrap();
         let chain =
             ViewChain { genesis: documents.link(), cipher_key: cipher.clone(), links: Vec::new() };
         Self {
             group,
             committee: vec![(owner.clone(), view_key)],
             head: view.parent,
+            history: History::from_iter([view.parent.1]),
+            certified: Vec::new(),
+            state_root: Digest::default(),
+            write_root: (MerkleTree::from_leaf_hashes(Vec::new()).root(), 0),
+            taken_over: false,
             owner,
             cipher,
             documents,
@@ -132,16 +175,18 @@ impl GroupFixture {
     }
 
     pub fn descriptor(&self) -> GroupDescriptor {
-        GroupDescriptor {
-            id: self.group,
-            name: "my test group".to_owned(),
-            owner: self.owner.public(),
-            consensus: Protocol::Poa,
-            encryption: Encryption::Public,
-            cipher_key: self.cipher.clone(),
-            app_key: "test_app".to_owned(),
-            genesis: self.documents.genesis.clone(),
-        }
+        describe(&self.documents.genesis, &self.cipher)
+    }
+
+    /// The summary of the view in force.
+    pub fn summary(&self) -> Summary {
+        Summary::of(self.view())
+    }
+
+    /// The links of proofs, from the one that makes view 1.
+    pub fn links(&self) -> Vec<summary::Link> {
+        let made = self.chain.links.iter().zip(&self.views[1..]);
+        made.map(|(link, view)| summary::Link::of(link, view)).collect()
     }
 
     pub fn fresh_id(&mut self) -> Uuid {
@@ -167,6 +212,29 @@ impl GroupFixture {
         let format = self.view().format;
         let count = if format == Format::FIRST { 0 } else { trxs.len() };
         let results: Vec<_> = (0..count).map(of).collect();
+        self.block_with(trxs, results, next)
+    }
+
+    /// The next block with these results.
+    pub fn block_with(
+        &mut self,
+        trxs: Vec<Trx>,
+        results: Vec<TrxResult>,
+        next: Option<&View>,
+    ) -> (Block, Certificate) {
+        let format = self.view().format;
+        let block = match format.has_history() {
+            true => self.salted(trxs, results, next),
+            false => self.unsalted(trxs, results, next),
+        };
+        let certificate = self.certify(&block.header);
+        self.head = (block.header.id, block.hash());
+        self.history.push(&block.hash());
+        self.certified.push((block.header.clone(), certificate.clone()));
+        (block, certificate)
+    }
+
+    fn unsalted(&self, trxs: Vec<Trx>, results: Vec<TrxResult>, next: Option<&View>) -> Block {
         let header = BlockHeader {
             group: self.group,
             id: self.head.0.next(),
@@ -179,12 +247,52 @@ impl GroupFixture {
             last_checkpoint: BlockId(0),
             last_view_change: self.view().parent.0,
             timestamp: NOW,
-            roots: Roots::new(format, &results, next),
+            roots: Roots::new(self.view().format, &results, next),
         };
-        self.head = (header.id, header.hash());
-        let votes = self.votes(&header);
-        let certificate = Certificate::assemble(&votes, self.committee.len()).unwrap();
-        (Block { header, trxs, results }, certificate)
+        Block { header, trxs, results, salting: None }
+    }
+
+    fn salted(&self, trxs: Vec<Trx>, results: Vec<TrxResult>, next_view: Option<&View>) -> Block {
+        let id = self.head.0.next();
+        let before = self.certified.last().and_then(|(header, _)| header.commitments());
+        let earlier_takeover = before.map_or(BlockId(0), |before| before.last_takeover);
+        let draft = Draft {
+            group: self.group,
+            id,
+            epoch: Epoch(self.head.0.0),
+            view: self.view().number,
+            previous: self.head.1,
+            timestamp: NOW,
+            history: self.history.root(),
+            write_root: self.write_root.0,
+            writes: self.write_root.1,
+            state_root: self.state_root,
+            next_view,
+            owners: Owners::founder(self.owner.public()).digest(),
+            last_view_change: self.view().parent.0,
+            last_takeover: if self.taken_over && next_view.is_some() {
+                id
+            } else {
+                earlier_takeover
+            },
+        };
+        let salting = Salting::derive(&self.cipher, false, (&self.head.1, NOW), &trxs);
+        Block::salted(&draft, trxs, results, salting)
+    }
+
+    /// The certificate of any header by the current committee.
+    pub fn certify(&self, header: &BlockHeader) -> Certificate {
+        let (votes, view) = (self.votes(header), self.view());
+        if !self.taken_over {
+            return Certificate::assemble(&votes, votes.len(), view.format).unwrap();
+        }
+        let is_base = |(header, certificate): &&(BlockHeader, Certificate)| {
+            header.id == view.parent.0 || certificate.takeover().is_none()
+        };
+        let (base, certificate) = self.certified.iter().rfind(is_base).unwrap().clone();
+        let base_votes = if base.id == view.parent.0 { Vec::new() } else { certificate.signatures };
+        let takeover = Takeover::by_founder(&self.owner, base, base_votes, &header.hash());
+        Certificate::taken_over(&votes[..1], votes.len(), takeover).unwrap()
     }
 
     pub fn votes(&self, header: &BlockHeader) -> Vec<BlockVote> {
@@ -219,9 +327,9 @@ impl GroupFixture {
         let (keys, material): (Vec<_>, Vec<_>) =
             generate(req, &self.owner, req.nonce as u8 + 1).into_iter().unzip();
         let mut resps = Vec::new();
-        let known = self.known.clone();
-        let mut known = known.into_iter().chain(std::iter::repeat(Format::NEWEST));
-        let mut knows = move || known.next().unwrap_or(Format::NEWEST);
+        let claim = Contract::of(req).claim(Format::NEWEST, self.view().format);
+        let mut known = self.known.clone().into_iter();
+        let mut knows = move || known.next().unwrap_or(claim);
         for (member, material) in members.iter().zip(material) {
             let resp_id = knows().response_id(self.fresh_id());
             resps.push(change::build_response(member, resp_id, req, Some(material)));
@@ -245,6 +353,12 @@ impl GroupFixture {
         let id = trx.id().unwrap();
         let (block, certificate) = self.block(vec![trx]);
         Receipt::new(&block, &certificate, id).unwrap()
+    }
+
+    /// A change that raises the group to format 5.
+    pub fn upgrade(&mut self, members: &[MemberKey]) -> Receipt {
+        self.contract.format = Some(Format::WITH_HISTORY);
+        self.change(members)
     }
 
     /// A whole successful change: trx in a handover block, link, next view.

@@ -17,18 +17,20 @@ use quorate_crypto::view::ViewPublicKey;
 use serde::{Deserialize, Serialize};
 
 use crate::block::BlockHeader;
+use crate::certificate::Certificate;
 use crate::change::{self, ChangeError, ChangeResult};
 use crate::codec::{
     Canonical, CodecError, Reader, VERSION, VERSION_WITH_FORMATS, VERSION_WITH_SUCCESSIONS, Writer,
+    fields_in_order,
 };
 use crate::format::Format;
 use crate::genesis::{GenesisBlock, GenesisError};
 use crate::ids::{BlockId, Epoch, GroupId, ViewNumber};
 use crate::limits::MAX_ID_TEXT;
-pub use crate::limits::{MAX_COMMITTEE, MAX_KEY_MATERIAL, MAX_LINKS};
+pub use crate::limits::{MAX_COMMITTEE, MAX_KEY_MATERIAL};
 use crate::mutants::{Mutant, mutated};
 use crate::proto::ChangeConsensusResultBundle;
-use crate::receipt::{Receipt, ReceiptError};
+use crate::receipt::{Receipt, ReceiptError, ends_view};
 use crate::trx::{TrxType, decrypt_payload};
 
 mod succession;
@@ -38,11 +40,18 @@ pub use succession::Succession;
 /// Longest encoded result bundle, in bytes: the data of a CONSENSUS trx.
 pub const MAX_BUNDLE: usize = crate::trx::MAX_CONSENSUS_DATA;
 
-/// Signatures that certify in a committee of `producers`: `2f + 1` with `f = (n - 1) / 3`.
+/// Signatures that certify in a committee of `producers`, with `f = (n - 1) / 3`: `n - f` from format 5 on, and
+/// `2f + 1` before it.
 #[must_use]
-pub fn certificate_quorum(producers: usize) -> usize {
+pub fn certificate_quorum(producers: usize, format: Format) -> usize {
     let faulty = producers.saturating_sub(1) / 3;
-    2 * faulty + usize::from(faulty == 0 || !mutated(Mutant::CertificateOffByOne))
+    let quorum = if format.has_history() { producers - faulty } else { 2 * faulty + 1 };
+    quorum.max(1) - usize::from(faulty > 0 && mutated(Mutant::CertificateOffByOne))
+}
+
+/// Whether a header lies after a view's parent, and names it if it is the next block.
+pub(crate) fn begins_after((parent, hash): (BlockId, Digest), header: &BlockHeader) -> bool {
+    header.id > parent && (header.id != parent.next() || header.previous == hash)
 }
 
 /// How a group is ordered (`consensus_type`).
@@ -159,6 +168,12 @@ pub struct Producer {
     pub view_key: ViewPublicKey,
 }
 
+impl Canonical for Producer {
+    const MAX_BYTES: usize = 1 + 33 + 32;
+
+    fields_in_order!(member, view_key);
+}
+
 /// A numbered configuration: protocol, ordered committee, keys and parameters.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct View {
@@ -210,10 +225,7 @@ impl View {
     /// committee could replace later blocks.
     #[must_use]
     pub fn spans(&self, header: &BlockHeader, next: Option<&Self>) -> bool {
-        let (parent, parent_hash) = self.parent;
-        let has_begun =
-            header.id > parent && (header.id != parent.next() || header.previous == parent_hash);
-        has_begun
+        begins_after(self.parent, header)
             && next.map(|next| next.parent).is_none_or(|(last, last_hash)| {
                 header.id < last || (header.id == last && header.hash() == last_hash)
             })
@@ -249,10 +261,7 @@ impl Canonical for View {
         if writer.version() != VERSION {
             writer.u8(self.format.0);
         }
-        writer.list(&self.producers, |writer, producer| {
-            producer.member.write(writer);
-            producer.view_key.write(writer);
-        });
+        writer.list(&self.producers, |writer, producer| producer.write(writer));
         writer.bytes(&self.key_material);
         writer.u64(self.interval_ms);
         self.start_epoch.write(writer);
@@ -269,12 +278,7 @@ impl Canonical for View {
             number: ViewNumber::read(reader)?,
             protocol: Protocol::read(reader)?,
             format: if reader.version() == VERSION { Format::FIRST } else { Format(reader.u8()?) },
-            producers: reader.list("producers", MAX_COMMITTEE, |reader| {
-                Ok(Producer {
-                    member: MemberPublicKey::read(reader)?,
-                    view_key: ViewPublicKey::read(reader)?,
-                })
-            })?,
+            producers: reader.list("producers", MAX_COMMITTEE, Producer::read)?,
             key_material: reader.bytes("key material", MAX_KEY_MATERIAL)?.to_vec(),
             interval_ms: reader.u64()?,
             start_epoch: Epoch::read(reader)?,
@@ -366,8 +370,10 @@ impl ViewLink {
     {
         let view = previous.number.next();
         let wrong = |why| Err(ChainError::Trx { view, why });
-        self.receipt.verify(previous).map_err(|error| ChainError::Receipt { view, error })?;
-        let (trx, header) = (&self.receipt.trx, &self.receipt.header);
+        let Receipt { trx, header, certificate, .. } = &self.receipt;
+        let included = self.receipt.verify_inclusion();
+        let certified = included.and_then(|()| ends_view(header, certificate, previous));
+        certified.map_err(|error| ChainError::Receipt { view, error })?;
         if trx.trx_type() != Some(TrxType::Consensus) {
             return wrong("the trx is not of type CONSENSUS");
         }
@@ -392,8 +398,7 @@ impl ViewLink {
         let parent = (header.id, header.hash());
         let next = change::next_view::<G>(&verified, Some(previous), parent, &trx.trx_id)
             .map_err(change)?;
-        let announced = header.roots.and_then(|roots| roots.next_view);
-        if announced.is_some_and(|announced| announced != next.announcement()) {
+        if !header.announces(Some(&next)) {
             return wrong("the block announces another view");
         }
         Ok(next)
@@ -458,6 +463,16 @@ impl Link {
         }
     }
 
+    /// The certificate of that block. It can be a [takeover](Certificate::takeover), which [`Link::verify`] accepts
+    /// as a node does.
+    #[must_use]
+    pub const fn certificate(&self) -> &Certificate {
+        match self {
+            Self::Change(link) => &link.receipt.certificate,
+            Self::Succession(link) => &link.certificate,
+        }
+    }
+
     /// Checks the link against the view before and derives the view it makes.
     pub fn verify<G>(
         &self,
@@ -477,12 +492,12 @@ impl Link {
 
 impl Canonical for Link {
     const MAX_BYTES: usize = ViewLink::MAX_BYTES + Succession::MAX_BYTES;
-    const NEWEST_VERSION: u8 = VERSION_WITH_SUCCESSIONS;
+    const NEWEST_VERSION: u8 = ViewLink::NEWEST_VERSION;
 
     fn version(&self) -> u8 {
         match self {
             Self::Change(link) => link.version(),
-            Self::Succession(_) => VERSION_WITH_SUCCESSIONS,
+            Self::Succession(link) => link.version().max(VERSION_WITH_SUCCESSIONS),
         }
     }
 
@@ -504,6 +519,11 @@ impl Canonical for Link {
             _ => Err(CodecError::Invalid("link of views")),
         }
     }
+}
+
+/// Reads a list of links that are written as [parts](Writer::part). Only the length of the whole bounds their number.
+pub(crate) fn read_links(reader: &mut Reader<'_>) -> Result<Vec<Link>, CodecError> {
+    reader.list("links", usize::MAX, |reader| reader.part("link"))
 }
 
 /// The whole history of a group's views, checkable offline. One exported file is its encoding.
@@ -553,14 +573,14 @@ impl Canonical for ViewChain {
     fn write(&self, writer: &mut Writer) {
         self.genesis.write(writer);
         writer.raw(self.cipher_key.as_bytes());
-        writer.list(&self.links, |writer, link| link.write(writer));
+        writer.list(&self.links, |writer, link| writer.part(link));
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         Ok(Self {
             genesis: GenesisLink::read(reader)?,
             cipher_key: SymmetricKey(reader.array()?),
-            links: reader.list("links", MAX_LINKS, Link::read)?,
+            links: read_links(reader)?,
         })
     }
 }

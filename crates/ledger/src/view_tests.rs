@@ -71,10 +71,11 @@ fn a_change_raises_the_format_when_all_participants_know_the_newer_one() {
     assert_eq!(world.view().format, Format::FIRST, "the genesis view");
     assert_eq!(changed(&mut world, true, &members(20..24)), 1);
     // The owner is no producer here, but it must be able to follow the ledger.
-    world.known = vec![Format::NEWEST; 4].into_iter().chain([Format::FIRST]).collect();
+    world.known = vec![Format::WITH_REFUSALS; 4].into_iter().chain([Format::FIRST]).collect();
     world.change(&members(20..24));
     assert_eq!(world.view().format, Format::FIRST);
-    world.contract = Contract { protocol: Some(Protocol::Poa), format: Some(Format::FIRST) };
+    world.contract =
+        Contract { protocol: Some(Protocol::Poa), format: Some(Format::FIRST), blanked: 0 };
     assert_eq!(changed(&mut world, false, &members(20..24)), 1, "the owner wants no newer one");
     world.contract = Contract::default();
     assert_eq!(changed(&mut world, false, &members(20..24)), 4);
@@ -95,12 +96,12 @@ fn a_change_raises_the_format_when_all_participants_know_the_newer_one() {
 #[test]
 fn the_format_never_goes_back() {
     let mut world = sample();
-    assert_eq!(world.view().format, Format::NEWEST);
+    assert_eq!(world.view().format, Format::WITH_REFUSALS);
     let owner = world.owner.clone();
     let next = [member(30)];
     world.known = vec![Format::WITH_RESULTS];
     let bundle = world.success(&next, 3);
-    let error = ChangeError::Format { member: next[0].public(), format: Format::NEWEST };
+    let error = ChangeError::Format { member: next[0].public(), format: Format::WITH_REFUSALS };
     let expected = ChainError::Change { view: ViewNumber(3), error };
     assert_eq!(link_error(&mut world, &owner, TrxType::Consensus, bundle), expected);
 }
@@ -109,7 +110,8 @@ fn the_format_never_goes_back() {
 fn a_change_to_another_protocol_needs_participants_that_know_it() {
     let mut world = GroupFixture::new();
     let owner = world.owner.clone();
-    world.contract = Contract { protocol: Some(Protocol::Bft), format: Some(Format::FIRST) };
+    world.contract =
+        Contract { protocol: Some(Protocol::Bft), format: Some(Format::FIRST), blanked: 0 };
     world.known = vec![Format::WITH_RESULTS];
     let next = [member(30)];
     let bundle = world.success(&next, 1);

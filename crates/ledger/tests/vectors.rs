@@ -302,7 +302,8 @@ fn producer_items_are_those_of_quorum() {
 fn as_many_producers_may_fail_as_in_quorum() {
     for vector in vectors()["failable_producers"].as_array().unwrap() {
         let producers = usize::try_from(vector["producers"].as_u64().unwrap()).unwrap();
-        let failable = (view::certificate_quorum(producers) - 1) / 2;
+        let failable =
+            (view::certificate_quorum(producers, quorate_ledger::format::Format::FIRST) - 1) / 2;
         assert_eq!(vector["expect"], failable, "{producers} producers");
     }
 }

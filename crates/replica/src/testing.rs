@@ -170,7 +170,10 @@ impl Net {
     pub fn with_newest_format(size: usize, seed: u64) -> Self {
         let mut net = Self::new(0, seed);
         for index in 0..size as u64 {
-            net.join_with(GroupConfig { genesis_format: Some(Format::NEWEST), ..config(index) });
+            net.join_with(GroupConfig {
+                genesis_format: Some(Format::WITH_REFUSALS),
+                ..config(index)
+            });
         }
         net
     }
@@ -335,7 +338,7 @@ impl Net {
             trx_epoch_tick,
             agreement_tick_length: 5_000,
             agreement_tick_count: 10,
-            contract: Contract { protocol, format: self.format },
+            contract: Contract { protocol, format: self.format, blanked: 0 },
         };
         let ticket = self.command(0, command);
         match self.reply(0, ticket) {

@@ -40,7 +40,7 @@ pub fn view(protocol: Protocol, n: usize) -> Arc<View> {
         group: GroupId(uuid::Uuid::from_u128(7)),
         number: ViewNumber(3),
         protocol,
-        format: Format::NEWEST,
+        format: Format::WITH_REFUSALS,
         producers: Committee::new(n).members().map(producer).collect(),
         key_material: Vec::new(),
         interval_ms: 500,

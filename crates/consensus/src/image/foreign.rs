@@ -8,12 +8,14 @@ use quorate_crypto::recipient::{EncryptKey, EncryptPublicKey};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::{ViewKey, ViewPublicKey, ViewSignature};
 use quorate_ledger::block::{Block, BlockHeader};
-use quorate_ledger::certificate::{BlockVote, Certificate};
+use quorate_ledger::certificate::{BlockVote, Certificate, Takeover};
 use quorate_ledger::change::{Contract, VerifiedRequest};
 use quorate_ledger::checkpoint::{CertifiedCheckpoint, Checkpoint, Segments};
 use quorate_ledger::codec::Canonical;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
+use quorate_ledger::heads::{Heads, SignedHead};
+use quorate_ledger::history::Frontier;
 use quorate_ledger::ids::{BlockId, Day, Epoch, GroupId, TrxId, ViewNumber};
 use quorate_ledger::parallel::derive::{ChainTrx, MainBlock, MainTrx, Moved, Rules, Tip};
 use quorate_ledger::parallel::{Outcome, Point, Results, Title};
@@ -22,6 +24,7 @@ use quorate_ledger::proto::{
     MapWriteBatch, ParallelPart, Trx, TrxType,
 };
 use quorate_ledger::state::{Key, MapName, State, WriteSet};
+use quorate_ledger::summary::{Charter, Summary};
 use quorate_ledger::view::{Protocol, View};
 use uuid::Uuid;
 
@@ -45,7 +48,6 @@ macro_rules! fields {
 fields! {
     BlockId { 0 } Day { 0 } Digest { 0 } Epoch { 0 } Format { 0 } GroupId { 0 } NodeIndex { 0 }
     TrxId { 0 } ViewNumber { 0 } ViewPublicKey { 0 } ViewSignature { 0 }
-    Contract { protocol, format }
     Dealing { commitment, evaluation }
     VerifiedRequest {
         hash, group, owner, req_id, nonce, producers, agreement_tick_length_ms,
@@ -77,7 +79,8 @@ macro_rules! encoded {
 }
 
 encoded! {
-    Block, BlockHeader, BlockVote, Certificate, CertifiedCheckpoint, Checkpoint, GenesisDocuments,
+    Block, BlockHeader, BlockVote, Certificate, CertifiedCheckpoint, Charter, Checkpoint, Frontier,
+    GenesisDocuments, Heads, SignedHead, Summary, Takeover,
     GroupDescriptor, Protocol, Segments, View, WriteSet
     => |value| Canonical::to_bytes(value), |bytes| Canonical::from_bytes(bytes).ok()
 }
@@ -110,6 +113,29 @@ encoded! {
 }
 
 pub(super) use encoded;
+
+/// One byte tells both whether a format follows and whether blanked blocks do, so images without the latter load.
+impl Image for Contract {
+    fn save(&self, to: &mut Saver) {
+        self.protocol.save(to);
+        if self.blanked != 0 {
+            2u8.save(to);
+            self.blanked.save(to);
+        }
+        self.format.save(to);
+    }
+
+    fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+        let protocol = Image::load(from)?;
+        let (blanked, format) = match u8::load(from)? {
+            0 => (0, None),
+            1 => (0, Some(Format::load(from)?)),
+            2 => Image::load(from)?,
+            _ => return Err(ImageError::value::<Self>()),
+        };
+        Ok(Self { protocol, format, blanked })
+    }
+}
 
 /// A clone of a state shares its entries, so the saving thread does not encode them.
 impl Image for State {

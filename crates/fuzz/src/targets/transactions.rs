@@ -56,7 +56,8 @@ fn state_after(input: &[u8]) -> Option<State> {
     if kind & 2 != 0 {
         descriptor.encryption = Encryption::Private;
     }
-    view.format = Format(Format::NEWEST.0 - (kind >> 2 & 3)).max(view.protocol.first_format());
+    view.format =
+        Format(Format::WITH_REFUSALS.0 - (kind >> 2 & 3)).max(view.protocol.first_format());
     for (number, part) in (0..).zip(parts(trxs)) {
         let Some(trx) = transaction(&descriptor, number, part) else { continue };
         let ground = RuleContext { descriptor: &descriptor, state: &state };
@@ -90,7 +91,7 @@ fn state_after(input: &[u8]) -> Option<State> {
             timestamp: plan.timestamp,
             roots: Roots::new(view.format, &plan.results, plan.next_view.as_ref()),
         };
-        let block = Block { header, trxs: plan.trxs, results: plan.results };
+        let block = Block { header, trxs: plan.trxs, results: plan.results, salting: None };
         let Ok(replayed) =
             executor::replay::<KeyedGeneration, _>(&ground, &view, parent(), &block, &ledger);
         assert_eq!(replayed.err(), None, "a follower refuses the block of a producer");

@@ -12,7 +12,7 @@ use crate::group::GroupDescriptor;
 use crate::ids::BlockId;
 use crate::receipt::{ReceiptError, certified_among};
 use crate::state::{State, StateTree};
-use crate::view::{ChainError, GenesisLink, Link, MAX_LINKS, View, ViewChain};
+use crate::view::{ChainError, GenesisLink, Link, View, ViewChain, read_links};
 
 /// Why a stored state is not proved.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -117,23 +117,24 @@ impl StateProof {
 
 impl Canonical for StateProof {
     const MAX_BYTES: usize = ViewChain::MAX_BYTES;
-    const NEWEST_VERSION: u8 = VERSION_WITH_SUCCESSIONS;
+    const NEWEST_VERSION: u8 = Link::NEWEST_VERSION;
 
     fn version(&self) -> u8 {
-        VERSION_WITH_SUCCESSIONS
+        let parts = self.links.iter().map(Link::version).chain([self.checkpoint.version()]);
+        parts.fold(VERSION_WITH_SUCCESSIONS, u8::max)
     }
 
     fn write(&self, writer: &mut Writer) {
-        self.checkpoint.write(writer);
+        writer.part(&self.checkpoint);
         self.genesis.write(writer);
-        writer.list(&self.links, |writer, link| link.write(writer));
+        writer.list(&self.links, |writer, link| writer.part(link));
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         Ok(Self {
-            checkpoint: CertifiedCheckpoint::read(reader)?,
+            checkpoint: reader.part("checkpoint")?,
             genesis: GenesisLink::read(reader)?,
-            links: reader.list("links", MAX_LINKS, Link::read)?,
+            links: read_links(reader)?,
         })
     }
 }

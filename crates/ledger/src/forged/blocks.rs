@@ -65,7 +65,7 @@ fn sign(committee: &Committee, header: &BlockHeader) -> Certificate {
     let keys = committee.iter().zip(0..);
     let votes: Vec<_> =
         keys.map(|((member, key), i)| BlockVote::sign(header, NodeIndex(i), key, member)).collect();
-    Certificate::assemble(&votes, committee.len()).unwrap()
+    Certificate::assemble(&votes, committee.len(), Format::WITH_REFUSALS).unwrap()
 }
 
 /// Lets the committee hand over to four new members.

@@ -1,6 +1,7 @@
 //! Changes each field of a value, one at a time and without any key.
 //!
-//! `fields!` takes a struct apart, so a new field does not compile until it is listed here.
+//! `fields!` takes a struct apart, so a new field does not compile until it is listed here. A field behind `;` is one
+//! of format 5, which these files do not have.
 
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Digest;
@@ -41,10 +42,10 @@ fn within<P: Forge, W>(name: &str, part: &P, whole: impl Fn(P) -> W) -> Vec<(Str
 }
 
 macro_rules! fields {
-    ($($type:ident { $($field:ident),+ })+) => {$(
+    ($($type:ident { $($field:ident),+ $(; $later:ident)? })+) => {$(
         impl Forge for $type {
             fn forgeries(&self) -> Vec<(String, Self)> {
-                let Self { $($field),+ } = self;
+                let Self { $($field),+ $(, $later: _)? } = self;
                 let mut all = Vec::new();
                 $(
                     let name = concat!(".", stringify!($field)).replace("r#", "");
@@ -57,19 +58,19 @@ macro_rules! fields {
 }
 
 fields! {
-    Block { header, trxs, results }
+    Block { header, trxs, results; salting }
     BlockHeader {
         group, id, epoch, view, previous, trx_root, trx_count, write_set, last_checkpoint,
         last_view_change, timestamp, roots
     }
-    Roots { result_root, checkpoint_root, next_view, format }
-    Certificate { view, id, hash, signatures, producer_sign }
+    Roots { result_root, checkpoint_root, next_view, format; commitments }
+    Certificate { view, id, hash, signatures, producer_sign; grounds }
     Trx {
         trx_id, r#type, group_id, data, time_stamp, version, expired, resend_count, nonce,
         sender_pubkey, sender_sign, storage_type
     }
     Receipt { trx, index, path, header, certificate, result }
-    ProvenResult { result, result_path }
+    ProvenResult { result, result_path; salted }
     Written { header, certificate, writes }
     ValueProof { header, certificate, map, key, path }
     StatePath { end, siblings }

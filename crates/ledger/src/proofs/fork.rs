@@ -15,7 +15,7 @@ use crate::cft::root::{Lineage, PrefixPath, RootError, SignedRoot, contradicts};
 use crate::codec::Canonical;
 use crate::group::GroupDescriptor;
 use crate::ids::GroupId;
-use crate::limits::{MAX_FORK, MAX_LINKS};
+use crate::limits::MAX_FORK;
 use crate::view::{ChainError, GenesisLink, Link, View, ViewChain};
 use crate::witness::{HeadError, signers};
 
@@ -214,9 +214,6 @@ impl Fork {
                 let genesis: GenesisLink = decode(genesis)?;
                 if genesis.genesis != group.genesis {
                     return Err(ForkError::Group);
-                }
-                if links.len() > MAX_LINKS {
-                    return Err(ForkError::Form("it has too many views".to_owned()));
                 }
                 let links = links.iter().map(|link| decode(link)).collect::<Result<_, _>>()?;
                 let chain = ViewChain { genesis, cipher_key: group.cipher_key.clone(), links };

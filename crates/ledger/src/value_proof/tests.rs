@@ -3,6 +3,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
 use super::*;
+use crate::format::Format;
 use crate::ids::{BlockId, ViewNumber};
 use crate::proofs::Encoded;
 use crate::proto::TrxType;
@@ -42,7 +43,7 @@ impl Proven {
     }
 
     fn certify(&self, header: &BlockHeader) -> Certificate {
-        Certificate::assemble(&self.world.votes(header), 4).unwrap()
+        Certificate::assemble(&self.world.votes(header), 4, Format::WITH_REFUSALS).unwrap()
     }
 
     fn prove(&self, map: &str, key: &[u8]) -> ValueProof {

@@ -4,11 +4,11 @@ use crate::block::BlockHeader;
 use crate::certificate::Certificate;
 use crate::codec::{Canonical, fields_in_order};
 use crate::ids::BlockId;
-use crate::receipt::certified_by;
+use crate::receipt::ends_view;
 
 use super::{ChainError, View};
 
-/// Proof that a committee chose its successors: the header of its last block names the next view, and `2f + 1` of
+/// Proof that a committee chose its successors: the header of its last block names the next view, and enough of
 /// its members have signed the header. Their keys of the old view are erased as soon as they have that certificate.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Succession {
@@ -25,7 +25,7 @@ impl Succession {
     pub fn verify(&self, previous: &View) -> Result<View, ChainError> {
         let view = previous.number.next();
         let wrong = |why| Err(ChainError::Trx { view, why });
-        certified_by(&self.header, &self.certificate, previous, None)
+        ends_view(&self.header, &self.certificate, previous)
             .map_err(|error| ChainError::Receipt { view, error })?;
         let next = &self.view;
         let follows = next.group == previous.group
@@ -36,7 +36,7 @@ impl Succession {
         {
             return wrong("the committee cannot have made it");
         }
-        if self.header.roots.and_then(|roots| roots.next_view) != Some(next.announcement()) {
+        if self.header.next_view().is_none() || !self.header.announces(Some(next)) {
             return wrong("the block announces another view");
         }
         Ok(next.clone())

@@ -147,7 +147,7 @@ pub fn build(
         roots: Roots::new(view.format, &results, next_view.as_ref())
             .map(|roots| Roots { checkpoint_root, ..roots }),
     };
-    let block = Block { header, trxs, results };
+    let block = Block { header, trxs, results, salting: None };
     let encoded = Some(block.to_bytes_with(&checked).into());
     Pending { encoded, ..Pending::new(block, writes, next_view, tree) }
 }
@@ -217,9 +217,9 @@ impl Votes {
 
     /// BLK-4: the certificate of a block, if enough producers have voted for it.
     #[must_use]
-    pub fn certificate(&self, id: BlockId, hash: Digest, committee: usize) -> Option<Certificate> {
+    pub fn certificate(&self, id: BlockId, hash: Digest, view: &View) -> Option<Certificate> {
         let votes = self.0.get(&id)?.values().filter(|vote| vote.hash == hash);
-        Certificate::assemble(votes, committee)
+        Certificate::assemble(votes, view.producers.len(), view.format)
     }
 
     /// Whether a member has voted for the block with this hash.

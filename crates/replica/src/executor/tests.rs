@@ -198,7 +198,7 @@ impl Fixture {
         let context = request.keygen_context();
         let (log, _) = genesis::deal_alone::<BlsGeneration>(&context, &view_key, [nonce as u8; 32])
             .expect("one player can deal");
-        let resp_id = Format::NEWEST.response_id(Uuid::nil());
+        let resp_id = Format::WITH_REFUSALS.response_id(Uuid::nil());
         let material = KeyMaterial { view_key: view_key.public().0.to_vec(), dealer_log: log };
         let resp = ledger_change::build_response(&owner, resp_id, &req, Some(material));
         ledger_change::build_bundle(result, &req, vec![resp])

@@ -101,7 +101,11 @@ fn contract(input: &JsonInput) -> Result<Contract, ApiError> {
             Err(ApiError::invalid(format!("block_format must be at most {newest}, not {number}")))
         }
     };
-    Ok(Contract { protocol, format: input.number("block_format")?.map(format).transpose()? })
+    Ok(Contract {
+        protocol,
+        format: input.number("block_format")?.map(format).transpose()?,
+        blanked: 0,
+    })
 }
 
 /// Reads the list of producers. It must not be empty or name a producer twice, and all but the

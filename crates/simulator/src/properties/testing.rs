@@ -101,7 +101,7 @@ impl TestGroup {
         let material = KeyMaterial { view_key: vec![1; 32], dealer_log: Vec::new() };
         let bundle = change::genesis_bundle(&self.owner, &request, id(2), material);
         let announce = announce::build_owner(&self.owner, self.view.group, "age1owner");
-        GenesisDocuments { genesis: self.genesis.clone(), announce, bundle }
+        GenesisDocuments { genesis: self.genesis.clone(), announce, bundle, charter: None }
     }
 
     pub(super) fn trx(&mut self, kind: TrxType, sender: &MemberKey, payload: &[u8]) -> Trx {
@@ -142,7 +142,7 @@ impl TestGroup {
             roots: None,
         };
         self.head = (header.id, header.hash());
-        Block { header, trxs, results: Vec::new() }
+        Block { header, trxs, results: Vec::new(), salting: None }
     }
 
     /// The certificate of a block by the whole committee.
@@ -150,6 +150,7 @@ impl TestGroup {
         let votes: Vec<BlockVote> = (self.committee.iter().zip(0..))
             .map(|((member, key), i)| BlockVote::sign(&block.header, NodeIndex(i), key, member))
             .collect();
-        Certificate::assemble(&votes, self.committee.len()).expect("all have voted")
+        Certificate::assemble(&votes, self.committee.len(), block.header.format())
+            .expect("all have voted")
     }
 }

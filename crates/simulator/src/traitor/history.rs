@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorate_consensus::core::Message;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::{Block, trx_tree};
-use quorate_ledger::certificate::{BlockVote, Certificate};
+use quorate_ledger::certificate::{BlockVote, Certificate, Grounds};
 use quorate_ledger::checkpoint::Segments;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GenesisDocuments;
@@ -285,5 +285,6 @@ fn own_certificate(purse: &TraitorKeys, seat: &ViewCredentials, block: &Block) -
         hash: block.hash(),
         signatures: signers.map(|signer| (signer, vote.view_sign)).collect(),
         producer_sign: vote.member_sign,
+        grounds: if block.salting.is_some() { Grounds::AllButFaulty } else { Grounds::Majority },
     }
 }

@@ -7,6 +7,7 @@ use crate::ccf::test_support::{Service, ec_key, puts};
 use crate::ccf::{Covering, Flags, NodeNotary, Notary as _, Transaction};
 use crate::certificate::Certificate;
 use crate::cft::root::Statement;
+use crate::format::Format;
 use crate::ids::ViewNumber;
 use crate::proto::TrxType;
 use crate::test_support::{GroupFixture, member, mutations};
@@ -41,7 +42,8 @@ fn check(file: &[u8], group: &GroupDescriptor) -> Result<Finding, ForkError> {
 fn two_certified_blocks_of_one_height_name_who_signed_both() {
     let mut world = of_four();
     let (one, mut other) = (rival(&mut world, "1"), rival(&mut world, "2"));
-    other.certificate = Certificate::assemble(&world.votes(&other.header)[1..], 4).unwrap();
+    other.certificate =
+        Certificate::assemble(&world.votes(&other.header)[1..], 4, Format::WITH_REFUSALS).unwrap();
     let fork = prove(&world, [one, other]).unwrap();
     let mut both = [21, 22].map(|seed| member(seed).public().to_string());
     both.sort();
@@ -64,7 +66,8 @@ fn an_honest_committee_cannot_be_framed() {
     let mut world = of_four();
     let one = rival(&mut world, "1");
     let mut again = one.clone();
-    again.certificate = Certificate::assemble(&world.votes(&one.header)[1..], 4).unwrap();
+    again.certificate =
+        Certificate::assemble(&world.votes(&one.header)[1..], 4, Format::WITH_REFUSALS).unwrap();
     assert_eq!(prove(&world, [one.clone(), again.clone()]), Err(ForkError::NoConflict));
     again.hash = sha256(b"another hash for the same header");
     assert_eq!(prove(&world, [one.clone(), again]), Err(HeadError::Header.into()));
@@ -73,7 +76,8 @@ fn an_honest_committee_cannot_be_framed() {
     forged.header.timestamp += 1;
     (forged.hash, forged.certificate.hash) = (forged.header.hash(), forged.header.hash());
     let mut minority = forged.clone();
-    minority.certificate = Certificate::assemble(&world.votes(&forged.header)[..1], 1).unwrap();
+    minority.certificate =
+        Certificate::assemble(&world.votes(&forged.header)[..1], 1, Format::WITH_REFUSALS).unwrap();
     let mut unknown = forged.clone();
     unknown.header.view = ViewNumber(9);
     unknown.hash = unknown.header.hash();

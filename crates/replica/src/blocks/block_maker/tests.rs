@@ -26,7 +26,7 @@ fn committee(n: u64) -> Committee {
         group: GroupId(uuid::Uuid::nil()),
         number: ViewNumber(3),
         protocol: Protocol::Poa,
-        format: Format::NEWEST,
+        format: Format::WITH_REFUSALS,
         producers: producers.collect(),
         key_material: Vec::new(),
         interval_ms: 500,
@@ -110,11 +110,14 @@ fn two_f_plus_one_votes_certify() {
         let (id, hash) = (block.header.id, block.hash());
         let mut votes = Votes::default();
         for voter in 0..needed {
-            let size = n as usize;
-            assert_eq!(votes.certificate(id, hash, size), None, "{voter} votes of {needed}");
+            assert_eq!(
+                votes.certificate(id, hash, &committee.view),
+                None,
+                "{voter} votes of {needed}"
+            );
             votes.add(BlockId(7), vote(&committee, &block, voter)).expect("counts");
         }
-        let certificate = votes.certificate(id, hash, n as usize).expect("enough");
+        let certificate = votes.certificate(id, hash, &committee.view).expect("enough");
         certificate.certifies(&block.header, &committee.view).expect("verifies");
     }
 }
@@ -127,7 +130,7 @@ fn a_vote_counts_once() {
     for _ in 0..5 {
         votes.add(BlockId(7), vote(&committee, &one, 1)).expect("the same vote again is fine");
     }
-    assert_eq!(votes.certificate(one.header.id, one.hash(), 4), None);
+    assert_eq!(votes.certificate(one.header.id, one.hash(), &committee.view), None);
     let evidence = votes.add(BlockId(7), vote(&committee, &other, 1)).expect_err("two votes");
     assert_eq!((evidence.member, evidence.fault), (NodeIndex(1), Fault::Equivocation));
     votes.add(BlockId(7), vote(&committee, &other, 2)).expect("counts");

@@ -10,7 +10,9 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::EncryptPublicKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewPublicKey;
-use quorate_ledger::change::{self, ChangeError, ChangeResult, MAX_DEALER_LOG, VerifiedRequest};
+use quorate_ledger::change::{
+    self, ChangeError, ChangeResult, Contract, MAX_DEALER_LOG, VerifiedRequest,
+};
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::format::Format;
 use quorate_ledger::ids::ViewNumber;
@@ -60,7 +62,8 @@ pub(super) fn respond(
     request: &ChangeConsensusReq,
     material: Option<(ViewPublicKey, Vec<u8>)>,
 ) -> ChangeConsensusResp {
-    let id = turn.ctx.knows.response_id(fresh_uuid(turn.env));
+    let claim = Contract::of(request).claim(turn.ctx.knows, turn.ctx.format);
+    let id = claim.response_id(fresh_uuid(turn.env));
     let material =
         material.map(|(key, dealer_log)| KeyMaterial { view_key: key.0.to_vec(), dealer_log });
     change::build_response(turn.ctx.member, id, request, material)

@@ -87,7 +87,7 @@ fn the_new_view_has_the_newest_format_that_all_participants_know() {
 fn a_change_can_choose_only_what_there_is() {
     let mut world = World::<Hashed>::new(1, 1);
     let mut error = |protocol, format| {
-        let contract = Contract { protocol, format };
+        let contract = Contract { protocol, format, blanked: 0 };
         let owner = vec![world.key(0)];
         let (error, _) = world.step(0, |change, env, ctx| {
             let started = change.start(env, ctx, owner, 1, 500, TICK, COUNT, contract);
@@ -97,8 +97,8 @@ fn a_change_can_choose_only_what_there_is() {
     };
     let text = "protocol must be one of [poa bft], not \"cft\"";
     assert_eq!(error(Some(Protocol::Cft), None).as_deref(), Some(text));
-    let text = "block_format must be from 1 to 4, not 5";
-    assert_eq!(error(None, Some(Format(5))).as_deref(), Some(text));
+    let text = "block_format must be from 1 to 5, not 6";
+    assert_eq!(error(None, Some(Format(6))).as_deref(), Some(text));
     assert_eq!(error(Some(Protocol::Poa), Some(Format(1))), None);
 }
 

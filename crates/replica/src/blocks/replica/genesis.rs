@@ -45,8 +45,9 @@ pub(crate) fn create<G: KeyGeneration>(
         .map_err(|error| OpenError::Documents(error.to_string()))?;
     let material = KeyMaterial { view_key: view_key.public().0.to_vec(), dealer_log: log };
     let bundle = change::genesis_bundle(owner, &request, fresh_uuid(env), material);
-    let genesis = config.descriptor.genesis.clone();
-    Ok((GenesisDocuments { genesis, announce, bundle }, (view_key, keys)))
+    let documents = GenesisDocuments::sign::<G>(owner, &config.descriptor, announce, bundle)
+        .map_err(|error| OpenError::Documents(error.to_string()))?;
+    Ok((documents, (view_key, keys)))
 }
 
 pub(crate) fn deal_alone<G: KeyGeneration>(

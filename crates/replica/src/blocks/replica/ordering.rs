@@ -310,7 +310,7 @@ impl<C: Core> Ordering<C> {
         out: &mut Out,
     ) -> Option<(Pending, Certificate)> {
         let (id, hash) = self.pending.as_ref().map(|pending| (pending.id(), pending.hash))?;
-        let certificate = self.votes.certificate(id, hash, view.producers.len())?;
+        let certificate = self.votes.certificate(id, hash, view)?;
         for voter in self.votes.dissenters(id, hash) {
             let detail = format!("a vote for another block {id}");
             out.accuse(Evidence::new(voter, Fault::BadVote, detail));

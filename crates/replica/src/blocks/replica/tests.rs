@@ -651,7 +651,7 @@ fn certified_by_three(net: &Net, view: &View, block: &quorate_ledger::block::Blo
             BlockVote::sign(&block.header, place, &key, member)
         })
         .collect();
-    Certificate::assemble(&votes, 4).expect("enough have signed")
+    Certificate::assemble(&votes, 4, block.header.format()).expect("enough have signed")
 }
 
 #[test]

@@ -106,7 +106,9 @@ impl Fixture {
     fn certified(&self, block: &Block, voters: &[u16]) -> InboundBlock {
         let votes: Vec<BlockVote> =
             voters.iter().map(|voter| self.vote_for(*voter, block)).collect();
-        let mut certificate = Certificate::assemble(&votes[..1], 1).expect("of one");
+        let mut certificate =
+            Certificate::assemble(&votes[..1], 1, quorate_ledger::format::Format::FIRST)
+                .expect("of one");
         certificate.signatures = votes.iter().map(|vote| (vote.voter, vote.view_sign)).collect();
         InboundBlock::new((block.to_bytes().into(), certificate.to_bytes().into()))
     }

@@ -31,7 +31,7 @@ fn committee(net: &Net) -> Vec<usize> {
 
 /// A group whose committee of `n` has a leader. All `size` nodes have announced themselves.
 pub(super) fn led(size: usize, n: usize, seed: u64) -> Net {
-    led_in(Format::NEWEST, size, n, seed)
+    led_in(Format::WITH_REFUSALS, size, n, seed)
 }
 
 /// The same with blocks of this format.
@@ -315,7 +315,7 @@ fn a_change_by_the_owner_keeps_what_it_does_not_name() {
 #[test]
 fn a_change_resets_the_roster_where_a_producer_may_run_an_older_release() {
     for (format, producers) in
-        [(Format::WITH_NEXT_VIEW, vec![0, 1, 2, 3]), (Format::NEWEST, vec![0, 1, 2, 5])]
+        [(Format::WITH_NEXT_VIEW, vec![0, 1, 2, 3]), (Format::WITH_REFUSALS, vec![0, 1, 2, 5])]
     {
         let mut net = with_votes(Format::WITH_NEXT_VIEW);
         net.format = Some(format);

@@ -28,7 +28,7 @@ fn a_change_raises_the_format_and_everything_still_verifies() {
     let formats: Vec<_> =
         net.nodes[5].committed.iter().map(|(_, block)| block.header.format()).collect();
     assert!(formats.is_sorted(), "{formats:?}");
-    assert_eq!((formats.first(), formats.last()), (Some(&Format(1)), Some(&Format::NEWEST)));
+    assert_eq!((formats.first(), formats.last()), (Some(&Format(1)), Some(&Format::WITH_REFUSALS)));
     for node in &net.nodes {
         let views = node.proven_views();
         assert_eq!(views.iter().map(|view| view.format.0).collect::<Vec<_>>(), [1, 4]);
@@ -46,6 +46,6 @@ fn a_group_can_have_the_newest_format_from_its_first_block_on() {
     let posts = net.order_posts(0, 0..1);
     let ledger = net.nodes[1].ledger();
     let views = ledger.view_chain().expect("readable").verify::<BlsGeneration>().expect("holds");
-    assert_eq!(views.iter().map(|view| view.format).collect::<Vec<_>>(), [Format::NEWEST]);
+    assert_eq!(views.iter().map(|view| view.format).collect::<Vec<_>>(), [Format::WITH_REFUSALS]);
     assert_eq!(ledger.receipt(posts[0]).expect("readable").verify_among(&views), Ok(()));
 }

@@ -90,7 +90,7 @@ fn a_certified_block_with_a_wrong_root_is_refused_when_fetched_or_replayed() {
 
 #[test]
 fn a_start_refuses_a_stored_block_with_a_wrong_root() {
-    let mut net = led_in(Format::NEWEST, 1, 1, 3);
+    let mut net = led_in(Format::WITH_REFUSALS, 1, 1, 3);
     put(&mut net, "k", "1");
     let block = with_wrong_root(&net);
     let id = block.header.id;
@@ -109,7 +109,7 @@ fn a_start_refuses_a_stored_block_with_a_wrong_root() {
 
 #[test]
 fn a_start_ignores_a_snapshot_that_its_header_refutes() {
-    let mut net = led_in(Format::NEWEST, 1, 1, 4);
+    let mut net = led_in(Format::WITH_REFUSALS, 1, 1, 4);
     put(&mut net, "k", "true");
     let id = net.nodes[0].driver().status().head;
     let mut state = net.nodes[0].ledger().state().expect("readable").clone();
@@ -126,7 +126,7 @@ fn a_start_ignores_a_snapshot_that_its_header_refutes() {
 
 #[test]
 fn a_node_with_a_full_disk_proves_values_at_its_durable_head() {
-    let mut net = led_in(Format::NEWEST, 2, 1, 5);
+    let mut net = led_in(Format::WITH_REFUSALS, 2, 1, 5);
     put(&mut net, "k", "1");
     net.nodes[1].journal.set_full(true);
     net.post(0, "{}");

@@ -1,0 +1,94 @@
+//! The secret of a block of format 5, from which its salts come.
+
+use std::fmt;
+
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::hash::{Digest, sha256, sha256_concat};
+use quorate_crypto::mac::MacKey;
+
+use crate::proto::{Trx, TrxType};
+use crate::trx::decrypt_payload;
+
+/// A salt: the first 16 bytes of a MAC.
+pub type Salt = [u8; 16];
+
+/// `S` of a block. Only members get it, so a header or a path lets nobody else test a guess of a value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct BlockSecret(pub [u8; 32]);
+
+impl BlockSecret {
+    /// The secret of the block after `previous` whose trxs have these [digests](Trx::digest).
+    #[must_use]
+    pub fn derive(
+        group_key: &SymmetricKey,
+        previous: &Digest,
+        timestamp: i64,
+        trx_digests: impl IntoIterator<Item = Digest>,
+    ) -> Self {
+        let digests: Vec<u8> = trx_digests.into_iter().flat_map(|digest| digest.0).collect();
+        let parts: [&[u8]; 3] = [&previous.0, &timestamp.to_be_bytes(), &sha256(&digests).0];
+        Self(MacKey::new(group_key.as_bytes()).derive("block", &parts))
+    }
+
+    /// The key of the block's salts.
+    #[must_use]
+    pub fn key(&self) -> MacKey {
+        MacKey::new(&self.0)
+    }
+
+    /// The salt of the content of the trx at a place.
+    #[must_use]
+    pub fn content_salt(&self, place: u32) -> Salt {
+        self.key().salt("content", &[&place.to_be_bytes()])
+    }
+
+    /// `content` of the trx at a place, whose `Data` has this plaintext.
+    #[must_use]
+    pub fn content(&self, place: u32, plaintext: &[u8]) -> Digest {
+        content_hash(&self.content_salt(place), plaintext)
+    }
+}
+
+impl fmt::Debug for BlockSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("BlockSecret(..)")
+    }
+}
+
+/// `content` of a trx, from what a proof discloses.
+#[must_use]
+pub fn content_hash(salt: &Salt, plaintext: &[u8]) -> Digest {
+    sha256_concat(&[salt, plaintext])
+}
+
+/// What the body of a block of format 5 has beside trxs and results.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Salting {
+    /// The block's secret.
+    pub secret: BlockSecret,
+    /// For each trx the salted hash of its plaintext, with which a proof discloses it without the group's key.
+    /// Zeros for a post of a private group, and for data that this key does not open.
+    pub contents: Vec<Digest>,
+}
+
+impl Salting {
+    /// Derives the secret, and decrypts each trx for its content.
+    #[must_use]
+    pub fn derive(
+        group_key: &SymmetricKey,
+        is_private: bool,
+        (previous, timestamp): (&Digest, i64),
+        trxs: &[Trx],
+    ) -> Self {
+        let secret =
+            BlockSecret::derive(group_key, previous, timestamp, trxs.iter().map(Trx::digest));
+        let content = |(place, trx): (u32, &Trx)| {
+            let is_age_file = is_private && trx.trx_type() == Some(TrxType::Post);
+            let plaintext =
+                (!is_age_file).then(|| decrypt_payload(group_key, &trx.data).ok())??;
+            Some(secret.content(place, &plaintext))
+        };
+        let contents = (0..).zip(trxs).map(content).map(Option::unwrap_or_default).collect();
+        Self { secret, contents }
+    }
+}

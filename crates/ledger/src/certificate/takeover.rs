@@ -1,0 +1,195 @@
+//! Takeovers: the owners end a view of two or three producers, one of which is silent.
+
+use quorate_crypto::hash::{Digest, Hasher};
+use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
+
+use super::{CertificateError, Votes, check_quorum, read_votes, write_votes};
+use crate::block::BlockHeader;
+use crate::codec::{Canonical, CodecError, Reader, VERSION_WITH_HISTORY, Writer};
+use crate::limits::{MAX_COMMITTEE, MAX_OWNERS};
+use crate::summary::Summary;
+
+/// The owners' record: the keys that govern a group, and how many of them must agree.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Owners {
+    /// 0 means more than half.
+    threshold: u16,
+    /// Ascending.
+    keys: Vec<MemberPublicKey>,
+}
+
+impl Owners {
+    /// The record of a group that its founder owns alone.
+    #[must_use]
+    pub fn founder(key: MemberPublicKey) -> Self {
+        Self { threshold: 1, keys: vec![key] }
+    }
+
+    /// A record whose threshold its keys can reach. `None` also if they do not strictly ascend.
+    #[must_use]
+    pub fn new(threshold: u16, keys: Vec<MemberPublicKey>) -> Option<Self> {
+        let is_valid = (usize::from(threshold).max(1)..=MAX_OWNERS).contains(&keys.len())
+            && keys.is_sorted_by(|one, next| one < next);
+        is_valid.then_some(Self { threshold, keys })
+    }
+
+    /// The owners, ascending.
+    #[must_use]
+    pub fn keys(&self) -> &[MemberPublicKey] {
+        &self.keys
+    }
+
+    /// How many of them must sign.
+    #[must_use]
+    pub fn needed(&self) -> usize {
+        match self.threshold {
+            0 => self.keys.len() / 2 + 1,
+            threshold => usize::from(threshold),
+        }
+    }
+
+    /// What a header has of it.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        Hasher::new("quorate.owners.v5").field(&self.to_bare_bytes()).finish()
+    }
+}
+
+impl Canonical for Owners {
+    const MAX_BYTES: usize = 1 + 2 + 4 + 33 * MAX_OWNERS;
+    const NEWEST_VERSION: u8 = VERSION_WITH_HISTORY;
+
+    fn version(&self) -> u8 {
+        VERSION_WITH_HISTORY
+    }
+
+    fn write(&self, writer: &mut Writer) {
+        writer.u16(self.threshold);
+        writer.list(&self.keys, |writer, key| key.write(writer));
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Self::new(reader.u16()?, reader.list("owners", MAX_OWNERS, MemberPublicKey::read)?)
+            .ok_or(CodecError::Invalid("owners' record"))
+    }
+}
+
+/// What a certificate has in place of the votes that are missing.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Takeover {
+    /// The last block that all producers have certified, or the view's parent.
+    pub base: BlockHeader,
+    /// The votes for `base`; none if it is the view's parent.
+    pub base_votes: Votes,
+    /// The owners after `base`.
+    pub owners: Owners,
+    /// Positions among the owners, ascending, with their signatures of [`Takeover::digest`].
+    pub signatures: Vec<(u16, MemberSignature)>,
+}
+
+impl Takeover {
+    /// Whether a view of so many producers can be taken over. One producer is never silent beside a survivor, and
+    /// four go on without one.
+    #[must_use]
+    pub const fn is_possible(producers: usize) -> bool {
+        matches!(producers, 2 | 3)
+    }
+
+    /// What the owners sign.
+    #[must_use]
+    pub fn digest(base: &Digest, block: &Digest) -> Digest {
+        Hasher::new("quorate.takeover.v5").field(&base.0).field(&block.0).finish()
+    }
+
+    /// The takeover of the block with this hash in a group that its founder owns alone.
+    #[must_use]
+    pub fn by_founder(
+        founder: &MemberKey,
+        base: BlockHeader,
+        base_votes: Votes,
+        block: &Digest,
+    ) -> Self {
+        let signatures = vec![(0, founder.sign(&Self::digest(&base.hash(), block)))];
+        Self { base, base_votes, owners: Owners::founder(founder.public()), signatures }
+    }
+
+    /// The owners that have signed.
+    pub fn signers(&self) -> impl Iterator<Item = &MemberPublicKey> {
+        self.signatures.iter().filter_map(|(at, _)| self.owners.keys.get(usize::from(*at)))
+    }
+
+    /// Checks all but the votes for the block itself, which has this id and hash.
+    pub(super) fn check(
+        &self,
+        (id, hash): (u64, &Digest),
+        view: &Summary,
+    ) -> Result<(), CertificateError> {
+        let wrong = |why| Err(CertificateError::WrongTakeover(why));
+        if !Self::is_possible(view.producers.len()) {
+            return wrong("its view has not two or three producers");
+        }
+        let (base, base_hash) = (&self.base, self.base.hash());
+        let Some(commitments) = base.commitments() else {
+            return wrong("its base is older than format 5");
+        };
+        if (base.id, base_hash) == view.parent {
+            if !self.base_votes.is_empty() {
+                return wrong("it has votes for the view's parent");
+            }
+        } else if view.has_made(base) {
+            check_quorum(&self.base_votes, &base_hash, &view.producers, base.format())?;
+        } else {
+            return wrong("its base is not of the view");
+        }
+        if !matches!(id.checked_sub(base.id.0), Some(1 | 2)) {
+            return wrong("the block is not one of the two after its base");
+        }
+        if self.owners.digest() != commitments.owners {
+            return wrong("its owners are not those of its base");
+        }
+        let digest = Self::digest(&base_hash, hash);
+        let has_signed = |(at, signature): &(u16, MemberSignature)| {
+            let owner = self.owners.keys.get(usize::from(*at));
+            owner.is_some_and(|owner| super::is_signed_by(owner, &digest, signature))
+        };
+        if self.signatures.len() < self.owners.needed()
+            || !super::ascending(&self.signatures)
+            || !self.signatures.iter().all(has_signed)
+        {
+            return wrong("too few owners have signed it");
+        }
+        Ok(())
+    }
+}
+
+impl Canonical for Takeover {
+    const MAX_BYTES: usize =
+        BlockHeader::MAX_BYTES + 4 + 66 * MAX_COMMITTEE + Owners::MAX_BYTES + 4 + 67 * MAX_OWNERS;
+    const NEWEST_VERSION: u8 = VERSION_WITH_HISTORY;
+
+    fn version(&self) -> u8 {
+        VERSION_WITH_HISTORY
+    }
+
+    fn write(&self, writer: &mut Writer) {
+        self.base.write(writer);
+        write_votes(writer, &self.base_votes);
+        self.owners.write(writer);
+        writer.list(&self.signatures, |writer, (at, signature)| {
+            writer.u16(*at);
+            signature.write(writer);
+        });
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        let (base, base_votes) = (BlockHeader::read(reader)?, read_votes(reader)?);
+        let owners = Owners::read(reader)?;
+        let signatures = reader.list("owners' signatures", MAX_OWNERS, |reader| {
+            Ok((reader.u16()?, MemberSignature::read(reader)?))
+        })?;
+        if !super::ascending(&signatures) {
+            return Err(CodecError::Invalid("signers"));
+        }
+        Ok(Self { base, base_votes, owners, signatures })
+    }
+}
