@@ -26,6 +26,7 @@
 //! | [`anchor`] | the public text from which a verifier checks the files of a group |
 //! | [`proofs`] | the files that prove blocks, transactions, values and forks to others, and their checks |
 //! | [`witness`] | the head of one group as a record in another |
+//! | [`tlog`] | the history as a transparency log: notes, checkpoints, cosignatures |
 //! | [`changes`] | the trx of each write of a block, and the value before it |
 //! | [`rings`] | which members form the committee of a view |
 //! | [`parallel`] | chains that are derived from a group's ledger, and what their members say about them |
@@ -75,6 +76,7 @@ pub mod seed;
 pub mod state;
 pub mod stored;
 pub mod summary;
+pub mod tlog;
 pub mod trx;
 pub mod value_proof;
 pub mod view;

@@ -160,3 +160,15 @@ pub const MAX_FORK: usize = 256 * 1024 * 1024;
 /// Most levels of arrays and objects in a post. Recursive parsers, such as those of PostgreSQL and
 /// Python, fail on texts that are much deeper.
 pub const MAX_POST_DEPTH: usize = 128;
+
+/// Longest signed note, in bytes. It has room for 16 post-quantum signatures, which other logs may add.
+pub const MAX_NOTE: usize = 128 * 1024;
+
+/// Most signatures of a note.
+pub const MAX_NOTE_SIGNATURES: usize = 100;
+
+/// Longest name of a log, or of a key that verifies notes, in bytes.
+pub const MAX_NOTE_NAME: usize = 255;
+
+/// Most hashes of a consistency proof that a witness takes. Its specification sets the number.
+pub const MAX_CONSISTENCY_LINES: usize = 63;
