@@ -5,11 +5,14 @@
 
 mod infer;
 
-pub use self::infer::infer_log;
-use crate::codec::{Canonical, CodecError, Reader, VERSION, Writer};
+pub use self::infer::{infer_log, log_of_records};
+use crate::codec::{Canonical, CodecError, Reader, VERSION, VERSION_WITH_HISTORY, Writer};
 use crate::limits::{MAX_ID_TEXT, MAX_REPLACED_BYTES, MAX_TRXS, MAX_VALUE, MAX_WRITES};
 use crate::proto::{MapWrite, MapWriteOp, Trx};
 use crate::state::{Key, MapName, SYSTEM, Value, WriteSet};
+
+/// The version byte of a write set without records that has its authors and replaced values.
+const VERSION_WITH_AUTHORS: u8 = 2;
 
 /// The trx that has made a write.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -66,8 +69,8 @@ pub struct Version {
 /// The writes of a block in the order of execution.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct WriteLog {
-    authors: Vec<Author>,
-    writes: Vec<(MapName, Key, Version)>,
+    pub(crate) authors: Vec<Author>,
+    pub(crate) writes: Vec<(MapName, Key, Version)>,
 }
 
 impl WriteLog {
@@ -123,7 +126,7 @@ pub struct KeyChange {
     pub author: Option<usize>,
 }
 
-/// What a node stores about the writes of a block. Version 1 of its encoding is a bare write set.
+/// What a node stores about the writes of a block. The encoding of a bare write set is one of it, too.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BlockWrites {
     /// The last write to each key.
@@ -198,10 +201,10 @@ fn read_version(reader: &mut Reader<'_>, authors: usize) -> Result<Version, Code
 
 impl Canonical for BlockWrites {
     const MAX_BYTES: usize = WriteSet::MAX_BYTES;
-    const NEWEST_VERSION: u8 = 2;
+    const NEWEST_VERSION: u8 = WriteSet::NEWEST_VERSION;
 
     fn version(&self) -> u8 {
-        if self.keys.is_empty() { VERSION } else { Self::NEWEST_VERSION }
+        self.writes.version().max(if self.keys.is_empty() { VERSION } else { VERSION_WITH_AUTHORS })
     }
 
     fn write(&self, writer: &mut Writer) {
@@ -230,7 +233,8 @@ impl Canonical for BlockWrites {
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let writes = WriteSet::read(reader)?;
-        if reader.version() == VERSION {
+        let has_ended = reader.version() == VERSION_WITH_HISTORY && reader.remaining() == 0;
+        if reader.version() == VERSION || has_ended || writes.is_empty() {
             return Ok(Self { writes, ..Self::default() });
         }
         let authors = reader.list("authors", MAX_WRITES + MAX_TRXS, |reader| {

@@ -119,6 +119,12 @@ pub const MAX_VALUE: usize = 1024 * 1024;
 /// Most hashes in a path of the state tree: one for each bit of a key's hash.
 pub const MAX_STATE_PATH: usize = 256;
 
+/// Most nodes in the part of the state tree that a proof shows. They take 40 bytes of memory each, and one on the wire.
+pub const MAX_PART_NODES: usize = 4 * 1024 * 1024;
+
+/// Longest part of the state tree in a proof, in bytes.
+pub const MAX_PART_BYTES: usize = 128 * 1024 * 1024;
+
 /// Most writes in a set.
 pub const MAX_WRITES: usize = 65_536;
 

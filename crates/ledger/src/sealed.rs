@@ -1,7 +1,9 @@
 //! Encrypted values in the maps of `poa` and `bft` groups.
 //!
-//! The writing node encrypts a value before it signs the trx. Producers compare and store the
-//! encrypted bytes, so states, write sets and proofs never have the plaintext.
+//! Up to block format 4, and in private groups, the writing node encrypts a value before it signs the
+//! trx. Producers compare and store the encrypted bytes. From format 5 on every node opens the first
+//! form, and seals the value in its [entry](crate::state::entry). So states and write sets never have
+//! the plaintext.
 //!
 //! | stored value | readers |
 //! |---|---|
@@ -17,6 +19,8 @@ use quorate_crypto::cipher::{self, GcmKey, NONCE, SymmetricKey};
 use quorate_crypto::hash::Hasher;
 use quorate_crypto::mac::MacKey;
 use quorate_crypto::recipient::{self, EncryptKey, EncryptPublicKey, RecipientError};
+
+use crate::state::entry::open_held;
 
 const FOR_GROUP: &[u8] = b"\0qv\x01";
 const FOR_READERS: &[u8] = b"\0qv\x02";
@@ -71,8 +75,8 @@ pub fn open<'a>(
     stored: &'a [u8],
 ) -> Option<Cow<'a, [u8]>> {
     if is_encrypted(map) {
-        if let Some(text) = stored.strip_prefix(FOR_GROUP) {
-            return cipher::open(cipher, &place(map, key), text).ok().map(Cow::Owned);
+        if stored.starts_with(FOR_GROUP) {
+            return open_for_group(cipher, map, key, stored).map(Cow::Owned);
         }
         if let Some(file) = stored.strip_prefix(FOR_READERS) {
             let plain = recipient::decrypt_with(own?, file).ok()?;
@@ -80,6 +84,64 @@ pub fn open<'a>(
         }
     }
     Some(Cow::Borrowed(stored))
+}
+
+/// [`open`] for a value that a [`State`](crate::state::State) or the write set of a block gives. From format 5 on that
+/// can be the sealed value of an entry.
+#[must_use]
+pub fn open_stored<'a>(
+    cipher: &SymmetricKey,
+    own: Option<&EncryptKey>,
+    map: &str,
+    key: &[u8],
+    stored: &'a [u8],
+) -> Option<Cow<'a, [u8]>> {
+    let held = is_encrypted(map).then(|| open_held(cipher, map, key, stored)).flatten();
+    held.map(Cow::Owned).or_else(|| open(cipher, own, map, key, stored))
+}
+
+/// The plaintext of what [`seal`] has made for this place; `None` for all other bytes.
+#[must_use]
+pub fn open_for_group(
+    cipher: &SymmetricKey,
+    map: &str,
+    key: &[u8],
+    stored: &[u8],
+) -> Option<Vec<u8>> {
+    let text = stored.strip_prefix(FOR_GROUP).filter(|_| is_encrypted(map))?;
+    cipher::open(cipher, &place(map, key), text).ok()
+}
+
+/// Whether a value begins like those of [`seal_to`].
+#[must_use]
+pub fn is_for_readers(value: &[u8]) -> bool {
+    value.starts_with(FOR_READERS)
+}
+
+/// Whether a reader would take a plain value for an encrypted one.
+#[must_use]
+pub fn looks_encrypted(value: &[u8]) -> bool {
+    value.starts_with(FOR_GROUP) || is_for_readers(value)
+}
+
+/// The key that opens one value of [`seal_to`]; `None` unless the value opens for this member and at this place.
+#[must_use]
+pub fn file_key(own: &EncryptKey, map: &str, key: &[u8], stored: &[u8]) -> Option<[u8; 16]> {
+    let file_key = recipient::file_key(own, stored.strip_prefix(FOR_READERS)?).ok()?;
+    open_with_file_key(&file_key, map, key, stored).map(|_| file_key)
+}
+
+/// Opens a value of [`seal_to`] with its [`file_key`], and checks its place.
+#[must_use]
+pub fn open_with_file_key(
+    file_key: &[u8; 16],
+    map: &str,
+    key: &[u8],
+    stored: &[u8],
+) -> Option<Vec<u8>> {
+    let plain =
+        recipient::decrypt_with_file_key(file_key, stored.strip_prefix(FOR_READERS)?).ok()?;
+    Some(plain.strip_prefix(place(map, key).as_slice())?.to_vec())
 }
 
 #[cfg(test)]

@@ -5,26 +5,40 @@
 //! applied. Everything is in canonical order: by map name, then by key.
 //!
 //! From block format 4 on, the header also has the root of a [`StateTree`] over the whole state.
+//!
+//! From format 5 on, the tree has an [`entry`] in place of each value, and a write set has [`records`]. Readers of
+//! values see no difference, except that they open them with [`sealed::open_stored`].
 
+mod entries;
+pub mod entry;
 mod key;
+pub mod part;
 mod path;
+mod recorder;
+pub mod records;
 mod small_map;
 mod tree;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use compact_str::CompactString;
+use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::{Digest, Hasher};
 
+use self::entry::Entry;
 pub use self::key::Key;
 pub use self::path::{Leaf, PathEnd, StatePath};
+pub use self::recorder::Recorder;
+use self::records::Records;
 use self::small_map::SmallMap;
 pub use self::tree::{StateTree, WrongState};
 use crate::changes::{Author, WriteLog};
-use crate::codec::{Canonical, CodecError, Reader, Writer};
+use crate::codec::{Canonical, CodecError, Reader, VERSION, VERSION_WITH_HISTORY, Writer};
 pub use crate::limits::{MAX_ENTRIES, MAX_KEY, MAX_MAP_NAME, MAX_VALUE, MAX_WRITES};
+use crate::sealed;
 
 /// The beginning of the names of all maps that the system uses.
 pub const SYSTEM: &str = "quorate.";
@@ -43,6 +57,8 @@ pub(crate) type Rows = SmallMap<Key, Option<Value>>;
 pub struct State {
     /// Never holds an empty map, so that equal contents are equal states.
     maps: BTreeMap<MapName, Entries>,
+    /// From format 5 on: the entry of each value, and the tombstones. Never holds an empty map.
+    entries: BTreeMap<MapName, imbl::OrdMap<Key, Entry>>,
     /// See [`State::size`].
     size: u64,
 }
@@ -89,7 +105,7 @@ impl State {
     /// The empty state.
     #[must_use]
     pub const fn new() -> Self {
-        Self { maps: BTreeMap::new(), size: 0 }
+        Self { maps: BTreeMap::new(), entries: BTreeMap::new(), size: 0 }
     }
 
     /// The value of a key.
@@ -149,7 +165,18 @@ impl State {
     }
 
     /// Applies the writes, and gives `replaced` what each key had before, in the order of the set.
+    ///
+    /// # Panics
+    /// If the state has entries and the writes have no records.
     pub fn replace(&mut self, writes: &WriteSet, mut replaced: impl FnMut(Option<Value>)) {
+        assert!(
+            !self.has_entries() || writes.has_records() || writes.is_empty(),
+            "formats never go back"
+        );
+        if let Some(converted) = writes.converted() {
+            self.clone_from(converted);
+        }
+        writes.records().iter().for_each(|write| self.enter(write));
         for (map, rows) in writes.maps.iter() {
             let entries = match self.maps.get_mut(map) {
                 Some(entries) => entries,
@@ -188,6 +215,9 @@ impl State {
                 hasher = hasher.field(key).field(value);
             }
         }
+        for (map, key, entry) in self.all_entries() {
+            hasher = hasher.field(map.as_bytes()).field(key).field(&entry.hash().0);
+        }
         hasher.finish()
     }
 }
@@ -195,12 +225,20 @@ impl State {
 /// A snapshot of the whole state.
 impl Canonical for State {
     const MAX_BYTES: usize = 4 * 1024 * 1024 * 1024 - 1;
+    const NEWEST_VERSION: u8 = VERSION_WITH_HISTORY;
+
+    fn version(&self) -> u8 {
+        if self.has_entries() { VERSION_WITH_HISTORY } else { VERSION }
+    }
 
     fn expected_bytes(&self) -> usize {
         usize::try_from(self.size).unwrap_or_default()
     }
 
     fn write(&self, writer: &mut Writer) {
+        if self.has_entries() {
+            return self.write_entries(writer);
+        }
         writer.count(self.maps.len());
         for (map, entries) in &self.maps {
             writer.bytes(map.as_bytes());
@@ -213,6 +251,9 @@ impl Canonical for State {
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        if reader.version() == VERSION_WITH_HISTORY {
+            return Self::read_entries(reader);
+        }
         let (mut maps, mut size) = (BTreeMap::new(), 0);
         for _ in 0..reader.count("maps", MAX_ENTRIES)? {
             let map = read_name(reader)?;
@@ -230,7 +271,7 @@ impl Canonical for State {
             }
             maps.insert(map, entries);
         }
-        Ok(Self { maps, size })
+        Ok(Self { maps, entries: BTreeMap::new(), size })
     }
 }
 
@@ -282,13 +323,14 @@ pub struct WriteSet {
     /// Never holds an empty map.
     maps: SmallMap<MapName, Rows>,
     writes: usize,
+    records: Option<Arc<Records>>,
 }
 
 impl WriteSet {
     /// The empty set.
     #[must_use]
     pub const fn new() -> Self {
-        Self { maps: SmallMap::new(), writes: 0 }
+        Self { maps: SmallMap::new(), writes: 0, records: None }
     }
 
     /// Puts a value.
@@ -373,9 +415,12 @@ impl WriteSet {
         assert!(before.is_none(), "the map is not in the set yet");
     }
 
-    /// Digest of the set: `write_set` of the block's header.
+    /// Digest of the set: `write_set` of the block's header. From format 5 on it is the write root.
     #[must_use]
     pub fn digest(&self) -> Digest {
+        if self.has_records() {
+            return self.record_tree().root();
+        }
         let mut hasher = Hasher::new("quorate.write-set.v1").u64(self.writes as u64);
         for (map, key, value) in self.iter() {
             hasher = hasher.field(map.as_bytes()).field(key);
@@ -390,8 +435,16 @@ impl WriteSet {
 
 impl Canonical for WriteSet {
     const MAX_BYTES: usize = 64 * 1024 * 1024;
+    const NEWEST_VERSION: u8 = VERSION_WITH_HISTORY;
+
+    fn version(&self) -> u8 {
+        if self.has_records() { VERSION_WITH_HISTORY } else { VERSION }
+    }
 
     fn write(&self, writer: &mut Writer) {
+        if self.has_records() {
+            return self.write_records(writer);
+        }
         writer.count(self.maps.len());
         for (map, rows) in self.by_map() {
             writer.bytes(map.as_bytes());
@@ -404,6 +457,9 @@ impl Canonical for WriteSet {
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        if reader.version() == VERSION_WITH_HISTORY {
+            return Self::read_records(reader);
+        }
         let mut set = Self::new();
         for _ in 0..reader.count("maps", MAX_WRITES)? {
             let map = read_name(reader)?;
@@ -434,6 +490,8 @@ pub struct StateView<'a> {
     base: &'a dyn Maps,
     writes: WriteSet,
     log: Option<WriteLog>,
+    /// The group's key, if the base has sealed entries and the writes are plain.
+    cipher: Option<&'a SymmetricKey>,
 }
 
 impl Maps for StateView<'_> {
@@ -454,13 +512,45 @@ impl<'a> StateView<'a> {
     /// A view of `base` without writes.
     #[must_use]
     pub const fn new(base: &'a dyn Maps) -> Self {
-        Self { base, writes: WriteSet::new(), log: None }
+        Self { base, writes: WriteSet::new(), log: None, cipher: None }
     }
 
     /// A view of `base` that also logs every write.
     #[must_use]
     pub fn logged(base: &'a dyn Maps) -> Self {
         Self { log: Some(WriteLog::default()), ..Self::new(base) }
+    }
+
+    /// A logged view of a state with entries. A [`Recorder`] seals what is written to it.
+    #[must_use]
+    pub fn opening(base: &'a State, cipher: &'a SymmetricKey) -> Self {
+        Self { cipher: Some(cipher), ..Self::logged(base) }
+    }
+
+    /// The value of a key as conditions compare it: opened, if the view is [`Self::opening`].
+    #[must_use]
+    pub fn compared(&self, map: &str, key: &[u8]) -> Option<Cow<'_, [u8]>> {
+        if let Some(written) = self.writes.get(map, key) {
+            return written.map(|value| Cow::Borrowed(&**value));
+        }
+        let stored = self.base.get(map, key)?;
+        let cipher = self.cipher.filter(|_| sealed::is_encrypted(map));
+        let opened = cipher.and_then(|cipher| entry::open_held(cipher, map, key, stored));
+        Some(opened.map_or(Cow::Borrowed(&**stored), Cow::Owned))
+    }
+
+    /// A writer's value as this view takes it: without the writer's seal, if the view is [`Self::opening`].
+    #[must_use]
+    pub fn unsealed<'v>(&self, map: &str, key: &[u8], value: &'v [u8]) -> Cow<'v, [u8]> {
+        let opened = self.cipher.and_then(|cipher| sealed::open_for_group(cipher, map, key, value));
+        opened.map_or(Cow::Borrowed(value), Cow::Owned)
+    }
+
+    /// The reverse of [`Self::unsealed`], for a value that waits in a system map, which is not encrypted.
+    #[must_use]
+    pub fn resealed(&self, map: &str, key: &[u8], value: &Value) -> Value {
+        let cipher = self.cipher.filter(|_| sealed::is_encrypted(map));
+        cipher.map_or_else(|| value.clone(), |cipher| sealed::seal(cipher, map, key, value).into())
     }
 
     /// The value of a key.

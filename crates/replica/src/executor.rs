@@ -15,11 +15,12 @@
 //! | EXE-9 | A COMMITTEE, PARALLEL, WRITERS or MAP_WRITE trx that the state at the parent refuses is left out up to format 3. From format 4 on it is in the block, without effect and with the reason. So is one that earlier trxs of the block have made impossible. |
 //!
 //! A decision without valid trxs makes no block. [`committee`] has additional rules for `bft`
-//! groups. [`replay`] checks a block of other producers by the same rules.
+//! groups, and `executor/entries.rs` for block format 5. [`replay`] checks a block of other producers by the same rules.
 
 mod change;
 mod checked;
 pub mod committee;
+mod entries;
 mod execute;
 mod layout;
 pub mod parallel;
@@ -36,11 +37,11 @@ use quorate_consensus::evidence::{Evidence, Fault};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::{Block, BlockHeader, MAX_CONTENT, MAX_TRXS};
+use quorate_ledger::block::{Block, BlockHeader, MAX_CONTENT, MAX_TRXS, Salting};
 use quorate_ledger::changes::WriteLog;
 use quorate_ledger::format::Format;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId};
-use quorate_ledger::proto::Trx;
+use quorate_ledger::proto::{MapWriteBatch, Trx};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{MAX_WRITES, Maps, WriteSet};
 use quorate_ledger::trx::peek_id;
@@ -49,6 +50,7 @@ use quorate_ledger::view::View;
 pub use change::{admit_result, next_view};
 pub use checked::{CheckedTrx, DecodedTrx};
 pub use committee::Position;
+pub use entries::{charter, next_owners, owners};
 pub(crate) use execute::maps;
 pub use execute::{Executed, execute, genesis_state};
 pub use layout::{
@@ -86,6 +88,8 @@ pub struct Planned {
     pub log: WriteLog,
     /// The result of each trx.
     pub results: Vec<TrxResult>,
+    /// The block's secret and contents, from format 5 on.
+    pub salting: Option<Salting>,
     /// The block's timestamp.
     pub timestamp: i64,
     /// The view that follows the block, if the block ends the present one. The view's parent is set
@@ -315,6 +319,10 @@ fn admit_payload_in(
     admitted: &Admitted,
 ) -> Result<(), Refusal> {
     let (owner, sender) = (&ground.descriptor.owner, &admitted.sender);
+    let permit = |batch: &MapWriteBatch| {
+        writers::permit(owner, view, state, sender, batch)?;
+        entries::admit(ground, view, batch)
+    };
     match &admitted.payload {
         Payload::Consensus(bundle) => change::check_new(ground, view, bundle),
         Payload::Committee(item) => {
@@ -322,10 +330,9 @@ fn admit_payload_in(
         }
         Payload::Parallel(item) => {
             parallel::admit(owner, view.format, state, sender, item)?;
-            let own = parallel::own_writes(item);
-            own.map_or(Ok(()), |batch| writers::permit(owner, view, state, sender, batch))
+            parallel::own_writes(item).map_or(Ok(()), permit)
         }
-        Payload::Maps(batch) => writers::permit(owner, view, state, sender, batch),
+        Payload::Maps(batch) => permit(batch),
         Payload::Writers(item) => writers::admit(owner, view, state, sender, item),
         _ => Ok(()),
     }
@@ -359,23 +366,23 @@ fn assemble(
         admitted.push(candidate.admitted);
     }
     if trxs.is_empty() {
-        let (writes, results) = (WriteSet::new(), Vec::new());
-        return Planned {
-            trxs,
-            checked,
-            writes,
-            log: WriteLog::default(),
-            results,
-            timestamp,
-            next_view: None,
-            evidence,
-            included,
-        };
+        return Planned { timestamp, evidence, ..Planned::default() };
     }
-    let executed = execute(ground, position, trxs.iter().zip(admitted.iter().map(Arc::as_ref)));
-    let Executed { writes, log, results, next_view: chosen } = executed;
+    let executed = execute(ground, position, &trxs, admitted.iter().map(Arc::as_ref));
+    let Executed { writes, log, results, next_view: chosen, salting } = executed;
     let next_view = next_view.or(chosen);
-    Planned { trxs, checked, writes, log, results, timestamp, next_view, evidence, included }
+    Planned {
+        trxs,
+        checked,
+        writes,
+        log,
+        results,
+        salting,
+        timestamp,
+        next_view,
+        evidence,
+        included,
+    }
 }
 
 /// Allows only one result of each request and each nonce, in case an owner contradicts itself.
@@ -457,6 +464,12 @@ pub enum ReplayError {
     /// The trxs write something else than the header says.
     #[error("the write set differs")]
     Writes,
+    /// The block's secret, or the content of a trx, does not follow from the trxs.
+    #[error("the secret or the contents differ")]
+    Salting,
+    /// The header names other owners than the state has.
+    #[error("the header names other owners")]
+    Owners,
     /// The trxs have other results than the block says.
     #[error("the results of the trxs differ")]
     TrxResults,
@@ -523,24 +536,33 @@ where
     if ids.len() != admitted.len() {
         return Ok(Err(ReplayError::Order));
     }
-    let executed = execute(
-        ground,
-        &position_of(view, block),
-        block.trxs.iter().zip(admitted.iter().map(Arc::as_ref)),
-    );
+    let executed =
+        execute(ground, &position_of(view, block), &block.trxs, admitted.iter().map(Arc::as_ref));
     let next_view = next_view.or_else(|| executed.next_view.clone());
-    let announced = block.header.roots.and_then(|roots| roots.next_view);
-    let made = || next_view.as_ref().map(View::announcement).unwrap_or_default();
-    if announced.is_some_and(|announced| announced != made()) {
+    if !block.header.announces(next_view.as_ref()) {
         return Ok(Err(ReplayError::NextView));
     }
-    Ok(compare(block, executed).map(|(writes, log)| Replayed { writes, log, next_view }))
+    Ok(compare(ground, block, executed).map(|(writes, log)| Replayed { writes, log, next_view }))
 }
 
 /// Compares the result of executing a block with what the block says.
-fn compare(block: &Block, executed: Executed) -> Result<(WriteSet, WriteLog), ReplayError> {
-    if executed.writes.digest() != block.header.write_set {
+fn compare(
+    ground: &RuleContext<'_>,
+    block: &Block,
+    executed: Executed,
+) -> Result<(WriteSet, WriteLog), ReplayError> {
+    if executed.salting != block.salting {
+        return Err(ReplayError::Salting);
+    }
+    let commitments = block.header.commitments();
+    let count = commitments.map_or(0, |commitments| commitments.writes as usize);
+    if executed.writes.digest() != block.header.write_set
+        || executed.writes.records().len() != count
+    {
         return Err(ReplayError::Writes);
+    }
+    if commitments.is_some_and(|commitments| commitments.owners != next_owners(ground).digest()) {
+        return Err(ReplayError::Owners);
     }
     if block.header.roots.is_some() && executed.results != block.results {
         return Err(ReplayError::TrxResults);
@@ -574,8 +596,8 @@ pub fn redo(
         };
         admitted.push(read().map_err(|refusal| ReplayError::Trx { place, refusal })?);
     }
-    let executed = execute(ground, &position_of(view, block), block.trxs.iter().zip(&admitted));
-    compare(block, executed)
+    let executed = execute(ground, &position_of(view, block), &block.trxs, admitted.iter());
+    compare(ground, block, executed)
 }
 
 #[cfg(test)]

@@ -101,7 +101,7 @@ export function describeResult(result: TrxResult): string {
     case "condition_failed":
       return `it has changed nothing: the condition of its write ${result.write} did not hold`;
     case "refused":
-      return `it was refused: ${REASONS.find(([name]) => name === result.reason)?.[1] ?? result.reason}`;
+      return `it was refused: ${REASONS.find((known) => known?.[0] === result.reason)?.[1] ?? result.reason}`;
   }
 }
 

@@ -101,7 +101,7 @@ impl ValueOpener {
 
     fn show(&self, map: &str, key: &[u8], stored: &[u8]) -> Shown {
         let plain = match &self.0 {
-            Some((cipher, own)) => sealed::open(cipher, own.as_ref(), map, key, stored),
+            Some((cipher, own)) => sealed::open_stored(cipher, own.as_ref(), map, key, stored),
             None => Some(Cow::Borrowed(stored)),
         };
         let closed =

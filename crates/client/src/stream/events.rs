@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use quorate_crypto::hash::Digest;
+use quorate_ledger::state::entry::MAPS;
 use quorate_ledger::trx::MARKERS;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -14,7 +15,7 @@ const INTERNAL: &str = "public:ccf.internal.";
 /// Whether a map changes only for the protocol's sake. Streams leave it out unless a client names it.
 #[must_use]
 pub fn is_hidden(map: &str) -> bool {
-    map.starts_with(INTERNAL) || map == MARKERS
+    map.starts_with(INTERNAL) || map == MARKERS || map == MAPS
 }
 
 /// A place between two events of a ledger. Its text is `BLOCK:EVENT`: the number of a block or

@@ -81,7 +81,7 @@ macro_rules! encoded {
 encoded! {
     Block, BlockHeader, BlockVote, Certificate, CertifiedCheckpoint, Charter, Checkpoint, Frontier,
     GenesisDocuments, Heads, SignedHead, Summary, Takeover,
-    GroupDescriptor, Protocol, Segments, View, WriteSet
+    GroupDescriptor, Protocol, Segments, View
     => |value| Canonical::to_bytes(value), |bytes| Canonical::from_bytes(bytes).ok()
 }
 encoded! {
@@ -134,6 +134,21 @@ impl Image for Contract {
             _ => return Err(ImageError::value::<Self>()),
         };
         Ok(Self { protocol, format, blanked })
+    }
+}
+
+impl Image for WriteSet {
+    fn save(&self, to: &mut Saver) {
+        to.bytes(&self.to_bytes());
+        if self.has_records() {
+            self.converted().cloned().save(to);
+        }
+    }
+
+    fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+        let writes = from.decoded(|bytes| Self::from_bytes(bytes).ok())?;
+        let converted = if writes.has_records() { Image::load(from)? } else { None };
+        Ok(writes.with_converted(converted))
     }
 }
 

@@ -12,9 +12,26 @@ use crate::group::GroupDescriptor;
 use crate::parallel::read_item;
 use crate::proto::{MapWrite, Trx, TrxType};
 use crate::result::TrxResult;
+use crate::state::WriteSet;
+use crate::state::records::WriteRecord;
 use crate::trx::{decrypt_payload, read_map_writes};
 
-/// The log of a certified block, as far as the block shows it.
+/// The log of a certified block of format 5, from its write records. They name no trx for the system's own maps. The
+/// sender of a write that has waited for a parallel chain is in an earlier block, and stays empty.
+#[must_use]
+pub fn log_of_records(block: &Block, writes: &WriteSet) -> WriteLog {
+    let mut log = WriteLog::default();
+    for write in writes.records().iter().filter(|write| write.record.item != WriteRecord::NO_ITEM) {
+        let (shown, trx, mark) = (&write.shown, write.record.item.to_string(), log.mark());
+        log.push(&shown.map, &shown.key, shown.entry.stored().cloned());
+        let own =
+            block.trxs.get(shown.entry.version.place as usize).filter(|own| own.trx_id == trx);
+        log.attribute(mark, || own.map_or(Author { trx, sender: String::new() }, Author::of));
+    }
+    log
+}
+
+/// The log of a certified block of a format before 5, as far as the block shows it.
 #[must_use]
 pub fn infer_log(descriptor: &GroupDescriptor, block: &Block) -> WriteLog {
     let batch_of = |trx: &Trx| {

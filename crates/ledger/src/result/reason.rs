@@ -56,4 +56,5 @@ reasons! {
     24 ConditionAcrossChains "a write to several chains can have conditions only in the main group",
     25 NotAWriter "the sender may not write one of the keys: the owner, or the committee of a bft group, can allow it",
     26 TooManyRules "the group has as many rules about writers as it may",
+    30 NotEncrypted "in a private group the values of encrypted maps must be encrypted to its readers",
 }

@@ -4,6 +4,9 @@
 //! with the first, so a block can wait for its certificate beside the certified state. It hashes
 //! each changed node once, however many writes lie below it.
 
+mod part;
+
+use std::collections::BTreeMap;
 use std::fmt;
 use std::hint::black_box;
 use std::sync::Arc;
@@ -45,11 +48,13 @@ impl StateTree {
         // tree reuses its memory. The capacity is 7 % above the mean size.
         let capacity = state.entries() / 240;
         let mut parts: Vec<Vec<Change>> = (0..256).map(|_| Vec::with_capacity(capacity)).collect();
-        for map in state.maps() {
-            for (key, value) in state.iter(map) {
-                let leaf = Leaf::of(map, key, value);
-                parts[usize::from(leaf.key.0[0])].push((leaf.key, Some(leaf.value)));
-            }
+        let mut add =
+            |leaf: Leaf| parts[usize::from(leaf.key.0[0])].push((leaf.key, Some(leaf.value)));
+        for (map, key, entry) in state.all_entries() {
+            add(Leaf { key: key_hash(map, key), value: entry.hash() });
+        }
+        for map in state.maps().filter(|_| !state.has_entries()) {
+            state.iter(map).for_each(|(key, value)| add(Leaf::of(map, key, value)));
         }
         parts.into_iter().fold(Self(Subtree::of(&[], 0)), |tree, part| tree.changed(part))
     }
@@ -62,12 +67,17 @@ impl StateTree {
     pub fn checked(state: &State, header: &BlockHeader) -> Result<Option<Self>, WrongState> {
         let Some(root) = header.state_root() else { return Ok(None) };
         let tree = Self::of(state);
-        if tree.root() == root { Ok(Some(tree)) } else { Err(WrongState(header.id)) }
+        // The bytes of entries, taken as plain values, have the same root.
+        let fits = state.has_entries() == header.format().has_history();
+        if fits && tree.root() == root { Ok(Some(tree)) } else { Err(WrongState(header.id)) }
     }
 
     /// The tree of the state after these writes.
     #[must_use]
     pub fn after(&self, writes: &WriteSet) -> Self {
+        if writes.has_records() {
+            return writes.converted().map_or_else(|| self.clone(), Self::of).after_records(writes);
+        }
         let mut changes = Vec::with_capacity(writes.len());
         for (map, key, value) in writes.iter() {
             if value.is_some() || !mutated(Mutant::StateKeepsDeleted) {
@@ -75,6 +85,14 @@ impl StateTree {
             }
         }
         self.changed(changes)
+    }
+
+    fn after_records(&self, writes: &WriteSet) -> Self {
+        let mut last = BTreeMap::new();
+        for write in writes.records() {
+            last.insert(write.record.key, write.stays().then_some(write.record.entry));
+        }
+        self.changed(last.into_iter().collect())
     }
 
     fn changed(&self, mut changes: Vec<Change>) -> Self {

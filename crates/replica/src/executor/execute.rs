@@ -1,8 +1,9 @@
 //! Executes trxs: what each one writes to the state.
 
 use prost::Message as _;
-use quorate_ledger::changes::Author;
-use quorate_ledger::changes::WriteLog;
+use quorate_ledger::block::Salting;
+use quorate_ledger::changes::{Author, WriteLog};
+use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, ViewNumber};
@@ -12,11 +13,13 @@ use quorate_ledger::proto::{
     MapWriteBatch, MapWriteOp, Trx,
 };
 use quorate_ledger::result::{Reason, TrxResult};
+use quorate_ledger::state::entry::{CHARTER, GROUP};
 use quorate_ledger::state::{Maps, State, StateView, Value, WriteError, WriteSet};
 use quorate_ledger::trx::Sender;
 use quorate_ledger::view::View;
 
 use super::committee::{self, Position};
+use super::entries::Entering;
 use super::layout::{self, Proof, ViewEntry};
 use super::rules::{Admitted, Payload, RuleContext};
 use super::{admit_payload_in, parallel, users, writers};
@@ -32,9 +35,11 @@ pub struct Executed {
     pub results: Vec<TrxResult>,
     /// The view that the committee has chosen to follow this block. The view's parent is not set.
     pub next_view: Option<View>,
+    /// The block's secret and contents, from format 5 on.
+    pub salting: Option<Salting>,
 }
 
-/// Executes the trxs of one block in order.
+/// Executes the trxs of one block in order. `admitted` has the payload of each.
 ///
 /// # Panics
 /// If a write breaks a limit of the state. The rules check these limits, so that would be a mistake
@@ -43,14 +48,18 @@ pub struct Executed {
 pub fn execute<'a>(
     ground: &RuleContext<'_>,
     position: &Position<'_>,
-    trxs: impl Iterator<Item = (&'a Trx, &'a Admitted)>,
+    trxs: &[Trx],
+    admitted: impl Iterator<Item = &'a Admitted>,
 ) -> Executed {
-    let mut state = StateView::logged(ground.state);
-    let (mut results, mut change) = (Vec::new(), None);
+    let entering = Entering::begin(ground, position, trxs);
+    let mut state =
+        entering.as_ref().map_or_else(|| StateView::logged(ground.state), Entering::view);
+    let (mut results, mut ends, mut change) = (Vec::new(), Vec::new(), None);
     let mut block = parallel::OpenBlock::new(position.block, position.view.format);
-    for (trx, admitted) in trxs {
+    for (trx, admitted) in trxs.iter().zip(admitted) {
         if let Some(reason) = refusal(ground, &state, position, admitted) {
             results.push(TrxResult::Refused { reason });
+            ends.push(state.mark());
             continue;
         }
         let mark = state.mark();
@@ -106,11 +115,16 @@ pub fn execute<'a>(
         written.expect("the rules keep writes within the limits of the state");
         state.attribute(mark, || Author::of(trx));
         results.push(result);
+        ends.push(state.mark());
     }
     let next_view = committee::close(ground, &mut state, position, change);
     let next_view = next_view.expect("the rules keep writes within the limits of the state");
     let (writes, log) = state.into_logged();
-    Executed { writes, log, results, next_view }
+    let Some(entering) = entering else {
+        return Executed { writes, log, results, next_view, salting: None };
+    };
+    let (writes, log, salting) = entering.finish(log, &ends);
+    Executed { writes, log, results, next_view, salting: Some(salting) }
 }
 
 /// EXE-9: why a trx has no effect in its block. `state` has the writes of the block's earlier trxs.
@@ -128,7 +142,8 @@ fn refusal(
     admit(ground.state).and_then(|()| admit(state)).err()?.recorded_in(view.format)
 }
 
-/// The state after block 0: it has the owner's announcement, the genesis proof and view 0.
+/// The state after block 0: it has the owner's announcement, the genesis proof and view 0. If that has format 5,
+/// it also has the charter, for block 1 to write.
 ///
 /// # Panics
 /// If the documents break a limit of the state. They have been verified, so that would be a mistake
@@ -141,6 +156,10 @@ pub fn genesis_state(documents: &GenesisDocuments) -> State {
         ViewEntry { number: ViewNumber(0), block: BlockId(0), nonce: 0, trx_id: String::new() };
     announce(&mut state, &documents.announce)
         .and_then(|()| consensus(&mut state, &documents.bundle, &view))
+        .and_then(|()| {
+            let mut charter = documents.charter.iter();
+            charter.try_for_each(|charter| state.put(GROUP, CHARTER, charter.to_bare_bytes()))
+        })
         .expect("verified documents are within the limits of the state");
     let writes = state.into_writes();
     let mut state = base;
@@ -227,16 +246,18 @@ pub(super) fn evaluate(
         if MapWriteOp::try_from(write.op) == Ok(MapWriteOp::Delete) {
             own.delete(&write.map, write.key.as_slice())?;
         } else {
-            own.put(&write.map, write.key.as_slice(), write.value.as_slice())?;
+            let value = state.unsealed(&write.map, &write.key, &write.value);
+            own.put(&write.map, write.key.as_slice(), &*value)?;
         }
     }
     Ok(TrxResult::Done)
 }
 
 fn compares(state: &StateView<'_>, own: &WriteSet, write: &MapWrite) -> bool {
-    let value: Option<&Value> = match own.get(&write.map, &write.key) {
-        Some(written) => written,
-        None => state.get(&write.map, &write.key),
-    };
-    value.map(|value| &**value) == write.expected.as_deref()
+    let MapWrite { map, key, expected, .. } = write;
+    let expected = expected.as_deref().map(|expected| state.unsealed(map, key, expected));
+    match own.get(map, key) {
+        Some(written) => written.map(|value| &**value) == expected.as_deref(),
+        None => state.compared(map, key) == expected,
+    }
 }

@@ -72,7 +72,7 @@ pub enum Refusal {
     /// was made. The text has names and amounts.
     #[error("{1}")]
     Parallel(Reason, String),
-    /// The rules about writers do not allow this now. The text names the rule.
+    /// The rules about writers, or about encrypted values, do not allow this now. The text names the rule.
     #[error("{1}")]
     Writers(Reason, String),
     /// The ledger has a result of this consensus change or of a later one.
@@ -127,7 +127,7 @@ impl RuleContext<'_> {
         sender.is(&self.descriptor.owner)
     }
 
-    fn private(&self) -> bool {
+    pub(super) fn private(&self) -> bool {
         self.descriptor.encryption == Encryption::Private
     }
 }

@@ -15,6 +15,7 @@ use quorate_consensus::image::Image;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::proto::{Trx, TrxType};
+use quorate_ledger::state::entry::MAPS;
 use quorate_ledger::state::{SYSTEM, WriteSet};
 
 use super::ledger::Chain;
@@ -35,7 +36,7 @@ pub(super) enum Scope {
 
 impl Scope {
     fn of(writes: &WriteSet) -> Self {
-        let system = writes.iter().filter(|(map, ..)| map.starts_with(SYSTEM));
+        let system = writes.iter().filter(|(map, ..)| map.starts_with(SYSTEM) && *map != MAPS);
         let scope = |map| if executor::holds_permissions(map) { Self::All } else { Self::System };
         system.map(|(map, ..)| scope(map)).max().unwrap_or(Self::Time)
     }

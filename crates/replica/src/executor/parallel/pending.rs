@@ -8,6 +8,8 @@
 //! |---|---|---|
 //! | `quorate.parallel.pending` | title, 0, block id (8), place after the block's transfers (4) | trx id (16), sender (33), [`WriteSet`] |
 //! | `quorate.parallel.pending.keys` | hash of map and key | ids of the trxs that may still write the key, oldest first |
+//!
+//! These maps are not encrypted, so from format 5 on the values of encrypted maps wait under the writer's kind of seal.
 
 use std::collections::BTreeMap;
 use std::ops::Add;
@@ -181,7 +183,11 @@ fn defer(
         return Ok(result);
     }
     let id = *trx.0.as_bytes();
-    let row = [&id[..], sender.as_bytes(), &writes.to_bytes()].concat();
+    let mut waiting = writes.clone();
+    for (map, key, value) in writes.iter() {
+        value.map_or(Ok(()), |value| waiting.put(map, key, state.resealed(map, key, value)))?;
+    }
+    let row = [&id[..], sender.as_bytes(), &waiting.to_bytes()].concat();
     let (place, pending) = block.chains.entry(title.to_string()).or_default();
     let size = *pending + Size { trxs: 1, entries: writes.len(), bytes: row.len() };
     let keys: Vec<_> = writes.iter().map(|(map, key, _)| Writers::of(state, map, key)).collect();
@@ -244,7 +250,8 @@ impl Pending {
             let Some(at) = writers.ids.iter().position(|id| *id == self.trx) else { continue };
             if done {
                 let mark = state.mark();
-                set(state, map, key, value)?;
+                let value = value.map(|value| Value::from(&*state.unsealed(map, key, value)));
+                set(state, map, key, value.as_ref())?;
                 state.attribute(mark, || Author {
                     trx: uuid::Uuid::from_bytes(self.trx).to_string(),
                     sender: self.sender.to_string(),

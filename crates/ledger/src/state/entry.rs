@@ -1,0 +1,360 @@
+//! What the state has for a key from block format 5 on: a value with its salt, version and payer.
+//!
+//! The salt is known only to members, so the hash of an entry lets nobody test a guess of the value. A sealed value has
+//! a key of its own, which a proof can disclose.
+
+use std::fmt;
+use std::str::FromStr;
+
+use quorate_crypto::cipher::{self, COMMITTED_OVERHEAD, SymmetricKey};
+use quorate_crypto::hash::{Digest, sha256_concat};
+use quorate_crypto::mac::MacKey;
+use quorate_crypto::recipient::EncryptKey;
+
+use super::path::key_hash;
+use super::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, Value};
+use crate::block::Salt;
+use crate::codec::{Canonical, CodecError, Reader, Writer};
+use crate::ids::BlockId;
+use crate::sealed;
+
+/// The system map with a [`MapCount`] for each other map.
+pub const MAPS: &str = "quorate.maps";
+/// The system map with the keys [`CHARTER`] and [`OWNERS`].
+pub const GROUP: &str = "quorate.group";
+/// The key of the group's charter.
+pub const CHARTER: &[u8] = b"charter";
+/// The key of the owners' record.
+pub const OWNERS: &[u8] = b"owners";
+
+/// The Ethereum address of a member key.
+pub type Address = [u8; 20];
+
+/// Bytes of salt, version, payer and kind.
+const HEAD: usize = 16 + 12 + 20 + 1;
+/// The generation of the group key that the seed has.
+const FIRST_GENERATION: [u8; 4] = [0; 4];
+/// Begins the form in which readers of a state get a sealed value. The salt and the entry's rest follow.
+const HELD: &[u8] = b"\0qv\x03";
+/// Longest entry, in bytes.
+pub const MAX_STATE_ENTRY: usize = HEAD + 4 + COMMITTED_OVERHEAD + MAX_VALUE;
+
+/// Where in the ledger a key was written. Its text is `BLOCK.PLACE`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct Version {
+    /// The block.
+    pub block: BlockId,
+    /// The place of the item in it.
+    pub place: u32,
+}
+
+impl Version {
+    /// What the first write to a key replaces.
+    pub const NONE: Self = Self { block: BlockId(0), place: 0 };
+    /// That of values from before the first block of format 5.
+    pub const CONVERTED: Self = Self { block: BlockId(0), place: 1 };
+    /// The place of all writes to system maps.
+    pub const SYSTEM_PLACE: u32 = u32::MAX;
+
+    /// The block and the place, big-endian.
+    #[must_use]
+    pub fn to_array(self) -> [u8; 12] {
+        let mut bytes = [0; 12];
+        bytes[..8].copy_from_slice(&self.block.0.to_be_bytes());
+        bytes[8..].copy_from_slice(&self.place.to_be_bytes());
+        bytes
+    }
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.block, self.place)
+    }
+}
+
+/// A text is no [`Version`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("a version is BLOCK.PLACE, for example 12.0")]
+pub struct VersionError;
+
+impl FromStr for Version {
+    type Err = VersionError;
+
+    fn from_str(text: &str) -> Result<Self, VersionError> {
+        let (block, place) = text.split_once('.').ok_or(VersionError)?;
+        let (block, place) = block.parse().ok().zip(place.parse().ok()).ok_or(VersionError)?;
+        Ok(Self { block: BlockId(block), place })
+    }
+}
+
+impl Canonical for Version {
+    const MAX_BYTES: usize = 1 + 12;
+
+    fn write(&self, writer: &mut Writer) {
+        writer.raw(&self.to_array());
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self { block: BlockId::read(reader)?, place: reader.u32()? })
+    }
+}
+
+/// How an entry has its value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Kind {
+    /// It has none: the key was deleted.
+    Tombstone = 0,
+    /// In clear.
+    Plain = 1,
+    /// Sealed under a key that follows from the group's key.
+    Sealed = 2,
+    /// As an age file for the readers of a private group.
+    ForReaders = 3,
+}
+
+/// What the state has for a key. The state tree has its [`Entry::hash`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Entry {
+    /// Where it was written.
+    pub version: Version,
+    /// The account that has written the value; zeros for the system.
+    pub payer: Address,
+    salt: Salt,
+    kind: Kind,
+    /// See [`Entry::stored`].
+    held: Value,
+}
+
+/// What an entry shows to a reader.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Opened {
+    /// The key was deleted.
+    Deleted,
+    /// The value.
+    Value(Value),
+    /// There is a value, and the reader has no key for it.
+    Closed,
+}
+
+/// A disclosed key is not that of its entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the disclosed key does not open the value")]
+pub struct WrongKey;
+
+fn value_key(group: &MacKey, key_hash: &Digest, salt: &Salt) -> SymmetricKey {
+    SymmetricKey(group.derive("value", &[&key_hash.0, salt]))
+}
+
+impl Entry {
+    /// An entry with the bytes that follow its kind.
+    #[must_use]
+    pub fn new(salt: Salt, version: Version, payer: Address, kind: Kind, rest: Value) -> Self {
+        let held =
+            if kind == Kind::Sealed { [HELD, &salt[..], &rest[..]].concat().into() } else { rest };
+        Self { version, payer, salt, kind, held }
+    }
+
+    /// The rest of an entry that seals a value. A salt must serve one value only.
+    pub(super) fn seal(group: &MacKey, key_hash: &Digest, salt: &Salt, value: &[u8]) -> Value {
+        let sealed = cipher::seal_committed(&value_key(group, key_hash, salt), value);
+        [&FIRST_GENERATION[..], &sealed[..]].concat().into()
+    }
+
+    /// How it has its value.
+    #[must_use]
+    pub const fn kind(&self) -> Kind {
+        self.kind
+    }
+
+    /// The value as [`State::get`](super::State::get) gives it, for [`sealed::open_stored`]; `None` in a tombstone.
+    #[must_use]
+    pub fn stored(&self) -> Option<&Value> {
+        (self.kind != Kind::Tombstone).then_some(&self.held)
+    }
+
+    fn head(&self) -> [u8; HEAD] {
+        let mut head = [self.kind as u8; HEAD];
+        head[..16].copy_from_slice(&self.salt);
+        head[16..28].copy_from_slice(&self.version.to_array());
+        head[28..48].copy_from_slice(&self.payer);
+        head
+    }
+
+    fn rest(&self) -> &[u8] {
+        if self.kind == Kind::Sealed {
+            &self.held[HELD.len() + self.salt.len()..]
+        } else {
+            &self.held
+        }
+    }
+
+    /// Its bytes.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        [&self.head()[..], self.rest()].concat()
+    }
+
+    /// Reads what [`Self::encode`] wrote.
+    pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
+        let mut reader = Reader::new(bytes);
+        let (salt, version, payer) =
+            (reader.array()?, Version::read(&mut reader)?, reader.array()?);
+        let kind = match (reader.u8()?, reader.remaining()) {
+            (0, 0) => Kind::Tombstone,
+            (1, _) => Kind::Plain,
+            (2, length) if length >= FIRST_GENERATION.len() + COMMITTED_OVERHEAD => Kind::Sealed,
+            (3, _) if sealed::is_for_readers(&bytes[HEAD..]) => Kind::ForReaders,
+            _ => return Err(CodecError::Invalid("kind of entry")),
+        };
+        Ok(Self::new(salt, version, payer, kind, bytes[HEAD..].into()))
+    }
+
+    /// Writes its bytes behind their length.
+    pub(super) fn write_bytes(&self, writer: &mut Writer) {
+        writer.count(HEAD + self.rest().len());
+        writer.raw(&self.head());
+        writer.raw(self.rest());
+    }
+
+    pub(super) fn read_bytes(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Self::decode(reader.bytes("entry", MAX_STATE_ENTRY)?)
+    }
+
+    /// SHA-256 of its bytes.
+    #[must_use]
+    pub fn hash(&self) -> Digest {
+        sha256_concat(&[&self.head(), self.rest()])
+    }
+}
+
+/// The plaintext of a sealed value in the form of [`Entry::stored`]; `None` for other bytes.
+pub(crate) fn open_held(
+    group: &SymmetricKey,
+    map: &str,
+    key: &[u8],
+    held: &[u8],
+) -> Option<Vec<u8>> {
+    let (salt, rest) = held.strip_prefix(HELD)?.split_first_chunk()?;
+    let own = value_key(&MacKey::new(&group.0), &key_hash(map, key), salt);
+    cipher::open_committed(&own, rest.strip_prefix(&FIRST_GENERATION[..])?).ok()
+}
+
+/// The keys with which a node discloses values.
+#[derive(Clone, Debug)]
+pub struct Discloser {
+    group: MacKey,
+    own: Option<EncryptKey>,
+}
+
+impl Discloser {
+    /// With the group's key, and with a member's own key for the values of a private group.
+    #[must_use]
+    pub fn new(group: &SymmetricKey, own: Option<&EncryptKey>) -> Self {
+        Self { group: MacKey::new(&group.0), own: own.cloned() }
+    }
+
+    /// An entry with the key that opens it and nothing else. That is empty if these keys do not open the value.
+    #[must_use]
+    pub fn show(&self, map: &str, key: &[u8], entry: &Entry) -> ShownEntry {
+        let disclosed = match entry.kind {
+            Kind::Sealed if entry.rest().starts_with(&FIRST_GENERATION) => {
+                value_key(&self.group, &key_hash(map, key), &entry.salt).0.to_vec()
+            }
+            Kind::ForReaders => {
+                let file_key = |own| sealed::file_key(own, map, key, &entry.held);
+                self.own.as_ref().and_then(file_key).map(Vec::from).unwrap_or_default()
+            }
+            Kind::Sealed | Kind::Tombstone | Kind::Plain => Vec::new(),
+        };
+        ShownEntry { disclosed, ..ShownEntry::closed(map, key, entry.clone()) }
+    }
+}
+
+/// An entry with its place, as proofs have it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ShownEntry {
+    /// The name of the map.
+    pub map: String,
+    /// The key.
+    pub key: Vec<u8>,
+    /// The entry.
+    pub entry: Entry,
+    /// The key that opens its value. Empty if it needs none, or stays closed.
+    pub disclosed: Vec<u8>,
+}
+
+impl ShownEntry {
+    /// An entry without a disclosed key.
+    #[must_use]
+    pub fn closed(map: &str, key: &[u8], entry: Entry) -> Self {
+        Self { map: map.to_owned(), key: key.to_vec(), entry, disclosed: Vec::new() }
+    }
+
+    /// The position of its key in the state tree.
+    #[must_use]
+    pub fn key_hash(&self) -> Digest {
+        key_hash(&self.map, &self.key)
+    }
+
+    /// Opens the value with the disclosed key. At most one key opens an entry.
+    pub fn open(&self) -> Result<Opened, WrongKey> {
+        let Self { map, key, entry, disclosed } = self;
+        let plain = match (entry.kind, disclosed.is_empty()) {
+            (Kind::Tombstone, true) => return Ok(Opened::Deleted),
+            (Kind::Plain, true) => return Ok(Opened::Value(entry.held.clone())),
+            (Kind::Sealed | Kind::ForReaders, true) => return Ok(Opened::Closed),
+            (Kind::Tombstone | Kind::Plain, false) => None,
+            (Kind::Sealed, false) => SymmetricKey::from_slice(disclosed).and_then(|own| {
+                cipher::open_committed(&own, entry.rest().get(FIRST_GENERATION.len()..)?).ok()
+            }),
+            (Kind::ForReaders, false) => <[u8; 16]>::try_from(&disclosed[..])
+                .ok()
+                .and_then(|file_key| sealed::open_with_file_key(&file_key, map, key, &entry.held)),
+        };
+        plain.map(|plain| Opened::Value(plain.into())).ok_or(WrongKey)
+    }
+}
+
+impl Canonical for ShownEntry {
+    const MAX_BYTES: usize = 1 + 4 * 4 + MAX_MAP_NAME + MAX_KEY + MAX_STATE_ENTRY + 32;
+
+    fn write(&self, writer: &mut Writer) {
+        writer.bytes(self.map.as_bytes());
+        writer.bytes(&self.key);
+        self.entry.write_bytes(writer);
+        writer.bytes(&self.disclosed);
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self {
+            map: reader.text("map name", MAX_MAP_NAME)?,
+            key: reader.bytes("key", MAX_KEY)?.to_vec(),
+            entry: Entry::read_bytes(reader)?,
+            disclosed: reader.bytes("disclosed key", 32)?.to_vec(),
+        })
+    }
+}
+
+/// A value of [`MAPS`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct MapCount {
+    /// How many keys of the map have a value.
+    pub count: u64,
+    /// The last deletion in the map that has left no tombstone.
+    pub forgotten: Version,
+}
+
+impl MapCount {
+    /// Its bytes.
+    #[must_use]
+    pub fn encode(self) -> Vec<u8> {
+        [&self.count.to_be_bytes()[..], &self.forgotten.to_array()[..]].concat()
+    }
+
+    /// Reads what [`Self::encode`] wrote.
+    pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
+        let mut reader = Reader::new(bytes);
+        let read = Self { count: reader.u64()?, forgotten: Version::read(&mut reader)? };
+        reader.finish().map(|()| read)
+    }
+}

@@ -1,0 +1,121 @@
+//! What execution adds from block format 5 on.
+//!
+//! | line | rule |
+//! |---|---|
+//! | ENT-1 | The first block of the format converts each value of the state to an entry, and writes the charter and the owners. |
+//! | ENT-2 | Trxs read and write plain values. A value that its writer has sealed with the group's key is opened first. |
+//! | ENT-3 | After the last trx every node seals the values, and makes a record of each write ([`Recorder`]). |
+//! | ENT-4 | In a private group a trx is refused as a whole if one of its values for an encrypted map is not encrypted to the readers. |
+
+use quorate_ledger::block::Salting;
+use quorate_ledger::certificate::Owners;
+use quorate_ledger::change::Contract;
+use quorate_ledger::changes::WriteLog;
+use quorate_ledger::codec::{Canonical, VERSION_WITH_HISTORY};
+use quorate_ledger::proto::{MapWriteBatch, MapWriteOp, Trx};
+use quorate_ledger::result::Reason;
+use quorate_ledger::sealed::{is_encrypted, is_for_readers};
+use quorate_ledger::state::entry::{CHARTER, GROUP, OWNERS};
+use quorate_ledger::state::{Recorder, State, StateView, WriteSet};
+use quorate_ledger::summary::Charter;
+use quorate_ledger::view::{Protocol, View};
+
+use super::committee::Position;
+use super::layout;
+use super::rules::{Refusal, RuleContext};
+
+fn read<T: Canonical>(state: &State, key: &[u8]) -> Option<T> {
+    let bytes = [&[VERSION_WITH_HISTORY][..], &state.get(GROUP, key)?[..]].concat();
+    T::from_bytes(&bytes).ok()
+}
+
+/// The group's charter. An upgraded group has it from its first block of format 5 on.
+#[must_use]
+pub fn charter(state: &State) -> Option<Charter> {
+    read(state, CHARTER)
+}
+
+/// The owners' record; `None` before the first block of format 5.
+#[must_use]
+pub fn owners(state: &State) -> Option<Owners> {
+    read(state, OWNERS)
+}
+
+/// The owners' record after the next block of format 5. No trx changes it.
+#[must_use]
+pub fn next_owners(ground: &RuleContext<'_>) -> Owners {
+    owners(ground.state).unwrap_or_else(|| Owners::founder(ground.descriptor.owner))
+}
+
+/// No signature covers the protocol in a seed, so members may disagree on it. They agree on the genesis proof.
+fn charter_of_upgraded(ground: &RuleContext<'_>) -> Charter {
+    let request = layout::proof(ground.state, 0).and_then(|proof| proof.bundle.req);
+    let protocol = request.and_then(|request| Contract::of(&request).protocol);
+    Charter {
+        protocol: protocol.unwrap_or(Protocol::Poa),
+        ..Charter::of_upgraded(ground.descriptor)
+    }
+}
+
+/// ENT-4.
+pub(super) fn admit(
+    ground: &RuleContext<'_>,
+    view: &View,
+    batch: &MapWriteBatch,
+) -> Result<(), Refusal> {
+    if !view.format.has_history() || !ground.private() {
+        return Ok(());
+    }
+    let mut values = batch.entries.iter().filter(|write| write.op() != MapWriteOp::Delete);
+    if values.any(|write| is_encrypted(&write.map) && !is_for_readers(&write.value)) {
+        return Err(Refusal::Writers(Reason::NotEncrypted, Reason::NotEncrypted.to_string()));
+    }
+    Ok(())
+}
+
+/// A block of format 5 that is being executed.
+pub(super) struct Entering<'a> {
+    ground: RuleContext<'a>,
+    salting: Salting,
+    recorder: Recorder<'a>,
+    converted: Option<State>,
+}
+
+impl<'a> Entering<'a> {
+    /// `None` if the block has an earlier format.
+    pub(super) fn begin(
+        ground: &RuleContext<'a>,
+        position: &Position<'_>,
+        trxs: &[Trx],
+    ) -> Option<Self> {
+        position.view.format.has_history().then(|| {
+            let (cipher, private) = (&ground.descriptor.cipher_key, ground.private());
+            let salting =
+                Salting::derive(cipher, private, (&position.previous, position.timestamp), trxs);
+            let recorder = Recorder::new(position.block, &salting.secret, cipher, private);
+            let converted = (!ground.state.has_entries()).then(|| recorder.convert(ground.state));
+            Self { ground: *ground, salting, recorder, converted }
+        })
+    }
+
+    fn base(&self) -> &State {
+        self.converted.as_ref().unwrap_or(self.ground.state)
+    }
+
+    /// ENT-2: the state in which the trxs run.
+    pub(super) fn view(&self) -> StateView<'_> {
+        StateView::opening(self.base(), &self.ground.descriptor.cipher_key)
+    }
+
+    /// ENT-1 and ENT-3. `ends` has the mark of the log after each trx.
+    pub(super) fn finish(self, mut log: WriteLog, ends: &[usize]) -> (WriteSet, WriteLog, Salting) {
+        if self.converted.is_some() {
+            let charter =
+                charter(self.ground.state).unwrap_or_else(|| charter_of_upgraded(&self.ground));
+            log.push(GROUP, CHARTER, Some(charter.to_bare_bytes().into()));
+            log.push(GROUP, OWNERS, Some(next_owners(&self.ground).to_bare_bytes().into()));
+        }
+        let (writes, log) = self.recorder.record(self.base(), log, ends);
+        (writes.with_converted(self.converted), log, self.salting)
+    }
+}
