@@ -1,1 +1,6 @@
+//! Views, certificates, blocks and heads of format 5 together.
 
+mod blocks;
+mod certificates;
+mod links;
+mod vectors;
