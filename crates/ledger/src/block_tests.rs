@@ -42,7 +42,7 @@ fn blocks_and_headers_have_one_encoding() {
     assert!(block.body_fits());
     assert_eq!(Block::peek(&other.to_bytes()).as_ref(), Ok(&other.header), "whatever follows it");
     assert_eq!(Block::peek(&block.to_bytes()[..20]), Err(CodecError::Truncated));
-    assert_eq!(Block::peek(&[3]), Err(CodecError::Version(3)));
+    assert_eq!(Block::peek(&[6]), Err(CodecError::Version(6)));
 }
 
 #[test]

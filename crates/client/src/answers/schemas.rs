@@ -147,9 +147,17 @@ pub struct BlockHeader {
     pub result_root: Option<Digest>,
     pub checkpoint_root: Option<Digest>,
     pub next_view: Option<Digest>,
+    /// From format 5 on, as all that follow: the root over the hashes of all earlier blocks.
+    pub history: Option<Digest>,
+    pub draw: Option<Digest>,
+    pub items: Option<u32>,
+    pub runs: Option<u32>,
+    pub writes: Option<u32>,
+    pub owners: Option<Digest>,
+    pub last_takeover: Option<u64>,
 }
 
-/// The votes of 2f + 1 producers for a block.
+/// The votes of 2f + 1 producers for a block; from format 5 on, of n - f.
 #[derive(ToSchema)]
 pub struct Certificate {
     pub view: u64,
@@ -157,6 +165,10 @@ pub struct Certificate {
     pub hash: Digest,
     pub signatures: Vec<Vote>,
     pub producer_sign: String,
+    /// Present from format 5 on.
+    pub format: Option<u8>,
+    /// Present if the owners have replaced missing votes: their proof, in hexadecimal.
+    pub takeover: Option<String>,
 }
 
 /// A producer's signature over the hash of a block.
@@ -178,6 +190,12 @@ pub struct Receipt {
     pub certificate: Certificate,
     pub result: Option<TrxResult>,
     pub result_path: Option<Vec<Digest>>,
+    /// From format 5 on, as all that follow: the salted hash of the transaction's plaintext.
+    pub content: Option<Digest>,
+    pub run_index: Option<u32>,
+    pub run_salt: Option<String>,
+    pub run_first: Option<u32>,
+    pub run_last: Option<u32>,
 }
 
 /// One server-sent event.
