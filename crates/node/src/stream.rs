@@ -21,10 +21,11 @@ use quorate_client::stream::{Filter, Offset};
 use quorate_crypto::hash::{Digest, sha256};
 use quorate_ledger::block::Block;
 use quorate_ledger::ccf::Transaction;
-use quorate_ledger::changes::{Before, BlockWrites, infer_log};
+use quorate_ledger::changes::{Before, BlockWrites, infer_log, log_of_records};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::BlockId;
+use quorate_ledger::state::entry::Discloser;
 use quorate_ledger::state::{State, WriteSet};
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::api::CommandError;
@@ -66,6 +67,13 @@ impl StreamedLedger {
     pub fn value_opener(&self) -> ValueOpener {
         let Self::Group(group @ Hosted::Group(_)) = self else { return ValueOpener::default() };
         ValueOpener::new(group.descriptor().cipher_key.clone(), Some(group.keys().encrypt.clone()))
+    }
+
+    /// Discloses the values that this node's keys open; `None` for a ledger without entries.
+    #[must_use]
+    pub fn discloser(&self) -> Option<Discloser> {
+        let Self::Group(group @ Hosted::Group(_)) = self else { return None };
+        Some(Discloser::new(&group.descriptor().cipher_key, Some(&group.keys().encrypt)))
     }
 
     /// Whether both are the same open ledger. A group that the node has opened again is another one.
@@ -289,7 +297,12 @@ fn decode_block(group: &GroupDescriptor, stored: Stored) -> Result<FinalEntry, A
         if all.keys.len() == all.writes.len() {
             return all;
         }
-        BlockWrites::new(all.writes, infer_log(group, &block), |_, _| Before::Unknown)
+        let log = if all.writes.has_records() {
+            log_of_records(&block, &all.writes)
+        } else {
+            infer_log(group, &block)
+        };
+        BlockWrites::new(all.writes, log, |_, _| Before::Unknown)
     });
     Ok(FinalEntry::Block { block: Box::new(block), writes, stored })
 }

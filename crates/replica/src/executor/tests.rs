@@ -28,6 +28,7 @@ use crate::blocks::block_maker::{Head, Pending, build};
 use crate::blocks::replica::genesis;
 use crate::testing::{START, config, env, member};
 
+mod entries;
 mod parallel;
 mod planning;
 mod rules;

@@ -9,6 +9,7 @@ use quorate_client::answers::ledger::{
 };
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proofs::Encoded;
+use quorate_ledger::state::entry::Discloser;
 use quorate_node::groups::AskError;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::query::Certified;
@@ -41,11 +42,16 @@ pub async fn written(
 ) -> Result<Json<BlockWrites>, ApiError> {
     let id = block_id_of(&block)?;
     match group.read(move |ledger| ledger.written(id)).await {
-        Ok(written) => Ok(Json(BlockWrites {
-            encoded: Encoded::new(&written),
-            block_id: written.header.id.0,
-            writes: written.writes.len(),
-        })),
+        Ok(mut written) => {
+            // Files for other members carry this answer, so it opens nothing that only readers may see.
+            let discloser = Discloser::new(&group.descriptor().cipher_key, None);
+            written.writes = written.writes.disclosed(&discloser);
+            Ok(Json(BlockWrites {
+                encoded: Encoded::new(&written),
+                block_id: written.header.id.0,
+                writes: written.writes.len(),
+            }))
+        }
         Err(AskError::Query(QueryError::NotFound(_))) if id.0 < group.first_block() => {
             Err(missing::block(&group, id))
         }

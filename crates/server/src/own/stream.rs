@@ -25,6 +25,7 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::changes::Before;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::post::Opener;
+use quorate_ledger::state::WriteSet;
 use quorate_node::groups::{AskError, Hosted};
 use quorate_node::limits::MAX_LOOKUPS;
 use quorate_node::stream::history::values_before;
@@ -429,7 +430,7 @@ impl StreamState {
             self.tell_changes(&entry.changes(&self.filter, from), reader).await?;
         }
         if self.filter.wants(EventKind::Block) || self.proof {
-            let data = self.block_end(&entry.entry).await;
+            let data = self.block_end(&entry.entry).await?;
             self.add(Event::new(EventKind::Block, Some(Offset::after(entry.number())), &data));
         }
         Ok(())
@@ -514,16 +515,28 @@ impl StreamState {
         }
     }
 
-    async fn block_end(&self, entry: &FinalEntry) -> BlockEnd {
-        match entry {
+    /// What a block has written, in base64, for a reader that verifies.
+    async fn encode(&self, writes: &WriteSet) -> Result<String, ReaderGone> {
+        let Some(discloser) = self.ledger.discloser().filter(|_| writes.has_records()) else {
+            return Ok(STANDARD.encode(writes.to_bytes()));
+        };
+        let writes = writes.clone();
+        self.decrypting(move || STANDARD.encode(writes.disclosed(&discloser).to_bytes())).await
+    }
+
+    async fn block_end(&self, entry: &FinalEntry) -> Result<BlockEnd, ReaderGone> {
+        Ok(match entry {
             FinalEntry::Block { block, stored, writes } => {
-                let writes = || writes.as_ref().map(|all| STANDARD.encode(all.writes.to_bytes()));
+                let writes = match writes {
+                    Some(all) if self.proof => Some(self.encode(&all.writes).await?),
+                    _ => None,
+                };
                 BlockEnd {
                     time: Some(block.header.timestamp.to_string()),
                     writes_unknown: stored.writes.is_none(),
                     block: self.proof.then(|| STANDARD.encode(&stored.block)),
                     certificate: self.proof.then(|| STANDARD.encode(&stored.certificate)),
-                    writes: self.proof.then(writes),
+                    writes: self.proof.then_some(writes),
                     ..BlockEnd::of(block)
                 }
             }
@@ -549,7 +562,7 @@ impl StreamState {
                 }
                 end
             }
-        }
+        })
     }
 
     /// Sends the whole final state if the reader wants it and does not have the writes of an entry, which this node

@@ -44,6 +44,12 @@ impl Group {
         self.order_draft(draft.with_id(id), false).await.map(drop)
     }
 
+    /// Whether the nodes seal values when they execute a write. Formats never go back, so that then holds for any
+    /// block that takes a trx from now on.
+    pub(crate) fn seals_in_execution(&self) -> bool {
+        self.port.context().views.last().is_some_and(|view| view.format.has_history())
+    }
+
     /// The first block that this node has.
     pub fn first_block(&self) -> u64 {
         self.live().status.first.0

@@ -1,4 +1,6 @@
 //! Turns operations into the entries of a MAP_WRITE trx, and encrypts and decrypts their values.
+//!
+//! From block format 5 on only the writers of private groups encrypt. Other values are sealed when they are executed.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,12 +8,13 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_crypto::cipher::OVERHEAD;
-use quorate_crypto::recipient::EncryptPublicKey;
+use quorate_crypto::recipient::{EncryptKey, EncryptPublicKey};
 use quorate_ledger::group::Encryption;
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use quorate_ledger::sealed::{self, is_encrypted};
 use quorate_ledger::state::{State, Value};
 use quorate_ledger::trx::{MAX_MAP_WRITES, MAX_TRX_DATA, decrypt_payload, read_map_writes};
+use quorate_replica::blocks::api::CommandError;
 use quorate_replica::kv::{Code, Op, OpResult};
 
 use super::is_system;
@@ -36,9 +39,12 @@ async fn compute<T: Send + 'static>(
     tokio::task::spawn_blocking(move || work(&group)).await.map_err(|_| AskError::Stopped)
 }
 
+fn own_key(group: &Group) -> Option<&EncryptKey> {
+    is_private(group).then_some(&group.keys().encrypt)
+}
+
 fn plaintext<'a>(group: &Group, map: &str, key: &[u8], stored: &'a [u8]) -> Option<Cow<'a, [u8]>> {
-    let own = is_private(group).then_some(&group.keys().encrypt);
-    sealed::open(&group.descriptor().cipher_key, own, map, key, stored)
+    sealed::open_stored(&group.descriptor().cipher_key, own_key(group), map, key, stored)
 }
 
 /// Decrypts a stored value with the keys of this node.
@@ -112,7 +118,7 @@ pub fn entries(ops: &[Op]) -> Result<Vec<MapWrite>, Error> {
     Ok(entries)
 }
 
-/// The payload of a MAP_WRITE trx, with encrypted values.
+/// The payload of a MAP_WRITE trx, with its values as the group takes them.
 pub struct Sealed {
     pub payload: Vec<u8>,
     /// Whether a condition can match no state. In a private group a condition repeats the stored
@@ -125,10 +131,19 @@ pub struct Sealed {
 /// # Errors
 /// If they do not fit into a trx.
 pub async fn seal(group: &Arc<Group>, plain: &Arc<Vec<MapWrite>>) -> Result<Sealed, Error> {
+    try_to_seal(group, Arc::clone(plain)).await?
+}
+
+/// [`seal`], with the errors of the group apart from those of the entries.
+async fn try_to_seal(
+    group: &Arc<Group>,
+    plain: Arc<Vec<MapWrite>>,
+) -> Result<Result<Sealed, Error>, AskError> {
     let private = is_private(group);
+    let stays_plain = !private && group.seals_in_execution();
     let needs_state =
         |entry: &MapWrite| is_encrypted(&entry.map) && (private || entry.expected.is_some());
-    let (state, readers) = if plain.iter().any(needs_state) {
+    let (state, readers) = if !stays_plain && plain.iter().any(needs_state) {
         let read = group.read(move |ledger| {
             Ok((ledger.state()?.clone(), if private { ledger.readers()? } else { Vec::new() }))
         });
@@ -136,14 +151,14 @@ pub async fn seal(group: &Arc<Group>, plain: &Arc<Vec<MapWrite>>) -> Result<Seal
     } else {
         (State::new(), Vec::new())
     };
-    let plain = Arc::clone(plain);
-    compute(group, move |group| seal_in(group, &state, &readers, &plain)).await?
+    compute(group, move |group| seal_in(group, &state, &readers, stays_plain, &plain)).await
 }
 
 fn seal_in(
     group: &Group,
     state: &State,
     readers: &[String],
+    stays_plain: bool,
     plain: &[MapWrite],
 ) -> Result<Sealed, Error> {
     let readers = readers.iter().filter_map(|reader| reader.parse().ok());
@@ -154,6 +169,8 @@ fn seal_in(
         if is_private(group) {
             sealed::seal_to(&readers, map, key, value)
                 .map_err(|error| Error::new(Code::InternalError, error.to_string()))
+        } else if stays_plain && !sealed::looks_encrypted(value) {
+            Ok(value.to_vec())
         } else {
             Ok(sealed::seal(&group.descriptor().cipher_key, map, key, value))
         }
@@ -166,7 +183,7 @@ fn seal_in(
             if let Some(expected) = &write.expected {
                 let stored = written.get(&at).map(Vec::as_slice);
                 let stored = stored.or_else(|| state.get(at.0, at.1).map(|value| &**value));
-                if !expect_stored(group, &mut entry, stored) {
+                if stays_plain || !expect_stored(group, state, &mut entry, stored) {
                     entry.expected = Some(encrypt(write, expected)?);
                     out.must_fail = is_private(group);
                 }
@@ -184,24 +201,39 @@ fn seal_in(
     Ok(out)
 }
 
-/// Makes a condition expect the stored bytes, and returns `true`, if they open to its value.
-fn expect_stored(group: &Group, entry: &mut MapWrite, stored: Option<&[u8]>) -> bool {
+/// Makes a condition match the stored bytes, and returns `true`, if they open to its value.
+fn expect_stored(
+    group: &Group,
+    state: &State,
+    entry: &mut MapWrite,
+    stored: Option<&[u8]>,
+) -> bool {
     let (Some(expected), Some(stored)) = (&mut entry.expected, stored) else { return false };
     let opened = plaintext(group, &entry.map, &entry.key, stored);
     let equal = opened.as_deref() == Some(expected.as_slice());
-    if equal {
+    if equal && state.has_entries() && !sealed::is_for_readers(stored) {
+        // Producers open this form, and compare it with the plaintext of the entry.
+        *expected = sealed::seal(&group.descriptor().cipher_key, &entry.map, &entry.key, expected);
+    } else if equal {
         stored.clone_into(expected);
     }
     equal
 }
 
-/// Lets the conditions of a batch with plain values match encrypted values of this node's state.
+/// Lets the conditions of a batch with plain values match encrypted values of this node's state. From format 5 on it
+/// treats the batch as any other write, because a private group takes no plain values.
 pub async fn match_conditions(
     group: &Arc<Group>,
     mut batch: MapWriteBatch,
 ) -> Result<MapWriteBatch, AskError> {
     // The group refuses a longer batch.
     let too_long = batch.entries.len() > MAX_MAP_WRITES;
+    if !too_long && group.seals_in_execution() {
+        let invalid = |why: String| AskError::from(CommandError::Invalid(why));
+        let sealed = try_to_seal(group, Arc::new(batch.entries)).await?;
+        let payload = sealed.map_err(|error| invalid(error.to_string()))?.payload;
+        return MapWriteBatch::decode(&payload[..]).map_err(|error| invalid(error.to_string()));
+    }
     if too_long || batch.entries.iter().all(|entry| entry.expected.is_none()) {
         return Ok(batch);
     }
@@ -211,7 +243,7 @@ pub async fn match_conditions(
         for entry in &mut batch.entries {
             if written.insert((entry.map.clone(), entry.key.clone())) {
                 let stored = state.get(&entry.map, &entry.key);
-                expect_stored(group, entry, stored.map(|value| &**value));
+                expect_stored(group, &state, entry, stored.map(|value| &**value));
             }
         }
         batch
@@ -235,7 +267,8 @@ pub async fn opens_to(
     compute(group, move |group| {
         let opened = |mut entry: MapWrite| {
             for value in entry.expected.iter_mut().chain([&mut entry.value]) {
-                *value = plaintext(group, &entry.map, &entry.key, value)?.into_owned();
+                let (cipher, own) = (&group.descriptor().cipher_key, own_key(group));
+                *value = sealed::open(cipher, own, &entry.map, &entry.key, value)?.into_owned();
             }
             Some(entry)
         };

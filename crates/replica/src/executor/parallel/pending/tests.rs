@@ -1,17 +1,21 @@
 //! Pending writes, with the results that real chains compute.
 
+use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_ledger::block::BlockSecret;
 use quorate_ledger::parallel::derive::{MainBlock, MainTrx, Rules};
 use quorate_ledger::parallel::{Item, Payment, Point};
 use quorate_ledger::proto::MapWriteOp;
-use quorate_ledger::state::State;
+use quorate_ledger::sealed::open_stored;
+use quorate_ledger::state::{Recorder, State};
 use quorate_ledger::trx::Sender;
 
 use super::*;
 use crate::executor::parallel::{admit, execute, founded, writes};
 use crate::parallel::chain::Chain;
 
+static CIPHER: SymmetricKey = SymmetricKey([7; 32]);
 const DONE: TrxResult = TrxResult::Done;
 const FAILED: TrxResult = TrxResult::ConditionFailed { write: 0 };
 const TOO_MANY: TrxResult = TrxResult::Refused { reason: Reason::TooManyPendingWrites };
@@ -49,6 +53,8 @@ struct Group {
     member: MemberPublicKey,
     state: State,
     head: u64,
+    /// What the last block has written.
+    written: WriteSet,
     chains: BTreeMap<&'static str, Chain>,
 }
 
@@ -57,8 +63,14 @@ impl Group {
         let member = MemberKey::from_bytes(&[1; 32]).unwrap().public();
         let rules = |name| Rules { title: title(name), interval: 1_000 };
         let chains = ["a", "b"].map(|name| (name, Chain::new(rules(name), Point::default())));
-        let mut group =
-            Self { format, member, state: State::new(), head: 0, chains: chains.into() };
+        let mut group = Self {
+            format,
+            member,
+            state: State::new(),
+            head: 0,
+            written: WriteSet::new(),
+            chains: chains.into(),
+        };
         let create =
             |name| Item::Create { title: title(name), members: vec![member], interval: 1_000 };
         group.block(["a", "b"].map(create));
@@ -68,18 +80,32 @@ impl Group {
     fn block(&mut self, items: impl IntoIterator<Item = Item>) -> Vec<TrxResult> {
         self.head += 1;
         let mut block = OpenBlock::new(BlockId(self.head), self.format);
-        let (mut view, mut results, mut trxs) = (StateView::new(&self.state), vec![], vec![]);
+        let recorder = Recorder::new(BlockId(self.head), &BlockSecret([1; 32]), &CIPHER, false);
+        let records = self.format.has_history();
+        if records && !self.state.has_entries() {
+            self.state = recorder.convert(&self.state);
+        }
+        let mut view = if records {
+            StateView::opening(&self.state, &CIPHER)
+        } else {
+            StateView::new(&self.state)
+        };
+        let (mut results, mut trxs, mut ends) = (vec![], vec![], vec![]);
         for (place, item) in (0..).zip(items) {
             let id = TrxId(uuid::Uuid::from_u64_pair(self.head, place));
             let most = view.writes().len() + writes(&item, self.format);
             let result =
                 execute(&mut view, &mut block, &id, &Sender::Key(self.member), &item).unwrap();
             assert!(view.writes().len() <= most, "the trx writes more than its block has reserved");
+            let author = || Author { trx: id.to_string(), sender: self.member.to_string() };
+            view.attribute(ends.last().copied().unwrap_or(0), author);
+            ends.push(view.mark());
             trxs.extend(MainTrx::new(id, &self.member, result == DONE, item));
             results.push(result);
         }
-        let written = view.into_writes();
-        self.state.apply(&written);
+        let (written, log) = view.into_logged();
+        self.written = if records { recorder.record(&self.state, log, &ends).0 } else { written };
+        self.state.apply(&self.written);
         let point = Point { block: self.head, hash: Digest::default() };
         let block = MainBlock { point, previous: point.hash, timestamp: 0, busy: true, trxs };
         self.chains.values_mut().for_each(|chain| chain.add(block.clone()));
@@ -199,4 +225,25 @@ fn a_write_to_several_chains_has_no_condition_in_a_chain() {
     assert!(admits(Format::WITH_REFUSALS, put("k", "")));
     assert!(!admits(Format::WITH_REFUSALS, set_if("k", None, "")));
     assert!(admits(Format::WITH_NEXT_VIEW, set_if("k", None, "")));
+}
+
+#[test]
+fn waiting_writes_cross_an_upgrade_are_never_in_clear_and_share_no_version() {
+    let mut group = Group::new(Format::WITH_REFUSALS);
+    group.block([depends("a", true, vec![put("old", "waited"), put("k", "first")])]);
+    group.format = Format::WITH_HISTORY;
+    group.block([depends("a", true, vec![put("k", "second secret")])]);
+    let is_secret = |bytes: Vec<u8>| !bytes.windows(6).any(|part| part == b"secret");
+    assert!(is_secret(group.state.to_bytes()) && is_secret(group.written.to_bytes()));
+    group.commit("a");
+    assert!(!group.has_pending() && is_secret(group.state.to_bytes()));
+    // One commit releases both writes to `k`. Two entries with one version would be sealed under one key.
+    let released = group.written.records().iter().filter(|write| write.shown.map == "m");
+    let released = released.map(|write| {
+        let (key, entry) = (&write.shown.key, &write.shown.entry);
+        let value = open_stored(&CIPHER, None, "m", key, entry.stored().unwrap()).unwrap();
+        (write.record.item.0.as_u64_pair().0, entry.version.block.0, value.into_owned())
+    });
+    let expected = [(3, 4, b"second secret".to_vec()), (2, 4, b"waited".to_vec())];
+    assert_eq!(released.collect::<Vec<_>>(), expected);
 }
