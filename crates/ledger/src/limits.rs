@@ -160,6 +160,12 @@ pub const MAX_RECORDED_BLOCKS: usize = 8;
 /// Longest witness record, in bytes. It fits into a post.
 pub const MAX_RECORD: usize = 256 * 1024;
 
+/// Longest proof of block format 5, in bytes. It holds a million links of four producers.
+pub const MAX_PROOF: usize = 1024 * 1024 * 1024;
+
+/// Most keys that one proof names. It bounds the copies of a large value that a repeated key would make.
+pub const MAX_CLAIMED_KEYS: usize = 1024;
+
 /// Longest proof of a fork, in bytes; ample for a view chain of thousands of changes.
 pub const MAX_FORK: usize = 256 * 1024 * 1024;
 

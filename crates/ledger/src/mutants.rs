@@ -184,6 +184,21 @@ mutants! {
         /// A `cft` member: recovery drops what follows the last signature but one.
         CftRecoversTooLittle,
     }
+    /// Those of the verifier of anchors and proofs.
+    VERIFIER {
+        /// Any view in the place of the anchor's counts as that view.
+        AnchorViewIgnored,
+        /// A header with the id of the anchor's head may have another hash.
+        AnchorHeadIgnored,
+        /// A tie needs only the anchor's head, and not the blocks before it.
+        TieWithoutPast,
+        /// An earlier block need not be in the header's history.
+        EarlierUnchecked,
+        /// A takeover counts although the verifier has not allowed it.
+        TakeoverAlwaysAllowed,
+        /// An item takes the result of any run of its block.
+        RunOfAnotherItem,
+    }
     /// Those of parallel chains.
     PARALLEL {
         /// Parallel chains: what one member has committed becomes final, not what most have.

@@ -9,6 +9,7 @@
 //! | a transaction | [`ReceiptFile`] | [`CftReceiptFile`] |
 //! | the value of a key | [`ValueFile`] | [`WriteFile`] |
 //! | a final height of a parallel chain | [`FinalFile`] | [`CftFinalFile`] |
+//! | any of the first three from block format 5 on, without a secret | [`ProofFile`] | |
 //! | the committees | [`ViewsFile`], [`ChangeFile`] | |
 //! | two histories of one group | [`Fork`] | [`Fork`] |
 
@@ -18,8 +19,12 @@ mod change;
 mod error;
 mod finality;
 mod fork;
+mod item;
 mod ledger;
+pub mod proof;
+mod standing;
 mod trust;
+mod views;
 
 use std::marker::PhantomData;
 
@@ -34,11 +39,23 @@ pub use self::blocks::{
 pub use self::cft::{CftReceiptFile, ProvedEntry, ProvedWrite, WriteFile};
 pub use self::change::{ChangeFile, ProvedChange};
 pub use self::error::ProofError;
-pub use self::finality::{CftFinalFile, FinalFile, FinalHeight};
+pub use self::finality::{CftFinalFile, FinalFile, FinalHeight, ProvedFinal};
 pub use self::fork::{Finding, Fork, ForkError, Side};
+pub use self::item::ProvedItem;
 pub use self::ledger::{IdentityChange, LedgerCheck, LedgerSummary};
-pub use self::trust::{Trust, VerifiedViews};
+pub use self::proof::ProofFile;
+pub use self::standing::{Level, Reliance, Standing, TakenOver};
+pub use self::trust::{MaxAge, Trust};
+pub use self::views::VerifiedViews;
 use crate::codec::Canonical;
+
+/// Refuses an unsigned field that contradicts what the signatures cover. Readers see that field first.
+fn check_label(name: &'static str, label: Option<&str>, signed: String) -> Result<(), ProofError> {
+    match label {
+        Some(label) if label != signed => Err(ProofError::Label(name, label.to_owned(), signed)),
+        _ => Ok(()),
+    }
+}
 
 /// A JSON field with the canonical encoding of a `T` in base64. It is decoded on demand, so that an
 /// error can name the field, and a file passes on what a newer release has encoded.

@@ -10,6 +10,7 @@ use quorate_crypto::hash::Digest;
 use serde::{Deserialize, Serialize};
 
 pub use self::writes::NoWrites;
+pub(crate) use self::writes::writes_of;
 use crate::block::{Block, BlockHeader, Run, Salt, TrxLeaf};
 use crate::certificate::{Certificate, CertificateError};
 use crate::codec::{Canonical, CodecError, Reader, Writer};

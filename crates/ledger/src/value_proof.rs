@@ -31,6 +31,9 @@ pub enum ValueProofError {
     /// The header has no state root.
     #[error("blocks of format {0} have no root of the state")]
     NoStateRoot(Format),
+    /// The header has format 5, whose state tree has entries in place of values.
+    #[error("values after a block of format 5 have proofs of another kind")]
+    Entries,
     /// The path does not lead to the header's state root.
     #[error("the state after the block has something else for this key")]
     Path,
@@ -52,6 +55,9 @@ impl ValueProof {
     /// Checks everything against a group's verified views, in order from view 0.
     pub fn verify_among(&self, views: &[View]) -> Result<(), ValueProofError> {
         let header = &self.header;
+        if header.commitments().is_some() {
+            return Err(ValueProofError::Entries);
+        }
         let root = header.state_root().ok_or(ValueProofError::NoStateRoot(header.format()))?;
         if self.path.root(&self.map, &self.key) != Some(root) {
             return Err(ValueProofError::Path);

@@ -1,7 +1,7 @@
 //! Witness records: the certified head of one group, as a post or a value in another group.
 //!
 //! A record carries the signatures of the witnessed group, so its poster needs no trust. It has hashes only, and
-//! neither contents nor secret keys.
+//! neither contents nor secret keys. From block format 5 on these hashes have salts, so nobody can test a guess either.
 
 use std::borrow::Borrow;
 
@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::block::BlockInfo;
 use crate::certificate::CertificateError;
 use crate::cft::root::{Lineage, SignedRoot};
+use crate::genesis::GenesisBlock;
 use crate::group::GroupDescriptor;
 use crate::ids::{GroupId, ViewNumber};
 pub use crate::limits::{MAX_RECORD, MAX_RECORDED_BLOCKS};
@@ -114,14 +115,25 @@ pub enum HeadError {
 ///
 /// A view's certificate counts here also after the block at which `views` end that view, because another history may
 /// end it later. It never counts before the view has begun: a new committee could else accuse the past. In view 0
-/// the owner's member key is enough, because the owner can give that view a second key.
+/// the owner's member key is enough, because the owner can give that view a second key. A takeover counts, as it
+/// does for nodes.
 pub fn signers(
     head: &BlockInfo,
     group: &GroupDescriptor,
     views: &[impl Borrow<View>],
 ) -> Result<Vec<MemberPublicKey>, HeadError> {
+    signers_since(head, &group.genesis, views)
+}
+
+/// As [`signers`], for a verifier that has only the group's genesis block.
+pub(crate) fn signers_since(
+    head: &BlockInfo,
+    group: &GenesisBlock,
+    views: &[impl Borrow<View>],
+) -> Result<Vec<MemberPublicKey>, HeadError> {
     let BlockInfo { hash, header, certificate } = head;
-    if header.group != group.id || header.id.0 == 0 || header.hash() != *hash {
+    let is_hashed = header.is_well_formed() && header.hash() == *hash;
+    if header.group != group.group || header.id.0 == 0 || !is_hashed {
         return Err(HeadError::Header);
     }
     if header.view == ViewNumber(0) && group.owner.verify(hash, &certificate.producer_sign.0) {
@@ -129,7 +141,7 @@ pub fn signers(
     }
     let view = usize::try_from(header.view.0).ok().and_then(|place| views.get(place));
     let view: &View = view.ok_or(HeadError::UnknownView(header.view))?.borrow();
-    certificate.certifies(header, view)?;
+    certificate.certifies_for_node(header, view)?;
     if !view.spans(header, None) {
         return Err(HeadError::BeforeView(view.number));
     }

@@ -169,7 +169,8 @@ pub async fn proof(
             CliError::failed("the node is still loading the receipt").hint("try again in a moment")
         })?;
         let entry = super::stream::entry(api, Some(group), id).await?.as_str().map(str::to_owned);
-        let file = CftFinalFile { group_id: Some(group.to_owned()), title, height, receipt, entry };
+        let (group_id, lineage) = (Some(group.to_owned()), None);
+        let file = CftFinalFile { group_id, title, height, receipt, entry, lineage };
         return Ok((json!(file), settled));
     }
     let written = api.written(group, settled.block_id).await?.encoded;

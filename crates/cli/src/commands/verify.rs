@@ -59,7 +59,7 @@ pub async fn run(command: VerifyCommand) -> Result<Report> {
         VerifyCommand::Ledger { dirs, seed, service_cert } => {
             let group = seed.as_deref().map(seed::anchor).transpose()?.map(|seed| seed.group);
             let service = service_cert.as_deref().map(certificate_of).transpose()?;
-            cft_ledger::ledger(&dirs, &Trust { group, service })
+            cft_ledger::ledger(&dirs, &Trust { group, service, ..Trust::NOTHING })
         }
     }
 }
@@ -203,7 +203,8 @@ fn settled(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Report> {
         (found, value, String::new(), format!("transaction {id} of the service records it"))
     } else {
         let trust = by_seed(args, certificate)?;
-        let (found, written, views) = typed::<FinalFile>(file)?.check(&trust)?;
+        let quorate_ledger::proofs::ProvedFinal { height: found, written, views, .. } =
+            typed::<FinalFile>(file)?.check(&trust)?;
         let BlockHeader { group, id, .. } = written.header;
         let (signed, from) = (written.certificate.signatures.len(), anchored(&views));
         let recorded = format!("{signed} producers signed block {id}, which records it\n{from}");
@@ -325,11 +326,11 @@ fn producers(views: &VerifiedViews, header: &BlockHeader) -> usize {
 
 const UNANCHORED: &str = "\n  no seed was given: compare owner and group with what you know";
 
-fn shown(VerifiedViews { genesis, is_anchored, .. }: &VerifiedViews) -> Value {
-    json!({ "owner": genesis.owner, "genesis_hash": genesis.hash(), "seed_given": is_anchored })
+fn shown(VerifiedViews { genesis, trust, .. }: &VerifiedViews) -> Value {
+    json!({ "owner": genesis.owner, "genesis_hash": genesis.hash(), "seed_given": trust.group.is_some() })
 }
 
-fn anchored(VerifiedViews { genesis, is_anchored, .. }: &VerifiedViews) -> String {
-    let rest = if *is_anchored { "" } else { UNANCHORED };
+fn anchored(VerifiedViews { genesis, trust, .. }: &VerifiedViews) -> String {
+    let rest = if trust.group.is_some() { "" } else { UNANCHORED };
     format!("  from genesis {} of owner {}{rest}", genesis.hash(), genesis.owner)
 }

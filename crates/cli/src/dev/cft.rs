@@ -154,7 +154,7 @@ async fn receipts(cluster: &Cluster, group: &CftGroup, id: &str) -> Result<((), 
     let certificate = cluster.dir().join("service.pem");
     std::fs::write(&certificate, &pem).map_err(|e| CliError::file("write", &certificate, &e))?;
     let trust = Trust::service(pem);
-    CftReceiptFile::Json(receipt, None).check(&trust)?;
+    CftReceiptFile::Json(receipt).check(&trust)?;
     CftReceiptFile::Cose(cose).check(&trust)?;
     Ok(((), format!("{id}: JSON and COSE hold offline by the service certificate")))
 }

@@ -147,7 +147,7 @@ impl Group {
     /// Verifies that the service's ledger has an entry that is no signature.
     async fn verify(&mut self, frame: &Frame) -> Result<(Transaction, Position), Error> {
         let check = |known: &Known| {
-            let trust = Trust { group: None, service: known.certificate.clone() };
+            let trust = Trust { service: known.certificate.clone(), ..Trust::NOTHING };
             ProvedEntry::check(&frame.receipt, Some(&frame.entry), &trust)
         };
         if check(&self.cft).is_err() {

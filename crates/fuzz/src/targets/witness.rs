@@ -77,9 +77,9 @@ fn fork(bytes: &[u8]) {
     for (group, service) in
         [(&HEADS.bft, None), (&HEADS.cft, None), (&HEADS.cft, Some(HEADS.lineage.service()))]
     {
-        let result =
-            fork.check(&Trust { group: Some(group.clone()), service: service.map(str::to_owned) });
-        assert!(!matches!(result, Ok(()) | Err(ForkError::Finding)), "a correct group is accused");
+        let result = fork
+            .check(&Trust { service: service.map(str::to_owned), ..Trust::group(group.clone()) });
+        assert!(!matches!(result, Ok(_) | Err(ForkError::Finding)), "a correct group is accused");
     }
 }
 

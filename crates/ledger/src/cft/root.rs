@@ -12,6 +12,7 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::x509::Certificate;
 use serde::{Deserialize, Serialize};
 
+use crate::anchor::Anchor;
 use crate::ccf::maps::NodeId;
 use crate::ccf::notary::{self, hands_over, is_endorsed};
 use crate::ccf::signature::{Identities, Signature, Signed};
@@ -67,13 +68,26 @@ impl Lineage {
     /// # Errors
     /// [`RootError::Lineage`].
     pub fn verify(&self, owner: &MemberPublicKey) -> Result<(), RootError> {
-        let holds = self.handovers.len() <= MAX_ENDORSEMENTS
-            && self.certificates.len() == self.handovers.len() + 1
+        let holds = self.is_handed_over_from(0)
             && owner
-                .verify(&sha256(self.certificates[0].as_bytes()), &bytes(&self.owner_signature))
-            && (self.certificates.windows(2).zip(&self.handovers))
-                .all(|(pair, signature)| hands_over(&pair[0], &pair[1], &bytes(signature)));
+                .verify(&sha256(self.certificates[0].as_bytes()), &bytes(&self.owner_signature));
         if holds { Ok(()) } else { Err(RootError::Lineage) }
+    }
+
+    /// Whether [`Self::service`] is that of the anchor, or follows from it by handovers.
+    #[must_use]
+    pub fn follows(&self, anchor: &Anchor) -> bool {
+        let mut certificates = self.certificates.iter().take(MAX_ENDORSEMENTS + 1);
+        let first = certificates.position(|certificate| anchor.names_service(certificate));
+        first.is_some_and(|first| self.is_handed_over_from(first))
+    }
+
+    /// Whether the key of each certificate from the one at `first` on has signed the next.
+    fn is_handed_over_from(&self, first: usize) -> bool {
+        self.handovers.len() <= MAX_ENDORSEMENTS
+            && self.certificates.len() == self.handovers.len() + 1
+            && (self.certificates.windows(2).zip(&self.handovers).skip(first))
+                .all(|(pair, signature)| hands_over(&pair[0], &pair[1], &bytes(signature)))
     }
 }
 

@@ -3,7 +3,7 @@
 use quorate_crypto::cipher::SymmetricKey;
 use serde::{Deserialize, Serialize};
 
-use super::{Encoded, ProofError, Trust, VerifiedViews};
+use super::{Encoded, ProofError, ProvedItem, Standing, Trust, VerifiedViews, check_label};
 use crate::block::Block;
 use crate::certificate::Certificate;
 use crate::receipt::{NoWrites, Receipt};
@@ -12,14 +12,6 @@ use crate::state::Value;
 use crate::value_proof::ValueProof;
 use crate::view::ViewChain;
 use crate::written::Written;
-
-/// Refuses an unsigned field that contradicts what the signatures cover. Readers see that field first.
-fn check_label(name: &'static str, label: Option<&str>, signed: String) -> Result<(), ProofError> {
-    match label {
-        Some(label) if label != signed => Err(ProofError::Label(name, label.to_owned(), signed)),
-        _ => Ok(()),
-    }
-}
 
 /// The history of a group's committees. All other files of such a group contain it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -62,6 +54,8 @@ pub struct ProvedBlock {
     pub block: Block,
     /// Who has signed it.
     pub certificate: Certificate,
+    /// How far the verifier can believe it.
+    pub standing: Standing,
 }
 
 impl BlockFile {
@@ -72,7 +66,8 @@ impl BlockFile {
             (self.block.decode("block")?, self.certificate.decode("certificate")?);
         let verified = block.verify_among(&certificate, &views.all);
         verified.map_err(|error| ProofError::Block(block.header.id, error))?;
-        Ok(ProvedBlock { views, block, certificate })
+        let standing = views.standing(&block.header, &certificate)?;
+        Ok(ProvedBlock { views, block, certificate, standing })
     }
 }
 
@@ -98,6 +93,8 @@ pub struct ProvedTrx {
     pub views: VerifiedViews,
     /// The trx, its result and its block.
     pub receipt: Receipt,
+    /// How far the verifier can believe the block.
+    pub standing: Standing,
 }
 
 impl ReceiptFile {
@@ -106,16 +103,21 @@ impl ReceiptFile {
         let (views, receipt) = (self.chain.check(trust)?, self.receipt.decode("receipt")?);
         receipt.verify_among(&views.all)?;
         check_label("trx_id", self.trx_id.as_deref(), receipt.trx.trx_id.clone())?;
-        Ok(ProvedTrx { views, receipt })
+        let standing = views.standing(&receipt.header, &receipt.certificate)?;
+        Ok(ProvedTrx { views, receipt, standing })
     }
 }
 
 impl ProvedTrx {
+    /// The trx, opened with the group's key.
+    #[must_use]
+    pub fn item(&self) -> ProvedItem {
+        ProvedItem::of_receipt(&self.receipt, Some(&self.views.cipher_key))
+    }
+
     /// What the trx has written to a key; `None` if it has written only other keys.
     pub fn written(&self, map: &str, key: &[u8]) -> Result<Option<Content>, NoWrites> {
-        let cipher = &self.views.cipher_key;
-        let writes = self.receipt.writes(cipher)?;
-        Ok(writes.get(map, key).map(|stored| Content::open(cipher, map, key, stored)))
+        self.item().written(map, key)
     }
 }
 
@@ -126,7 +128,7 @@ pub enum Content {
     Absent,
     /// This value.
     Plain(Vec<u8>),
-    /// An encrypted value that the group's key does not open.
+    /// An encrypted value that neither the proof nor the verifier's seed opens.
     Unreadable,
 }
 
@@ -137,6 +139,21 @@ impl Content {
         let Some(stored) = stored else { return Self::Absent };
         let plain = sealed::open(cipher, None, map, key, stored);
         plain.map_or(Self::Unreadable, |plain| Self::Plain(plain.into_owned()))
+    }
+
+    /// Opens a value as its writer has sent it, or as a state before format 5 stores it.
+    pub(super) fn of_bytes(
+        cipher: Option<&SymmetricKey>,
+        map: &str,
+        key: &[u8],
+        bytes: &[u8],
+    ) -> Self {
+        match cipher {
+            Some(cipher) => sealed::open(cipher, None, map, key, bytes)
+                .map_or(Self::Unreadable, |plain| Self::Plain(plain.into_owned())),
+            None if sealed::is_encrypted(map) && sealed::looks_encrypted(bytes) => Self::Unreadable,
+            None => Self::Plain(bytes.to_vec()),
+        }
     }
 
     /// The value, if there is a readable one.
@@ -166,6 +183,8 @@ pub struct ProvedValue {
     pub proof: ValueProof,
     /// What the key has.
     pub content: Content,
+    /// How far the verifier can believe the block.
+    pub standing: Standing,
 }
 
 impl ValueFile {
@@ -182,6 +201,7 @@ impl ValueFile {
         let (proof, views) = (self.proof.decode("proof")?, self.chain.check(trust)?);
         proof.verify_among(&views.all)?;
         let content = Content::open(&views.cipher_key, &proof.map, &proof.key, proof.value());
-        Ok(ProvedValue { views, proof, content })
+        let standing = views.standing(&proof.header, &proof.certificate)?;
+        Ok(ProvedValue { views, proof, content, standing })
     }
 }

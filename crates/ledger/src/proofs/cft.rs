@@ -1,4 +1,4 @@
-//! Receipts of `cft` groups, in CCF's formats. The service's certificate checks them.
+//! Receipts of `cft` groups, in CCF's formats. The service's certificate checks them, or an anchor that names it.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::{Content, ProofError, Trust};
 use crate::ccf::receipt::{Proven, verify_cose};
 use crate::ccf::{NodeId, Receipt, Transaction};
+use crate::cft::root::Lineage;
 use crate::cft::stamp::Stamp;
 use crate::state::WriteSet;
 
@@ -26,7 +27,17 @@ pub struct ProvedEntry {
 impl ProvedEntry {
     /// Verifies a [`Receipt`] in JSON, and that it covers `entry`, which is in base64.
     pub fn check(receipt: &Value, entry: Option<&str>, trust: &Trust) -> Result<Self, ProofError> {
-        let service = trust.service.as_deref().ok_or(ProofError::NoCertificate)?;
+        Self::check_with(receipt, entry, None, trust)
+    }
+
+    /// As [`Self::check`], for a file that carries the service's certificates.
+    pub fn check_with(
+        receipt: &Value,
+        entry: Option<&str>,
+        lineage: Option<&Lineage>,
+        trust: &Trust,
+    ) -> Result<Self, ProofError> {
+        let service = trust.of_service(lineage)?;
         let receipt = Receipt::from_json(receipt.to_string().as_bytes())?;
         let proven = receipt.verify(service)?;
         let writes = entry.map(|entry| {
@@ -36,7 +47,12 @@ impl ProvedEntry {
             }
             Ok(Transaction::decode_public(&entry)?.writes)
         });
-        Ok(Self { proven, node: Some(receipt.node()), writes: writes.transpose()? })
+        Self { proven, node: Some(receipt.node()), writes: writes.transpose()? }.if_recent(trust)
+    }
+
+    fn if_recent(self, trust: &Trust) -> Result<Self, ProofError> {
+        trust.check_age(self.stamp().and_then(|stamp| stamp.time_ns().try_into().ok()))?;
+        Ok(self)
     }
 
     /// The transaction's writes to public maps.
@@ -68,13 +84,16 @@ impl ProvedEntry {
 pub enum CftReceiptFile {
     /// A COSE receipt.
     Cose(Vec<u8>),
-    /// A [`Receipt`], and the field [`Self::ENTRY`] of its file.
-    Json(Value, Option<Value>),
+    /// A [`Receipt`], perhaps with the fields [`Self::ENTRY`] and [`Self::LINEAGE`].
+    Json(Value),
 }
 
 impl CftReceiptFile {
     /// The field of the JSON that may hold the ledger entry in base64. CCF does not know it.
     pub const ENTRY: &str = "quorate_entry";
+
+    /// The field that may hold the service's [`Lineage`]. CCF does not know it either.
+    pub const LINEAGE: &str = "quorate_lineage";
 
     /// Reads a file; `None` if it is neither COSE nor JSON with CCF's fields.
     #[must_use]
@@ -83,21 +102,25 @@ impl CftReceiptFile {
         if bytes.first() == Some(&0xd2) {
             return Some(Self::Cose(bytes.to_vec()));
         }
-        let mut receipt: Value = serde_json::from_slice(bytes).ok()?;
-        let entry = receipt.as_object_mut()?.remove(Self::ENTRY);
-        receipt.get("is_signature_transaction").is_some().then_some(Self::Json(receipt, entry))
+        let receipt: Value = serde_json::from_slice(bytes).ok()?;
+        receipt.get("is_signature_transaction").is_some().then_some(Self::Json(receipt))
     }
 
     /// Verifies the receipt.
     pub fn check(&self, trust: &Trust) -> Result<ProvedEntry, ProofError> {
         match self {
             Self::Cose(bytes) => {
-                let service = trust.service.as_deref().ok_or(ProofError::NoCertificate)?;
-                Ok(ProvedEntry { proven: verify_cose(bytes, service)?.0, node: None, writes: None })
+                let proven = verify_cose(bytes, trust.of_service(None)?)?.0;
+                ProvedEntry { proven, node: None, writes: None }.if_recent(trust)
             }
-            Self::Json(receipt, entry) => {
+            Self::Json(file) => {
+                let mut receipt = file.clone();
+                let mut take = |name| receipt.as_object_mut()?.remove(name);
+                let (entry, lineage) = (take(Self::ENTRY), take(Self::LINEAGE));
+                let lineage = lineage.map(serde_json::from_value::<Lineage>).transpose();
+                let lineage = lineage.map_err(|_| ProofError::NoLineage)?;
                 let entry = entry.as_ref().map(|entry| entry.as_str().ok_or(ProofError::NoEntry));
-                ProvedEntry::check(receipt, entry.transpose()?, trust)
+                ProvedEntry::check_with(&receipt, entry.transpose()?, lineage.as_ref(), trust)
             }
         }
     }
@@ -107,7 +130,7 @@ impl CftReceiptFile {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(tag = "kind", rename = "quorate.write.v1", default)]
 pub struct WriteFile {
-    /// The group. No signature covers this field.
+    /// The group. Only an anchor vouches for this field.
     pub group_id: Option<String>,
     /// The map.
     pub map: String,
@@ -117,6 +140,9 @@ pub struct WriteFile {
     pub receipt: Value,
     /// Its ledger entry, in base64.
     pub entry: Option<String>,
+    /// The service's certificates, with which an anchor alone checks the file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<Lineage>,
 }
 
 /// A write to a key. A later transaction may have written the key again.
@@ -135,7 +161,9 @@ pub struct ProvedWrite {
 impl WriteFile {
     /// Verifies the receipt, and finds the key in its entry.
     pub fn check(&self, trust: &Trust) -> Result<ProvedWrite, ProofError> {
-        let entry = ProvedEntry::check(&self.receipt, self.entry.as_deref(), trust)?;
+        trust.check_service_label(self.group_id.as_deref())?;
+        let (entry, lineage) = (self.entry.as_deref(), self.lineage.as_ref());
+        let entry = ProvedEntry::check_with(&self.receipt, entry, lineage, trust)?;
         let key = STANDARD.decode(&self.key).map_err(|error| ProofError::Base64("key", error))?;
         let map = self.map.clone();
         match entry.written(&map, &key)? {

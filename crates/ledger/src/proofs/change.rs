@@ -35,7 +35,7 @@ pub struct ProvedChange {
 }
 
 impl ChangeFile {
-    /// Verifies request and answers.
+    /// Verifies request and answers. They rest on the owner's key, also for a verifier with an anchor.
     pub fn check(&self, trust: &Trust) -> Result<ProvedChange, ProofError> {
         let req = self.req.clone().ok_or(ProofError::Incomplete("req"))?;
         let resps = self.resps.clone().ok_or(ProofError::Incomplete("resps"))?;
@@ -43,12 +43,15 @@ impl ChangeFile {
             .map_err(|_| ProofError::Incomplete("result (SUCCESS, FAILED or TIMEOUT)"))?;
         let (owner, group) = match trust.of_blocks()? {
             Some(group) => (group.owner, group.id),
+            None if trust.anchor.is_some() => return Err(ProofError::NeedsSeed),
             None => (
                 (req.sender_pubkey.parse())
                     .map_err(|_| ProofError::Request("SenderPubkey is no key"))?,
                 req.group_id.parse().map_err(|_| ProofError::Request("GroupId is no UUID"))?,
             ),
         };
+        trust.check_group(group)?;
+        trust.check_age(None)?;
         let has_key_material = resps.iter().any(|resp| resp.key_material.is_some());
         let bundle = ChangeConsensusResultBundle {
             result: ChangeConsensusResult::from(result) as i32,

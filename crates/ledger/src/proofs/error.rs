@@ -1,11 +1,15 @@
 //! Why a file proves nothing.
 
+use crate::anchor::AnchorKind;
 use crate::ccf::{self, EntryError, TxId};
 use crate::change::ChangeError;
 use crate::codec::CodecError;
 use crate::genesis::GenesisBlock;
-use crate::ids::BlockId;
+use crate::heads::HeadsError;
+use crate::ids::{BlockId, GroupId, ViewNumber};
 use crate::receipt::ReceiptError;
+use crate::state::part::PartError;
+use crate::summary::{CharterError, LinkError};
 use crate::value_proof::ValueProofError;
 use crate::view::ChainError;
 
@@ -18,6 +22,89 @@ pub enum ProofError {
     /// The file is of a `cft` group, and the verifier has no certificate of it.
     #[error("a file of a cft group is checked by the service certificate")]
     NoCertificate,
+    /// The file is of a `cft` group, and neither it nor the verifier has the service's certificate.
+    #[error(
+        "the file does not carry the service's certificate, so the anchor alone cannot check it"
+    )]
+    NoLineage,
+    /// The anchor is of a `cft` group and the file is not, or the reverse.
+    #[error("the anchor is of another kind of group than the file")]
+    AnchorKind,
+    /// The group of the file, what the verifier trusts, and the group of that.
+    #[error("the file is of group {0}, the {1} of group {2}")]
+    ForeignGroup(GroupId, &'static str, GroupId),
+    /// No handovers lead from the anchor's service to the one that has signed.
+    #[error("the service is not that of the anchor, and has not followed it by handovers")]
+    ForeignService,
+    /// The file does not begin at the founder's key, and the verifier has no anchor.
+    #[error("the file can be checked only with an anchor")]
+    NeedsAnchor,
+    /// The file has nothing that an anchor vouches for.
+    #[error("only the owner's key vouches for this file, and an anchor does not name the owner")]
+    NeedsSeed,
+    /// The last view of the file, and the later view of the anchor.
+    #[error(
+        "the file ends with view {0}, before the anchor's view {1}: it is older than the anchor, or of another history"
+    )]
+    BeforeAnchor(ViewNumber, ViewNumber),
+    /// The first view of the file, and the earlier view of the anchor.
+    #[error(
+        "the file begins with view {0}, after the anchor's view {1}: it was made for a later anchor"
+    )]
+    AfterAnchor(ViewNumber, ViewNumber),
+    /// The only head from which the file can be checked, and the head of the anchor.
+    #[error(
+        "the file was made for the anchor whose head is block {0}, and this anchor's head is block {1}"
+    )]
+    OtherHead(BlockId, BlockId),
+    /// This block is of a view before the anchor's, which has this kind.
+    #[error(
+        "block {0} is of a view before the anchor's, whose signatures the anchor does not vouch for"
+    )]
+    EarlierView(BlockId, AnchorKind),
+    /// The file contradicts the anchor, for this reason.
+    #[error("the file is of another history than the anchor: {0}")]
+    OtherHistory(&'static str),
+    /// The owners have ended a view after this block, and the verifier does not allow that.
+    #[error(
+        "after block {0} the owners have ended a view without all of its producers, so they and one producer could have forged the file"
+    )]
+    Takeover(BlockId),
+    /// The owners have certified this block in place of a producer, and it is not that of a link.
+    #[error("block {0} is of a takeover, so only a later block proves it")]
+    TakenBlock(BlockId),
+    /// The link that ends this view is wrong.
+    #[error("the end of view {0}: {1}")]
+    Link(ViewNumber, LinkError),
+    /// The charter is wrong.
+    #[error(transparent)]
+    Charter(#[from] CharterError),
+    /// The path of this block does not lead to the history of the certified header.
+    #[error("block {0} is not in the history of the certified block")]
+    Earlier(BlockId),
+    /// The claim does not hold, for this reason.
+    #[error("the proof does not hold: {0}")]
+    Claim(&'static str),
+    /// The part of the state tree does not prove the claim.
+    #[error("the proof does not hold: {0}")]
+    State(#[from] PartError),
+    /// The signed heads do not show that the block is the latest.
+    #[error(transparent)]
+    Heads(#[from] HeadsError),
+    /// The block is older than the verifier allows.
+    #[error("the proof is {age} s old, and at most {allowed} s are allowed")]
+    TooOld {
+        /// Its age, in seconds.
+        age: u64,
+        /// The highest age, in seconds.
+        allowed: u64,
+    },
+    /// The verifier demands an age, and no signature covers a time.
+    #[error("the file has no signed time, so its age is unknown")]
+    NoTime,
+    /// Two anchors cannot be compared, for this reason.
+    #[error("nothing shows whether the anchors are of one history: {0}")]
+    Uncompared(&'static str),
     /// The file lacks this field.
     #[error("the file has no `{0}`")]
     Missing(&'static str),

@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Encoded, ProofError, ProvedEntry, Trust, VerifiedViews, ViewsFile};
+use super::{Encoded, ProofError, ProvedEntry, Standing, Trust, VerifiedViews, ViewsFile};
 use crate::ccf::entry::PUBLIC;
+use crate::cft::root::Lineage;
 use crate::codec::Canonical as _;
 use crate::parallel::{FINAL_MAP, Final, Title, key};
 use crate::state::WriteSet;
@@ -53,17 +54,28 @@ pub struct FinalFile {
     pub written: Encoded<Written>,
 }
 
+/// A final height, with the certified block that has recorded it.
+#[derive(Clone, Debug)]
+pub struct ProvedFinal {
+    /// The height.
+    pub height: FinalHeight,
+    /// The block, and all that it has written.
+    pub written: Written,
+    /// The main group's views.
+    pub views: VerifiedViews,
+    /// How far the verifier can believe the block.
+    pub standing: Standing,
+}
+
 impl FinalFile {
-    /// Verifies the record. Returns it with the block that has written it.
-    pub fn check(
-        &self,
-        trust: &Trust,
-    ) -> Result<(FinalHeight, Written, VerifiedViews), ProofError> {
+    /// Verifies the record.
+    pub fn check(&self, trust: &Trust) -> Result<ProvedFinal, ProofError> {
         let (views, written) = (self.chain.check(trust)?, self.written.decode("written")?);
         let verified = written.verify_among(&views.all);
         verified.map_err(|error| ProofError::Block(written.header.id, error))?;
-        let found = FinalHeight::find(&written.writes, FINAL_MAP, &self.title, self.height)?;
-        Ok((found, written, views))
+        let height = FinalHeight::find(&written.writes, FINAL_MAP, &self.title, self.height)?;
+        let standing = views.standing(&written.header, &written.certificate)?;
+        Ok(ProvedFinal { height, written, views, standing })
     }
 }
 
@@ -71,7 +83,7 @@ impl FinalFile {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(tag = "kind", rename = "quorate.final.cft.v1", default)]
 pub struct CftFinalFile {
-    /// The main group. No signature covers this field.
+    /// The main group. Only an anchor vouches for this field.
     pub group_id: Option<String>,
     /// The parallel chain.
     pub title: String,
@@ -81,12 +93,17 @@ pub struct CftFinalFile {
     pub receipt: Value,
     /// That transaction's ledger entry, in base64.
     pub entry: Option<String>,
+    /// The service's certificates, with which an anchor alone checks the file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<Lineage>,
 }
 
 impl CftFinalFile {
     /// Verifies the record. Returns it with the transaction that has written it.
     pub fn check(&self, trust: &Trust) -> Result<(FinalHeight, ProvedEntry), ProofError> {
-        let entry = ProvedEntry::check(&self.receipt, self.entry.as_deref(), trust)?;
+        trust.check_service_label(self.group_id.as_deref())?;
+        let (entry, lineage) = (self.entry.as_deref(), self.lineage.as_ref());
+        let entry = ProvedEntry::check_with(&self.receipt, entry, lineage, trust)?;
         let map = format!("{PUBLIC}{FINAL_MAP}");
         Ok((FinalHeight::find(entry.writes()?, &map, &self.title, self.height)?, entry))
     }

@@ -4,20 +4,21 @@ use std::borrow::Borrow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::hash::Digest;
 use serde::{Deserialize, Serialize};
 
-use super::Trust;
+use super::{Level, ProofError, Standing, Trust, VerifiedViews};
 use crate::block::BlockInfo;
 use crate::ccf::Tree;
 use crate::cft::root::{Lineage, PrefixPath, RootError, SignedRoot, contradicts};
 use crate::codec::Canonical;
+use crate::genesis::GenesisBlock;
 use crate::group::GroupDescriptor;
+use crate::history::{root_before, root_from};
 use crate::ids::GroupId;
 use crate::limits::MAX_FORK;
-use crate::view::{ChainError, GenesisLink, Link, View, ViewChain};
-use crate::witness::{HeadError, signers};
+use crate::view::{ChainError, GenesisLink, Link, View};
+use crate::witness::{HeadError, signers_since};
 
 /// Why a file proves no fork.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -25,12 +26,15 @@ pub enum ForkError {
     /// The file is malformed, too long, or of a later version.
     #[error("the file is no proof of a fork that this release reads: {0}")]
     Form(String),
-    /// The proof is of another group, or the verifier has no seed.
-    #[error("the proof is of another group than the seed")]
+    /// The proof is of another group, or the verifier has neither a seed nor an anchor.
+    #[error("the proof is of another group than the seed or the anchor")]
     Group,
     /// The view chain is wrong.
     #[error("view chain: {0}")]
     Views(#[from] ChainError),
+    /// The anchor does not vouch for the signers.
+    #[error(transparent)]
+    Anchor(ProofError),
     /// A header is not certified.
     #[error(transparent)]
     Head(#[from] HeadError),
@@ -43,6 +47,16 @@ pub enum ForkError {
     /// The summary in the file differs from what the signatures prove.
     #[error("the file's finding is not what its signatures prove")]
     Finding,
+}
+
+impl From<ProofError> for ForkError {
+    fn from(error: ProofError) -> Self {
+        match error {
+            ProofError::OtherGroup(..) | ProofError::ForeignGroup(..) => Self::Group,
+            ProofError::Views(error) => Self::Views(error),
+            other => Self::Anchor(other),
+        }
+    }
 }
 
 /// One of the two heads of a fork.
@@ -86,12 +100,25 @@ impl Finding {
         group: &GroupDescriptor,
         views: &[impl Borrow<View>],
     ) -> Result<Self, ForkError> {
-        let [one, other] = heads;
-        if one.header.id != other.header.id || one.hash == other.hash {
+        Self::of_heads(heads, None, &group.genesis, views)
+    }
+
+    fn of_heads(
+        [one, other]: &[BlockInfo; 2],
+        path: Option<&PrefixPath>,
+        genesis: &GenesisBlock,
+        views: &[impl Borrow<View>],
+    ) -> Result<Self, ForkError> {
+        let conflict = match path {
+            None => one.header.id == other.header.id && one.hash != other.hash,
+            Some(path) => is_disowned(one, other, path),
+        };
+        if !conflict {
             return Err(ForkError::NoConflict);
         }
         let side = |head: &BlockInfo| -> Result<Side, HeadError> {
-            let signers = signers(head, group, views)?.iter().map(ToString::to_string).collect();
+            let signers = signers_since(head, genesis, views)?;
+            let signers = signers.iter().map(ToString::to_string).collect();
             Ok(Side {
                 height: head.header.id.0,
                 view: head.header.view.0,
@@ -120,12 +147,32 @@ impl Finding {
     }
 }
 
+/// Whether the history of `later` has another block in the place of `earlier`, or other blocks before it. `path` is
+/// that of this place, and its leaf is the hash of a block.
+fn is_disowned(earlier: &BlockInfo, later: &BlockInfo, path: &PrefixPath) -> bool {
+    let (id, size, siblings) = (earlier.header.id.0, later.header.id.0, &path.siblings);
+    let root = root_from(&path.leaf, id, size, siblings);
+    let differs = match earlier.header.history() {
+        Some(past) => path.leaf != earlier.hash || root_before(id, size, siblings) != Some(past),
+        // An upgrade may have replaced the hash of an older block by zeros.
+        None => path.leaf != earlier.hash && path.leaf != Digest::default(),
+    };
+    root.is_some() && root == later.header.history() && differs
+}
+
 /// The signed part of a proof.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Evidence {
-    /// Two headers of one height, and the view chain in base64, without the group's cipher key.
-    Blocks { heads: Box<[BlockInfo; 2]>, genesis: String, links: Vec<String> },
+    /// Two headers, and the view chain in base64, without the group's cipher key. If the first header has the lower
+    /// id, `path` is that of its place in the history of the second.
+    Blocks {
+        heads: Box<[BlockInfo; 2]>,
+        genesis: String,
+        links: Vec<String>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        path: Option<PrefixPath>,
+    },
     /// Two roots of one service.
     Service { roots: Box<[SignedRoot; 2]>, path: Option<PrefixPath>, lineage: Lineage },
 }
@@ -152,6 +199,21 @@ fn decode<T: Canonical>(base64: &str) -> Result<T, ForkError> {
     T::from_bytes(&bytes).map_err(|error| ForkError::Form(error.to_string()))
 }
 
+/// What the signers of both headers rest on. The finding names them, so the standing has none, and no time.
+fn standing_of(heads: &[BlockInfo; 2], views: &VerifiedViews) -> Result<Standing, ProofError> {
+    let anchor = views.trust.anchor;
+    for BlockInfo { header, certificate, .. } in heads {
+        if let Some(anchor) = anchor.filter(|anchor| header.view < anchor.view) {
+            return Err(ProofError::EarlierView(header.id, anchor.kind));
+        }
+        let takeover = certificate.takeover();
+        takeover.map_or(Ok(()), |takeover| views.trust.check_takeover(&takeover.base))?;
+    }
+    let last = heads[0].header.view.max(heads[1].header.view);
+    let standing = views.way(anchor.map(|anchor| anchor.view), last, 0)?;
+    Ok(Standing { signers: Vec::new(), producers: 0, ..standing })
+}
+
 impl Fork {
     /// The proof of two headers. `views` are the verified views that `genesis` and `links` make.
     ///
@@ -161,15 +223,31 @@ impl Fork {
         heads: [BlockInfo; 2],
         group: &GroupDescriptor,
         views: &[impl Borrow<View>],
+        chain: (&GenesisLink, &[Link]),
+    ) -> Result<Self, ForkError> {
+        Self::of_heads(heads, None, group, views, chain)
+    }
+
+    /// As [`Self::of_blocks`]. With a `path` the second header is a later one of format 5, and the path is that of
+    /// the first header's place in its history. So the prover needs only the hash of its own block there.
+    ///
+    /// # Errors
+    /// As [`Finding::of_blocks`].
+    pub fn of_heads(
+        heads: [BlockInfo; 2],
+        path: Option<PrefixPath>,
+        group: &GroupDescriptor,
+        views: &[impl Borrow<View>],
         (genesis, links): (&GenesisLink, &[Link]),
     ) -> Result<Self, ForkError> {
-        let finding = Finding::of_blocks(&heads, group, views)?;
+        let finding = Finding::of_heads(&heads, path.as_ref(), &group.genesis, views)?;
         let needed = usize::try_from(heads[0].header.view.max(heads[1].header.view).0);
         let links = links.iter().take(needed.unwrap_or(usize::MAX));
         let evidence = Evidence::Blocks {
             heads: Box::new(heads),
             genesis: STANDARD.encode(genesis.to_bytes()),
             links: links.map(|link| STANDARD.encode(link.to_bytes())).collect(),
+            path,
         };
         Ok(Self { kind: Version::First, group_id: group.id, finding, evidence })
     }
@@ -201,33 +279,50 @@ impl Fork {
         matches!(self.evidence, Evidence::Service { .. })
     }
 
-    /// Checks the proof from the group's seed. For a `cft` group, a trusted certificate takes the place of
-    /// the owner's word for the service.
-    pub fn check(&self, trust: &Trust) -> Result<(), ForkError> {
-        let (group, service) =
-            (trust.group.as_ref().ok_or(ForkError::Group)?, trust.service.as_deref());
-        if self.group_id != group.id || self.is_of_service() != group.consensus.is_service() {
+    /// Checks the proof from an anchor, or else from the group's seed. For a `cft` group, a trusted certificate takes
+    /// the place of the owner's word for the service.
+    ///
+    /// An anchor vouches for the signers of its own view or service, and of later ones. Its head is not
+    /// compared with the two of the fork. Other signers need the seed, and give [`Level::Owner`].
+    pub fn check(&self, trust: &Trust) -> Result<Standing, ForkError> {
+        let seed = trust.group.as_ref();
+        trust.check_group(self.group_id)?;
+        if seed.is_some_and(|group| self.is_of_service() != group.consensus.is_service())
+            || (seed.is_none() && trust.anchor.is_none())
+        {
             return Err(ForkError::Group);
         }
-        let finding = match &self.evidence {
-            Evidence::Blocks { heads, genesis, links } => {
-                let genesis: GenesisLink = decode(genesis)?;
-                if genesis.genesis != group.genesis {
-                    return Err(ForkError::Group);
+        let (finding, standing) = match &self.evidence {
+            Evidence::Blocks { heads, genesis, links, path } => {
+                let links: Vec<_> =
+                    links.iter().map(|link| decode(link)).collect::<Result<_, _>>()?;
+                let genesis = decode(genesis)?;
+                let from = |anchor| -> Result<_, ForkError> {
+                    let trust = Trust { anchor, service: None, ..trust.clone() };
+                    let views = trust.views_without_key(&genesis, &links)?;
+                    let finding =
+                        Finding::of_heads(heads, path.as_ref(), &views.genesis, &views.all)?;
+                    Ok((finding, standing_of(heads, &views)?))
+                };
+                match from(trust.anchor) {
+                    Err(ForkError::Anchor(_)) if seed.and(trust.anchor).is_some() => from(None)?,
+                    checked => checked?,
                 }
-                let links = links.iter().map(|link| decode(link)).collect::<Result<_, _>>()?;
-                let chain = ViewChain { genesis, cipher_key: group.cipher_key.clone(), links };
-                Finding::of_blocks(heads, group, &chain.verify::<BlsGeneration>()?)?
             }
             Evidence::Service { roots, path, lineage } => {
-                if service.is_none() {
-                    lineage.verify(&group.owner)?;
-                }
-                let service = service.unwrap_or(lineage.service());
-                Finding::of_roots(roots, path.as_ref(), group.id, service)?
+                let (service, level) = match (trust.of_service(Some(lineage)), seed) {
+                    (Ok(service), _) => (service, Level::Signed),
+                    (Err(_), Some(group)) if trust.service.is_none() => {
+                        lineage.verify(&group.owner)?;
+                        (lineage.service(), Level::Owner)
+                    }
+                    (Err(error), _) => return Err(error.into()),
+                };
+                let finding = Finding::of_roots(roots, path.as_ref(), self.group_id, service)?;
+                (finding, Standing::new(level, 0))
             }
         };
-        if finding == self.finding { Ok(()) } else { Err(ForkError::Finding) }
+        if finding == self.finding { Ok(standing) } else { Err(ForkError::Finding) }
     }
 
     /// The content of the file.

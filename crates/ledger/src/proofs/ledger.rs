@@ -3,6 +3,8 @@
 use quorate_crypto::hash::{Digest, sha256};
 
 use super::{ProofError, Trust};
+use crate::anchor::{Anchor, AnchorKind};
+use crate::ccf::entry::leaf_of;
 use crate::ccf::files::{self, ChunkName};
 use crate::ccf::maps::{
     GENESIS, GENESIS_BLOCK, OWNER_SIGNATURE, SERVICE_HANDOVERS, SERVICE_INFO, SINGLE, ServiceInfo,
@@ -48,6 +50,12 @@ pub struct LedgerSummary {
     first_certificate: String,
     /// The recoveries, in order. Each gave the service a new certificate.
     pub recoveries: Vec<IdentityChange>,
+    /// The certificate of each recovery, PEM.
+    later_certificates: Vec<String>,
+    /// The seqno that [`LedgerCheck::look_for`] has named.
+    sought: Option<u64>,
+    /// The root over the entries before that seqno, if the ledger has it.
+    sought_root: Option<Digest>,
 }
 
 impl LedgerSummary {
@@ -57,14 +65,18 @@ impl LedgerSummary {
         self.last.seqno - self.signed.seqno
     }
 
-    /// Checks that a trusted certificate is the last one, and has signed. Checks that a trusted
-    /// owner has signed the first certificate, and each service key the next one.
+    /// Checks that a trusted certificate is the last one, and has signed. Checks that the ledger passes through an
+    /// anchor, or else that a trusted owner has signed the first certificate. From there on, each service key must
+    /// have signed the next certificate.
     pub fn check(&self, trust: &Trust) -> Result<(), ProofError> {
         if let Some(certificate) = &trust.service {
             if certificate.trim() != self.service_certificate.trim() {
                 return Err(ProofError::OtherService);
             }
             self.is_signed_after(self.recoveries.last().map_or(0, |recovery| recovery.at.seqno))?;
+        }
+        if let Some(anchor) = &trust.anchor {
+            return self.check_anchor(anchor, trust);
         }
         let Some(group) = &trust.group else { return Ok(()) };
         let wrong = |what| Err(ProofError::Unfounded(what));
@@ -81,6 +93,34 @@ impl LedgerSummary {
             None => self.is_signed_after(0),
             Some(recovery) => Err(ProofError::NoHandover(recovery.at)),
         }
+    }
+
+    /// Whether the signed entries include the anchor's head. Otherwise this copy ends earlier, or begins later.
+    #[must_use]
+    pub fn covers(&self, anchor: &Anchor) -> bool {
+        (self.after.seqno + 1..=self.signed.seqno).contains(&anchor.head.0)
+    }
+
+    fn check_anchor(&self, anchor: &Anchor, trust: &Trust) -> Result<(), ProofError> {
+        if anchor.kind != AnchorKind::Service {
+            return Err(ProofError::AnchorKind);
+        }
+        let genesis =
+            self.genesis.as_ref().and_then(|(block, _)| GenesisBlock::from_bytes(block).ok());
+        trust.check_group(genesis.map_or(anchor.group, |genesis| genesis.group))?;
+        let mut certificates =
+            [&self.first_certificate].into_iter().chain(&self.later_certificates);
+        let place = certificates.position(|certificate| anchor.names_service(certificate));
+        let (before, after) = self.recoveries.split_at(place.ok_or(ProofError::ForeignService)?);
+        if let Some(recovery) = after.iter().find(|recovery| !recovery.handed_over) {
+            return Err(ProofError::NoHandover(recovery.at));
+        }
+        self.is_signed_after(before.last().map_or(0, |recovery| recovery.at.seqno))?;
+        let head = (Some(anchor.head.0), Some(anchor.head_hash));
+        if self.covers(anchor) && (self.sought, self.sought_root) != head {
+            return Err(ProofError::OtherHistory("it has other entries up to the anchor's head"));
+        }
+        Ok(())
     }
 
     /// An entry that only names a certificate proves nothing, because it needs no key.
@@ -113,6 +153,11 @@ impl LedgerCheck {
         Ok(Self { validator, found })
     }
 
+    /// Keeps what [`LedgerSummary::check`] compares with the head of this anchor. Call it before the first file.
+    pub const fn look_for(&mut self, anchor: &Anchor) {
+        self.found.sought = Some(anchor.head.0);
+    }
+
     /// Validates the next file, and shows `visit` each entry with its public writes.
     pub fn add(
         &mut self,
@@ -126,9 +171,16 @@ impl LedgerCheck {
             return Ok(());
         }
         let mut certificate = self.validator.service().map(|service| service.cert.clone());
+        let mut tree = self.found.sought.map(|_| self.validator.tree().clone());
         self.validator.add_chunk(name, chunk)?;
         self.found.files += 1;
         for entry in entries.unwrap_or_default() {
+            if let Some(tree) = &mut tree {
+                if Some(tree.size()) == self.found.sought {
+                    self.found.sought_root = Some(tree.root());
+                }
+                leaf_of(entry).into_iter().for_each(|leaf| tree.append(leaf));
+            }
             let Ok(transaction) = Transaction::decode_public(entry) else { continue };
             visit(entry, &transaction);
             let at = transaction.id;
@@ -145,6 +197,7 @@ impl LedgerCheck {
                 let signature = row(SERVICE_HANDOVERS, &at.seqno.to_be_bytes());
                 let handed_over = signature.is_some_and(|s| hands_over(&before, &cert, &s));
                 self.found.recoveries.push(IdentityChange { at, handed_over });
+                self.found.later_certificates.push(cert);
             }
         }
         Ok(())

@@ -1,97 +1,178 @@
-//! What a verifier trusts, and the views that follow from it.
-
-use quorate_crypto::bls::BlsGeneration;
-use quorate_crypto::cipher::SymmetricKey;
-use quorate_crypto::hash::Digest;
+//! What a verifier trusts, and what it demands.
 
 use super::ProofError;
+use crate::anchor::{Anchor, AnchorKind};
 use crate::block::BlockHeader;
-use crate::genesis::GenesisBlock;
+use crate::cft::root::Lineage;
 use crate::group::GroupDescriptor;
-use crate::proto::{ChangeConsensusResultBundle, Trx, TrxType};
-use crate::trx::decrypt_payload;
-use crate::view::{View, ViewChain};
+use crate::heads::Nonce;
+use crate::ids::GroupId;
+use crate::mutants::{Mutant, mutated};
+use crate::seed::Seed;
 
-/// What a verifier knows from another source than the file.
+/// What a verifier knows from another source than the file, and what it demands of the file.
 #[derive(Clone, Debug)]
 pub struct Trust {
-    /// The group of a verified seed.
+    /// The group of a verified seed. Its key opens contents, and without an anchor its founder vouches for the views.
     pub group: Option<GroupDescriptor>,
     /// The certificate of a `cft` group's service, PEM.
     pub service: Option<String>,
+    /// The anchor through which the file's history must pass.
+    pub anchor: Option<Anchor>,
+    /// Whether the owners may have ended a view of two or three producers. They and one producer can then forge.
+    pub allow_takeover: bool,
+    /// How old the proved block may be.
+    pub max_age: Option<MaxAge>,
+    /// The random bytes that the verifier has just sent. The file must then have the producers' heads for them, which
+    /// satisfy any `max_age`.
+    pub nonce: Option<Nonce>,
+}
+
+/// The highest age of an answer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct MaxAge {
+    /// The age, in seconds.
+    pub seconds: u64,
+    /// The verifier's time, in nanoseconds since the Unix epoch.
+    pub now_ns: i64,
 }
 
 impl Trust {
     /// A check then shows only that the file is consistent. The caller must compare its owner and
     /// group with what it knows.
-    pub const NOTHING: Self = Self { group: None, service: None };
+    pub const NOTHING: Self = Self {
+        group: None,
+        service: None,
+        anchor: None,
+        allow_takeover: false,
+        max_age: None,
+        nonce: None,
+    };
 
-    /// Trusts the owner of a seed's group.
+    /// Trusts the anchor of a verified seed, or its owner if it has none.
     #[must_use]
-    pub const fn group(group: GroupDescriptor) -> Self {
-        Self { group: Some(group), service: None }
+    pub fn seed(seed: &Seed) -> Self {
+        Self { anchor: seed.anchor, ..Self::group(seed.group.clone()) }
+    }
+
+    /// Trusts an anchor, and has no secret.
+    #[must_use]
+    pub fn anchor(anchor: Anchor) -> Self {
+        Self { anchor: Some(anchor), ..Self::NOTHING }
+    }
+
+    /// Trusts the owner of a group. [`Self::seed`] is stronger.
+    #[must_use]
+    pub fn group(group: GroupDescriptor) -> Self {
+        Self { group: Some(group), ..Self::NOTHING }
     }
 
     /// Trusts the service with this certificate (PEM).
     #[must_use]
-    pub const fn service(certificate: String) -> Self {
-        Self { group: None, service: Some(certificate) }
+    pub fn service(certificate: String) -> Self {
+        Self { service: Some(certificate), ..Self::NOTHING }
     }
 
-    /// The trusted group for a file of a `poa` or `bft` group. It refuses a certificate, because
-    /// its holder would take a check against nothing for a check against the certificate.
-    pub(super) const fn of_blocks(&self) -> Result<Option<&GroupDescriptor>, ProofError> {
-        if self.service.is_some() { Err(ProofError::NoService) } else { Ok(self.group.as_ref()) }
-    }
-
-    /// Verifies a view chain, which must begin with the genesis block of the trusted group.
-    ///
-    /// # Errors
-    /// [`ProofError::OtherGroup`], [`ProofError::Views`], [`ProofError::NoService`].
-    pub fn views(&self, chain: &ViewChain) -> Result<VerifiedViews, ProofError> {
-        let (group, genesis) = (self.of_blocks()?, chain.genesis.genesis.clone());
-        if let Some(group) = group.filter(|group| group.genesis != genesis) {
-            return Err(ProofError::OtherGroup(genesis.into(), group.genesis.clone().into()));
+    /// Refuses a file whose signatures are of another group than the anchor or the seed.
+    pub(super) fn check_group(&self, signed: GroupId) -> Result<(), ProofError> {
+        let anchored = self.anchor.map(|anchor| ("anchor", anchor.group));
+        let seeded = self.group.as_ref().map(|group| ("seed", group.id));
+        match anchored.into_iter().chain(seeded).find(|(_, trusted)| *trusted != signed) {
+            Some((what, trusted)) => Err(ProofError::ForeignGroup(signed, what, trusted)),
+            None => Ok(()),
         }
-        Ok(VerifiedViews {
-            all: chain.verify::<BlsGeneration>()?,
-            genesis,
-            cipher_key: group.map_or(&chain.cipher_key, |group| &group.cipher_key).clone(),
-            is_anchored: group.is_some(),
-        })
-    }
-}
-
-/// The views of a group, verified from its genesis block on. The last one may have ended.
-#[derive(Clone, Debug)]
-pub struct VerifiedViews {
-    /// The views, in order from view 0.
-    pub all: Vec<View>,
-    /// The genesis block, which names group and owner.
-    pub genesis: GenesisBlock,
-    /// The group's key: that of the seed, and only without one that of the file.
-    pub cipher_key: SymmetricKey,
-    /// Whether the genesis block is that of a seed.
-    pub is_anchored: bool,
-}
-
-impl VerifiedViews {
-    /// The view that a header names.
-    #[must_use]
-    pub fn of(&self, header: &BlockHeader) -> Option<&View> {
-        self.all.iter().find(|view| view.number == header.view)
     }
 
-    /// Whether a certified block is the last of its view. The chain cannot tell, because a node may
-    /// withhold the next view. Before format 3 only the block's `last` trx shows it.
-    #[must_use]
-    pub fn end_with(&self, header: &BlockHeader, last: Option<&Trx>) -> bool {
-        if let Some(next_view) = header.roots.and_then(|roots| roots.next_view) {
-            return next_view != Digest::default();
+    /// The trusted group for a file of a `poa` or `bft` group. It refuses what is of a `cft` group, because its
+    /// holder would take a check against nothing for a check against it.
+    pub(super) fn of_blocks(&self) -> Result<Option<&GroupDescriptor>, ProofError> {
+        if self.service.is_some() {
+            return Err(ProofError::NoService);
         }
-        let last = last.filter(|trx| trx.trx_type() == Some(TrxType::Consensus));
-        let payload = last.and_then(|trx| decrypt_payload(&self.cipher_key, &trx.data).ok());
-        let bundle = payload.and_then(|payload| ChangeConsensusResultBundle::read(&payload).ok());
-        bundle.is_some_and(|bundle| bundle.is_success())
+        if self.anchor.is_some_and(|anchor| anchor.kind == AnchorKind::Service) {
+            return Err(ProofError::AnchorKind);
+        }
+        Ok(self.group.as_ref())
+    }
+
+    /// The certificate that checks a file of a `cft` group: the trusted one, or else the last of the file's lineage.
+    /// With an anchor it must be the anchor's, or follow from it by the lineage's handovers.
+    pub(super) fn of_service<'a>(
+        &'a self,
+        lineage: Option<&'a Lineage>,
+    ) -> Result<&'a str, ProofError> {
+        let given = self.service.as_deref();
+        let Some(anchor) = &self.anchor else { return given.ok_or(ProofError::NoCertificate) };
+        if anchor.kind != AnchorKind::Service {
+            return Err(ProofError::AnchorKind);
+        }
+        let service = given.or(lineage.map(Lineage::service)).ok_or(ProofError::NoLineage)?;
+        let leads_there = |lineage: &Lineage| {
+            lineage.service().trim() == service.trim() && lineage.follows(anchor)
+        };
+        if anchor.names_service(service) || lineage.is_some_and(leads_there) {
+            Ok(service)
+        } else {
+            Err(ProofError::ForeignService)
+        }
+    }
+
+    /// Refuses a file of a `cft` group that names another group than the anchor.
+    pub(super) fn check_service_label(&self, label: Option<&str>) -> Result<(), ProofError> {
+        let Some(anchor) = &self.anchor else { return Ok(()) };
+        match label.and_then(|label| label.parse().ok()) {
+            Some(group) => self.check_group(group),
+            None => super::check_label("group_id", label, anchor.group.to_string()),
+        }
+    }
+
+    /// Refuses a header that the anchor's head contradicts.
+    pub(super) fn check_header(&self, header: &BlockHeader) -> Result<(), ProofError> {
+        let Some(anchor) = &self.anchor else { return Ok(()) };
+        let named = match header.id.0.checked_sub(anchor.head.0) {
+            Some(0) => header.hash(),
+            Some(1) => header.previous,
+            _ => return Ok(()),
+        };
+        if named == anchor.head_hash || mutated(Mutant::AnchorHeadIgnored) {
+            Ok(())
+        } else {
+            Err(ProofError::OtherHistory("it has another block as the anchor's head"))
+        }
+    }
+
+    /// Refuses the last header of the anchor's view, or of a later one, if it lies before the anchor's head.
+    pub(super) fn check_end(&self, header: &BlockHeader) -> Result<(), ProofError> {
+        if self.anchor.is_some_and(|anchor| header.id < anchor.head) {
+            return Err(ProofError::OtherHistory("it ends a view before the anchor's head"));
+        }
+        self.check_header(header)
+    }
+
+    /// Refuses the takeover from this base, unless the verifier allows it.
+    pub(super) fn check_takeover(&self, base: &BlockHeader) -> Result<(), ProofError> {
+        if !self.allow_takeover && !mutated(Mutant::TakeoverAlwaysAllowed) {
+            return Err(ProofError::Takeover(base.id));
+        }
+        if self.anchor.is_some_and(|anchor| base.id < anchor.head) {
+            return Err(ProofError::OtherHistory(
+                "it has a takeover from before the anchor's head",
+            ));
+        }
+        self.check_header(base)
+    }
+
+    /// Refuses an answer of this time, or without one, if it can be too old. A nonce has no effect on such an answer.
+    pub(super) fn check_age(&self, time_ns: Option<i64>) -> Result<(), ProofError> {
+        if self.nonce.is_some() {
+            return Err(ProofError::Missing("heads"));
+        }
+        let Some(MaxAge { seconds, now_ns }) = self.max_age else { return Ok(()) };
+        let age_ns = i128::from(now_ns) - i128::from(time_ns.ok_or(ProofError::NoTime)?);
+        if age_ns <= i128::from(seconds) * 1_000_000_000 {
+            return Ok(());
+        }
+        let age = u64::try_from((age_ns + 999_999_999) / 1_000_000_000).unwrap_or(u64::MAX);
+        Err(ProofError::TooOld { age, allowed: seconds })
     }
 }

@@ -6,8 +6,9 @@
 use quorate_crypto::cipher::SymmetricKey;
 
 use super::Receipt;
+use crate::block::BlockHeader;
 use crate::parallel::{Item, deciding_chain, read_item};
-use crate::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
+use crate::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use crate::result::TrxResult;
 use crate::state::WriteSet;
 use crate::trx::{decrypt_payload, read_map_writes};
@@ -21,7 +22,7 @@ pub enum NoWrites {
     /// It is of a type without map writes, or writes only to parallel chains.
     #[error("the trx has no writes to the group's maps")]
     NoMapWrites,
-    /// The cipher key is wrong.
+    /// The verifier lacks the group's key, or has a wrong one.
     #[error("the group's key does not open the trx")]
     Unreadable,
     /// Its writes wait for the result of this parallel chain, which a later block records.
@@ -35,54 +36,67 @@ pub enum NoWrites {
 }
 
 impl Receipt {
-    /// What the trx has written to the group's maps, with the values as the state stores them. A later trx of the
+    /// What the trx has written to the group's maps, with the values as it has sent them. A later trx of the
     /// same block may have replaced them. The caller has verified the receipt.
     pub fn writes(&self, cipher: &SymmetricKey) -> Result<WriteSet, NoWrites> {
         let result = self.result.as_ref().map(|proven| proven.result);
-        if let Some(failed) = result.filter(|result| *result != TrxResult::Done) {
-            return Err(NoWrites::Failed(failed));
-        }
-        let batch = self.own_batch(cipher)?;
-        let mut writes = WriteSet::new();
-        for write in &batch.entries {
-            let added = match write.op() {
-                MapWriteOp::Delete => writes.delete(&write.map, &write.key),
-                MapWriteOp::Put | MapWriteOp::CompareAndSet => {
-                    writes.put(&write.map, &write.key, write.value.as_slice())
-                }
-            };
-            added.map_err(|_| NoWrites::NoMapWrites)?;
-        }
-        // The write set of a block with one trx shows the result that format 1 does not record.
-        let is_whole_block =
-            || self.header.trx_count == 1 && self.header.write_set == writes.digest();
-        if result.is_none() && batch.entries.iter().any(MapWrite::is_condition) && !is_whole_block()
-        {
-            return Err(NoWrites::NoResult);
-        }
-        Ok(writes)
+        let payload = decrypt_payload(cipher, &self.trx.data).ok();
+        writes_of(&self.header, &self.trx, result, payload.as_deref())
     }
+}
 
-    /// The writes that take effect in the trx's own block, if it succeeds.
-    fn own_batch(&self, cipher: &SymmetricKey) -> Result<MapWriteBatch, NoWrites> {
-        let payload = || decrypt_payload(cipher, &self.trx.data).map_err(|_| NoWrites::Unreadable);
-        let batch = match self.trx.trx_type() {
-            Some(TrxType::MapWrite) => read_map_writes(&payload()?).ok(),
-            Some(TrxType::Parallel) => {
-                let item = read_item(&payload()?, &self.trx.group_id).ok();
-                let batch = item.as_ref().and_then(|item| item.immediate(self.header.format()));
-                if let (None, Some(Item::Write(parts))) = (batch, &item)
-                    && parts.iter().any(|part| part.title.is_empty())
-                    && let Some(chain) = deciding_chain(parts)
-                {
-                    return Err(NoWrites::Pending(chain.to_string()));
-                }
-                batch.cloned()
-            }
-            _ => None,
-        };
-        batch.ok_or(NoWrites::NoMapWrites)
+/// As [`Receipt::writes`], for a trx with this result and this plaintext.
+pub(crate) fn writes_of(
+    header: &BlockHeader,
+    trx: &Trx,
+    result: Option<TrxResult>,
+    payload: Option<&[u8]>,
+) -> Result<WriteSet, NoWrites> {
+    if let Some(failed) = result.filter(|result| *result != TrxResult::Done) {
+        return Err(NoWrites::Failed(failed));
     }
+    let batch = own_batch(header, trx, payload)?;
+    let mut writes = WriteSet::new();
+    for write in &batch.entries {
+        let added = match write.op() {
+            MapWriteOp::Delete => writes.delete(&write.map, &write.key),
+            MapWriteOp::Put | MapWriteOp::CompareAndSet => {
+                writes.put(&write.map, &write.key, write.value.as_slice())
+            }
+        };
+        added.map_err(|_| NoWrites::NoMapWrites)?;
+    }
+    // The write set of a block with one trx shows the result that format 1 does not record.
+    let is_whole_block = || header.trx_count == 1 && header.write_set == writes.digest();
+    if result.is_none() && batch.entries.iter().any(MapWrite::is_condition) && !is_whole_block() {
+        return Err(NoWrites::NoResult);
+    }
+    Ok(writes)
+}
+
+/// The writes that take effect in the trx's own block, if it succeeds.
+fn own_batch(
+    header: &BlockHeader,
+    trx: &Trx,
+    payload: Option<&[u8]>,
+) -> Result<MapWriteBatch, NoWrites> {
+    let payload = || payload.ok_or(NoWrites::Unreadable);
+    let batch = match trx.trx_type() {
+        Some(TrxType::MapWrite) => read_map_writes(payload()?).ok(),
+        Some(TrxType::Parallel) => {
+            let item = read_item(payload()?, &trx.group_id).ok();
+            let batch = item.as_ref().and_then(|item| item.immediate(header.format()));
+            if let (None, Some(Item::Write(parts))) = (batch, &item)
+                && parts.iter().any(|part| part.title.is_empty())
+                && let Some(chain) = deciding_chain(parts)
+            {
+                return Err(NoWrites::Pending(chain.to_string()));
+            }
+            batch.cloned()
+        }
+        _ => None,
+    };
+    batch.ok_or(NoWrites::NoMapWrites)
 }
 
 #[cfg(test)]

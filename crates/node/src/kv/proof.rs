@@ -110,6 +110,7 @@ async fn prove_write(
             map: query.map,
             receipt: serde_json::from_str(&receipt).unwrap_or_default(),
             entry: Some(STANDARD.encode(bytes)),
+            lineage: cft.read(|ledger| ledger.lineage()).await.ok(),
         }),
     })
 }

@@ -35,7 +35,7 @@ fn of_four() -> GroupFixture {
 
 fn check(file: &[u8], group: &GroupDescriptor) -> Result<Finding, ForkError> {
     let fork = Fork::read(file)?;
-    fork.check(&Trust::group(group.clone())).map(|()| fork.finding)
+    fork.check(&Trust::group(group.clone())).map(|_| fork.finding)
 }
 
 #[test]
@@ -264,8 +264,8 @@ fn nobody_outside_a_service_can_frame_it() {
     for lineage in [&replaced, &extended] {
         let fork = prove(lineage, &one, &other).unwrap();
         assert_eq!(check(&fork.to_json(), &group), Err(RootError::Lineage.into()));
-        let trust = Trust { group: Some(group.clone()), service: Some(theirs.clone()) };
-        assert_eq!(fork.check(&trust), Ok(()));
+        let trust = Trust { service: Some(theirs.clone()), ..Trust::group(group.clone()) };
+        assert_eq!(fork.check(&trust).map(|standing| standing.level), Ok(Level::Signed));
     }
     // A recovery that the old key has signed makes the new certificate the group's.
     let (_, handover) = stranger.link(&first.nodes[0].service_key().unwrap(), 0).unwrap();

@@ -1,0 +1,94 @@
+//! A proved transaction of a `poa` or `bft` group, as far as the verifier can read it.
+
+use quorate_crypto::cipher::SymmetricKey;
+
+use super::{Content, ProofError};
+use crate::block::BlockHeader;
+use crate::proto::{MapWrite, Trx, TrxType};
+use crate::receipt::{NoWrites, Receipt, writes_of};
+use crate::result::TrxResult;
+use crate::sealed;
+use crate::trx::{decrypt_payload, read_map_writes};
+
+/// A transaction that its sender has signed, in a proved block.
+#[derive(Clone, PartialEq, Debug)]
+pub struct ProvedItem {
+    /// The transaction.
+    pub trx: Trx,
+    /// Its place in the block.
+    pub place: u32,
+    /// What became of it; `None` in blocks of format 1.
+    pub result: Option<TrxResult>,
+    /// Its payload, if the proof discloses it or the verifier has the group's key.
+    pub plaintext: Option<Vec<u8>>,
+    header: BlockHeader,
+    cipher: Option<SymmetricKey>,
+    /// The writes whose age files the proof has opened, with their plaintexts.
+    files: Vec<(MapWrite, Vec<u8>)>,
+}
+
+impl ProvedItem {
+    /// Opens a transaction with the group's key. The caller has verified that the block has it, with this result.
+    #[must_use]
+    pub fn open(
+        header: &BlockHeader,
+        (place, trx): (u32, &Trx),
+        result: Option<TrxResult>,
+        cipher: Option<&SymmetricKey>,
+    ) -> Self {
+        Self {
+            trx: trx.clone(),
+            place,
+            result,
+            plaintext: cipher.and_then(|cipher| decrypt_payload(cipher, &trx.data).ok()),
+            header: header.clone(),
+            cipher: cipher.cloned(),
+            files: Vec::new(),
+        }
+    }
+
+    /// As [`Self::open`], for a verified receipt.
+    #[must_use]
+    pub fn of_receipt(receipt: &Receipt, cipher: Option<&SymmetricKey>) -> Self {
+        let result = receipt.result.as_ref().map(|proven| proven.result);
+        Self::open(&receipt.header, (receipt.index, &receipt.trx), result, cipher)
+    }
+
+    /// Opens the age values of the payload, in order. An empty or missing key leaves its value closed.
+    pub(super) fn open_files(&mut self, keys: &[Vec<u8>]) -> Result<(), ProofError> {
+        let wrong = || ProofError::Claim("a disclosed key opens no value of the transaction");
+        let payload =
+            self.plaintext.as_ref().filter(|_| self.trx.trx_type() == Some(TrxType::MapWrite));
+        let batch = payload.and_then(|payload| read_map_writes(payload).ok()).unwrap_or_default();
+        let is_file = |write: &MapWrite| {
+            sealed::is_encrypted(&write.map) && sealed::is_for_readers(&write.value)
+        };
+        let mut files = batch.entries.into_iter().filter(is_file);
+        for key in keys {
+            let write = files.next().ok_or_else(wrong)?;
+            if !key.is_empty() {
+                let key = key[..].try_into().map_err(|_| wrong())?;
+                let plain = sealed::open_with_file_key(&key, &write.map, &write.key, &write.value);
+                self.files.push((write, plain.ok_or_else(wrong)?));
+            }
+        }
+        Ok(())
+    }
+
+    /// Opens a value as the payload has it for a key.
+    #[must_use]
+    pub fn value(&self, map: &str, key: &[u8], sent: &[u8]) -> Content {
+        let is_it = |write: &MapWrite| write.map == map && write.key == key && write.value == sent;
+        match self.files.iter().find(|(write, _)| is_it(write)) {
+            Some((_, plain)) => Content::Plain(plain.clone()),
+            None => Content::of_bytes(self.cipher.as_ref(), map, key, sent),
+        }
+    }
+
+    /// What the transaction has written to a key; `None` if it has written only other keys.
+    pub fn written(&self, map: &str, key: &[u8]) -> Result<Option<Content>, NoWrites> {
+        let writes = writes_of(&self.header, &self.trx, self.result, self.plaintext.as_deref())?;
+        let found = writes.get(map, key);
+        Ok(found.map(|sent| sent.map_or(Content::Absent, |sent| self.value(map, key, sent))))
+    }
+}

@@ -1,0 +1,189 @@
+//! Checks a claim against the header of its block.
+
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::hash::Digest;
+use quorate_crypto::recipient::decrypt_with_file_key;
+
+use super::{Claim, Facts, ItemClaim, KeyFact, WriteClaim};
+use crate::block::{BlockHeader, TrxLeaf, content_hash};
+use crate::merkle;
+use crate::mutants::{Mutant, mutated};
+use crate::proofs::{Content, ProofError, ProvedItem};
+use crate::proto::TrxType;
+use crate::receipt::ReceiptError;
+use crate::state::entry::{Opened, ShownEntry, open_held};
+use crate::state::part::{CheckedPart, PartError, StatePart};
+use crate::state::{SYSTEM, Value};
+use crate::trx;
+use crate::value_proof::ValueProofError;
+
+const fn wrong<T>(why: &'static str) -> Result<T, ProofError> {
+    Err(ProofError::Claim(why))
+}
+
+impl Claim {
+    /// `cipher` is the key of the verifier's seed. It opens what the claim leaves closed.
+    pub(super) fn check(
+        &self,
+        block: &BlockHeader,
+        cipher: Option<&SymmetricKey>,
+    ) -> Result<Facts, ProofError> {
+        // Roots of different formats mean different things: an entry would pass for a value of format 4.
+        let fits = match self {
+            Self::OldReceipt(old) => block.commitments().is_none() && old.header == *block,
+            Self::OldValue(old) => block.commitments().is_none() && old.header == *block,
+            Self::OldWritten(old) => block.commitments().is_none() && old.header == *block,
+            Self::Values { .. } | Self::Map { .. } | Self::Item(_) | Self::Write(_) => {
+                block.commitments().is_some()
+            }
+            Self::Block => true,
+        };
+        if !fits {
+            return wrong("it is about another block, or one of another format");
+        }
+        let old_fact = |map: &str, key: &[u8], stored: Option<&Value>| {
+            let content = stored.map(|stored| Content::of_bytes(cipher, map, key, stored));
+            KeyFact::unversioned(map, key, content.unwrap_or(Content::Absent))
+        };
+        Ok(match self {
+            Self::Values { keys, .. } if keys.is_empty() => return wrong("it names no key"),
+            Self::Values { keys, part } => {
+                let part = checked(part, block)?;
+                let of = |(map, key): &(String, Vec<u8>)| {
+                    Ok(match part.get(map, key)? {
+                        Some(found) => fact(found.shown, &found.opened, cipher),
+                        None => KeyFact::unversioned(map, key, Content::Absent),
+                    })
+                };
+                Facts::Values(keys.iter().map(of).collect::<Result<_, PartError>>()?)
+            }
+            Self::Map { map, .. } if map.starts_with(SYSTEM) => {
+                return wrong("a system map is proved key by key");
+            }
+            Self::Map { map, part } => {
+                let part = checked(part, block)?;
+                let found = part.whole_map(map)?.into_iter();
+                let entries = found.map(|found| fact(found.shown, &found.opened, cipher)).collect();
+                Facts::Map { map: map.clone(), entries }
+            }
+            Self::Item(item) => Facts::Item(Box::new(item.check(block, cipher)?)),
+            Self::Write(write) => write.check(block, cipher)?,
+            Self::OldReceipt(receipt) => {
+                receipt.verify_inclusion()?;
+                Facts::Item(Box::new(ProvedItem::of_receipt(receipt, cipher)))
+            }
+            Self::OldValue(proof) => {
+                let root =
+                    block.state_root().ok_or(ValueProofError::NoStateRoot(block.format()))?;
+                if proof.path.root(&proof.map, &proof.key) != Some(root) {
+                    return Err(ValueProofError::Path.into());
+                }
+                Facts::Values(vec![old_fact(&proof.map, &proof.key, proof.value())])
+            }
+            Self::OldWritten(written) if written.writes.digest() != block.write_set => {
+                return Err(ProofError::Block(block.id, ReceiptError::Writes));
+            }
+            Self::OldWritten(written) => Facts::Written(
+                written
+                    .writes
+                    .iter()
+                    .map(|(map, key, stored)| old_fact(map, key, stored))
+                    .collect(),
+            ),
+            Self::Block => Facts::Block,
+        })
+    }
+}
+
+fn checked<'a>(part: &'a StatePart, block: &BlockHeader) -> Result<CheckedPart<'a>, PartError> {
+    part.check(&block.state_root().ok_or(PartError::Root)?)
+}
+
+fn fact(shown: &ShownEntry, opened: &Opened, cipher: Option<&SymmetricKey>) -> KeyFact {
+    let ShownEntry { map, key, entry, .. } = shown;
+    let content = match opened {
+        Opened::Deleted => Content::Absent,
+        Opened::Value(value) => Content::Plain(value.to_vec()),
+        Opened::Closed => (cipher.zip(entry.stored()))
+            .and_then(|(cipher, held)| open_held(cipher, map, key, held))
+            .map_or(Content::Unreadable, Content::Plain),
+    };
+    let (version, payer) = (Some(entry.version), Some(entry.payer));
+    KeyFact { version, payer, ..KeyFact::unversioned(map, key, content) }
+}
+
+fn is_under(root: &Digest, leaf: &[u8], (index, count): (u32, u32), path: &[Digest]) -> bool {
+    merkle::verify(root, leaf, index as usize, count as usize, path)
+}
+
+impl WriteClaim {
+    fn check(
+        &self,
+        block: &BlockHeader,
+        cipher: Option<&SymmetricKey>,
+    ) -> Result<Facts, ProofError> {
+        let Self { index, record, path, shown } = self;
+        let count = block.commitments().map_or(0, |named| named.writes);
+        if !is_under(&block.write_set, &record.leaf(), (*index, count), path) {
+            return wrong("the block has no such write");
+        }
+        if !record.is_of(shown) {
+            return wrong("the write was to another key, or of another value");
+        }
+        let opened = shown.open().map_err(|_| PartError::WrongKey(shown.map.clone()))?;
+        let entry = fact(shown, &opened, cipher);
+        Ok(Facts::Write { entry, replaced: record.replaced, item: record.item })
+    }
+}
+
+impl ItemClaim {
+    fn check(
+        &self,
+        block: &BlockHeader,
+        cipher: Option<&SymmetricKey>,
+    ) -> Result<ProvedItem, ProofError> {
+        let Self { index, leaf, path, run_index, run, run_path, .. } = self;
+        if !is_under(&block.trx_root, &leaf.encode(), (*index, block.trx_count), path) {
+            return Err(ReceiptError::Path.into());
+        }
+        let has_run = block.roots.zip(block.commitments()).is_some_and(|(roots, named)| {
+            is_under(&roots.result_root, &run.leaf(), (*run_index, named.runs), run_path)
+        });
+        if !has_run || !(run.contains(leaf.place) || mutated(Mutant::RunOfAnotherItem)) {
+            return Err(ReceiptError::Result.into());
+        }
+        trx::check(&leaf.trx, block.group).map_err(ReceiptError::from)?;
+        let mut item = ProvedItem::open(block, (leaf.place, &leaf.trx), Some(run.result), cipher);
+        self.disclose(&mut item)?;
+        Ok(item)
+    }
+
+    /// Checks what the claim discloses, and adds it to the item.
+    fn disclose(&self, item: &mut ProvedItem) -> Result<(), ProofError> {
+        let TrxLeaf { trx, content, .. } = &self.leaf;
+        let is_age_file = *content == Digest::default() && trx.trx_type() == Some(TrxType::Post);
+        match &self.disclosed[..] {
+            [] => Ok(()),
+            [key] if is_age_file && key.is_empty() => Ok(()),
+            [key] if is_age_file => {
+                let key = <[u8; 16]>::try_from(&key[..]).ok();
+                let post = key.and_then(|key| decrypt_with_file_key(&key, &trx.data).ok());
+                item.plaintext =
+                    Some(post.ok_or(ProofError::Claim("its key does not open the post"))?);
+                Ok(())
+            }
+            [salt, plaintext, file_keys @ ..] => {
+                // A salt of any length would let a node move the first bytes of the plaintext into it.
+                let hash = salt[..].try_into().ok().map(|salt| content_hash(&salt, plaintext));
+                // The sender has signed the ciphertext, and only the producers the hash of the plaintext.
+                let is_signed = item.plaintext.as_ref().is_none_or(|signed| signed == plaintext);
+                if hash != Some(*content) || !is_signed {
+                    return wrong("the transaction has another content");
+                }
+                item.plaintext = Some(plaintext.clone());
+                item.open_files(file_keys)
+            }
+            [_] => wrong("the transaction has another content"),
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! What a proof of format 5 shows, once it has passed its check.
+
+use crate::anchor::Anchor;
+use crate::block::BlockHeader;
+use crate::ids::TrxId;
+use crate::proofs::{Content, ProvedItem, Standing};
+use crate::state::entry::{Address, Version};
+use crate::summary::Summary;
+
+/// A claim that holds.
+#[derive(Clone, Debug)]
+pub struct ProvedClaim {
+    /// The block that the facts are about.
+    pub block: BlockHeader,
+    /// The block that the signers have certified: `block`, or a later one whose history has it.
+    pub header: BlockHeader,
+    /// How far the verifier can believe `block`.
+    pub standing: Standing,
+    /// The view in force after `header`, if the proof tells it.
+    pub view: Option<Summary>,
+    /// The anchor of `header`, if the verifier may move to it: it is later than the verifier's, and passes through it.
+    pub anchor: Option<Anchor>,
+    /// What the block has.
+    pub facts: Facts,
+}
+
+/// What a block has.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Facts {
+    /// What some keys have after the block. Later blocks may have changed them.
+    Values(Vec<KeyFact>),
+    /// All values of a map after the block, in the order of their keys.
+    Map {
+        /// The map's name.
+        map: String,
+        /// Its keys that have a value.
+        entries: Vec<KeyFact>,
+    },
+    /// A transaction.
+    Item(Box<ProvedItem>),
+    /// One write. A later item may have replaced it, also in the same block.
+    Write {
+        /// What the key got.
+        entry: KeyFact,
+        /// The version that it had before; [`Version::NONE`] if it had none.
+        replaced: Version,
+        /// The item that has written; zeros in a system map.
+        item: TrxId,
+    },
+    /// All that a block of an earlier format has written.
+    Written(Vec<KeyFact>),
+    /// Nothing beside the block.
+    Block,
+}
+
+/// What a key has.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct KeyFact {
+    /// The name of the map.
+    pub map: String,
+    /// The key.
+    pub key: Vec<u8>,
+    /// Its value.
+    pub content: Content,
+    /// Where it was last written or deleted. `None` if it never was, and before format 5.
+    pub version: Option<Version>,
+    /// The account that has written the value, if it has a version.
+    pub payer: Option<Address>,
+}
+
+impl KeyFact {
+    /// The fact about a key without an entry.
+    #[must_use]
+    pub fn unversioned(map: &str, key: &[u8], content: Content) -> Self {
+        Self { map: map.to_owned(), key: key.to_vec(), content, version: None, payer: None }
+    }
+}
+
+impl Facts {
+    /// The keys that the facts name. Those of a transaction are in [`ProvedItem::written`].
+    #[must_use]
+    pub fn keys(&self) -> &[KeyFact] {
+        match self {
+            Self::Values(entries) | Self::Map { entries, .. } | Self::Written(entries) => entries,
+            Self::Write { entry, .. } => std::slice::from_ref(entry),
+            Self::Item(_) | Self::Block => &[],
+        }
+    }
+}
