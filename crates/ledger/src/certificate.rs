@@ -326,7 +326,12 @@ fn check_takeover(
     (id, hash): (BlockId, &Digest),
     view: &Summary,
 ) -> Result<(), CertificateError> {
-    check_votes(votes, hash, &view.producers, 1)?;
+    check_votes(
+        votes,
+        hash,
+        &view.producers,
+        usize::from(!mutated(Mutant::TakeoverWithoutProducer)),
+    )?;
     takeover.check((id.0, hash), view)
 }
 
@@ -348,7 +353,11 @@ fn check_votes(
         let producer = producers.get(index.get()).ok_or(CertificateError::Signers)?;
         items.push((producer.view_key, VOTE_DOMAIN, *hash, *signature));
     }
-    if verify_batch(&items) { Ok(()) } else { Err(CertificateError::Signature) }
+    if verify_batch(&items) || mutated(Mutant::VotesUnverified) {
+        Ok(())
+    } else {
+        Err(CertificateError::Signature)
+    }
 }
 
 /// Whether a signature is this key's, V included, so that it has one spelling.

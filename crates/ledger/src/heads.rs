@@ -12,6 +12,7 @@ use crate::block::BlockHeader;
 use crate::codec::{Canonical, CodecError, Reader, VERSION_WITH_HISTORY, Writer};
 use crate::format::Format;
 use crate::ids::BlockId;
+use crate::mutants::{Mutant, mutated};
 use crate::summary::Summary;
 use crate::view::{MAX_COMMITTEE, certificate_quorum};
 
@@ -141,13 +142,20 @@ impl Heads {
             return Err(HeadsError::View(block));
         }
         let (have, need) = (self.0.len(), Self::needed(view.producers.len()));
-        if have < need {
+        if have < need && !mutated(Mutant::HeadsTooFew) {
             return Err(HeadsError::TooFew { have, need });
         }
-        if !self.ascends() || !self.0.iter().all(|head| head.verify(view, nonce)) {
+        if !self.ascends()
+            || !self
+                .0
+                .iter()
+                .all(|head| head.verify(view, nonce) || mutated(Mutant::HeadsUnverified))
+        {
             return Err(HeadsError::Signature);
         }
-        if let Some(later) = self.0.iter().find(|head| head.height > block) {
+        if let Some(later) = self.0.iter().find(|head| head.height > block)
+            && !mutated(Mutant::HeadsAboveBlock)
+        {
             return Err(HeadsError::Behind { block, height: later.height });
         }
         self.0.iter().map(|head| head.time).min().ok_or(HeadsError::TooFew { have, need })

@@ -198,6 +198,54 @@ mutants! {
         TakeoverAlwaysAllowed,
         /// An item takes the result of any run of its block.
         RunOfAnotherItem,
+        /// A tie needs only the blocks before the anchor's head, and not the head.
+        TieWithoutHead,
+        /// A block passes as fixed without a path to the anchor's head.
+        FixedUnchecked,
+        /// The anchor's view may end before the anchor's head.
+        ViewEndsEarly,
+        /// A committee may certify blocks before its own.
+        ViewBeginsEarly,
+        /// A certificate of format 5 needs only `2f + 1` votes.
+        CertificateOfMajority,
+        /// The signatures of a certificate in a proof are not verified.
+        VotesUnverified,
+        /// A link may have another view than its header names.
+        LinkViewUnnamed,
+        /// Anybody may sign a charter.
+        CharterUnsigned,
+        /// A view of any size can be taken over.
+        TakeoverOfAnyView,
+        /// A takeover needs no vote.
+        TakeoverWithoutProducer,
+        /// A takeover may name its own owners.
+        TakeoverByOtherOwners,
+        /// The owners' signatures of a takeover are not verified.
+        TakeoverUnsigned,
+        /// The base of a takeover needs no certificate.
+        TakeoverFromAnyBase,
+        /// The base of a takeover may lie before the anchor's head.
+        TakeoverBeforeAnchor,
+        /// A part of the state may have any root.
+        PartRootUnchecked,
+        /// A key's own leaf, without its entry, shows that the key has no value.
+        HiddenIsAbsent,
+        /// A whole map may lack keys.
+        MapCountIgnored,
+        /// A transaction, a run or a write record need not be under its root.
+        LeafUnchecked,
+        /// A write record passes with any entry.
+        WriteOfAnotherEntry,
+        /// A disclosed plaintext is not compared with `content`.
+        ContentUnchecked,
+        /// An answer may have any age.
+        AgeIgnored,
+        /// Signed heads may be above the proved block.
+        HeadsAboveBlock,
+        /// Signed heads are not verified for the nonce.
+        HeadsUnverified,
+        /// Fewer than `n - f` signed heads are enough.
+        HeadsTooFew,
     }
     /// Those of parallel chains.
     PARALLEL {

@@ -45,7 +45,11 @@ pub const MAX_BUNDLE: usize = crate::trx::MAX_CONSENSUS_DATA;
 #[must_use]
 pub fn certificate_quorum(producers: usize, format: Format) -> usize {
     let faulty = producers.saturating_sub(1) / 3;
-    let quorum = if format.has_history() { producers - faulty } else { 2 * faulty + 1 };
+    let quorum = if format.has_history() && !mutated(Mutant::CertificateOfMajority) {
+        producers - faulty
+    } else {
+        2 * faulty + 1
+    };
     quorum.max(1) - usize::from(faulty > 0 && mutated(Mutant::CertificateOffByOne))
 }
 

@@ -7,6 +7,7 @@ use crate::codec::{Canonical, CodecError, Reader, VERSION_WITH_HISTORY, Writer};
 use crate::format::Format;
 use crate::ids::BlockId;
 use crate::limits::MAX_COMMITTEE;
+use crate::mutants::{Mutant, mutated};
 use crate::summary::Summary;
 
 /// Which takeovers a verifier accepts.
@@ -53,7 +54,7 @@ impl BareCertificate {
         if found != expected {
             return Err(CertificateError::Format { found, expected });
         }
-        if !view.has_made(header) {
+        if !view.has_made(header) && !mutated(Mutant::ViewBeginsEarly) {
             return Err(CertificateError::OutsideView(view.number));
         }
         let hash = header.hash();

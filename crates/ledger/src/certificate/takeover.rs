@@ -7,6 +7,7 @@ use super::{CertificateError, Votes, check_quorum, read_votes, write_votes};
 use crate::block::BlockHeader;
 use crate::codec::{Canonical, CodecError, Reader, VERSION_WITH_HISTORY, Writer};
 use crate::limits::{MAX_COMMITTEE, MAX_OWNERS};
+use crate::mutants::{Mutant, mutated};
 use crate::summary::Summary;
 
 /// The owners' record: the keys that govern a group, and how many of them must agree.
@@ -125,7 +126,7 @@ impl Takeover {
         view: &Summary,
     ) -> Result<(), CertificateError> {
         let wrong = |why| Err(CertificateError::WrongTakeover(why));
-        if !Self::is_possible(view.producers.len()) {
+        if !Self::is_possible(view.producers.len()) && !mutated(Mutant::TakeoverOfAnyView) {
             return wrong("its view has not two or three producers");
         }
         let (base, base_hash) = (&self.base, self.base.hash());
@@ -136,21 +137,22 @@ impl Takeover {
             if !self.base_votes.is_empty() {
                 return wrong("it has votes for the view's parent");
             }
-        } else if view.has_made(base) {
-            check_quorum(&self.base_votes, &base_hash, &view.producers, base.format())?;
-        } else {
+        } else if !view.has_made(base) {
             return wrong("its base is not of the view");
+        } else if !mutated(Mutant::TakeoverFromAnyBase) {
+            check_quorum(&self.base_votes, &base_hash, &view.producers, base.format())?;
         }
         if !matches!(id.checked_sub(base.id.0), Some(1 | 2)) {
             return wrong("the block is not one of the two after its base");
         }
-        if self.owners.digest() != commitments.owners {
+        if self.owners.digest() != commitments.owners && !mutated(Mutant::TakeoverByOtherOwners) {
             return wrong("its owners are not those of its base");
         }
         let digest = Self::digest(&base_hash, hash);
         let has_signed = |(at, signature): &(u16, MemberSignature)| {
             let owner = self.owners.keys.get(usize::from(*at));
             owner.is_some_and(|owner| super::is_signed_by(owner, &digest, signature))
+                || mutated(Mutant::TakeoverUnsigned)
         };
         if self.signatures.len() < self.owners.needed()
             || !super::ascending(&self.signatures)

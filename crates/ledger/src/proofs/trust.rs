@@ -143,7 +143,9 @@ impl Trust {
 
     /// Refuses the last header of the anchor's view, or of a later one, if it lies before the anchor's head.
     pub(super) fn check_end(&self, header: &BlockHeader) -> Result<(), ProofError> {
-        if self.anchor.is_some_and(|anchor| header.id < anchor.head) {
+        if self.anchor.is_some_and(|anchor| header.id < anchor.head)
+            && !mutated(Mutant::ViewEndsEarly)
+        {
             return Err(ProofError::OtherHistory("it ends a view before the anchor's head"));
         }
         self.check_header(header)
@@ -154,7 +156,9 @@ impl Trust {
         if !self.allow_takeover && !mutated(Mutant::TakeoverAlwaysAllowed) {
             return Err(ProofError::Takeover(base.id));
         }
-        if self.anchor.is_some_and(|anchor| base.id < anchor.head) {
+        if self.anchor.is_some_and(|anchor| base.id < anchor.head)
+            && !mutated(Mutant::TakeoverBeforeAnchor)
+        {
             return Err(ProofError::OtherHistory(
                 "it has a takeover from before the anchor's head",
             ));
@@ -169,7 +173,7 @@ impl Trust {
         }
         let Some(MaxAge { seconds, now_ns }) = self.max_age else { return Ok(()) };
         let age_ns = i128::from(now_ns) - i128::from(time_ns.ok_or(ProofError::NoTime)?);
-        if age_ns <= i128::from(seconds) * 1_000_000_000 {
+        if age_ns <= i128::from(seconds) * 1_000_000_000 || mutated(Mutant::AgeIgnored) {
             return Ok(());
         }
         let age = u64::try_from((age_ns + 999_999_999) / 1_000_000_000).unwrap_or(u64::MAX);

@@ -9,6 +9,7 @@ use super::entry::{Kind, MAPS, MapCount, Opened, ShownEntry};
 use super::path::{EMPTY, Leaf, key_hash, node_hash, turns_right};
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::limits::{MAX_PART_BYTES, MAX_PART_NODES, MAX_STATE_PATH};
+use crate::mutants::{Mutant, mutated};
 
 /// A subtree, as far as a proof shows it. [`StateTree::part`](super::StateTree::part) makes one.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -76,7 +77,7 @@ impl StatePart {
     /// Checks that it is a part of the tree with this root, and opens its values.
     pub fn check(&self, root: &Digest) -> Result<CheckedPart<'_>, PartError> {
         let mut shown = Vec::new();
-        if self.hash(&mut Vec::new(), &mut shown)? != *root {
+        if self.hash(&mut Vec::new(), &mut shown)? != *root && !mutated(Mutant::PartRootUnchecked) {
             return Err(PartError::Root);
         }
         let mut entries = BTreeMap::new();
@@ -195,7 +196,9 @@ impl<'a> CheckedPart<'a> {
         }
         match part {
             StatePart::Empty | StatePart::Shown(_) => Ok(self.entries.get(&hash)),
-            StatePart::Leaf(leaf) if leaf.key != hash => Ok(None),
+            StatePart::Leaf(leaf) if leaf.key != hash || mutated(Mutant::HiddenIsAbsent) => {
+                Ok(None)
+            }
             _ => Err(PartError::Hidden(map.to_owned())),
         }
     }
@@ -221,7 +224,7 @@ impl<'a> CheckedPart<'a> {
         };
         let mut entries: Vec<_> = self.entries.values().filter(has_value).collect();
         let shown = entries.len() as u64;
-        if shown != count {
+        if shown != count && !mutated(Mutant::MapCountIgnored) {
             return Err(PartError::Incomplete { map: map.to_owned(), shown, count });
         }
         entries.sort_by_key(|entry| &entry.shown.key);

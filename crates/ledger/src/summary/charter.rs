@@ -10,6 +10,7 @@ use crate::codec::{Canonical, CodecError, Reader, VERSION_WITH_HISTORY, Writer};
 use crate::genesis::{GenesisBlock, GenesisError};
 use crate::group::{Encryption, GroupDescriptor};
 use crate::ids::{BlockId, ViewNumber};
+use crate::mutants::{Mutant, mutated};
 use crate::view::Protocol;
 
 /// Fixes what a seed says beside the genesis block, and the first view.
@@ -84,7 +85,9 @@ impl Charter {
     /// Checks that the founder of its genesis block has signed it, and that it names `first` as view 0.
     pub fn verify(&self, first: &Summary) -> Result<(), CharterError> {
         self.genesis.verify()?;
-        if !is_signed_by(&self.genesis.owner, &self.digest(), &self.signature) {
+        if !is_signed_by(&self.genesis.owner, &self.digest(), &self.signature)
+            && !mutated(Mutant::CharterUnsigned)
+        {
             return Err(CharterError::Signature);
         }
         let is_first = first.digest() == self.first_view

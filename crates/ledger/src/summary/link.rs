@@ -10,6 +10,7 @@ use crate::codec::{Canonical, CodecError, Reader, VERSION_WITH_HISTORY, Writer};
 use crate::format::Format;
 use crate::group::GroupDescriptor;
 use crate::ids::{BlockId, GroupId, ViewNumber};
+use crate::mutants::{Mutant, mutated};
 use crate::receipt::{ReceiptError, certified_by};
 use crate::view::{self, ChainError, Producer, Succession, View, ViewLink};
 
@@ -188,7 +189,11 @@ impl Link {
         let follows = next.group() == before.group()
             && next.number().0.checked_sub(1) == Some(before.number().0)
             && next.parent() == (header.id, header.hash());
-        if is_named && follows { Ok(next) } else { Err(LinkError::View(header.id)) }
+        if (is_named || mutated(Mutant::LinkViewUnnamed)) && follows {
+            Ok(next)
+        } else {
+            Err(LinkError::View(header.id))
+        }
     }
 }
 

@@ -111,7 +111,9 @@ impl Tie {
             AnchorKind::History => root_before(head.0, later.0, path).is_some_and(is_its_history),
             _ => self.digest == Digest::default(),
         };
-        if has_head && (has_its_past || mutated(Mutant::TieWithoutPast)) {
+        if (has_head || mutated(Mutant::TieWithoutHead))
+            && (has_its_past || mutated(Mutant::TieWithoutPast))
+        {
             Ok(())
         } else {
             Err(ProofError::OtherHistory("its blocks up to the anchor's head are others"))
@@ -134,7 +136,9 @@ fn check_fixed(
     } else {
         earlier.root(head)
     };
-    if history.is_some_and(|history| block_hash(head, &history, digest) == anchor.head_hash) {
+    if history.is_some_and(|history| block_hash(head, &history, digest) == anchor.head_hash)
+        || mutated(Mutant::FixedUnchecked)
+    {
         Ok(())
     } else {
         Err(ProofError::OtherHistory("the anchor's head does not have its block"))

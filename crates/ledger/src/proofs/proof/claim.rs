@@ -114,6 +114,7 @@ fn fact(shown: &ShownEntry, opened: &Opened, cipher: Option<&SymmetricKey>) -> K
 
 fn is_under(root: &Digest, leaf: &[u8], (index, count): (u32, u32), path: &[Digest]) -> bool {
     merkle::verify(root, leaf, index as usize, count as usize, path)
+        || mutated(Mutant::LeafUnchecked)
 }
 
 impl WriteClaim {
@@ -127,7 +128,7 @@ impl WriteClaim {
         if !is_under(&block.write_set, &record.leaf(), (*index, count), path) {
             return wrong("the block has no such write");
         }
-        if !record.is_of(shown) {
+        if !record.is_of(shown) && !mutated(Mutant::WriteOfAnotherEntry) {
             return wrong("the write was to another key, or of another value");
         }
         let opened = shown.open().map_err(|_| PartError::WrongKey(shown.map.clone()))?;
@@ -177,7 +178,7 @@ impl ItemClaim {
                 let hash = salt[..].try_into().ok().map(|salt| content_hash(&salt, plaintext));
                 // The sender has signed the ciphertext, and only the producers the hash of the plaintext.
                 let is_signed = item.plaintext.as_ref().is_none_or(|signed| signed == plaintext);
-                if hash != Some(*content) || !is_signed {
+                if (hash != Some(*content) && !mutated(Mutant::ContentUnchecked)) || !is_signed {
                     return wrong("the transaction has another content");
                 }
                 item.plaintext = Some(plaintext.clone());
