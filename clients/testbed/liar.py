@@ -1,6 +1,7 @@
 """A proxy that makes a node lie. The first part of a request's path names the lie: /LIE[=ARGUMENT]/api/..."""
 
 import base64
+import hashlib
 import http.client
 import json
 import re
@@ -39,6 +40,23 @@ def disguised(signature, block):
     return signature | {
         "entry": recoded(signature["entry"], lambda old: old[:24] + seqno + old[32:45] + seqno + old[53:])
     }
+
+
+def is_proof(path):
+    return "/proof?" in path
+
+
+def with_leaf(lie, proof):
+    """A proof of format 5 in which the leaf of the key TRUE is only a hash, or has no disclosed key."""
+    start = proof.rindex(b"\x03\0\0\0", 0, proof.rindex(TRUE))
+    fields, end = [], start + 1
+    for _ in ("map", "key", "entry", "disclosed key"):
+        last, end = end, end + 4 + int.from_bytes(proof[end : end + 4])
+        fields.append(proof[last:end])
+    if lie == "closed":
+        return proof[:last] + bytes(4) + proof[end:]
+    hashes = (hashlib.sha256(data).digest() for data in (fields[0] + fields[1][4:], fields[2][4:]))
+    return proof[:start] + b"\x04" + b"".join(hashes) + proof[end:]
 
 
 def events(answer):
@@ -83,8 +101,26 @@ def lie_in_stream(lie, answer):
         yield name, data
 
 
+def without(parameter, path):
+    return re.sub(rf"&{parameter}=[^&]*|(?<=\?){parameter}=[^&]*&?", "", path)
+
+
 def lie_in_request(lie, argument, path, body):
     match lie:
+        case "key" if is_proof(path):
+            path = re.sub(r"\bkey(_hex)?=[^&]*", f"key={argument}", path)
+        case "map" | "version" | "links" if is_proof(path):
+            path = re.sub(rf"\b{lie}=[^&]*", f"{lie}={argument}", path)
+        case "receipt" if is_proof(path):
+            path = re.sub("trx_id=[^&]*", f"trx_id={argument}", path)
+        case "group" if is_proof(path):
+            path = re.sub("/group/[^/]+", f"/group/{argument}", without("anchor", path))
+        case "untied":
+            path = without("anchor", path)
+        case "nonce":
+            path = without("nonce", path)
+        case "oldnonce":
+            path = re.sub("nonce=[^&]*", "nonce=" + "0" * 64, path)
         case "key" | "map" if "prove=" in path:
             path = re.sub(rf"\b{lie}=[^&]*", f"{lie}={argument}", path)
         case "group":
@@ -117,6 +153,19 @@ def lie_in_value(lie, argument, status, answer):
     return status, json.dumps(answer).encode()
 
 
+def lie_in_proof(lie, argument, status, answer):
+    match lie:
+        case "forge":
+            answer = forged(answer)
+        case "omit" | "closed" if forged(answer) != answer:
+            answer["proof"] = recoded(answer["proof"], lambda proof: with_leaf(lie, proof))
+        case "endless":
+            answer["more"] = True
+        case "refuse":
+            status, answer = int(argument), {"code": "old_format", "message": "no", "hint": "none"}
+    return status, json.dumps(answer).encode()
+
+
 class Liar(ThreadingHTTPServer):
     """Stands before the node at this port of the loopback address."""
 
@@ -134,9 +183,10 @@ class Handler(BaseHTTPRequestHandler):
         lie, _, argument = name.partition("=")
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         path, body = lie_in_request(lie, argument, f"/{rest}", body)
-        replays = lie == "replay" and (body or "prove=" in path)
-        if replays and self.path in self.server.first_answers:
-            return self.answer(*self.server.first_answers[self.path])
+        replays = lie == "replay" and (body or "prove=" in path or (is_proof(path) and "map=" in path))
+        question = without("anchor", without("views", self.path))
+        if replays and question in self.server.first_answers:
+            return self.answer(*self.server.first_answers[question])
         headers = {name: self.headers[name] for name in ("Idempotency-Key", "Authorization") if name in self.headers}
         if lie == "remote":
             headers["Forwarded"] = "for=test"
@@ -151,8 +201,10 @@ class Handler(BaseHTTPRequestHandler):
             status, content = answer.status, answer.read()
             if "prove=" in path:
                 status, content = lie_in_value(lie, argument, status, json.loads(content))
+            if is_proof(path):
+                status, content = lie_in_proof(lie, argument, status, json.loads(content))
             if replays:
-                self.server.first_answers[self.path] = status, content
+                self.server.first_answers[question] = status, content
             self.answer(status, b"<html>" if lie == "garbage" else content)
 
     do_POST = do_GET

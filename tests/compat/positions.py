@@ -65,6 +65,9 @@ def differs(node: Node, ask: Callable[[Question], Any], question: Question, want
     events = want["events"]
     for done in (0, 1, len(events)):
         have = ask({**question, "seen": want["seen"], "after": events[done - 1][0] if done else None})
+        if "~" not in events[0][0]:
+            # Positions of releases before 0.4.0 end before the anchor.
+            have["events"] = [[position.partition("~")[0], *rest] for position, *rest in have["events"]]
         if have["events"] != events[done:]:
             return str(difference(events[done:], have["events"], f"after {done} events") or "an event comes twice")
         if have["value"] != want["value"]:

@@ -15,7 +15,8 @@ from quorate.verify.block import Certificate, Header, read_block, read_writes
 from quorate.verify.codec import Reader, binary
 from quorate.verify.seed import read_seed
 from quorate.verify.service import Entry, check_receipt
-from quorate.verify.views import certify, check_chain
+from quorate.verify.trust import Trust
+from quorate.verify.views import certify, read_chain
 
 FOLDER = Path(__file__).resolve().parents[3] / "vectors" / "forged"
 NOT_READ = {"change", "fork", "state", "cft-cose", "cft-fork", "cft-final"}
@@ -55,11 +56,12 @@ class Answers:
 
 
 def blocks(vector, file, **answers):
-    return BlockLedger(Answers(views={"encoded": file["views"]}, **answers), read_seed(vector["seed"]), False, None)
+    seed = read_seed(vector["seed"])
+    return BlockLedger(Answers(views={"encoded": file["views"]}, **answers), Trust(seed.group, seed), False, None)
 
 
 def place(position):
-    view, rest = str(position).split(".")
+    view, rest = str(position).split("~")[0].split(".")
     return {"view": int(view), "block_id": int(rest.split("@")[0]), "block_hash": rest.split("@")[1]}
 
 
@@ -98,12 +100,12 @@ def final(vector, file):
     reader = Reader(binary(file, "written"), "the proof", 2)
     header, certificate = Header(reader), Certificate(reader)
     rows = read_writes(reader, header)
-    certify(check_chain(binary(file, "views"), read_seed(vector["seed"])), header, certificate)
+    certify(read_chain(binary(file, "views"), read_seed(vector["seed"])).views, header, certificate)
     return {"block_id": header.id, "rows": rows}
 
 
 def chain(vector, file):
-    views = check_chain(binary(file, "views"), read_seed(vector["seed"]))
+    views = read_chain(binary(file, "views"), read_seed(vector["seed"])).views
     shown = [
         {"view": one.number, "protocol": one.protocol, "block_format": one.format, "parent_block": one.parent[0]}
         | {"producers": [member for member, _ in one.producers]}
@@ -114,7 +116,9 @@ def chain(vector, file):
 
 def service(vector, **answers):
     seed, pem = replace(read_seed(load("block")["seed"]), protocol="cft"), vector["service_certificate"]
-    return ServiceLedger(Answers(network={"service_certificate": pem}, **answers), seed, False, None, pem)
+    return ServiceLedger(
+        Answers(network={"service_certificate": pem}, **answers), Trust(seed.group, seed), False, None, pem
+    )
 
 
 def cft_receipt(vector, file):

@@ -18,7 +18,7 @@ from quorate.verify.seed import read_seed
 from quorate.verify.service import Entry, check_receipt
 from quorate.verify.trx import Trx, decrypt
 from quorate.verify.value import ValueProof
-from quorate.verify.views import Change, certify, check_chain
+from quorate.verify.views import Change, certify, read_chain
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -39,7 +39,7 @@ def vectors(name):
 
 @cache
 def views(name):
-    return check_chain(part(name, "views"), read_seed(text(f"{name.split('/')[0]}/seed.txt")))
+    return read_chain(part(name, "views"), read_seed(text(f"{name.split('/')[0]}/seed.txt"))).views
 
 
 def block(data):
@@ -75,7 +75,7 @@ def value(data):
 
 
 def chain(data):
-    found = check_chain(data, read_seed(text("bft/seed.txt")))
+    found = read_chain(data, read_seed(text("bft/seed.txt"))).views
     assert found == views("bft/block")[: len(found)]
 
 
@@ -86,7 +86,8 @@ def transaction(data):
 
 
 def change(data):
-    Change(data, read_seed(vectors("quorum")["seed_url"]["input"]))
+    seed = read_seed(vectors("quorum")["seed_url"]["input"])
+    Change(data, seed.group, seed.owner)
 
 
 def seed(data):

@@ -107,7 +107,7 @@ class Lies(Case):
         first, second = group.put(M, "a", "1"), group.put(M, "b", "2")
         for value in "345":
             group.put(M, "c", value)
-        elsewhere = second.position[:-64] + first.position[-64:]
+        elsewhere = second.position.split("@")[0] + "@" + first.position.split("@")[1][:64]
         for call in (lambda one: one.get(M, "a"), lambda one: one.get(M, "c"), lambda one: one.put(M, "c", "6")):
             with self.refuses("another history"):
                 call(self.client().group(group.seed, seen=elsewhere))
@@ -158,7 +158,7 @@ class Lies(Case):
             with self.subTest(lie), self.assertRaisesRegex(kind, why):
                 got.extend(one.value for one in self.lying(lie, group).follow(live=False))
             self.assertEqual(got, values[:delivered], lie)
-        elsewhere = position[:-64] + "0" * 64
+        elsewhere = position.split("@")[0] + "@" + "0" * 64
         with self.refuses("another history"):
             next(group.follow(elsewhere))
         with self.refuses("another history"):

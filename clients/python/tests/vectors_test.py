@@ -20,7 +20,7 @@ from quorate.verify.seed import read_seed
 from quorate.verify.service import Entry, check_receipt
 from quorate.verify.trx import MAP_WRITE, Trx, decrypt
 from quorate.verify.value import ValueProof
-from quorate.verify.views import Change, certify, check_chain
+from quorate.verify.views import Change, certify, read_chain
 
 ROOT = Path(__file__).resolve().parents[3]
 FILES = ROOT / "web" / "tests" / "files"
@@ -51,6 +51,10 @@ def check(parts, views):
         header, certificate = Header(reader), Certificate(reader)
         read_writes(reader, header)
     certify(views, header, certificate)
+
+
+def check_chain(data, seed):
+    return read_chain(data, seed).views
 
 
 def flipped(data, at):
@@ -93,7 +97,7 @@ class Vectors(unittest.TestCase):
         url = golden["seed_url"]["input"]
         seed = read_seed(url)
         self.assertEqual(seed.genesis_hash.hex(), golden["genesis_block"]["hash_hex"])
-        change = Change(decrypt(seed.cipher, binary(golden["consensus_trx"]["json"], "Data")), seed)
+        change = Change(decrypt(seed.cipher, binary(golden["consensus_trx"]["json"], "Data")), seed.group, seed.owner)
         self.assertEqual((change.nonce, change.members), (1, [seed.owner]))
         for case in golden["negative"]:
             if name := case.get("query_param"):

@@ -1,4 +1,4 @@
-"""A client for quorate that verifies a node's answers down to the group's seed."""
+"""A client for quorate that verifies a node's answers down to the group's seed or an anchor."""
 
 from ._writes import PendingPost
 from .client import Client
@@ -17,10 +17,14 @@ from .errors import (
     VerificationFailed,
 )
 from .group import Group
-from .results import ANY, Change, Post, Progress, Receipt, Value, Write
+from .offline import check_proof
+from .results import ANY, Change, Post, Progress, Proved, Receipt, Value, Write
+from .signer import Signer
+from .verify.basis import Basis
 
 __all__ = [
     "ANY",
+    "Basis",
     "Change",
     "Client",
     "ClientClosed",
@@ -33,13 +37,16 @@ __all__ = [
     "PendingPost",
     "Post",
     "Progress",
+    "Proved",
     "QuorateError",
     "Receipt",
     "Rejected",
+    "Signer",
     "StaleAnswer",
     "Unreachable",
     "Unverifiable",
     "Value",
     "VerificationFailed",
     "Write",
+    "check_proof",
 ]

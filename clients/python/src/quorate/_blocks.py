@@ -1,93 +1,210 @@
-"""Verified answers of `poa` and `bft` groups."""
+"""Verified answers of `poa` and `bft` groups: by the view chain in block formats 1 to 4, and by proofs in format 5."""
 
 import re
-from collections.abc import Callable, Sequence
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 from uuid import UUID
 
+from ._block_stream import BlockStream, events_of, in_batches
 from ._changes import changes
-from ._http import Http
+from ._committees import Committees
+from ._http import Http, Query
 from ._ledger import Event, Frame, Ledger, Step
 from ._position import Position
+from ._proved import post_of, receipt_of, values_of
+from ._prover import UPGRADE, Prover
 from .errors import MissingHistory, NodeError, StaleAnswer
 from .results import Post, Receipt, Value
-from .verify import views
-from .verify.block import Certificate, Header, read_block, read_certificate, read_receipt, read_writes
+from .signer import Signer
+from .verify.anchor import Anchor, Kind
+from .verify.basis import Basis, weaknesses
+from .verify.block import (
+    FORMAT_WITH_HISTORY,
+    Certificate,
+    Header,
+    read_block,
+    read_certificate,
+    read_receipt,
+    read_writes,
+)
+from .verify.claim import Claim
 from .verify.codec import Reader, binary, member, require
 from .verify.hashes import hash_fields
+from .verify.items import Item, read_items, read_records
 from .verify.maps import MapWrite, is_encrypted, open_value, writes_of
-from .verify.seed import Seed
-from .verify.trx import POST, Trx, decrypt
+from .verify.proof import KIND, Proof, read_proof
+from .verify.trust import Trust
+from .verify.trx import POST, Trx
 from .verify.value import FORMAT_WITH_ROOT, ValueProof
 
-_UPGRADE = "let the owner run `quorate group upgrade GROUP`"
+_HIDDEN_POSTS = (
+    "before block format 5 only nodes can decrypt the posts of a private group, so their content has no proof"
+)
+
+
+def _has_history(encoded: bytes) -> bool:
+    return encoded[:1] == bytes([FORMAT_WITH_HISTORY])
+
+
+def _needs_proofs(anchor: Anchor | None) -> bool:
+    return bool(anchor and anchor.kind in (Kind.BEFORE_HISTORY, Kind.HISTORY))
 
 
 class BlockLedger(Ledger):
     links_blocks = True
     id_pattern = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
-    def __init__(self, http: Http, seed: Seed, allow_unverified: bool, seen: str | None) -> None:
-        super().__init__(http, seed, allow_unverified, seen)
-        self._views: list[views.View] = []
-        self._chain = ""
-        self._last_blocks: dict[int, int] = {}
+    def __init__(
+        self, http: Http, trust: Trust, allow_unverified: bool, seen: Position | None, signer: Signer | None = None
+    ) -> None:
+        super().__init__(http, trust, allow_unverified, seen)
+        self.signer = signer
+        self.is_private = bool(trust.seed and trust.seed.is_private)
+        self._prover: Prover | None = None
+        self._begin([anchor for anchor in (trust.anchor, self.seen.anchor) if anchor])
+
+    def _begin(self, anchors: list[Anchor]) -> None:
+        """Trusts the latest of the caller's anchors. The heads of the others must be in its history."""
+        self._anchors, seed = anchors, self.trust.seed
+        self._chain = Committees(self.http, seed, anchors) if seed else None
+        if not anchors:
+            return
+        latest = max(anchors, key=lambda anchor: (anchor.head, anchor.kind))
+        self.unmatched = self.unmatched | {Position.of(anchor) for anchor in anchors if anchor.head}
+        if latest.head > self.seen.block:
+            self.seen = Position.of(latest)
+        if _needs_proofs(latest) or not seed:
+            self._prover = Prover(self.http, self.trust, latest)
+            self.unmatched = {old for old in self.unmatched if (old.block, old.hash) != (latest.head, latest.head_hash)}
+
+    @property
+    def _committees(self) -> Committees:
+        assert self._chain, "a client without a seed has a prover"
+        return self._chain
+
+    def prover(self) -> Prover | None:
+        """None while the client knows only views of formats 1 to 4."""
+        if not self._prover:
+            chain = self._committees
+            chain.reach(chain.anchors)
+            if (views := chain.views)[-1].has_history:
+                first = max((anchor.view for anchor in chain.anchors), default=0)
+                way, by_owner = views[first:-1] or views, not chain.anchors
+                inherited = Basis("signed", warnings=weaknesses(way, views[-1].parent_signers, by_owner))
+                with self.lock():
+                    if not self._prover:
+                        self._prover = Prover(self.http, self.trust, views[-1].anchor(), inherited)
+                        self.unmatched = self.unmatched | ({self.seen} if self.seen.block else set())
+        return self._prover
+
+    def _upgraded(self) -> Prover:
+        """The prover of a group whose node has sent something of format 5."""
+        if not self._prover:
+            self._committees.fetch()
+        prover = self.prover()
+        require(prover, "the node answers in block format 5, but the view chain has no such view")
+        assert prover
+        return prover
+
+    def has_proofs(self) -> bool:
+        if not self.prover():
+            view = member(self.http.get(f"{self.path}/status"), "view", int)
+            if view >= len(self._committees.views):
+                self._committees.fetch()
+        return bool(self.prover())
 
     def anchor(self) -> None:
-        try:
-            answer = self.http.get(f"{self.path}/views")
-        except NodeError as error:
-            if error.status == 403:
-                error.hint = "verification needs a member's token: `quorate token create ... --member KEY`"
-            raise
-        if member(answer, "encoded", str) == self._chain and self._views:
-            return
-        found = views.check_chain(binary(answer, "encoded"), self.seed)
-        with self.lock():
-            require(found[: len(self._views)] == self._views[: len(found)], "the view chain contradicts an earlier one")
-            if len(found) >= len(self._views):
-                # In this order, a thread that has the new views also puts the new chain into its proofs.
-                self._chain, self._views = answer["encoded"], found
+        if prover := self.prover():
+            prover.prove({})
 
-    def _place(self, header: Header, certificate: Certificate, trxs: Sequence[Trx]) -> Position:
-        if header.view >= len(self._views):
-            self.anchor()
-        views.certify(self._views, header, certificate)
-        require(
-            header.id <= self._last_blocks.get(header.view, header.id),
-            f"view {header.view} has ended before block {header.id}",
-        )
-        if views.ends_view(header, trxs, self.seed):
-            self._last_blocks[header.view] = header.id
-        return Position(header.view, header.id, header.hash)
+    def check_genesis(self) -> None:
+        """Checks the views that the node has so far, if the client relies on them."""
+        if not self._prover:
+            self._committees.fetch()
 
-    def _certify(self, header: Header, certificate: Certificate, trxs: Sequence[Trx] = ()) -> Position:
-        return self.note(self._place(header, certificate, trxs), header.previous)
+    def newest(self) -> str:
+        return str(self._prover.anchor) if self._prover else super().newest()
 
-    def _certified(self, block: int) -> tuple[Header, Certificate, list[Trx]]:
+    def floor(self) -> int:
+        return max(self.seen.block, self._prover.anchor.head if self._prover else 0)
+
+    def adopt(self, position: Position) -> Position:
+        anchor = position.anchor
+        if not anchor or anchor in self._anchors:
+            return position
+        require(anchor.kind != Kind.SERVICE, "the position is of another group")
+        if not (self._prover.is_used if self._prover else self._committees.views):
+            self._begin([*self._anchors, anchor])
+        elif self._prover or _needs_proofs(anchor):
+            # The stream compares the position's own block. A node may have pruned the anchor's head, but no later one.
+            with suppress(MissingHistory):
+                self._upgraded().pass_through(anchor)
+        else:
+            self._committees.pass_through(anchor)
+        return position
+
+    def _certify(self, header: Header, certificate: Certificate, trxs: Sequence[Trx] = ()) -> tuple[Position, Basis]:
+        self.trust.require_no_witnesses()
+        at, basis = self._committees.place(header, certificate, trxs)
+        return self.note(at, header.previous), basis
+
+    def _noted(self, proof: Proof) -> Position:
+        assert self._prover
+        return self.note(self._prover.position(proof.block), proof.block.previous)
+
+    def _certified(self, block: int) -> tuple[Header, Certificate, list[Trx]] | None:
+        """None if the block has format 5."""
         answer = self.http.get(f"{self.path}/certified/{block}")
-        found = read_block(binary(answer, "block"))
+        if _has_history(data := binary(answer, "block")):
+            return None
+        found = read_block(data)
         return found.header, read_certificate(binary(answer, "certificate")), found.trxs
 
-    def place_of(self, block: int) -> Position:
-        return self._place(*self._certified(block))
+    def place_of(self, old: Position) -> Position:
+        if not self.prover() and (certified := self._certified(old.block)):
+            return self._committees.place(*certified)[0]
+        prover = self._upgraded()
+        return prover.position(prover.block(old.block).block)
 
     def _file(self, kind: str, **parts: str) -> dict[str, str]:
-        return {"kind": kind, "group_id": self.seed.group, **parts, "views": self._chain}
+        return {"kind": kind, "group_id": self.trust.group, **parts, "views": self._committees.encoded}
 
     def is_hidden(self, map: str) -> bool:
-        return self.seed.is_private and is_encrypted(map)
+        return self.is_private and is_encrypted(map)
 
     def _open(self, map: str, key: bytes, stored: bytes | None) -> bytes | None:
-        return None if stored is None else open_value(self.seed.cipher, map, key, stored)
+        return None if stored is None else open_value(self.trust.cipher, map, key, stored)
+
+    def proof(self, query: Query) -> tuple[Proof, Position]:
+        proof = self._upgraded().prove(query)
+        return proof, self._noted(proof)
+
+    def export(self, query: Query, anchor: Anchor | None) -> Proof:
+        """A proof for the holder of another anchor, or from view 0. Its block is in the client's history."""
+        prover = self._upgraded()
+        checked = anchor or prover.anchor
+        demands = {"checkpoint": "true"} if self.trust.witnesses else {}
+        proof = read_proof(prover.fetch({**query, **demands}, anchor), replace(self.trust, anchor=checked))
+        prover.require_block(proof.block.id, proof.block.hash)
+        return proof
+
+    def _latest(self, query: Query) -> tuple[Proof, Position]:
+        """A proof of format 5 about the present."""
+        floor, proof = self.seen.block, self._upgraded().latest(query)
+        if proof.block.id < floor:
+            raise StaleAnswer(f"the answer is of block {proof.block.id}, but block {floor} was verified before")
+        return proof, self._noted(proof)
 
     def _proved(self, map: str, key: bytes, floor: int, **options: str) -> Any:
         """The node's answer with a proof; None if it says that its last block has no state root."""
         # With this header an honest node that is behind waits until it has the block.
         session = {"x-quorate-session": str(floor)} if floor else {}
+        query: Query = {"map": map, "key": key, "prove": "true", "views": len(self._committees.views), **options}
         try:
-            return self.http.get(f"{self.path}/app/kv", {"map": map, "key": key, "prove": "true", **options}, session)
+            return self.http.get(f"{self.path}/app/kv", query, session)
         except NodeError as error:
             # 403: the token may not order the block of a linearizable read.
             if error.status != 409 and not (options and error.status == 403):
@@ -95,24 +212,42 @@ class BlockLedger(Ledger):
             return None
 
     def value(self, map: str, key: bytes) -> Value:
-        floor = self.seen.block
+        if not self.prover() and (found := self._value_by_views(map, key)):
+            return found
+        return values_of(*self.stored(map, key))[0]
+
+    def stored(self, map: str, key: bytes) -> tuple[Proof, Position]:
+        proof, at = self._latest({"map": map, "key_hex": key.hex()})
+        require([one[:2] for one in proof.claim.values] == [(map, key)], "the proof is of another key")
+        return proof, at
+
+    def _value_by_views(self, map: str, key: bytes) -> Value | None:
+        """None if the group has been upgraded."""
+        began, floor, chain = time.time_ns(), self.seen.block, self._committees
         answer = self._proved(map, key, floor)
         if answer is None:
-            self.anchor()
-            rooted = next((view for view in self._views if view.format >= FORMAT_WITH_ROOT), None)
+            chain.fetch()
+            if self.prover():
+                return None
+            rooted = next((view for view in chain.views if view.format >= FORMAT_WITH_ROOT), None)
             require(not rooted or floor <= rooted.parent[0], "the node withholds a proof that the group's blocks allow")
             # A new or just upgraded group has no block with a root yet. An older node orders one only for this read.
             answer = self._proved(map, key, floor, consistency="linearizable") if rooted else None
             if answer is None:
-                remedy = "write something to the group first" if rooted else _UPGRADE
+                remedy = "write something to the group first" if rooted else UPGRADE
                 self.unverifiable("the node has no block of format 4, so it proves no values", remedy)
                 return self.claimed_value(map, key)
         file = member(answer, "proof", dict)
+        if file.get("kind") == KIND:
+            return None
+        if file.get("views") is not None:
+            chain.take(member(file, "views", str))
         proof = ValueProof(binary(file, "proof"))
         require((proof.map, proof.key) == (map, key), "the proof is of another key")
-        at = self._certify(proof.header, proof.certificate)
+        at, basis = self._certify(proof.header, proof.certificate)
         if at.block < floor:
             raise StaleAnswer(f"the value is of block {at.block}, but block {floor} was verified before")
+        self.trust.require_recent(at.block, proof.header.time, began)
         value, verified = self._open(map, key, proof.value), True
         said = None if answer.get("value") is None else binary(answer, "value")
         if proof.value is None or value is not None:
@@ -120,21 +255,21 @@ class BlockLedger(Ledger):
         elif self.is_hidden(map):
             self.hidden_map()
             value, verified = said, False
-        unreadable = value is None and proof.value is not None
-        return Value(
-            map,
-            key,
-            value,
-            at.block,
-            str(at),
+        unreadable, kept = (
+            value is None and proof.value is not None,
             self._file("quorate.value.v1", proof=file["proof"]),
-            unreadable,
-            verified,
         )
+        return Value(map, key, value, at.block, str(at), kept, unreadable, verified, proof.header.time, basis)
+
+    def whole_map(self, map: str) -> list[Value]:
+        proof, at = self._latest({"map": map})
+        require(proof.claim.whole_map == map, "the proof is of another map")
+        return values_of(proof, at)
 
     def id_of(self, idempotency_key: str) -> str:
-        digest = hash_fields("quorate.idempotency.v1", self.seed.cipher, idempotency_key.encode())
-        return str(UUID(bytes=digest[:16], version=4))
+        # With the signer in the id, applications need not agree on their idempotency keys.
+        fields = [self.trust.cipher, idempotency_key.encode(), *([self.signer.public] if self.signer else [])]
+        return str(UUID(bytes=hash_fields("quorate.idempotency.v1", *fields)[:16], version=4))
 
     def require_kept(self, trx_id: str) -> None:
         """Raises MissingHistory if the node has pruned a transaction. Older nodes say so only at this path."""
@@ -145,92 +280,186 @@ class BlockLedger(Ledger):
                 raise
             raise MissingHistory(error.message, error.hint) from None
 
-    def final(self, trx_id: str, once: bool = False) -> tuple[Receipt, Trx]:
+    def _receipt(self, trx_id: str) -> tuple[Receipt, Item]:
+        if not self.prover():
+            encoded = member(self.http.get(f"{self.path}/receipt/{trx_id}"), "encoded", str)
+            if not _has_history(data := binary({"encoded": encoded}, "encoded")):
+                found = read_receipt(data)
+                require(found.trx.id == trx_id, "the receipt is of another transaction")
+                at, basis = self._certify(found.header, found.certificate, [found.trx])
+                file, trx = self._file("quorate.receipt.v1", trx_id=trx_id, receipt=encoded), found.trx
+                receipt = Receipt(
+                    trx_id, at.block, str(at), found.header.time, trx.sender, found.status, file, basis=basis
+                )
+                return receipt, Item(trx, found.status, self.trust.cipher)
+        proof, at = self.proof({"trx_id": trx_id})
+        item = proof.claim.item
+        require(item and item.trx.id == trx_id, "the receipt is of another transaction")
+        assert item
+        return receipt_of(proof, item, at), item
+
+    def final(self, trx_id: str, once: bool = False) -> tuple[Receipt, Item]:
         """Waits until a transaction is in a certified block, or asks once."""
         is_first = True
 
-        def look() -> dict[str, str] | None:
+        def look() -> tuple[Receipt, Item] | None:
             nonlocal is_first
             try:
-                return {"encoded": member(self.http.get(f"{self.path}/receipt/{trx_id}"), "encoded", str)}
+                return self._receipt(trx_id)
             except NodeError as error:
                 if error.code != "not_found":
                     raise
-            if is_first:
+            if is_first and not self._prover:
                 is_first = False
                 self.require_kept(trx_id)
             return None
 
-        answer = self.await_final(trx_id, look, once)
-        found = read_receipt(binary(answer, "encoded"))
-        require(found.trx.id == trx_id, "the receipt is of another transaction")
-        at = self._certify(found.header, found.certificate, [found.trx])
-        file = self._file("quorate.receipt.v1", trx_id=trx_id, receipt=answer["encoded"])
-        return Receipt(trx_id, at.block, str(at), found.header.time, found.trx.sender, found.status, file), found.trx
+        return self.await_final(trx_id, look, once)
 
     def receipt(self, trx_id: str, once: bool) -> Receipt:
         return self.final(trx_id, once)[0]
 
-    def confirm(self, trx_id: str, writes: list[MapWrite], idempotency_key: str) -> Receipt:
-        receipt, trx = self.final(trx_id)
-        asked = []
-        for write in writes:
-            # The ledger has no conditional delete: it compares and empties the key, and then deletes it.
-            splits = write.is_conditional and write.value is None
-            asked += [write._replace(value=b""), MapWrite(write.map, write.key, None)] if splits else [write]
-        found = writes_of(trx, self.seed.cipher)
+    def own_final(self, trx_id: str, once: bool = False) -> tuple[Receipt, Item]:
+        """As `final`, for a transaction of this client."""
+        receipt, item = self.final(trx_id, once)
         require(
-            len(asked) == len(found) and all(map(self._is_same, asked, found)),
+            not self.signer or receipt.sender == self.signer.key, "the transaction is not signed by the client's key"
+        )
+        return receipt, item
+
+    def confirm(self, trx_id: str, writes: list[MapWrite], idempotency_key: str) -> Receipt:
+        receipt, item = self.own_final(trx_id)
+        asked, found = as_ordered(writes), writes_of(item.trx, self.trust.cipher)
+        require(
+            len(asked) == len(found) and all(self._is_same(*pair, item) for pair in zip(asked, found, strict=True)),
             "the transaction has other writes than the client has sent",
         )
         if receipt.status is None and any(write.is_conditional for write in writes):
             self._no_results()
             status = member(self.http.get(f"{self.path}/app/tx", {"transaction_id": trx_id}), "status", str)
             return replace(receipt, status="done" if status == "Committed" else "condition_failed", verified=False)
-        return receipt
+        hidden = [one for one in found if self.is_hidden(one.map)]
+        is_open = all(one.expected is None and (one.value is None or one[:3] in item.opened) for one in hidden)
+        if not is_open:
+            self.unverifiable(
+                f"transaction {trx_id} is final, but the node shows no key for the values that it has encrypted"
+            )
+        return replace(receipt, verified=is_open)
 
     def proves_conditions(self) -> bool:
-        if self._views[-1].format == 1:
-            self.anchor()
-        if self._views[-1].format == 1:
+        if self.prover() or self._committees.views[-1].format > 1:
+            return True
+        self._committees.fetch()
+        if self._committees.views[-1].format == 1:
             self._no_results()
-        return self._views[-1].format > 1
+        return self._committees.views[-1].format > 1
 
     def _no_results(self) -> None:
-        self.unverifiable("blocks of format 1 do not prove whether a condition has held", _UPGRADE)
+        self.unverifiable("blocks of format 1 do not prove whether a condition has held", UPGRADE)
 
-    def _is_same(self, asked: MapWrite, found: MapWrite) -> bool:
+    def _is_same(self, asked: MapWrite, found: MapWrite, item: Item) -> bool:
         def fits(plain: bytes | None, stored: bytes | None) -> bool:
             if plain is None or stored is None:
                 return plain is stored
-            return self.is_hidden(asked.map) or self._open(asked.map, asked.key, stored) == plain
+            if self.is_hidden(asked.map):
+                return item.opened.get((asked.map, asked.key, stored), plain) == plain
+            return self._open(asked.map, asked.key, stored) == plain
 
         same = (asked.map, asked.key, asked.is_conditional) == (found.map, found.key, found.is_conditional)
         return same and fits(asked.value, found.value) and fits(asked.expected, found.expected)
 
-    def post(self, trx: Trx, block: int, time: int, position: str) -> Post:
-        """A verified transaction as a post. That of a private group has no content."""
-        data = None if self.seed.is_private else decrypt(self.seed.cipher, trx.data)
-        return Post(trx.id, trx.sender, data, block, time, position, not self.seed.is_private)
+    def post(self, item: Item, receipt: Receipt) -> Post:
+        """A final transaction as a post. Before format 5, that of a private group has no content."""
+        is_verified = not self.is_private or item.may_be_disclosed
+        return replace(post_of(item, receipt), verified=is_verified)
+
+    def require_readable_posts(self) -> None:
+        if self.is_private and not self.allow_unverified and not self.has_proofs():
+            self.unverifiable(_HIDDEN_POSTS, UPGRADE)
+
+    def revealed(self, post: Post) -> Post:
+        """Gives a post that the group's key does not open its content: by its receipt, or else as the node's word."""
+        if self.prover():
+            receipt, item = self.final(post.trx_id, once=True)
+            require(receipt.block == post.block, "the receipt is of another block than the post")
+            if item.may_be_disclosed:
+                return replace(post, data=item.content, verified=True)
+        self.unverifiable(_HIDDEN_POSTS)
+        query = {"start_trx": post.trx_id, "include_start_trx": "true", "num": "1"}
+        found = self.http.get(f"/app/api/v1/group/{self.trust.group}/content", query)
+        require(
+            isinstance(found, list) and found and member(found[0], "TrxId", str) == post.trx_id,
+            "the node shows another post",
+        )
+        return replace(post, data=None if found[0].get("Unreadable") else binary({"Data": ""} | found[0], "Data"))
 
     def head(self) -> Position:
-        head = self.claimed_head()
-        return self._certify(*self._certified(head)) if head else self.genesis
+        if not self.prover():
+            began, head = time.time_ns(), self.claimed_head()
+            if not head:
+                return replace(self.genesis, anchor=self._committees.views[0].anchor())
+            if certified := self._certified(head):
+                at, _ = self._certify(*certified)
+                self.trust.require_recent(at.block, certified[0].time, began)
+                return at
+        proof, at = self._latest({})
+        require(proof.claim == Claim(), "the proof is not of the node's head")
+        return at
+
+    def read_ahead(self, frames: Iterator[Frame], first: int) -> Iterator[Frame]:
+        return in_batches(frames, first, self._prover) if self._prover else frames
 
     def verifier(self) -> Callable[[Frame], Step]:
-        return self._step
+        self.prover()
+        stream: BlockStream | None = None
 
-    def _step(self, frame: Frame) -> Step:
-        block = read_block(binary(frame.block, "block"))
+        def place(header: Header, frame: Frame) -> tuple[Position, Basis]:
+            nonlocal stream
+            stream = stream or BlockStream(self._upgraded(), bool(self.trust.witnesses))
+            at, basis = stream.place(header, frame)
+            return self.note(at, header.previous), basis
+
+        def step(frame: Frame) -> Step:
+            data, cipher = binary(frame.block, "block"), self.trust.cipher
+            if not _has_history(data):
+                return self._old_step(frame, data, place)
+            header, items = read_items(data, cipher)
+            lacks_writes = frame.block.get("writes") is None
+            records = [] if lacks_writes else read_records(binary(frame.block, "writes"), header, cipher)
+            at, basis = place(header, frame)
+            events = list(events_of(header, items, records, at, basis, bool(cipher) and not self.is_private))
+            return Step(at, events, header.previous, lacks_writes=lacks_writes)
+
+        return step
+
+    def _old_step(self, frame: Frame, data: bytes, place: Callable[[Header, Frame], tuple[Position, Basis]]) -> Step:
+        block = read_block(data)
         header = block.header
-        at = self._certify(header, read_certificate(binary(frame.block, "certificate")), block.trxs)
+        if self.prover():
+            at, basis = place(header, frame)
+        else:
+            at, basis = self._certify(header, read_certificate(binary(frame.block, "certificate")), block.trxs)
         events: list[Event] = []
         for trx in block.trxs:
-            trx.check(self.seed.group, header.format)
+            trx.check(self.trust.group, header.format)
             if trx.type == POST:
-                place = at.at(len(events) + 1)
-                events.append(Event(place, self.post(trx, at.block, header.time, str(place))))
+                event, content = (
+                    at.at(len(events) + 1),
+                    None if self.is_private else Item(trx, None, self.trust.cipher).content,
+                )
+                post = Post(trx.id, trx.sender, content, at.block, header.time, str(event), not self.is_private, basis)
+                events.append(Event(event, post))
         if frame.block.get("writes") is None:
             return Step(at, events, header.previous, lacks_writes=True)
         rows = read_writes(Reader(binary(frame.block, "writes"), "the write set", 1), header)
-        return Step(at, [*events, *changes(self, block, rows, at.at(len(events)), frame.claims)], header.previous)
+        written = changes(self, block, rows, at.at(len(events)), frame.claims, basis)
+        return Step(at, [*events, *written], header.previous)
+
+
+def as_ordered(writes: list[MapWrite]) -> list[MapWrite]:
+    """The ledger has no conditional delete: it compares and empties the key, and then deletes it."""
+    ordered = []
+    for write in writes:
+        splits = write.is_conditional and write.value is None
+        ordered += [write._replace(value=b""), MapWrite(write.map, write.key, None)] if splits else [write]
+    return ordered

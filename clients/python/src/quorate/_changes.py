@@ -1,4 +1,4 @@
-"""The changes of a `poa` or `bft` block.
+"""The changes of a block of format 1 to 4.
 
 Its write set has each key's last value. The authors, and the writes that later transactions of the block have
 overwritten, follow from its transactions and their results.
@@ -10,11 +10,13 @@ from typing import Any, NamedTuple
 from ._ledger import Event, Ledger, claimed
 from ._position import Position
 from .results import Change
+from .verify.basis import Basis
 from .verify.block import Block, Row
 from .verify.codec import member
-from .verify.maps import immediate_writes, open_value
+from .verify.maps import open_value, own_writes
 from .verify.trx import Trx
 
+_FORMAT_WITH_WAITING = 4
 Key = tuple[str, bytes]
 
 
@@ -32,7 +34,7 @@ def _versions(block: Block, cipher: bytes) -> dict[Key, list[Version]]:
     for place, trx in enumerate(block.trxs):
         if block.results and block.results[place] != "done":
             continue
-        writes = immediate_writes(trx, cipher, block.header.format)
+        writes = own_writes(trx, cipher, at_once=block.header.format >= _FORMAT_WITH_WAITING)
         may_have_failed = not block.results and any(write.is_conditional for write in writes)
         for key, value in {(write.map, write.key): write.value for write in writes}.items():
             found.setdefault(key, []).append(Version(value, trx, may_have_failed))
@@ -52,9 +54,11 @@ def _split(versions: list[Version], row: Row) -> tuple[list[Version], Version]:
     return earlier, Version(row.value, last.trx)
 
 
-def changes(ledger: Ledger, block: Block, rows: list[Row], start: Position, claims: list[Any]) -> Iterator[Event]:
+def changes(
+    ledger: Ledger, block: Block, rows: list[Row], start: Position, claims: list[Any], basis: Basis
+) -> Iterator[Event]:
     """The events after `start`: the keys in the write set's order, and the writes of each in the block's order."""
-    versions = _versions(block, ledger.seed.cipher)
+    versions = _versions(block, ledger.trust.cipher)
     said: dict[Key, list[Any]] = {}
     for claim in claims:
         said.setdefault((member(claim, "map", str), claimed(claim, "key") or b""), []).append(claim)
@@ -68,13 +72,12 @@ def changes(ledger: Ledger, block: Block, rows: list[Row], start: Position, clai
             claim = claim_of.get(trx.id, {}) if trx and place.back else last_claim
             if may_have_failed and ledger.allow_unverified and not claim:
                 continue
-            value = None if stored is None else open_value(ledger.seed.cipher, map, key, stored)
+            value = None if stored is None else open_value(ledger.trust.cipher, map, key, stored)
             is_hidden = value is None and stored is not None and ledger.is_hidden(map)
             if is_hidden and not claim.get("unreadable"):
                 value = claimed(claim, "value")
             trx_id, sender = (trx.id, trx.sender) if trx else (None, None)
             unreadable, verified = value is None and stored is not None, not is_hidden and not may_have_failed
             time = block.header.time
-            yield Event(
-                place, Change(map, key, value, trx_id, sender, place.block, time, str(place), unreadable, verified)
-            )
+            change = Change(map, key, value, trx_id, sender, place.block, time, str(place), unreadable, verified, basis)
+            yield Event(place, change, place.back > 0)

@@ -34,22 +34,29 @@ class _Patience:
 
 def steps(ledger: Ledger, after: Position, live: bool) -> Generator[Step, None, None]:
     """Every block after a position, once and in order. The first may be the rest of the position's own block."""
-    require(after.block or after.hash == ledger.genesis.hash, "the position is of another group")
+    is_own = not after.anchor or after.anchor.group == ledger.trust.group
+    require(
+        is_own and (after.block or ledger.genesis.hash in (b"", after.hash) or not after.hash),
+        "the position is of another group",
+    )
     http = ledger.http
     patience, reached = _Patience(http.timeout), 0
     failure: QuorateError | None = None
     with http.call(patience.left()):
-        goal = 0 if live else max(ledger.claimed_head(), ledger.seen.block, after.block)
+        goal = 0 if live else max(ledger.claimed_head(), ledger.floor(), after.block)
+    is_adopted = False
     while True:
-        # The position's block comes again if it has more events, or if the next block does not name its hash.
-        repeats = after.block > 0 and (after.event is not None or not ledger.links_blocks)
-        number = after.block if repeats else after.block + 1
         before = reached
         try:
             with ExitStack() as stack:
                 with http.call(patience.left()):
+                    if not is_adopted:
+                        after, is_adopted = ledger.adopt(after), True
+                    # The position's block comes again if it has more events, or if the next does not name its hash.
+                    repeats = after.block > 0 and (after.event is not None or not ledger.links_blocks)
+                    number = after.block if repeats else after.block + 1
                     verify = ledger.verifier()
-                    frames = stack.enter_context(ledger.frames(number, live))
+                    frames = ledger.read_ahead(stack.enter_context(ledger.frames(number, live)), number)
                 if live and not failure:
                     patience.renew()
                 while True:
@@ -66,7 +73,8 @@ def steps(ledger: Ledger, after: Position, live: bool) -> Generator[Step, None, 
                     at = step.position
                     require(at.block == number, f"the stream has block {at.block} where block {number} belongs")
                     fits = at.hash == after.hash if at.block == after.block else step.previous in (None, after.hash)
-                    require(fits and at.view >= after.view, f"block {at.block} is of another history than the position")
+                    fits = (fits or not after.hash) and at.view >= after.view
+                    require(fits, f"block {at.block} is of another history than the position")
                     if at.block > after.block:
                         yield step
                     elif after.event is not None:

@@ -5,7 +5,7 @@ import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeVar
 
 from ._http import MAX_ANSWER, Http, may_pass, parse
@@ -15,7 +15,7 @@ from .errors import MissingHistory, NodeError, NotFinal, Unreachable, Unverifiab
 from .results import Change, Post, Receipt, Value
 from .verify.codec import binary, member, require
 from .verify.maps import MapWrite
-from .verify.seed import Seed
+from .verify.trust import Trust
 
 T = TypeVar("T")
 
@@ -28,11 +28,15 @@ class Frame:
     claims: list[Any]
     """The events `write`, as the node has decrypted them."""
     is_heartbeat: bool = False
+    size: int = 0
+    batch: list["Frame"] = field(default_factory=list, repr=False)
+    """The frames that the client has read ahead with this one, in order."""
 
 
 class Event(NamedTuple):
     place: Position
     item: Post | Change
+    is_overwritten: bool = False
 
 
 @dataclass(frozen=True)
@@ -47,6 +51,13 @@ class Step:
     has_hidden_writes: bool = False
     lacks_writes: bool = False
 
+    def changes(self, overwritten: bool) -> Iterator[Change]:
+        if self.lacks_writes:
+            raise MissingHistory(f"the node does not know what block {self.position.block} has written")
+        return (
+            one.item for one in self.events if isinstance(one.item, Change) and (overwritten or not one.is_overwritten)
+        )
+
 
 def claimed(event: object, name: str) -> bytes | None:
     """The key or value in an event `write`."""
@@ -60,7 +71,7 @@ def _frames(events: Iterator[tuple[str, bytes]]) -> Iterator[Frame]:
     size = 0
     for name, data in events:
         if name == "block":
-            yield Frame(parse(data), claims)
+            yield Frame(parse(data), claims, size=size + len(data))
             claims, size = [], 0
         elif name == "heartbeat":
             yield Frame(None, [], is_heartbeat=True)
@@ -82,39 +93,51 @@ class Ledger(ABC):
     links_blocks: bool
     """Whether a block names the hash of the one before."""
 
-    def __init__(self, http: Http, seed: Seed, allow_unverified: bool, seen: str | None) -> None:
+    def __init__(self, http: Http, trust: Trust, allow_unverified: bool, seen: Position | None) -> None:
         self.http = http
-        self.seed = seed
-        self.path = f"/api/v1/group/{seed.group}"
+        self.trust = trust
+        self.path = f"/api/v1/group/{trust.group}"
         self.allow_unverified = allow_unverified
-        self.genesis = Position(0, 0, seed.genesis_hash)
-        self.seen = Position.parse(seen) if seen else self.genesis
-        self.unmatched = self.seen if self.seen.block else None
-        """A block of an earlier run, or from before a recovery, that the client has yet to find on this node."""
+        self.genesis = Position(0, 0, trust.seed.genesis_hash if trust.seed else b"")
+        self.seen = seen or self.genesis
+        given = [self.seen, Position.of(trust.anchor)] if trust.anchor else [self.seen]
+        self.unmatched = {position for position in given if position.block}
+        """The caller's blocks, or one from before a recovery, that the client has yet to find on this node."""
         self.lock = PerProcess(threading.Lock)
         self._is_anchored = False
 
+    def newest(self) -> str:
+        """The anchor of the newest verified block."""
+        return str(self.seen.anchor or (not self.seen.block and self.trust.anchor) or self.seen)
+
+    def floor(self) -> int:
+        """The block that no answer about the present may precede."""
+        return self.seen.block
+
     def note(self, found: Position, previous: bytes | None = None) -> Position:
         """Compares a verified block with the newest one so far, and keeps the newer."""
-        if (old := self.unmatched) and found.block > old.block:
-            self._match(old)
+        for old in self.unmatched:
+            if found.block > old.block or (found.block == old.block and not old.hash):
+                self.match(old)
         with self.lock():
             seen = self.seen
-            forks = found.block == seen.block and found.hash != seen.hash
-            forks |= found.block == seen.block + 1 and previous not in (None, seen.hash)
-            forks |= found.view < seen.view if found.block > seen.block else found.view > seen.view
-            require(
-                not forks,
-                f"block {found.block} is of another history than block {seen.block}, which was verified before",
-            )
+            for known in {seen, *self.unmatched}:
+                forks = found.block == known.block and known.hash not in (b"", found.hash)
+                forks |= found.block == known.block + 1 and bool(known.hash) and previous not in (None, known.hash)
+                forks |= found.view < known.view if found.block > known.block else found.view > known.view
+                require(
+                    not forks,
+                    f"block {found.block} is of another history than block {known.block}, which was verified before",
+                )
+            self.unmatched = {old for old in self.unmatched if old.block > found.block}
             if found.block >= seen.block:
-                self.seen, self.unmatched = found, None if self.unmatched is old else self.unmatched
+                self.seen = found
         return found
 
-    def _match(self, old: Position) -> None:
+    def match(self, old: Position) -> None:
         """Compares a block with the node's block of that number. A node may have pruned it, or still be behind."""
         try:
-            found = self.place_of(old.block)
+            found = self.place_of(old)
         except MissingHistory:
             return
         except NodeError as error:
@@ -123,19 +146,31 @@ class Ledger(ABC):
             return
         if not found:
             return
-        same = (found.block, found.hash) == (old.block, old.hash)
+        same = not old.hash or (found.block, found.hash) == (old.block, old.hash)
         require(same, f"the node's block {old.block} is of another history than the one that was verified before")
-        if self.unmatched is old:
-            self.unmatched = None
+        with self.lock():
+            self.unmatched = self.unmatched - {old}
+            if self.seen is old and not old.hash:
+                self.seen = found
 
     def before_write(self) -> int:
         """The newest verified block. A client that could not verify the write fails here, before it sends it."""
         if not self._is_anchored:
             self.anchor()
             self._is_anchored = True
-        if old := self.unmatched:
-            self._match(old)
+        if self.trust.witnesses and not self.has_proofs():
+            self.trust.require_no_witnesses()
+        for old in self.unmatched:
+            self.match(old)
         return self.seen.block
+
+    def check_genesis(self) -> None:
+        """Checks the beginning of a group that the node has just got."""
+        self.anchor()
+
+    def has_proofs(self) -> bool:
+        """Whether the group has block format 5, whose proofs open what only nodes can decrypt."""
+        return False
 
     def unverifiable(self, why: str, remedy: str = "") -> None:
         """Returns only if the caller accepts answers without proof."""
@@ -144,6 +179,11 @@ class Ledger(ABC):
 
     def hidden_map(self) -> None:
         self.unverifiable("only nodes can decrypt this map, so its values have no proof", "use a map named public:...")
+
+    def require_readable(self, map: str) -> None:
+        """Returns if the map's values have proofs, or the caller needs none."""
+        if self.is_hidden(map) and not self.allow_unverified and not self.has_proofs():
+            self.hidden_map()
 
     def claimed_head(self) -> int:
         return member(self.http.get(f"{self.path}/status"), "head", int)
@@ -175,6 +215,10 @@ class Ledger(ABC):
             if not was_pending or not may_pass(error):
                 raise
         raise NotFinal(f"transaction {trx_id} has not become final on this node in time", trx_id)
+
+    def read_ahead(self, frames: Iterator[Frame], first: int) -> Iterator[Frame]:
+        """The frames of a stream that begins with block `first`, in batches where that saves requests."""
+        return frames
 
     @contextmanager
     def frames(self, first: int, live: bool) -> Iterator[Iterator[Frame]]:
@@ -209,11 +253,15 @@ class Ledger(ABC):
 
     @abstractmethod
     def anchor(self) -> None:
-        """Fetches and checks the chain from the seed to the keys that sign the ledger now."""
+        """Fetches and checks the chain from the seed or anchor to the keys that sign the ledger now."""
 
     @abstractmethod
-    def place_of(self, block: int) -> Position | None:
+    def place_of(self, old: Position) -> Position | None:
         """The verified block that the node gives for this number, not compared with what the client has seen."""
+
+    @abstractmethod
+    def adopt(self, position: Position) -> Position:
+        """Makes the client's history pass through the anchor of a stream's position. Returns it with its hash."""
 
     @abstractmethod
     def is_hidden(self, map: str) -> bool:

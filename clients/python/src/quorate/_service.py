@@ -1,6 +1,7 @@
 """Verified answers of `cft` groups."""
 
 import re
+import time
 from collections import OrderedDict
 from collections.abc import Callable
 from functools import partial
@@ -10,10 +11,22 @@ from ._ledger import Event, Frame, Ledger, Step, claimed
 from ._position import Position
 from .errors import NodeError, Rejected, StaleAnswer, Unreachable, VerificationFailed
 from .results import Change, Receipt, Value
+from .verify.anchor import Anchor
+from .verify.basis import ONE_NODE, OWNER, Basis
 from .verify.codec import binary, member, require
 from .verify.maps import MapWrite
-from .verify.seed import Seed
-from .verify.service import Entry, Frontier, ServiceReceipt, check_receipt, hands_over, is_founded, request_digest
+from .verify.service import (
+    Entry,
+    Frontier,
+    ServiceReceipt,
+    anchor_after,
+    check_receipt,
+    fingerprint,
+    hands_over,
+    is_founded,
+    request_digest,
+)
+from .verify.trust import Trust
 
 _MAX_KEYS = 10_000
 """Keys whose latest write the client remembers."""
@@ -33,36 +46,58 @@ class ServiceLedger(Ledger):
     id_pattern = re.compile(r"[0-9]{1,15}\.[0-9]{1,15}")
 
     def __init__(
-        self, http: Http, seed: Seed, allow_unverified: bool, seen: str | None, certificate: str | None
+        self, http: Http, trust: Trust, allow_unverified: bool, seen: Position | None, certificate: str | None
     ) -> None:
-        super().__init__(http, seed, allow_unverified, seen)
+        super().__init__(http, trust, allow_unverified, seen)
         self._certificate = (certificate or "").strip()
+        self._is_by_owner = not self._certificate
+        self._anchors: list[Anchor] = []
+        """Each names a service on the way to the present one. A given certificate replaces them."""
+        for anchor in (trust.anchor, self.seen.anchor):
+            self._trust_later(anchor)
         self._latest: OrderedDict[tuple[str, bytes], int] = OrderedDict()
         self._given = self._recalled = self.seen
         """The `seen` of an earlier run, and the oldest entry that the client has linked to it."""
         self._recalled_leaves: dict[int, bytes] = {}
         self._recalled_writes: dict[tuple[str, bytes], int] = {}
 
+    def _trust_later(self, anchor: Anchor | None) -> None:
+        # An earlier anchor may be from before a recovery without the old key, after which the caller has a new one.
+        if anchor and not self._certificate and all(anchor.head > known.head for known in self._anchors):
+            self._anchors, self._is_by_owner = [*self._anchors, anchor], False
+
     def anchor(self) -> None:
+        self.trust.require_no_witnesses()
         trusted = self._certificate
         present = member(self.http.get(f"{self.path}/node/network"), "service_certificate", str)
         if trusted and present.split() == trusted.split():
             return
-        statement = self.http.raw(f"{self.path}/app/kv/public:quorate.genesis/owner_signature")
-        is_first = not trusted and is_founded(self.seed, present, statement)
-        if not is_first and self._after_recoveries(trusted, statement) != present:
+        named = {anchor.view_digest for anchor in self._anchors if not trusted}
+        is_root = self._roots(named)
+        way = [present] if not trusted and is_root(present) and len(named) < 2 else self._recoveries(trusted, is_root)
+        if way[-1:] != [present] or not named <= set(map(fingerprint, way)):
             raise VerificationFailed(
-                "no chain of signatures leads from the seed to the service's certificate",
-                "ask a node with the whole ledger; after a recovery without the old key, get the certificate from "
-                "the operator and pass it as service_certificate",
+                "no chain of signatures leads from the seed or anchor to the service's certificate",
+                "ask a node with the whole ledger; after a recovery without the old key, get a new anchor from the "
+                "operator, or the certificate to pass as service_certificate",
             )
         with self.lock():
             if self._certificate == trusted:
                 # A recovery from an old ledger drops committed entries.
-                self._certificate, self.unmatched = present, self.seen if self.seen.block else None
+                self._certificate = present
+                self.unmatched = self.unmatched | ({self.seen} if self.seen.block else set())
 
-    def _after_recoveries(self, trusted: str, statement: bytes) -> str:
-        """The last certificate to which handovers lead from the trusted one."""
+    def _roots(self, named: set[bytes]) -> Callable[[str], bool]:
+        """Tells the services that need no handover: those of the anchors, or else the founder's."""
+        seed = self.trust.seed
+        if named or self._certificate or not seed:
+            return lambda certificate: fingerprint(certificate) in named
+        statement = self.http.raw(f"{self.path}/app/kv/public:quorate.genesis/owner_signature")
+        return lambda certificate: is_founded(seed, certificate, statement)
+
+    def _recoveries(self, trusted: str, is_root: Callable[[str], bool]) -> list[str]:
+        """The certificates to which handovers lead from the trusted one, or from the first root."""
+        way = [trusted] if trusted else []
         rows = self.http.get(f"{self.path}/app/kv/public:quorate.service_handovers")
         handovers = [binary(row, "value") for row in member(rows, "entries", list)[:_MAX_RECOVERIES]]
         query = {"map": "public:ccf.gov.service.info", "key": "\0" * 8, "order": "oldest", "limit": "1"}
@@ -71,17 +106,27 @@ class ServiceLedger(Ledger):
             page = self.http.get(f"{self.path}/app/history", query)
             for change in member(page, "changes", list)[:1]:
                 later = member(parse(member(change, "value", str)), "cert", str)
-                if not trusted:
-                    trusted = later if is_founded(self.seed, later, statement) else ""
-                elif any(hands_over(trusted, later, handover) for handover in handovers):
-                    trusted = later
+                if any(hands_over(way[-1], later, one) for one in handovers) if way else is_root(later):
+                    way.append(later)
             if page.get("next") is None:
                 break
             query["from"] = member(page, "next", str)
-        return trusted
+        return way
+
+    def _position(self, entry: Entry, receipt: ServiceReceipt) -> Position:
+        anchor = anchor_after(entry, receipt, self.trust.group, self._certificate) if receipt.leaf else None
+        return Position(entry.view, entry.seqno, entry.leaf, anchor=anchor)
+
+    def _basis(self, receipt: ServiceReceipt) -> Basis:
+        if self._is_by_owner:
+            return Basis("owner", (receipt.node,), warnings=(OWNER, ONE_NODE))
+        return Basis(
+            "signed", (receipt.node,), warnings=(ONE_NODE,), anchor=str(self._anchors[-1]) if self._anchors else None
+        )
 
     def _verify(self, proof: object) -> tuple[Entry, ServiceReceipt, Position]:
         """Checks `entry` and `receipt` of an answer. Of a signature it checks only the receipt."""
+        self.trust.require_no_witnesses()
         entry, json = Entry(binary(proof, "entry")), member(proof, "receipt", dict)
         try:
             receipt = check_receipt(json, self._certificate)
@@ -90,7 +135,7 @@ class ServiceLedger(Ledger):
             self.anchor()
             receipt = check_receipt(json, self._certificate)
         require(receipt.leaf in (None, entry.leaf), "the receipt is of another entry")
-        return entry, receipt, Position(entry.view, entry.seqno, entry.leaf)
+        return entry, receipt, self._position(entry, receipt)
 
     def _check(self, proof: object) -> tuple[Entry, ServiceReceipt, Position]:
         """As `_verify`, and compares the entry with what the client has seen."""
@@ -108,18 +153,48 @@ class ServiceLedger(Ledger):
                 if len(self._latest) > _MAX_KEYS:
                     self._latest.popitem(last=False)
 
-    def place_of(self, block: int) -> Position | None:
-        if not (frame := self.first_frame(block, live=False)):
-            return None
-        _, receipt, at = self._verify(frame.block)
-        require(receipt.leaf, f"the node's entry {block} is of another history than the one that was verified before")
-        return at
+    def place_of(self, old: Position) -> Position | None:
+        """For an anchor: the last entry before its head that is no signature, after comparing the root."""
+        otherwise = f"the node's entry {old.block} is of another history than the one that was verified before"
+        found: list[tuple[Entry, ServiceReceipt, Position]] = []
+        while not found or not found[-1][1].leaf:
+            require(len(found) < (1 if old.hash else min(old.block, _MAX_SIGNATURES)), otherwise)
+            if not (frame := self.first_frame(old.block - len(found), live=False)):
+                return None
+            found.append(self._verify(frame.block))
+        if old.anchor and not old.hash:
+            frontier = Frontier()
+            for entry, receipt, _ in reversed(found):
+                frontier.append(entry, receipt)
+            require(frontier.root == old.anchor.head_hash, otherwise)
+        return found[-1][2]
+
+    def _with_hash(self, position: Position) -> Position:
+        if position.hash or not position.block:
+            return position
+        if found := self.place_of(position):
+            return found
+        raise StaleAnswer(f"the ledger ends before entry {position.block}, which was verified before")
+
+    def adopt(self, position: Position) -> Position:
+        self._trust_later(position.anchor)
+        return self._with_hash(position)
+
+    def floor(self) -> int:
+        if (seen := self.seen).block and not seen.hash:
+            self.match(seen)
+        return self.seen.block
 
     def _recall(self, proved: Position) -> None:
         """Reads the entries from a proved one to the `seen` of an earlier run, as far back as the limit allows.
 
         A receipt does not show that its write is the key's last one. Only the entries after it do.
         """
+        if not self._given.hash and proved.block < self._given.block:
+            found = self._with_hash(self._given)
+            with self.lock():
+                if not self._given.hash:
+                    self._given = self._recalled = found
         limit = max(proved.block, self._given.block - _MAX_RECALLED)
         while (last := self._recalled).block > limit:
             first = max(limit, last.block - _RECALL_STEP)
@@ -166,6 +241,7 @@ class ServiceLedger(Ledger):
         if self.is_hidden(map):
             self.hidden_map()
             return self.claimed_value(map, key)
+        began = time.time_ns()
         with self.lock():
             floor = self._latest.get((map, key), 0)
         try:
@@ -182,7 +258,7 @@ class ServiceLedger(Ledger):
         entry, receipt, at = self._check(file)
         values = [row.value for row in entry.rows if (row.map, row.key) == (map, key)]
         names = member(file, "group_id", str), member(file, "map", str), binary(file, "key")
-        require(receipt.leaf and values and names == (self.seed.group, map, key), "the proof is of another key")
+        require(receipt.leaf and values and names == (self.trust.group, map, key), "the proof is of another key")
         self._recall(at)
         floor = max(floor, self._recalled_writes.get((map, key), 0))
         if at.block < floor:
@@ -191,8 +267,10 @@ class ServiceLedger(Ledger):
             values[0] == (None if answer.get("value") is None else binary(answer, "value")),
             "the value differs from its proof",
         )
-        checked = {name: file[name] for name in ("group_id", "map", "key", "receipt", "entry")}
-        return Value(map, key, values[0], at.block, str(at), {"kind": "quorate.write.v1", **checked})
+        self.trust.require_recent(at.block, entry.time, began)
+        kept = {name: file[name] for name in ("group_id", "map", "key", "receipt", "entry", "lineage") if name in file}
+        proof = {"kind": "quorate.write.v1", **kept}
+        return Value(map, key, values[0], at.block, str(at), proof, time_ns=entry.time, basis=self._basis(receipt))
 
     def _final(self, trx_id: str, once: bool) -> tuple[Receipt, Entry]:
         def look() -> Frame | None:
@@ -204,7 +282,8 @@ class ServiceLedger(Ledger):
         proof = self.await_final(trx_id, look, once).block
         entry, receipt, at = self._check(proof)
         require(receipt.leaf and entry.id == trx_id, "the receipt is of another transaction, or of a signature")
-        return Receipt(trx_id, at.block, str(at), entry.time, None, "done", proof["receipt"]), entry
+        basis = self._basis(receipt)
+        return Receipt(trx_id, at.block, str(at), entry.time, None, "done", proof["receipt"], basis=basis), entry
 
     def receipt(self, trx_id: str, once: bool) -> Receipt:
         return self._final(trx_id, once)[0]
@@ -226,10 +305,11 @@ class ServiceLedger(Ledger):
         return receipt
 
     def head(self) -> Position:
-        head = self.claimed_head()
+        began, head = time.time_ns(), self.claimed_head()
         for seqno in range(head, max(0, head - _MAX_SIGNATURES), -1):
-            _, receipt, at = self._check(self.frame(seqno).block)
+            entry, receipt, at = self._check(self.frame(seqno).block)
             if receipt.leaf:
+                self.trust.require_recent(at.block, entry.time, began)
                 return at
         return self.seen
 
@@ -254,10 +334,12 @@ class ServiceLedger(Ledger):
                 for claim in frame.claims
             ]
             rows = [*entry.rows, *(row for row in said if entry.has_private_part and self.is_hidden(row[0]))]
-            events = []
+            events, basis = [], self._basis(receipt)
             for number, (map, key, value) in enumerate(rows, 1):
                 place, verified = at.at(number), not self.is_hidden(map)
-                change = Change(map, key, value, entry.id, None, at.block, entry.time, str(place), verified=verified)
+                change = Change(
+                    map, key, value, entry.id, None, at.block, entry.time, str(place), False, verified, basis
+                )
                 events.append(Event(place, change))
             return Step(at, events, has_hidden_writes=entry.has_private_part)
 

@@ -10,10 +10,12 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Any
 
-from ._blocks import BlockLedger
+from ._blocks import BlockLedger, as_ordered
 from ._deadline import left
 from ._http import Http, Query, checked_timeout, did_nothing, may_pass
 from ._ledger import Ledger
+from ._service import ServiceLedger
+from ._signed import signed_request
 from .errors import (
     ConditionFailed,
     InvalidInput,
@@ -26,13 +28,14 @@ from .errors import (
 )
 from .results import Receipt
 from .verify.codec import member, require
-from .verify.maps import MapWrite
-from .verify.trx import POST, decrypt
+from .verify.maps import MapWrite, encode_writes, seal_value
+from .verify.trx import MAP_WRITE, POST
 
 _NODE_WAIT = 10.0
 """Most seconds for which the node holds back its answer to a write, well below the timeouts of proxies."""
 _SHORTEST_WAIT = 1.0
 """Seconds that a `wait` has at least, so that its first request can end."""
+_SIGNER_IN_PRIVATE = "write to a map named public:..., or open the group without a signer"
 _DESCRIPTION_AGE = 60.0
 """Seconds after which the client asks again whether a node was upgraded."""
 
@@ -69,6 +72,8 @@ class Request:
     def __init__(self, ledger: Ledger, key: str | None) -> None:
         if key is not None and not (isinstance(key, str) and re.fullmatch("[!-~]{1,64}", key)):
             raise InvalidInput("the idempotency key is not valid", "use 1 to 64 visible ASCII characters")
+        if not ledger.trust.seed:
+            raise InvalidInput("an anchor only reads", "open the group with its seed to write")
         self.ledger = ledger
         self.key = key or secrets.token_hex(16)
         self.is_key_given = key is not None
@@ -96,7 +101,7 @@ class Request:
                 failure.hint = "this node ignores the keys of posts: look for the post before you send it again"
                 break
             try:
-                return http.post(f"{self.ledger.path}/{path}", body, query(), {"Idempotency-Key": self.key})
+                return http.post(path, body, query(), {"Idempotency-Key": self.key})
             except (NodeError, Unreachable) as error:
                 if is_in_doubt:
                     error.message += "; an earlier attempt may have reached the node"
@@ -133,6 +138,25 @@ def _operation(write: MapWrite) -> dict[str, str]:
     }
 
 
+def _submit_signed(ledger: BlockLedger, request: Request, kind: int, payload: bytes) -> None:
+    assert ledger.signer
+    body = signed_request(ledger.signer, ledger.trust, request.trx_id, kind, payload)
+    try:
+        answer = request.send(f"/api/v1/node/{ledger.trust.group}/trx", body, dict, lambda: True)
+    except NodeError as error:
+        if kind == MAP_WRITE and error.status == 400 and "signature" in error.message:
+            error.hint = "nodes before 0.4.0 take only posts that an application has signed: upgrade the node"
+        raise
+    require(request.answered_id(answer, "trx_id") == request.trx_id, "the transaction has another idempotency key")
+
+
+def _sealed(cipher: bytes, write: MapWrite) -> MapWrite:
+    value, expected = (
+        None if one is None else seal_value(cipher, write.map, write.key, one) for one in (write.value, write.expected)
+    )
+    return write._replace(value=value, expected=expected)
+
+
 def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -> None:
     """Returns when the write has its id, and the node has accepted it or says that a block has refused it."""
 
@@ -143,9 +167,14 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
 
     ledger, known = request.ledger, request.ledger.id_of(request.key)
     request.trx_id = known
+    if isinstance(ledger, BlockLedger) and ledger.signer:
+        payload = encode_writes(_sealed(ledger.trust.cipher, write) for write in as_ordered(writes))
+        return _submit_signed(ledger, request, MAP_WRITE, payload)
     body = {"ops": [_operation(write) for write in writes], "encoding": "base64"}
     try:
-        answered = request.answered_id(request.send("app/batch", body, query, lambda: True), "transaction_id")
+        answered = request.answered_id(
+            request.send(f"{ledger.path}/app/batch", body, query, lambda: True), "transaction_id"
+        )
     except NodeError as error:
         if error.status == 409 and isinstance(ledger, BlockLedger):
             ledger.require_kept(known)
@@ -161,9 +190,16 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
 
 def write(request: Request, writes: list[MapWrite]) -> Receipt:
     ledger = request.ledger
-    hides = any(ledger.is_hidden(write.map) for write in writes)
-    if hides:
-        ledger.hidden_map()
+    hidden = [write for write in writes if ledger.is_hidden(write.map)]
+    hides = bool(hidden)
+    if hides and isinstance(ledger, BlockLedger) and ledger.signer:
+        raise InvalidInput("only nodes encrypt to the readers of a private group", _SIGNER_IN_PRIVATE)
+    for one in hidden[:1]:
+        ledger.require_readable(one.map)
+    if any(one.expected is not None for one in hidden):
+        ledger.unverifiable(
+            "only the node compares the expected value of an encrypted map", "use a map named public:..."
+        )
     ledger.before_write()
     # The client takes the outcome of a condition from the receipt if it can, and not from the node's answer.
     by_receipt = not hides and any(write.is_conditional for write in writes) and ledger.proves_conditions()
@@ -175,7 +211,7 @@ def write(request: Request, writes: list[MapWrite]) -> Receipt:
             break
     else:
         raise Rejected(f"an election has undone transaction {request.trx_id}", "send the write again")
-    verified = receipt.verified and not hides
+    verified = receipt.verified and not (hides and isinstance(ledger, ServiceLedger))
     if receipt.status == "condition_failed":
         raise ConditionFailed(f"a key had another value than expected in block {receipt.block}", verified=verified)
     if receipt.status == "refused":
@@ -197,20 +233,29 @@ class PendingPost:
 
     def wait(self, timeout: float | None = None) -> Receipt:
         """Waits until a block has exactly this post. Raises NotFinal after `timeout` seconds."""
-        seed, is_keyed = self._ledger.seed, self._request.is_keyed
+        ledger, is_keyed = self._ledger, self._request.is_keyed
         seconds, once = waiting(self._ledger.http, timeout)
         with self._request.call(seconds):
-            receipt, trx = self._ledger.final(self.trx_id, once)
-            same = trx.type == POST and (seed.is_private or decrypt(seed.cipher, trx.data) == self._data)
+            receipt, item = ledger.own_final(self.trx_id, once)
+            is_closed = ledger.is_private and item.disclosed is None
+            same = item.trx.type == POST and (is_closed or item.content == self._data)
             require(same, "the transaction has other content than the client has sent")
+            if is_closed:
+                ledger.unverifiable(f"transaction {self.trx_id} is final, but the node shows no key for its content")
             if not is_keyed and receipt.block <= self._floor:
                 raise StaleAnswer(f"the receipt is of block {receipt.block}, which was final before the request")
         # Without the key, the receipt could be that of another request with the same content.
-        return replace(receipt, verified=is_keyed and not seed.is_private, idempotency_key=self.idempotency_key)
+        return replace(receipt, verified=is_keyed and not is_closed, idempotency_key=self.idempotency_key)
 
 
 def submit(ledger: BlockLedger, request: Request, data: bytes, keys: PostKeys) -> PendingPost:
+    if ledger.signer and ledger.is_private:
+        raise InvalidInput("only nodes encrypt to the readers of a private group", _SIGNER_IN_PRIVATE)
+    ledger.require_readable_posts()
     floor, own_id = ledger.before_write(), request.trx_id
+    if ledger.signer:
+        _submit_signed(ledger, request, POST, data)
+        return PendingPost(ledger, request, data, floor)
     if not keys.are_obeyed():
         request.is_keyed, request.trx_id = False, ""
         if request.is_key_given:
@@ -220,7 +265,9 @@ def submit(ledger: BlockLedger, request: Request, data: bytes, keys: PostKeys) -
         # An older node may have taken the place of the one that had the first attempt.
         return request.is_keyed and keys.are_obeyed(ask_again=True)
 
-    answered = request.answered_id(request.send("content", b'{"data":' + data + b"}", dict, is_safe), "trx_id")
+    answered = request.answered_id(
+        request.send(f"{ledger.path}/content", b'{"data":' + data + b"}", dict, is_safe), "trx_id"
+    )
     if answered != own_id:
         require(not request.is_key_given and not is_safe(), "the transaction has another idempotency key")
     request.is_keyed, request.trx_id = answered == own_id, answered

@@ -1,25 +1,32 @@
 """The connection to one node."""
 
 import ssl
-from typing import Literal, Self
+from dataclasses import replace
+from typing import Literal, Self, Unpack
 
 from ._blocks import BlockLedger
 from ._http import Http
 from ._ledger import Ledger
+from ._options import Demands, demanding, is_service, trust_in
+from ._position import Position
 from ._service import ServiceLedger
 from ._writes import PostKeys
-from .errors import InvalidInput, NodeError, VerificationFailed
+from .errors import InvalidInput, NodeError
 from .group import Group
-from .verify.block import NEWEST_FORMAT
+from .signer import Signer
+from .verify.anchor import Kind
 from .verify.codec import member, require
-from .verify.seed import Seed, read_seed
+from .verify.seed import read_seed
+from .verify.trust import Trust
+
+_USUAL_FORMAT = 4
 
 
-def _given_seed(url: str) -> Seed:
-    try:
-        return read_seed(url)
-    except VerificationFailed as error:
-        raise InvalidInput(error.message, "pass the whole URL that `quorate group seed GROUP` prints") from None
+def _check_signer(signer: Signer | None, is_service: bool) -> None:
+    if signer is not None and not isinstance(signer, Signer):
+        raise InvalidInput("`signer` is no Signer", "pass Signer.generate() or Signer.load(path)")
+    if signer and is_service:
+        raise InvalidInput("the transactions of a cft group have no senders", "use a poa or bft group")
 
 
 class Client:
@@ -51,18 +58,25 @@ class Client:
         self,
         seed: str,
         *,
+        anchor: str | None = None,
         seen: str | None = None,
+        signer: Signer | None = None,
         allow_unverified: bool = False,
         service_certificate: str | None = None,
+        **demands: Unpack[Demands],
     ) -> Group:
-        """Opens a group that the node has, without a request. Take the seed from a source that you trust.
+        """Opens a group that the node has, without a request. Take seed and anchor from a source that you trust.
 
-        `seen` is `Group.seen` of an earlier run. `allow_unverified` accepts answers for which no proof exists; all
-        others are still verified. `service_certificate` (PEM) is trusted for a `cft` group in place of the seed.
+        An anchor in place of the seed only reads, and needs no secret. `anchor` replaces the seed's own. `seen` is
+        `Group.seen` of an earlier run. `signer` signs all posts and writes in place of the node. `allow_unverified`
+        accepts answers for which no proof exists; all others are still verified. `service_certificate` (PEM) is trusted
+        for a `cft` group in place of the seed. The demands are `max_age`, `allow_takeover`, `witnesses` and
+        `min_cosignatures`.
         """
-        return Group(
-            self._ledger(_given_seed(seed), allow_unverified, seen, service_certificate), seed, self._post_keys
-        )
+        trust = demanding(trust_in(seed, anchor), **demands)
+        position = Position.parse(seen) if seen else None
+        ledger = self._ledger(trust, allow_unverified, signer, position, service_certificate)
+        return Group(ledger, seed, self._post_keys)
 
     def create_group(
         self,
@@ -71,29 +85,44 @@ class Client:
         *,
         private: bool = False,
         app_key: str = "quorate",
+        block_format: int | None = None,
+        signer: Signer | None = None,
         allow_unverified: bool = False,
+        **demands: Unpack[Demands],
     ) -> Group:
-        """Creates a group that the node owns, with a block format that proves values. Store its `seed`."""
+        """Creates a group that the node owns, by default with block format 4. Store its `seed`."""
         request: dict[str, str | int] = {
             "group_name": name,
             "consensus_type": protocol,
             "encryption_type": "private" if private else "public",
             "app_key": app_key,
         }
+        if block_format is not None and (protocol == "cft" or type(block_format) is not int):
+            raise InvalidInput(
+                f"{block_format!r} is no block format of a {protocol} group", "leave it out, or pass 5 for poa and bft"
+            )
         if protocol != "cft":
-            request["block_format"] = NEWEST_FORMAT
+            request["block_format"] = _USUAL_FORMAT if block_format is None else block_format
+        demanded = demanding(Trust(""), **demands)
+        _check_signer(signer, protocol == "cft")
         with self._http.call():
             url = member(self._http.post("/api/v1/group", request), "seed", str)
             seed = read_seed(url)
             same = (seed.name, seed.protocol, seed.is_private) == (name, protocol, private)
-            require(same, "the seed is of another group")
-            ledger = self._ledger(seed, allow_unverified)
-            ledger.anchor()
+            require(same and (not seed.anchor or seed.anchor.group == seed.group), "the seed is of another group")
+            trust = replace(demanded, group=seed.group, seed=seed, anchor=seed.anchor)
+            ledger = self._ledger(trust, allow_unverified, signer)
+            ledger.check_genesis()
         return Group(ledger, url, self._post_keys)
 
-    def join_group(self, seed: str, *, allow_unverified: bool = False) -> Group:
+    def join_group(
+        self, seed: str, *, signer: Signer | None = None, allow_unverified: bool = False, **demands: Unpack[Demands]
+    ) -> Group:
         """Lets the node join a group, unless it has. A `cft` group answers only after `quorate member add`."""
-        ledger = self._ledger(_given_seed(seed), allow_unverified)
+        trust = demanding(trust_in(seed), **demands)
+        if not trust.seed:
+            raise InvalidInput("an anchor admits nobody", "pass the URL that `quorate group seed GROUP` prints")
+        ledger = self._ledger(trust, allow_unverified, signer)
         with self._http.call():
             try:
                 self._http.post("/api/v2/group/join", {"seed": "".join(seed.split())})
@@ -101,12 +130,24 @@ class Client:
                 if error.code != "already_joined":
                     raise
             if isinstance(ledger, BlockLedger):
-                ledger.anchor()
+                ledger.check_genesis()
         return Group(ledger, seed, self._post_keys)
 
     def _ledger(
-        self, seed: Seed, allow_unverified: bool, seen: str | None = None, certificate: str | None = None
+        self,
+        trust: Trust,
+        allow_unverified: bool,
+        signer: Signer | None,
+        seen: Position | None = None,
+        certificate: str | None = None,
     ) -> Ledger:
-        if seed.protocol == "cft":
-            return ServiceLedger(self._http, seed, allow_unverified, seen, certificate)
-        return BlockLedger(self._http, seed, allow_unverified, seen)
+        _check_signer(signer, is_service(trust))
+        if (
+            seen
+            and seen.anchor
+            and (seen.anchor.group, seen.anchor.kind == Kind.SERVICE) != (trust.group, is_service(trust))
+        ):
+            raise InvalidInput("`seen` is of another group", f"pass what a run with group {trust.group} has stored")
+        if is_service(trust):
+            return ServiceLedger(self._http, trust, allow_unverified, seen, certificate)
+        return BlockLedger(self._http, trust, allow_unverified, seen, signer)

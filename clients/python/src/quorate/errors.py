@@ -49,13 +49,13 @@ class NodeError(QuorateError):
 
 
 class VerificationFailed(QuorateError):
-    """An answer contradicts its proof, the question, the seed or an earlier answer."""
+    """An answer contradicts its proof, the question, the seed, the anchor or an earlier answer."""
 
-    hint = "do not trust this node: check that the seed is the group's, and ask another node"
+    hint = "do not trust this node: check that the seed or anchor is the group's, and ask another node"
 
 
 class StaleAnswer(VerificationFailed):
-    """An answer is older than one that the client has verified before."""
+    """An answer is older than the anchor, than one that the client has verified before, or than `max_age`."""
 
     hint = "the node is behind or hides newer data: ask again later, or ask another node"
 

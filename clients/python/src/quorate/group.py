@@ -3,17 +3,16 @@
 import json
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing
-from dataclasses import replace
 from typing import Any, Literal, overload
 
 from . import _writes
 from ._blocks import BlockLedger
 from ._follow import steps
-from ._history import steps_of
+from ._history import changes_of
 from ._ledger import Ledger, Step
-from ._position import Position
+from ._position import Position, given_anchor
 from ._writes import PendingPost, PostKeys, Request, waiting
-from .errors import InvalidInput, MissingHistory, StaleAnswer
+from .errors import InvalidInput, StaleAnswer, Unverifiable
 from .results import ANY, Anything, Change, Post, Progress, Receipt, Value, Write
 from .verify.codec import binary, member, require
 from .verify.maps import MapWrite
@@ -50,12 +49,6 @@ def _json(content: Mapping[str, Any]) -> bytes:
         raise InvalidInput(f"the post is not a JSON object: {error}", "pass a dict of JSON values") from None
 
 
-def _changes(step: Step, overwritten: bool) -> Iterator[Change]:
-    if step.lacks_writes:
-        raise MissingHistory(f"the node does not know what block {step.position.block} has written")
-    return (item for place, item in step.events if isinstance(item, Change) and (overwritten or not place.back))
-
-
 class Group:
     """One group on one node; `Client` makes it. Threads may share it.
 
@@ -65,20 +58,20 @@ class Group:
     def __init__(self, ledger: Ledger, seed: str, post_keys: PostKeys) -> None:
         self._ledger = ledger
         self._post_keys = post_keys
-        self.id = ledger.seed.group
-        self.name = ledger.seed.name
-        self.seed = seed
-        """The seed URL. It contains the group's cipher key."""
+        self.id = ledger.trust.group
+        self.name = ledger.trust.seed.name if ledger.trust.seed else ""
+        self.seed = seed if ledger.trust.seed else ""
+        """The seed URL. It contains the group's cipher key. Empty, like `name`, if an anchor has opened the group."""
 
     @property
     def seen(self) -> str:
-        """The position of the newest verified block. Pass it to `Client.group` after a restart."""
-        return str(self._ledger.seen)
+        """The anchor of the newest verified block. Pass it to `Client.group` after a restart, or to an auditor."""
+        return self._ledger.newest()
 
     def head(self) -> str:
         """The position of the node's last block, from which `follow` gives only what is new."""
         with self._ledger.http.call():
-            floor, head = self._ledger.seen.block, self._ledger.head()
+            floor, head = self._ledger.floor(), self._ledger.head()
         if head.block < floor:
             raise StaleAnswer(f"the ledger ends with block {head.block}, but block {floor} was verified before")
         return str(head)
@@ -105,10 +98,11 @@ class Group:
         """
         ledger = self._for_posts()
         with ledger.http.call():
-            receipt, trx = ledger.final(self._given_id(trx_id), once=True)
-            if trx.type != POST:
+            ledger.require_readable_posts()
+            receipt, item = ledger.final(self._given_id(trx_id), once=True)
+            if item.trx.type != POST:
                 raise InvalidInput(f"transaction {trx_id} is not a post", "wait() gives the receipt of any transaction")
-            return self._revealed(ledger.post(trx, receipt.block, receipt.time_ns or 0, receipt.position))
+            return self._revealed(ledger.post(item, receipt))
 
     def wait(self, trx_id: str, timeout: float | None = None) -> Receipt:
         """Waits until the transaction with this id is final; `status` says whether it has taken effect.
@@ -121,13 +115,27 @@ class Group:
             return self._ledger.receipt(self._given_id(trx_id), once)
 
     def get(self, map: str, key: str | bytes) -> Value:
-        """Reads a key. In a `poa` or `bft` group that has no block of format 4 yet, it lets the node order one."""
+        """Reads a key. In a new or just upgraded `poa` or `bft` group it lets the node order a block that proves it."""
         with self._ledger.http.call():
             return self._ledger.value(_name(map), _bytes(key))
 
-    def entries(self, map: str, prefix: str | bytes = b"") -> Iterator[Value]:
-        """The keys of a map in order, each read by `get`. The node could omit keys; `watch` cannot miss any."""
-        found = self._entries(_name(map), _bytes(prefix))
+    def entries(self, map: str, prefix: str | bytes = b"", *, complete: bool | None = None) -> Iterator[Value]:
+        """The keys of a map in order.
+
+        In block format 5 one proof shows the whole map at one block, so none is missing; a map above the node's limit
+        raises Unverifiable. In other groups, and with `complete=False`, the node lists the keys and could omit some,
+        and `get` reads each. `complete=True` raises Unverifiable instead.
+        """
+        ledger, map, start = self._ledger, _name(map), _bytes(prefix)
+        with ledger.http.call():
+            is_whole = complete is not False and not map.startswith("quorate.") and ledger.has_proofs()
+            whole = ledger.whole_map(map) if is_whole and isinstance(ledger, BlockLedger) else None
+        if whole is None and complete:
+            raise Unverifiable(
+                "only block format 5 proves that a map is complete, and not of system maps",
+                "let the owner run `quorate group upgrade GROUP`, or watch the map from the beginning",
+            )
+        found = self._entries(map, start) if whole is None else (one for one in whole if one.key.startswith(start))
         while True:
             # One deadline covers the way to the next value, so that keys without one cannot go on for ever.
             with self._ledger.http.call():
@@ -152,16 +160,51 @@ class Group:
             query["from"] = member(page, "next", str)
 
     def history(self, map: str, key: str | bytes, *, newest_first: bool = False) -> Iterator[Change]:
-        """The writes to a key, each verified. The node could omit blocks; `watch` with `overwritten` cannot miss any.
+        """The writes to a key, each verified.
 
+        None of those in block format 5 is missing. Of others the node could omit some; `watch` cannot miss any.
         Raises MissingHistory if the node lacks old blocks: at once, or with `newest_first` after the writes it has.
         """
-        map, key = self._readable(map), _bytes(key)
-        for step in steps_of(self._ledger, map, key, newest_first):
-            found = [one for one in _changes(step, overwritten=True) if (one.map, one.key) == (map, key)]
-            require(found, f"block {step.position.block} has not written the key")
-            for change in reversed(found) if newest_first else found:
-                yield self._allowed(change)
+        for change in changes_of(self._ledger, self._readable(map), _bytes(key), newest_first):
+            yield self._allowed(change)
+
+    def export_proof(
+        self,
+        *,
+        map: str | None = None,
+        key: str | bytes | None = None,
+        trx_id: str | None = None,
+        anchor: str | None = None,
+    ) -> dict[str, Any]:
+        """A verified file of block format 5 that proves a key, a whole map or a transaction, and opens nothing else.
+
+        It holds for the auditor's `anchor`. Without one it holds for any anchor so far, but grows with each view.
+        """
+        ledger = self._ledger
+        if (map is None) == (trx_id is None) or (key is not None and map is None):
+            raise InvalidInput("the arguments name no single claim", "pass map and key, map alone, or trx_id")
+        name, wanted = None if map is None else _name(map), None if key is None else _bytes(key)
+        query = {"map": name} if name is not None else {"trx_id": self._given_id(trx_id or "")}
+        query |= {} if wanted is None else {"key_hex": wanted.hex()}
+        given = None if anchor is None else given_anchor(anchor)
+        if given and given.group != self.id:
+            raise InvalidInput("the anchor is of another group", f"get that of group {self.id}")
+        with ledger.http.call():
+            if not isinstance(ledger, BlockLedger) or not ledger.has_proofs():
+                raise Unverifiable(
+                    "only block format 5 has proofs that open nothing else",
+                    "let the owner run `quorate group upgrade GROUP`, or pass on the `proof` of a value or receipt",
+                )
+            floor, proof = ledger.floor(), ledger.export(query, given)
+        claim = proof.claim
+        if trx_id is not None:
+            require(claim.item and claim.item.trx.id == trx_id, "the receipt is of another transaction")
+        else:
+            same = claim.whole_map == name if wanted is None else [one[:2] for one in claim.values] == [(name, wanted)]
+            require(same, "the proof is of another key")
+            if proof.block.id < floor:
+                raise StaleAnswer(f"the proof is of block {proof.block.id}, but block {floor} was verified before")
+        return proof.file
 
     def put(
         self,
@@ -220,7 +263,7 @@ class Group:
         def select(step: Step) -> Iterator[Post | Change]:
             if step.has_hidden_writes:
                 self._ledger.hidden_map()
-            changes = _changes(step, overwritten)
+            changes = step.changes(overwritten)
             yield from self._posts(step)
             yield from (self._allowed(one) for one in changes if not one.map.startswith(_SYSTEM_MAPS))
 
@@ -240,7 +283,8 @@ class Group:
         self, after: str | None = None, *, live: bool = True, progress: bool = False
     ) -> Generator[Post, None, None]:
         """As `follow`, but only the posts."""
-        self._for_posts()
+        with self._ledger.http.call():
+            self._for_posts().require_readable_posts()
         yield from self._stream(after, live, progress, self._posts)
 
     @overload
@@ -281,7 +325,7 @@ class Group:
         map, start = self._readable(map), _bytes(prefix)
 
         def select(step: Step) -> Iterator[Change]:
-            changes = _changes(step, overwritten)
+            changes = step.changes(overwritten)
             return (self._allowed(one) for one in changes if one.map == map and one.key.startswith(start))
 
         yield from self._stream(after, live, progress, select)
@@ -299,41 +343,31 @@ class Group:
                     yield Progress(str(step.position), step.position.block)
 
     def _posts(self, step: Step) -> Iterator[Post]:
-        return (self._revealed(item) for _, item in step.events if isinstance(item, Post))
+        return (self._revealed(event.item) for event in step.events if isinstance(event.item, Post))
 
     def _readable(self, map: str) -> str:
-        if self._ledger.is_hidden(_name(map)):
-            self._ledger.hidden_map()
+        with self._ledger.http.call():
+            self._ledger.require_readable(_name(map))
         return map
 
     def _allowed(self, change: Change) -> Change:
         """Raises Unverifiable for a change without proof, unless the caller accepts those."""
         if not change.verified:
-            self._readable(change.map)
+            if self._ledger.is_hidden(change.map):
+                self._ledger.hidden_map()
             self._ledger.unverifiable(f"block {change.block} has format 1, and does not prove which conditions held")
         return change
 
     def _for_posts(self) -> BlockLedger:
         if not isinstance(self._ledger, BlockLedger):
             raise InvalidInput("a cft group has no posts", "write to a map, or use a poa or bft group")
-        if self._ledger.seed.is_private:
-            self._ledger.unverifiable(
-                "only nodes can decrypt the posts of a private group, so their content has no proof"
-            )
         return self._ledger
 
     def _revealed(self, post: Post) -> Post:
-        """Gives a post of a private group the content that the node has decrypted."""
         if post.verified:
             return post
-        query = {"start_trx": post.trx_id, "include_start_trx": "true", "num": "1"}
-        with self._for_posts().http.call():
-            found = self._ledger.http.get(f"/app/api/v1/group/{self.id}/content", query)
-        require(
-            isinstance(found, list) and found and member(found[0], "TrxId", str) == post.trx_id,
-            "the node shows another post",
-        )
-        return post if found[0].get("Unreadable") else replace(post, data=binary({"Data": ""} | found[0], "Data"))
+        with self._ledger.http.call():
+            return self._for_posts().revealed(post)
 
     def _given_id(self, trx_id: str) -> str:
         if not isinstance(trx_id, str) or not self._ledger.id_pattern.fullmatch(trx_id):

@@ -2,7 +2,7 @@
 
 In a `cft` group, `block` is the sequence number of a transaction. A `position` is a text to store and to pass to
 `follow` or `watch`. `verified` is False where a part is just the node's word: with `allow_unverified`, and for a post
-through a node that ignores idempotency keys.
+through a node that ignores idempotency keys. `basis` says who could have forged the rest; it is None without any proof.
 """
 
 import enum
@@ -10,6 +10,7 @@ import json
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from .verify.basis import Basis
 from .verify.block import Status
 
 
@@ -43,14 +44,15 @@ class Receipt:
     time_ns: int | None
     """The block's time since 1970; None if a `cft` entry does not record one."""
     sender: str | None
-    """The member that has signed it; None in a `cft` group."""
+    """The member or application that has signed it; None in a `cft` group."""
     status: Status | None
     """None in block format 1, which records no results."""
     proof: dict[str, Any] = field(repr=False)
-    """As JSON, a file for `quorate verify receipt`. In a `poa` or `bft` group it contains the group's cipher key."""
+    """As `Value.proof`."""
     verified: bool = True
     idempotency_key: str | None = field(default=None, compare=False)
     """The key of the caller's request. None from `wait`, which knows no request."""
+    basis: Basis | None = field(default=None, compare=False, repr=False)
 
 
 @dataclass(frozen=True)
@@ -64,10 +66,14 @@ class Value:
     block: int | None = None
     position: str | None = None
     proof: dict[str, Any] | None = field(default=None, repr=False)
-    """As JSON, a file for `quorate verify value`. In a `poa` or `bft` group it contains the group's cipher key."""
+    """As JSON, a file for `check_proof` and `quorate verify`. In block formats 1 to 4 it contains the group's cipher
+    key. In format 5 it holds only from `basis.anchor`; `Group.export_proof` makes one for another anchor."""
     unreadable: bool = False
     """The value is encrypted to other keys."""
     verified: bool = True
+    time_ns: int | None = None
+    """The block's time since 1970."""
+    basis: Basis | None = field(default=None, compare=False, repr=False)
 
 
 @dataclass(frozen=True)
@@ -83,6 +89,7 @@ class Post:
     """The block's time since 1970."""
     position: str
     verified: bool = True
+    basis: Basis | None = field(default=None, compare=False, repr=False)
 
     def json(self) -> Any:
         """Parses `data`. Raises ValueError if it is unreadable or not JSON: light clients can post any bytes."""
@@ -105,6 +112,7 @@ class Change:
     position: str
     unreadable: bool = False
     verified: bool = True
+    basis: Basis | None = field(default=None, compare=False, repr=False)
 
 
 @dataclass(frozen=True)
@@ -113,3 +121,23 @@ class Progress:
 
     position: str
     block: int
+
+
+@dataclass(frozen=True)
+class Proved:
+    """What a file proves. Compare it with what you expect: a file can prove any key or transaction of its group."""
+
+    group_id: str
+    block: int
+    block_hash: str
+    time_ns: int | None
+    basis: Basis
+    anchor: str | None = None
+    """A later anchor, whose ledger continues that of yours."""
+    values: list[Value] = field(default_factory=list)
+    whole_map: str | None = None
+    """The map that has `values` and no others."""
+    receipt: Receipt | None = None
+    post: Post | None = None
+    changes: list[Change] = field(default_factory=list)
+    """The writes of the receipt's transaction if it has taken effect, or those that the file shows of the block."""

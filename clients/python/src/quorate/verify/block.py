@@ -1,43 +1,90 @@
-"""Headers, blocks, receipts and write sets. Each reader checks its value against the header; `views` checks headers."""
+"""Headers of all formats, and the blocks, receipts and write sets of formats 1 to 4.
+
+Each reader checks its value against the header. `view` checks headers.
+"""
 
 from dataclasses import dataclass
 from typing import Literal, NamedTuple
 
-from .codec import Reader, require
-from .hashes import hash_fields, merkle_root, path_root
+from .codec import Reader, require, uuid_bytes
+from .hashes import hash_fields, hash_in, merkle_root, path_root, sha256
 from .keys import SIGNATURE
 from .trx import Trx
 
-NEWEST_FORMAT = 4
+FORMAT_WITH_HISTORY = 5
 ZEROS = bytes(32)
 
 Status = Literal["done", "condition_failed", "refused"]
 
 
 class Header:
-    """A block header. The roots that its format lacks are zeros."""
+    """A block header. The fields that its format lacks are zeros."""
 
     def __init__(self, reader: Reader) -> None:
         start = reader.at
         self.group = reader.uuid()
-        group = reader.since(start)
         self.id, epoch, self.view = reader.number(8), reader.number(8), reader.number(8)
-        self.previous, self.trx_root = reader.digest(), reader.digest()
-        self.trx_count, self.write_set = reader.number(4), reader.digest()
+        self.previous = reader.digest()
+        self.history = self.digest = self.owners = ZEROS
+        self.items = self.runs = self.writes = 0
+        if reader.version == FORMAT_WITH_HISTORY:
+            self._read_with_history(reader, start)
+            return
+        self.trx_root, self.trx_count, self.write_set = reader.digest(), reader.number(4), reader.digest()
         checkpoint, view_change, self.time = reader.number(8), reader.number(8), reader.number(8)
         self.format = reader.number(1) if reader.version > 1 else 1
-        reader.require(1 <= self.format <= NEWEST_FORMAT, f"this client does not know block format {self.format}")
+        reader.require(1 <= self.format < FORMAT_WITH_HISTORY, f"this client does not know block format {self.format}")
         roots = [reader.digest() for _ in range(0 if self.format == 1 else min(self.format, 3))]
         self.result_root, self.state_root, self.next_view = (roots + [ZEROS] * 3)[:3]
-        place = group, self.id, epoch, self.view, self.previous
+        place = uuid_bytes(self.group), self.id, epoch, self.view, self.previous
         content = self.trx_root, self.trx_count, self.write_set, checkpoint, view_change, self.time
         self.hash = hash_fields(f"quorate.block.v{self.format}", *place, *content, *roots)
+
+    def _read_with_history(self, reader: Reader, start: int) -> None:
+        self.format = FORMAT_WITH_HISTORY
+        self.time, self.history, _draw = int.from_bytes(reader.raw(8), signed=True), reader.digest(), reader.digest()
+        self.trx_root, self.trx_count, self.items = reader.digest(), reader.number(4), reader.number(4)
+        self.result_root, self.runs = reader.digest(), reader.number(4)
+        self.write_set, self.writes = reader.digest(), reader.number(4)
+        self.state_root, self.next_view, self.owners = reader.digest(), reader.digest(), reader.digest()
+        _last_view_change, _last_takeover = reader.number(8), reader.number(8)
+        self.digest = sha256(reader.since(start))
+        self.hash = block_hash(self.id, self.history, self.digest)
+
+
+def block_hash(block: int, history: bytes, digest: bytes) -> bytes:
+    """The hash of a block of format 5."""
+    return hash_in("block", block, history, digest)
+
+
+def reader_of_any_format(data: bytes, what: str) -> Reader:
+    """A reader of a header, or of what begins with one."""
+    reader = Reader(data, what, FORMAT_WITH_HISTORY)
+    reader.require(
+        reader.version in (1, 2, FORMAT_WITH_HISTORY), f"this client does not know encoding {reader.version}"
+    )
+    return reader
+
+
+def reader_with_history(data: bytes, what: str) -> Reader:
+    """A reader of a value that exists only from format 5 on."""
+    reader = Reader(data, what, FORMAT_WITH_HISTORY)
+    reader.require(reader.version == FORMAT_WITH_HISTORY, f"this client does not know encoding {reader.version}")
+    return reader
+
+
+Votes = list[tuple[int, bytes]]
+"""The position in the committee and the signature of each signer."""
+
+
+def read_votes(reader: Reader) -> Votes:
+    return reader.many(lambda: (reader.number(2), reader.raw(64)))
 
 
 class Certificate:
     def __init__(self, reader: Reader) -> None:
         self.view, self.id, self.hash = reader.number(8), reader.number(8), reader.digest()
-        self.votes = reader.many(lambda: (reader.number(2), reader.raw(64)))
+        self.votes = read_votes(reader)
         self.producer_sign = reader.raw(SIGNATURE)
 
 
@@ -48,7 +95,7 @@ def read_certificate(data: bytes) -> Certificate:
     return certificate
 
 
-def _read_result(reader: Reader) -> tuple[Status, bytes]:
+def read_result(reader: Reader) -> tuple[Status, bytes]:
     """A transaction's result, and its leaf under the result root."""
     kinds: list[tuple[Status, int]] = [("done", 0), ("condition_failed", 2), ("refused", 1)]
     kind = reader.number(1)
@@ -72,7 +119,7 @@ def read_block(data: bytes) -> Block:
     require(holds, "the block's transactions are not those of its header")
     results = []
     if header.format > 1:
-        results = reader.many(lambda: _read_result(reader))
+        results = reader.many(lambda: read_result(reader))
         holds = len(results) == len(trxs) and merkle_root([leaf for _, leaf in results]) == header.result_root
         require(holds, "the block's results are not those of its header")
     reader.finish()
@@ -93,7 +140,7 @@ class Inclusion:
         self.trx.check(header.group, header.format)
         self.status: Status | None = None
         if header.format > 1:
-            self.status, result = _read_result(reader)
+            self.status, result = read_result(reader)
             root = path_root(result, index, header.trx_count, reader.many(reader.digest))
             require(root == header.result_root, "the result is not that of the block")
 

@@ -53,6 +53,10 @@ def to_text(data: bytes, what: str) -> str:
         raise VerificationFailed(f"{what} is not UTF-8") from None
 
 
+def with_length(data: bytes) -> bytes:
+    return len(data).to_bytes(4) + data
+
+
 def uuid_bytes(text: str) -> bytes:
     try:
         return UUID(text).bytes
@@ -106,6 +110,14 @@ class Reader:
 
     def many(self, read: Callable[[], T]) -> list[T]:
         return [read() for _ in range(self.number(4))]
+
+    def tag(self, what: str, *known: int) -> int:
+        tag = self.number(1)
+        self.require(tag in known, f"this client does not know {what} of kind {tag}")
+        return tag
+
+    def optional(self, read: Callable[[], T]) -> T | None:
+        return read() if self.tag("an option", 0, 1) else None
 
     def finish(self) -> None:
         self.require(self.left == 0, f"{self.left} bytes are left over")

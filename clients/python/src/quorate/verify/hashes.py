@@ -1,7 +1,10 @@
 """SHA-256 over fields in a named domain, and Merkle trees of RFC 6962."""
 
 import hashlib
+import hmac
 from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import reduce
 
 
 def sha256(data: bytes) -> bytes:
@@ -15,6 +18,16 @@ def hash_fields(domain: str, *fields: bytes | int) -> bytes:
         data = field.to_bytes(8) if isinstance(field, int) else field
         hasher.update(len(data).to_bytes(8) + data)
     return hasher.digest()
+
+
+def hash_in(domain: str, *fields: bytes | int) -> bytes:
+    """The hash `H` of block format 5."""
+    return hash_fields(f"quorate.{domain}.v5", *fields)
+
+
+def mac(key: bytes, label: str, *parts: bytes) -> bytes:
+    """The `MAC` of block format 5."""
+    return hmac.digest(key, label.encode() + b"\0" + b"".join(parts), "sha256")
 
 
 def merkle_root(leaves: Sequence[bytes]) -> bytes:
@@ -38,3 +51,34 @@ def path_root(leaf: bytes, index: int, count: int, path: Sequence[bytes]) -> byt
             node = sha256(b"\1" + (sibling + node if index % 2 else node + sibling))
         index, last = index // 2, last // 2
     return node if next(siblings, None) is None else None
+
+
+@dataclass(frozen=True)
+class Frontier:
+    """The right edge of a tree: enough to compute its root, and to add leaves."""
+
+    size: int
+    roots: tuple[bytes, ...]
+    """Those of the full subtrees, the smallest first."""
+
+    @staticmethod
+    def before(index: int, count: int, path: Sequence[bytes]) -> "Frontier":
+        """The leaves before `index`, from a path that `path_root` has accepted."""
+        siblings, at, last, roots = iter(path), index, count - 1, []
+        while last:
+            if at % 2:
+                roots.append(next(siblings))
+            elif at != last:
+                next(siblings)
+            at, last = at // 2, last // 2
+        return Frontier(index, tuple(roots))
+
+    @property
+    def root(self) -> bytes:
+        return reduce(lambda right, left: sha256(b"\1" + left + right), self.roots) if self.roots else sha256(b"")
+
+    def then(self, leaf: bytes) -> "Frontier":
+        full = (self.size ^ self.size + 1).bit_length() - 1
+        return Frontier(
+            self.size + 1, (Frontier(0, (sha256(b"\0" + leaf), *self.roots[:full])).root, *self.roots[full:])
+        )

@@ -10,7 +10,7 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, utils
 from cryptography.hazmat.primitives.hashes import SHA256
 
-from .codec import from_base64url
+from .codec import from_base64url, to_base64url
 
 SIGNATURE = 65
 """Bytes of a member's signature: R, S, V."""
@@ -35,6 +35,13 @@ def _secp_key(point: bytes) -> ec.EllipticCurvePublicKey:
     return ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256K1(), point)
 
 
+def _sum(x: int, y: int, other: ec.EllipticCurvePublicNumbers) -> bytes:
+    """The sum of two points with different x, as x and y."""
+    slope = (y - other.y) * pow(x - other.x, -1, _SECP_PRIME)
+    sum_x = (slope * slope - x - other.x) % _SECP_PRIME
+    return sum_x.to_bytes(32) + ((slope * (x - sum_x) - y) % _SECP_PRIME).to_bytes(32)
+
+
 def _candidates(digest: bytes, r: int, s: int) -> list[bytes]:
     """Two points, as x and y, of which one is the key that made a signature: (s R - digest G) / r.
 
@@ -46,12 +53,7 @@ def _candidates(digest: bytes, r: int, s: int) -> list[bytes]:
     one = _secp_key(b"\2" + factor.exchange(ec.ECDH(), _secp_key(b"\2" + r.to_bytes(32)))).public_numbers()
     offset = ec.derive_private_key(-int.from_bytes(digest) * inverse % _SECP_ORDER, ec.SECP256K1())
     other = offset.public_key().public_numbers()
-    sums = []
-    for y in (one.y, -one.y):
-        slope = (y - other.y) * pow(one.x - other.x, -1, _SECP_PRIME)
-        x = (slope * slope - one.x - other.x) % _SECP_PRIME
-        sums.append(x.to_bytes(32) + ((slope * (one.x - x) - y) % _SECP_PRIME).to_bytes(32))
-    return sums
+    return [_sum(one.x, y, other) for y in (one.y, -one.y)]
 
 
 def _address(point: bytes) -> str:
@@ -71,6 +73,30 @@ def member_signed(member: str, digest: bytes, signature: bytes) -> bool:
         return any(ecdsa_signed(_secp_key(key), digest, utils.encode_dss_signature(r, s)) for key in keys)
     except ValueError:
         return False
+
+
+def _parity(key: ec.EllipticCurvePublicKey, digest: bytes, r: int, s: int) -> int:
+    """The V of a valid signature: the parity of y in R, where R - (digest / s) G = (r / s) key."""
+    inverse = pow(s, -1, _SECP_ORDER)
+    wanted = ec.derive_private_key(r * inverse % _SECP_ORDER, ec.SECP256K1()).exchange(ec.ECDH(), key)
+    offset = ec.derive_private_key(-int.from_bytes(digest) * inverse % _SECP_ORDER, ec.SECP256K1())
+    even = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256K1(), b"\2" + r.to_bytes(32)).public_numbers()
+    return int(not _sum(even.x, even.y, offset.public_key().public_numbers()).startswith(wanted))
+
+
+def key_signed(key: bytes, digest: bytes, signature: bytes) -> bool:
+    """As `member_signed`, and V recovers the key, as block format 5 demands outside of transactions."""
+    r, s = int.from_bytes(signature[:32]), int.from_bytes(signature[32:64])
+    return member_signed(to_base64url(key), digest, signature) and signature[-1] == _parity(
+        _secp_key(key), digest, r, s
+    )
+
+
+def sign(secret: ec.EllipticCurvePrivateKey, digest: bytes) -> bytes:
+    """A member's signature: R, a low S, and V."""
+    r, s = utils.decode_dss_signature(secret.sign(digest, ec.ECDSA(utils.Prehashed(SHA256()))))
+    s = min(s, _SECP_ORDER - s)
+    return r.to_bytes(32) + s.to_bytes(32) + bytes([_parity(secret.public_key(), digest, r, s)])
 
 
 def _ed_point(encoded: bytes) -> EccPoint:

@@ -1,27 +1,52 @@
 """Writes to the maps of `poa` and `bft` groups, and their encrypted values."""
 
+import hmac
+from collections.abc import Iterable
 from typing import NamedTuple
 
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from .age import open_file
+from .codec import require
 from .hashes import hash_fields
-from .proto import Payload
+from .proto import Payload, field
 from .trx import MAP_WRITE, PARALLEL, Trx, decrypt
 
-_FOR_GROUP, _FOR_READERS = b"\0qv\1", b"\0qv\2"
+_FOR_GROUP, FOR_READERS = b"\0qv\1", b"\0qv\2"
 _DELETE, _COMPARE_AND_SET = 1, 2
 _PARALLEL_WRITE = 0
-_FORMAT_WITH_WAITING = 4
 
 
 def is_encrypted(map: str) -> bool:
     return not map.startswith(("public:", "quorate."))
 
 
+def _place(map: str, key: bytes) -> bytes:
+    return hash_fields("quorate.map-value.v1", map.encode(), key)
+
+
 def open_value(cipher: bytes, map: str, key: bytes, stored: bytes) -> bytes | None:
     """The plaintext of a stored value; None if the group's cipher key does not open it."""
-    if not is_encrypted(map) or not stored.startswith((_FOR_GROUP, _FOR_READERS)):
+    if not is_encrypted(map) or not stored.startswith((_FOR_GROUP, FOR_READERS)):
         return stored
-    place = hash_fields("quorate.map-value.v1", map.encode(), key)
-    return decrypt(cipher, stored[4:], place) if stored.startswith(_FOR_GROUP) else None
+    return decrypt(cipher, stored[4:], _place(map, key)) if stored.startswith(_FOR_GROUP) else None
+
+
+def seal_value(cipher: bytes, map: str, key: bytes, value: bytes) -> bytes:
+    """A value as a transaction has it. Equal values of a key have equal bytes, so producers can compare them."""
+    if not is_encrypted(map):
+        return value
+    place = _place(map, key)
+    nonce = hmac.digest(hash_fields("quorate.map-nonce.v1", cipher, place), value, "sha256")[:12]
+    return _FOR_GROUP + nonce + AESGCM(cipher).encrypt(nonce, value, place)
+
+
+def open_for_readers(file_key: bytes, map: str, key: bytes, stored: bytes) -> bytes:
+    """The plaintext of a value of a private group."""
+    require(stored.startswith(FOR_READERS), "a key is disclosed for a value that is no age file")
+    plain, place = open_file(stored[4:], file_key), _place(map, key)
+    require(plain.startswith(place), "the value was encrypted for another key")
+    return plain.removeprefix(place)
 
 
 class MapWrite(NamedTuple):
@@ -34,6 +59,18 @@ class MapWrite(NamedTuple):
     expected: bytes | None = None
 
 
+def encode_writes(writes: Iterable[MapWrite]) -> bytes:
+    """The payload of a MAP_WRITE transaction."""
+
+    def entry(write: MapWrite) -> bytes:
+        operation = _COMPARE_AND_SET if write.is_conditional else _DELETE if write.value is None else 0
+        parts: list[bytes | int] = [write.map.encode(), write.key, operation, write.value or b""]
+        expected = b"" if write.expected is None else field(5, write.expected)
+        return b"".join(field(number, part) for number, part in enumerate(parts, 1) if part) + expected
+
+    return b"".join(field(1, entry(write)) for write in writes)
+
+
 def _entries(batch: Payload) -> list[MapWrite]:
     writes = []
     for entry in map(Payload, batch.repeated(1)):
@@ -43,18 +80,22 @@ def _entries(batch: Payload) -> list[MapWrite]:
     return writes
 
 
+def read_writes_in(payload: bytes) -> list[MapWrite]:
+    return _entries(Payload(payload))
+
+
 def writes_of(trx: Trx, cipher: bytes) -> list[MapWrite]:
     """The writes that a MAP_WRITE transaction asks for, with values as stored. Other types have none."""
-    return _entries(Payload((decrypt(cipher, trx.data) if trx.type == MAP_WRITE else None) or b""))
+    return read_writes_in((decrypt(cipher, trx.data) if trx.type == MAP_WRITE else None) or b"")
 
 
-def immediate_writes(trx: Trx, cipher: bytes, block_format: int) -> list[MapWrite]:
-    """What a transaction writes to the group's maps in its own block, if it takes effect."""
+def own_writes(trx: Trx, cipher: bytes, *, at_once: bool = False) -> list[MapWrite]:
+    """What a transaction writes to the group's maps, if it takes effect. `at_once`: only if it waits for no chain."""
     if trx.type != PARALLEL:
         return writes_of(trx, cipher)
     item = Payload(decrypt(cipher, trx.data) or b"")
     parts = {part.data(1): _entries(part.message(2)) for part in map(Payload, item.repeated(4))}
     own = parts.pop(b"", [])
     # A condition in a parallel chain decides later whether the group's own part is written.
-    waits = block_format >= _FORMAT_WITH_WAITING and any(one.is_conditional for all in parts.values() for one in all)
+    waits = at_once and any(one.is_conditional for all in parts.values() for one in all)
     return own if item.choice(2) == _PARALLEL_WRITE and not waits else []

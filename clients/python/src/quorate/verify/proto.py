@@ -7,11 +7,11 @@ _VARINT, _BYTES, _GROUP, _GROUP_END = 0, 2, 3, 4
 _FIXED_LENGTHS = {1: 8, 5: 4}
 
 
-def _varint(value: int) -> bytes:
-    return bytes([value]) if value < 128 else bytes([value & 127 | 128]) + _varint(value >> 7)
+def varint(value: int) -> bytes:
+    return bytes([value]) if value < 128 else bytes([value & 127 | 128]) + varint(value >> 7)
 
 
-def _read_varint(reader: Reader, is_shortest: bool = True) -> int:
+def read_varint(reader: Reader, is_shortest: bool = True) -> int:
     value = 0
     for shift in range(0, 70, 7):
         byte = reader.number(1)
@@ -25,8 +25,8 @@ def _read_varint(reader: Reader, is_shortest: bool = True) -> int:
 def field(number: int, value: bytes | int) -> bytes:
     """Encodes one field."""
     if isinstance(value, int):
-        return _varint(number << 3 | _VARINT) + _varint(value)
-    return _varint(number << 3 | _BYTES) + _varint(len(value)) + value
+        return varint(number << 3 | _VARINT) + varint(value)
+    return varint(number << 3 | _BYTES) + varint(len(value)) + value
 
 
 class Message:
@@ -38,9 +38,9 @@ class Message:
         self._fields: list[tuple[int, bytes | int]] = []
         reader = Reader(data, what)
         while reader.left:
-            number, wire = divmod(_read_varint(reader), 8)
+            number, wire = divmod(read_varint(reader), 8)
             reader.require(wire in (_VARINT, _BYTES), "a field has an unknown type")
-            value = _read_varint(reader)
+            value = read_varint(reader)
             self._fields.append((number, value if wire == _VARINT else reader.raw(value)))
 
     def repeated(self, number: int) -> list[bytes]:
@@ -78,14 +78,14 @@ class Payload:
         self._strings: dict[int, list[bytes]] = {}
         reader, open_groups = Reader(data, "a payload"), 0
         while reader.left:
-            number, wire = divmod(_read_varint(reader, is_shortest=False), 8)
+            number, wire = divmod(read_varint(reader, is_shortest=False), 8)
             if wire in _FIXED_LENGTHS:
                 reader.raw(_FIXED_LENGTHS[wire])
             elif wire in (_GROUP, _GROUP_END):
                 open_groups += 1 if wire == _GROUP else -1
             else:
                 reader.require(wire in (_VARINT, _BYTES), "a field has an unknown type")
-                value = _read_varint(reader, is_shortest=False)
+                value = read_varint(reader, is_shortest=False)
                 content = reader.raw(value) if wire == _BYTES else None
                 if not open_groups and content is None:
                     self._numbers[number] = value

@@ -1,10 +1,11 @@
-"""The seed URL, which is the only thing that the verifier trusts."""
+"""The seed URL: the group's founder, its cipher key, and often an anchor."""
 
 from dataclasses import dataclass, field
 from urllib.parse import parse_qs
 from uuid import UUID
 
 from . import proto
+from .anchor import Anchor, read_anchor
 from .codec import from_base64url, require
 from .hashes import hash_fields, sha256
 from .keys import SIGNATURE, member_signed
@@ -25,6 +26,11 @@ class Seed:
     """The canonical fields of the genesis block."""
     genesis_hash: bytes
     cipher: bytes = field(repr=False)
+    anchor: Anchor | None = None
+
+
+def hash_of_genesis(group: str, owner: str, time: int) -> bytes:
+    return sha256(proto.field(1, group.encode()) + proto.field(5, owner.encode()) + proto.field(8, time))
 
 
 def read_seed(url: str) -> Seed:
@@ -47,7 +53,7 @@ def read_seed(url: str) -> Seed:
     encryption, protocol, owner = int(text("e")), int(text("n")), text("k")
     group, key, sign, cipher = UUID(bytes=data("g", 16)), data("k", 33), data("s", SIGNATURE), data("c", 32)
     time = int.from_bytes(data("t", *range(1, 9)))
-    genesis_hash = sha256(proto.field(1, str(group).encode()) + proto.field(5, owner.encode()) + proto.field(8, time))
+    genesis_hash = hash_of_genesis(str(group), owner, time)
     require(member_signed(owner, genesis_hash, sign), "one of the seed's fields g, k, s, t was changed")
     if "x" in fields:
         names = text("a").encode(), text("y").encode()
@@ -56,4 +62,6 @@ def read_seed(url: str) -> Seed:
             member_signed(owner, whole, data("x", SIGNATURE)), "one of the seed's fields a, c, e, n, x, y was changed"
         )
     genesis = group.bytes + key + time.to_bytes(8) + sign
-    return Seed(str(group), text("a"), owner, PROTOCOLS[protocol], encryption == 1, genesis, genesis_hash, cipher)
+    anchor = read_anchor(text("anchor")) if "anchor" in fields else None
+    name, is_private = text("a"), encryption == 1
+    return Seed(str(group), name, owner, PROTOCOLS[protocol], is_private, genesis, genesis_hash, cipher, anchor)

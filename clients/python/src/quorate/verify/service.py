@@ -10,8 +10,9 @@ from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePublicKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from ..errors import VerificationFailed
+from .anchor import Anchor, Kind
 from .block import Row
-from .codec import Reader, binary, member, require
+from .codec import Reader, binary, member, require, with_length
 from .hashes import sha256
 from .keys import ecdsa_signed, member_signed
 from .maps import MapWrite
@@ -34,6 +35,12 @@ def _certificate(pem: str) -> tuple[x509.Certificate, EllipticCurvePublicKey]:
     if not isinstance(key, EllipticCurvePublicKey):
         raise VerificationFailed("a certificate has no ECDSA key")
     return certificate, key
+
+
+@lru_cache(maxsize=64)
+def fingerprint(certificate: str) -> bytes:
+    """The digest by which an anchor names a service."""
+    return sha256(_certificate(certificate)[0].public_bytes(Encoding.DER))
 
 
 def is_founded(seed: Seed, certificate: str, statement: bytes) -> bool:
@@ -78,6 +85,18 @@ class ServiceReceipt:
     """None in the receipt of a signature, which proves only that a node has signed `root`."""
     before: list[bytes]
     """The roots of the full subtrees left of the leaf, the smallest first."""
+    node: str
+    """The id of the node that has signed."""
+
+
+def _joined(roots: list[bytes]) -> bytes:
+    return reduce(lambda right, left: sha256(left + right), roots)
+
+
+def anchor_after(entry: "Entry", receipt: ServiceReceipt, group: str, service: str) -> Anchor:
+    """The anchor of the ledger up to an entry that is no signature. A signature behind it would sign this root."""
+    root = _joined([entry.leaf, *receipt.before])
+    return Anchor(Kind.SERVICE, group, entry.view, fingerprint(service), entry.seqno + 1, root)
 
 
 def check_receipt(receipt: object, service: str) -> ServiceReceipt:
@@ -102,7 +121,7 @@ def check_receipt(receipt: object, service: str) -> ServiceReceipt:
     require(ecdsa_signed(key, root, binary(receipt, "signature")), "the node has not signed this receipt")
     node = sha256(key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo))
     require(_digest(receipt, "node_id") == node, "the receipt names another node than the one that has signed it")
-    return ServiceReceipt(root, leaf, before)
+    return ServiceReceipt(root, leaf, before, node.hex())
 
 
 class Entry:
@@ -129,17 +148,14 @@ class Entry:
 def request_digest(writes: list[MapWrite]) -> bytes:
     """The digest of a request's operations, with which the row of its idempotency key ends."""
 
-    def string(data: bytes) -> bytes:
-        return len(data).to_bytes(4) + data
-
     def option(data: bytes | None) -> bytes:
-        return b"\0" if data is None else b"\1" + string(data)
+        return b"\0" if data is None else b"\1" + with_length(data)
 
     def operation(write: MapWrite) -> bytes:
-        place = string(write.map.encode()) + string(write.key)
+        place = with_length(write.map.encode()) + with_length(write.key)
         if write.is_conditional:
             return _COMPARE_AND_SET + place + option(write.expected) + option(write.value)
-        return _DELETE + place if write.value is None else _PUT + place + string(write.value)
+        return _DELETE + place if write.value is None else _PUT + place + with_length(write.value)
 
     return sha256(len(writes).to_bytes(4) + b"".join(map(operation, writes)))
 
@@ -154,12 +170,14 @@ class Frontier:
     def __init__(self) -> None:
         self._roots: list[bytes] = []
 
+    @property
+    def root(self) -> bytes:
+        return _joined(self._roots)
+
     def append(self, entry: Entry, receipt: ServiceReceipt) -> None:
         """Checks the next entry. The first one must not be a signature."""
         if receipt.leaf is None:
-            follows = (
-                bool(self._roots) and reduce(lambda right, left: sha256(left + right), self._roots) == receipt.root
-            )
+            follows = bool(self._roots) and self.root == receipt.root
         else:
             follows = receipt.leaf == entry.leaf and self._roots in ([], receipt.before)
             self._roots = list(receipt.before)

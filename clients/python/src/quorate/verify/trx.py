@@ -9,6 +9,7 @@ from .keys import SIGNATURE, member_signed
 from .proto import Message
 
 POST, CONSENSUS, MAP_WRITE, PARALLEL = 0, 2, 16, 18
+VERSION = "2.0.0"
 _MAX_BATCH = 64
 _FORMAT_WITH_BATCHES = 4
 

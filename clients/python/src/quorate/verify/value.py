@@ -1,14 +1,12 @@
-"""Proofs that a key has a value, or none, in the state after a block."""
+"""Proofs that a key has a value, or none, in the state after a block of format 4."""
 
 from .block import Certificate, Header
 from .codec import Reader, require
 from .hashes import sha256
+from .state import BITS, EMPTY, key_hash, leaf_hash, node_hash
 
 FORMAT_WITH_ROOT = 4
-# These spellings are those of the Jellyfish Merkle tree.
-_LEAF, _NODE, _EMPTY = b"JMT::LeafNode", b"JMT::IntrnalNode", b"SPARSE_MERKLE_PLACEHOLDER_HASH__"
 _NO_LEAF, _OWN_LEAF, _OTHER_LEAF = range(3)
-_BITS = 256
 
 
 class ValueProof:
@@ -20,23 +18,22 @@ class ValueProof:
         require(self.header.format >= FORMAT_WITH_ROOT, f"block {self.header.id} has no state root")
         self.map, self.key = reader.text(), reader.string()
         self.value: bytes | None = None
-        name = self.map.encode()
-        own = found = sha256(len(name).to_bytes(4) + name + self.key)
-        end, node = reader.number(1), _EMPTY
+        own = found = key_hash(self.map, self.key)
+        end, node = reader.number(1), EMPTY
         if end == _OWN_LEAF:
             self.value = reader.string()
-            node = sha256(_LEAF + own + sha256(self.value))
+            node = leaf_hash(own, sha256(self.value))
         elif end == _OTHER_LEAF:
             found = reader.digest()
             require(found != own, "the proof of absence ends at the key's own leaf")
-            node = sha256(_LEAF + found + reader.digest())
+            node = leaf_hash(found, reader.digest())
         else:
             reader.require(end == _NO_LEAF, "its path has an unknown end")
         siblings = reader.many(reader.digest)
-        reader.require(len(siblings) <= _BITS, "its path is too long")
+        reader.require(len(siblings) <= BITS, "its path is too long")
         reader.finish()
-        turns, found_turns = (int.from_bytes(key) >> (_BITS - len(siblings)) for key in (own, found))
+        turns, found_turns = (int.from_bytes(key) >> (BITS - len(siblings)) for key in (own, found))
         require(turns == found_turns, "the proof of absence ends at a leaf of another path")
         for height, sibling in enumerate(siblings):
-            node = sha256(_NODE + (sibling + node if turns >> height & 1 else node + sibling))
+            node = node_hash(sibling, node) if turns >> height & 1 else node_hash(node, sibling)
         require(node == self.header.state_root, f"the value is not in the state of block {self.header.id}")

@@ -1,69 +1,41 @@
-"""The view chain, which leads from the seed to the committee of each block.
-
-The verifier does not derive a committee's joint BLS key, which signs no block. So for a change by the owner it takes
-the committee from the signed transaction that the old committee has certified, and not from the header's digest.
-"""
+"""The view chain, which leads from the seed to the committee of each block of formats 1 to 4."""
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import replace
+from functools import partial
+from typing import NamedTuple
 
-from .block import ZEROS, Certificate, Header, Inclusion
+from .anchor import Anchor
+from .basis import FORMER_COMMITTEE, Basis, Level, weaknesses
+from .block import FORMAT_WITH_HISTORY, ZEROS, Certificate, Header, Inclusion
 from .codec import Reader, require, to_base64url, to_text, uuid_bytes
 from .hashes import hash_fields, sha256
-from .keys import is_view_key, member_signed, view_signed
+from .joint_key import joint_key
+from .keys import is_view_key, member_signed
 from .proto import Message, Payload
-from .seed import PROTOCOLS, Seed
+from .seed import Seed, hash_of_genesis
 from .trx import CONSENSUS, Trx, decrypt
+from .view import Details, View, read_view, require_passes
 
 _SUCCESS = 0
 _FIRST_FORMAT = {"poa": 1, "bft": 3}
+_WITH_SUCCESSIONS = 3
+GENESIS = 122
+"""Bytes of the genesis block."""
 
 
-@dataclass(frozen=True)
-class View:
-    group: str
-    number: int
-    protocol: str
-    format: int
-    producers: list[tuple[str, bytes]]
-    """Member and view key of each producer, in committee order."""
-    parent: tuple[int, bytes]
-    """Number and hash of the block that ended the view before."""
-    nonce: int
-
-    def certify(self, header: Header, certificate: Certificate) -> None:
-        """Checks that 2f + 1 producers of this view have signed a header."""
-        block = f"block {header.id}"
-        require(header.group == self.group, f"{block} belongs to another group")
-        fits = (header.view, header.format) == (self.number, self.format) and header.id > self.parent[0]
-        require(fits, f"{block} lies outside view {self.number}")
-        follows = header.id > self.parent[0] + 1 or header.previous == self.parent[1]
-        require(follows, f"{block} does not follow the block before view {self.number}")
-        same = (certificate.view, certificate.id, certificate.hash) == (header.view, header.id, header.hash)
-        require(same, f"{block}: the certificate is of another block")
-        places, needed = [place for place, _ in certificate.votes], 2 * ((len(self.producers) - 1) // 3) + 1
-        require(places == sorted(set(places)), f"{block}: its signers are repeated or not in order")
-        require(len(places) >= max(needed, 1), f"{block}: {len(places)} signatures of {needed} needed")
-        require(places[-1] < len(self.producers), f"{block}: a signer is not in the committee")
-        for place, signature in certificate.votes:
-            member, key = self.producers[place]
-            signed = view_signed(key, "quorate.block-vote.v1", header.hash, signature)
-            require(signed, f"{block}: the signature of producer {member} is wrong")
-        signed = member_signed(self.producers[places[0]][0], header.hash, certificate.producer_sign)
-        require(signed, f"{block}: the member signature of its first signer is wrong")
-
-
-def certify(views: list[View], header: Header, certificate: Certificate) -> None:
-    """Checks a header against the view that made it. A view certifies no block after its last one."""
+def certify(views: list[View], header: Header, certificate: Certificate) -> tuple[str, ...]:
+    """The signers of a header, by the view that made it. A view certifies no block after its last one."""
     require(header.view < len(views), f"the view chain has no view {header.view}, which made the block")
-    views[header.view].certify(header, certificate)
+    signers = views[header.view].certify(header, certificate)
     if header.view + 1 < len(views):
         last = views[header.view + 1].parent
         require(
             header.id < last[0] or (header.id, header.hash) == last,
             f"block {header.id} lies outside view {header.view}",
         )
+    return signers
 
 
 def ends_view(header: Header, trxs: Sequence[Trx], seed: Seed) -> bool:
@@ -83,32 +55,33 @@ def _check_signed(message: Message, signer: str, hash_field: int, sign_field: in
 class Change:
     """A successful change of the consensus: the owner's request, and the signed responses of all participants."""
 
-    def __init__(self, encoded: bytes, seed: Seed) -> None:
+    def __init__(self, encoded: bytes, group: str, owner: str) -> None:
         bundle = Message(encoded, "the proof of a change")
         result, request = bundle.number(1), bundle.message(2)
-        group, sender, contract = request.text(2), request.text(11), request.message(10)
+        named, contract = (request.text(2), request.text(11)), request.message(10)
         require(result == _SUCCESS, "a change of the consensus has not succeeded")
-        require((group, sender) == (seed.group, seed.owner), "a change of the consensus is not by the group's owner")
-        _check_signed(request, seed.owner, hash_field=12, sign_field=13)
-        self.group = group
+        require(named == (group, owner), "a change of the consensus is not by the group's owner")
+        _check_signed(request, owner, hash_field=12, sign_field=13)
+        self.group, self._request = group, request
         self.nonce = request.number(3)
         self.members = [to_text(key, "a producer's key") for key in request.repeated(4)]
         self.protocol, version = contract.text(4), contract.text(5)
         self.asked_format = int(version) if re.fullmatch(r"\+?[0-9]{1,9}", version) and int(version) < 256 else 0
         self.view_keys: dict[str, bytes] = {}
+        self._logs: dict[str, bytes] = {}
         self.known_format = 255
         for response in (Message(data, "a response") for data in bundle.repeated(3)):
             identifier, sender, answered = uuid_bytes(response.text(1)), response.text(3), response.data(4)
             require(answered == request.encoded and sender not in self.view_keys, "a response does not fit its request")
             _check_signed(response, sender, hash_field=5, sign_field=6)
-            self.view_keys[sender] = response.message(16).data(1)
+            self.view_keys[sender], self._logs[sender] = response.message(16).data(1), response.message(16).data(2)
             # The first byte of a UUID of version 8 is the newest format that the participant knows.
             self.known_format = min(self.known_format, max(identifier[0], 1) if identifier[6] >> 4 == 8 else 1)
-        require(set(self.view_keys) == {*self.members, seed.owner}, "a participant of a change has not answered")
-        named = [member.encode() for member in self.view_keys]
-        require(named == bundle.repeated(5), "a change names others than those who have answered")
+        require(set(self.view_keys) == {*self.members, owner}, "a participant of a change has not answered")
+        answering = [member.encode() for member in self.view_keys]
+        require(answering == bundle.repeated(5), "a change names others than those who have answered")
 
-    def view(self, before: View | None, parent: tuple[int, bytes]) -> View:
+    def view(self, before: View | None, parent: tuple[int, bytes], trx_id: str = "") -> View:
         """The view that the change makes."""
         producers = [(member, self.view_keys[member]) for member in self.members]
         keys = {key for _, key in producers if is_view_key(key)}
@@ -118,62 +91,125 @@ class Change:
             wanted = max(before.format, min(self.known_format, self.asked_format or self.known_format))
         else:
             wanted = self.asked_format
+        block_format, request = max(wanted, _FIRST_FORMAT[protocol]), self._request
+        require(block_format <= FORMAT_WITH_HISTORY, f"this client does not know block format {block_format}")
+        require(max(request.number(8), request.number(9), self.nonce) < 2**64, "a change has a number that is too long")
+        context = hash_fields("quorate.keygen.v1", uuid_bytes(self.group), request.data(12))
+        key_material = partial(joint_key, context, tuple((key, self._logs[member]) for member, key in producers))
+        details = Details(key_material, request.number(9), request.number(8), request.data(1), trx_id.encode())
         number = before.number + 1 if before else 0
-        return View(self.group, number, protocol, max(wanted, _FIRST_FORMAT[protocol]), producers, parent, self.nonce)
+        return View(self.group, number, protocol, block_format, producers, parent, self.nonce, details)
 
 
-def _after_change(reader: Reader, before: View, seed: Seed) -> View:
-    bundle, receipt = reader.string(), Inclusion(reader)
-    header, trx = receipt.header, receipt.trx
-    before.certify(header, receipt.certificate)
-    carries = (trx.type, trx.sender) == (CONSENSUS, seed.owner) and decrypt(seed.cipher, trx.data) == bundle
-    require(carries, "the transaction of a link is not the owner's change of the consensus")
-    require(header.format < 3 or header.next_view != ZEROS, f"block {header.id} does not end its view")
-    change = Change(bundle, seed)
-    require(change.nonce > before.nonce, "a change is older than the view before it")
-    return change.view(before, (header.id, header.hash))
+class OwnersLink:
+    """A change by the owner, with the receipt of its transaction."""
+
+    def __init__(self, reader: Reader) -> None:
+        self._bundle, self._receipt = reader.string(), Inclusion(reader)
+        self.header = self._receipt.header
+
+    def view(self, before: View) -> View:
+        """The view that it makes, not yet checked."""
+        header, trx = self.header, self._receipt.trx
+        view = Change(self._bundle, before.group, trx.sender).view(before, (header.id, header.hash), trx.id)
+        return replace(view, parent_signers=len(self._receipt.certificate.votes))
+
+    def checked(self, before: View, seed: Seed) -> View:
+        header, trx = self.header, self._receipt.trx
+        before.certify(header, self._receipt.certificate)
+        carries = (trx.type, trx.sender) == (CONSENSUS, seed.owner) and decrypt(seed.cipher, trx.data) == self._bundle
+        require(carries, "the transaction of a link is not the owner's change of the consensus")
+        view = self.view(before)
+        require(view.nonce > before.nonce, "a change is older than the view before it")
+        if header.format >= 3:
+            view.require_made_by(header, before)
+        return view
 
 
 def _after_succession(reader: Reader, before: View) -> View:
     header = Header(reader)
-    before.certify(header, Certificate(reader))
-    start = reader.at
-    group, number, protocol, block_format = reader.uuid(), reader.number(8), reader.number(1), reader.number(1)
-    producers = reader.many(lambda: (to_base64url(reader.raw(33)), reader.digest()))
-    _key_material, _interval, _first_epoch = reader.string(), reader.number(8), reader.number(8)
-    front = reader.since(start)
-    parent = reader.number(8), reader.digest()
-    start = reader.at
-    _request, nonce, _trx = reader.string(), reader.number(8), reader.string()
-    # The header has the digest of the view in encoding 2, with zeros as its parent.
-    announced = hash_fields("quorate.view.v1", b"\2" + front + bytes(8) + ZEROS + reader.since(start))
-    require(header.next_view == announced, f"block {header.id} announces another view")
-    follows = (group, number, nonce, parent) == (
-        before.group,
-        before.number + 1,
-        before.nonce,
-        (header.id, header.hash),
-    )
-    require(
-        follows and before.protocol == PROTOCOLS.get(protocol) == "bft",
-        f"view {before.number} cannot have made the next",
-    )
-    return View(group, number, "bft", block_format, producers, parent, nonce)
+    signers, view = before.certify(header, Certificate(reader)), read_view(reader)
+    view.require_made_by(header, before)
+    follows = view.nonce == before.nonce and before.protocol == view.protocol == "bft"
+    require(follows, f"view {before.number} cannot have made the next")
+    return replace(view, parent_signers=len(signers))
 
 
-def check_chain(data: bytes, seed: Seed) -> list[View]:
-    """Checks a view chain from the seed on, and returns its views."""
-    reader = Reader(data, "the view chain", 3)
-    require(reader.raw(len(seed.genesis)) == seed.genesis, "the view chain belongs to another group")
-    first = Change(reader.string(), seed)
-    require(
-        first.members == [seed.owner] and first.nonce == 0, "the genesis proof does not make the owner the producer"
-    )
-    require(reader.digest() == seed.cipher, "the view chain has another cipher key than the seed")
-    views = [first.view(None, (0, seed.genesis_hash))]
-    for _ in range(reader.number(4)):
-        kind = reader.number(1) if reader.version >= 3 else 0
-        reader.require(kind <= 1, "a link has an unknown kind")
-        views.append(_after_succession(reader, views[-1]) if kind else _after_change(reader, views[-1], seed))
-    reader.finish()
-    return views
+def _after_link(reader: Reader, before: View, seed: Seed) -> View:
+    is_succession = reader.version == _WITH_SUCCESSIONS and reader.tag("a link", 0, 1)
+    return _after_succession(reader, before) if is_succession else OwnersLink(reader).checked(before, seed)
+
+
+def unchecked_seed(genesis: bytes, cipher: bytes) -> Seed:
+    """What a file says of its own group. Only an anchor can vouch for the views that follow from it."""
+    reader = Reader(genesis, "the genesis block")
+    group, owner, time = reader.uuid(), to_base64url(reader.raw(33)), reader.number(8)
+    return Seed(group, "", owner, "", False, genesis, hash_of_genesis(group, owner, time), cipher)
+
+
+def first_view(genesis: bytes, proof: bytes, seed: Seed) -> View:
+    require(genesis == seed.genesis, "the view chain belongs to another group")
+    first = Change(proof, seed.group, seed.owner)
+    require(first.members == [seed.owner] and not first.nonce, "the genesis proof does not make the owner the producer")
+    return first.view(None, (0, seed.genesis_hash))
+
+
+class Chain(NamedTuple):
+    views: list[View]
+    version: int
+    links: bytes
+    cipher: bytes
+
+
+def read_chain(data: bytes, seed: Seed | None, known: Chain | None = None) -> Chain:
+    """Checks a view chain up to its first view of format 5, from which proofs lead on. It skips the known links."""
+    reader = Reader(data, "the view chain", FORMAT_WITH_HISTORY)
+    reader.require(reader.version != 4, "this client does not know encoding 4")
+    genesis, proof, cipher = reader.raw(GENESIS), reader.string(), reader.digest()
+    seed = seed or unchecked_seed(genesis, cipher)
+    views = [first_view(genesis, proof, seed)]
+    require(cipher == seed.cipher, "the view chain has another cipher key than the seed")
+    count, start = reader.number(4), reader.at
+    if known and (known.version, known.views[0]) == (reader.version, views[0]) and data.startswith(known.links, start):
+        views = list(known.views)
+        reader.require(count >= len(views) - 1 and reader.raw(len(known.links)) == known.links, "its count is wrong")
+    while len(views) <= count and not views[-1].has_history:
+        if reader.version == FORMAT_WITH_HISTORY:
+            link = Reader(reader.string(), "a link", _WITH_SUCCESSIONS)
+            views.append(_after_link(link, views[-1], seed))
+            link.finish()
+        else:
+            views.append(_after_link(reader, views[-1], seed))
+    if len(views) > count:
+        reader.finish()
+    return Chain(views, reader.version, reader.since(start), cipher)
+
+
+def require_anchor(views: list[View], anchor: Anchor) -> None:
+    """Checks that a chain passes through an anchor."""
+    has_view = anchor.view < len(views) and views[anchor.view].is_named_by(anchor)
+    require(has_view, f"the view chain is of another history than the anchor: it lacks that view {anchor.view}")
+    for later in views[anchor.view + 1 : anchor.view + 2]:
+        # In formats 1 and 2 a receipt does not show that its block ends the view, so an anchor may still name that.
+        goes_on = later.parent[0] > anchor.head or later.parent == (anchor.head, anchor.head_hash)
+        require(goes_on, f"view {anchor.view} ends before the anchor's head, so the chain is of another history")
+
+
+def basis_of(views: list[View], header: Header, signers: tuple[str, ...], anchors: Sequence[Anchor]) -> Basis:
+    """What a certified header rests on. The chain passes through the anchors.
+
+    Whoever has the founder's key can make up the views before an anchor's.
+    """
+    producers, own = len(views[header.view].producers), (header.id, header.hash)
+    for anchor in anchors:
+        require_passes(header, anchor)
+    for anchor in anchors:
+        if own in ((anchor.head, anchor.head_hash), views[anchor.view].parent):
+            is_named = anchor.view == header.view
+            return Basis("fixed", signers if is_named else (), producers if is_named else None, anchor=str(anchor))
+    start = max((one for one in anchors if one.view <= header.view), key=lambda one: one.head, default=None)
+    level: Level = "signed" if start else "owner"
+    found = weaknesses(views[start.view if start else 0 : header.view + 1], len(signers), by_owner=not start)
+    if any(anchor.view > header.view for anchor in anchors):
+        found += (FORMER_COMMITTEE,)
+    return Basis(level, signers, producers, found, anchor=str(start) if start else None)

@@ -1,0 +1,162 @@
+"""Asks a node for proofs of block format 5, and moves the client's anchor along them."""
+
+import secrets
+import threading
+import time
+from dataclasses import replace
+
+from ._http import Http, Query
+from ._position import Position
+from ._process import PerProcess
+from .errors import MissingHistory, NodeError, QuorateError, StaleAnswer, Unverifiable, VerificationFailed
+from .verify.anchor import Anchor, Kind
+from .verify.basis import OWNER, Basis
+from .verify.block import Header
+from .verify.codec import require
+from .verify.proof import Proof, read_proof
+from .verify.trust import Trust
+from .verify.view import View
+
+UPGRADE = "let the owner run `quorate group upgrade GROUP`"
+_LINKS = 1024
+"""Links in one answer: about a megabyte, and a second of the client's time."""
+
+
+def _translated(error: NodeError, anchor: Anchor | None) -> QuorateError:
+    match error.code:
+        case "other_history":
+            return VerificationFailed("the node's ledger is of another history than the anchor")
+        case "behind":
+            return StaleAnswer(f"the node's ledger ends before the anchor's head, block {anchor and anchor.head}")
+        case "not_fresh":
+            return StaleAnswer("too few producers have signed that the node's block is the last", error.hint)
+        case "no_history":
+            return MissingHistory(error.message, error.hint)
+        case "proof_too_large":
+            return Unverifiable(error.message, "entries(..., complete=False) proves a large map key by key")
+        case "old_format" if anchor and anchor.kind == Kind.HISTORY:
+            return VerificationFailed("the node has no block of format 5, but the anchor's head is one")
+        case "old_format" if error.cause == "old_block_format":
+            return Unverifiable(
+                "the node has no block of format 5, so it gives no proof for an anchor", f"pass the seed, or {UPGRADE}"
+            )
+    return error
+
+
+class Prover:
+    """Its requests need an enclosing `Http.call`."""
+
+    def __init__(self, http: Http, trust: Trust, anchor: Anchor, inherited: Basis | None = None) -> None:
+        """`inherited` is what the anchor itself rests on, if the client has made it."""
+        self._http, self._trust = http, trust
+        self.anchor = anchor
+        self.view: View | None = None
+        """The anchor's view, or an earlier one."""
+        self.is_used = False
+        self._inherited = inherited or Basis("fixed")
+        self._lock = PerProcess(threading.Lock)
+
+    def position(self, header: Header) -> Position:
+        return Position(header.view, header.id, header.hash, anchor=self.anchor)
+
+    def resting(self, basis: Basis) -> Basis:
+        """An answer is no better than the way on which the client has come to its anchor."""
+        before = self._inherited
+        return replace(
+            basis,
+            level="owner" if OWNER in before.warnings else basis.level,
+            warnings=tuple(dict.fromkeys(before.warnings + basis.warnings)),
+            takeover_by=tuple(dict.fromkeys(before.takeover_by + basis.takeover_by)),
+        )
+
+    def move(self, start: Anchor, later: Anchor, view: View | None, basis: Basis) -> None:
+        """Takes an anchor that continues `start`, unless another thread has moved on meanwhile."""
+        with self._lock():
+            if self.anchor == start:
+                self.anchor, self.view, self._inherited = later, view, self.resting(basis)
+
+    def fetch(self, query: Query, anchor: Anchor | None) -> object:
+        try:
+            named = {"anchor": str(anchor)} if anchor else {}
+            return self._http.get(f"/api/v1/group/{self._trust.group}/proof", {**query, **named})
+        except NodeError as error:
+            raise _translated(error, anchor) from None
+
+    def _step(self, query: Query, anchor: Anchor, nonce: bytes | None) -> tuple[Proof, bool]:
+        """One answer that is tied to an anchor, and whether it only leads to a later anchor."""
+        demands = {"nonce": nonce.hex()} if nonce else {}
+        demands |= {"checkpoint": "true"} if self._trust.witnesses else {}
+        file, trust = self.fetch({**query, **demands, "links": _LINKS}, anchor), replace(self._trust, anchor=anchor)
+        has_more = isinstance(file, dict) and file.get("more") is True
+        proof = read_proof(file, replace(trust, witnesses=())) if has_more else read_proof(file, trust, nonce)
+        if proof.basis.level == "signed":
+            kind = StaleAnswer if proof.block.id < anchor.head else VerificationFailed
+            raise kind(f"the proof of block {proof.block.id} is not tied to block {anchor.head}, the anchor's head")
+        require(proof.later or not has_more, "the node asks for another request, but leads to no later anchor")
+        return proof, has_more
+
+    def prove(self, query: Query, nonce: bytes | None = None) -> Proof:
+        """Afterwards the client's anchor covers the proof's block."""
+        self.is_used, has_more = True, True
+        while has_more:
+            start = self.anchor
+            proof, has_more = self._step(query, start, nonce)
+            if proof.later:
+                self.move(start, proof.later, proof.view, proof.basis)
+            elif proof.view and proof.view.is_named_by(start):
+                self.move(start, start, proof.view, proof.basis)
+        block, anchor = proof.block, self.anchor
+        if anchor not in (start, proof.later) and (anchor.head, anchor.head_hash) != (block.id, block.hash):
+            # Another thread has moved the anchor, and nothing shows yet that both have seen one history.
+            if block.id <= anchor.head:
+                self._compare(block.id, block.hash, anchor)
+            else:
+                self.require_block(block.id, block.hash)
+        return replace(proof, basis=self.resting(proof.basis))
+
+    def latest(self, query: Query) -> Proof:
+        """As `prove`, for a claim about the present."""
+        began = time.time_ns()
+        proof = self._present(query, None)
+        if not self._trust.is_too_old(proof.block.time, began):
+            return proof
+        for _ in self._http.attempts():
+            try:
+                return self._present(query, secrets.token_bytes(32))
+            except StaleAnswer as error:
+                # In a busy group a producer may have voted for a block that the node does not have yet.
+                failure = error
+        raise failure
+
+    def _present(self, query: Query, nonce: bytes | None) -> Proof:
+        floor = self.anchor.head
+        proof = self.prove(query, nonce)
+        floor = proof.later.head if proof.later else floor
+        if proof.block.id < floor:
+            raise StaleAnswer(f"the answer is of block {proof.block.id}, but block {floor} is verified")
+        return proof
+
+    def block(self, number: int) -> Proof:
+        proof = self.prove({"block_id": number})
+        require(proof.block.id == number, f"the proof is not of block {number}")
+        return proof
+
+    def require_block(self, number: int, block_hash: bytes) -> None:
+        require(self.block(number).block.hash == block_hash, f"block {number} is of another history than the anchor")
+
+    def _compare(self, number: int, block_hash: bytes, anchor: Anchor) -> None:
+        """As `require_block`, from any anchor, and the client's stays."""
+        has_more = True
+        while has_more:
+            proof, has_more = self._step({"block_id": number}, anchor, None)
+            anchor = proof.later or anchor
+        same = (proof.block.id, proof.block.hash) == (number, block_hash)
+        require(same, f"block {number} is of another history than the anchor")
+
+    def pass_through(self, other: Anchor) -> None:
+        """Checks that the client's history has another anchor's head, and that it continues a later anchor."""
+        is_later = other.head > self.anchor.head
+        if other.head and (other.head, other.head_hash) != (self.anchor.head, self.anchor.head_hash):
+            self.require_block(other.head, other.head_hash)
+        if is_later and (own := self.anchor) != other:
+            self._compare(own.head, own.head_hash, other)

@@ -1,0 +1,97 @@
+"""Checks a proof file without a node."""
+
+import os
+import time
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Unpack
+
+from ._http import MAX_ANSWER, parse
+from ._options import Demands, demanding, trust_in
+from ._position import Position
+from ._proved import change_of, place_of_write, post_of, receipt_of, values_of
+from .errors import InvalidInput, VerificationFailed
+from .results import Change, Proved, Value
+from .verify import old_files, proof
+from .verify.codec import member, require
+from .verify.proof import Proof
+from .verify.trust import Trust
+from .verify.trx import POST
+
+
+def _of_block(found: Proof, trust: Trust) -> Proved:
+    block, claim = found.block, found.claim
+    # Only a proof that is tied to an anchor shows that the anchor's history has the block.
+    anchor = found.later or (trust.anchor if found.basis.level == "fixed" else None)
+    at = Position(block.view, block.id, block.hash, anchor=anchor)
+    written, author = claim.written, tuple[str | None, str | None]((None, None))
+    receipt = receipt_of(found, claim.item, at) if claim.item else None
+    if claim.item:
+        written, author = claim.item.written(block.format), (claim.item.trx.id, claim.item.trx.sender)
+    changes = [
+        Change(*one[:3], *author, block.id, block.time, str(at), one.is_closed, basis=found.basis) for one in written
+    ]
+    if claim.write:
+        changes = [change_of(claim.write, None, block, place_of_write(block, claim.write_index, at), found.basis)]
+    return Proved(
+        block.group,
+        block.id,
+        block.hash.hex(),
+        block.time,
+        found.basis,
+        str(found.later) if found.later else None,
+        values_of(found, at),
+        claim.whole_map,
+        receipt,
+        post_of(claim.item, receipt) if claim.item and receipt and claim.item.trx.type == POST else None,
+        changes,
+    )
+
+
+def _of_service(file: dict[str, Any], trust: Trust, certificate: str | None) -> Proved:
+    entry, (map, key, value), basis = old_files.read_write(file, trust, certificate)
+    position = str(Position(entry.view, entry.seqno, entry.leaf))
+    change = Change(map, key, value, entry.id, None, entry.seqno, entry.time, position, basis=basis)
+    found = Value(map, key, value, entry.seqno, position, file, time_ns=entry.time, basis=basis)
+    return replace(
+        Proved(trust.group, entry.seqno, entry.leaf.hex(), entry.time, basis), values=[found], changes=[change]
+    )
+
+
+def check_proof(
+    file: Mapping[str, Any] | str | os.PathLike[str],
+    trusted: str,
+    *,
+    anchor: str | None = None,
+    service_certificate: str | None = None,
+    **demands: Unpack[Demands],
+) -> Proved:
+    """Checks a proof file, given as parsed JSON or by its path, from an anchor or a seed. It makes no request.
+
+    The options are those of `Client.group`. Raises VerificationFailed unless the file holds, and OSError if it cannot
+    be read.
+    """
+    trust, now = demanding(trust_in(trusted, anchor), **demands), time.time_ns()
+    if isinstance(file, str | os.PathLike):
+        with Path(file).open("rb") as opened:
+            text = opened.read(MAX_ANSWER + 1)
+        require(len(text) <= MAX_ANSWER, "the file is too long")
+        try:
+            file = parse(text)
+        except VerificationFailed:
+            raise VerificationFailed("the file is not JSON", "pass the file that `--prove` has written") from None
+    elif not isinstance(file, Mapping):
+        raise InvalidInput(f"the proof is of type {type(file).__name__}", "pass its parsed JSON, or its path")
+    content = dict(file) if isinstance(file, Mapping) else {}
+    kind = member(content, "kind", str)
+    if kind == proof.KIND:
+        proved = _of_block(proof.read_proof(content, trust), trust)
+    elif kind in old_files.WITH_VIEWS:
+        proved = _of_block(old_files.read_with_views(content, trust), trust)
+    elif kind == old_files.WRITE:
+        proved = _of_service(content, trust, service_certificate)
+    else:
+        raise VerificationFailed(f"this client does not check files of kind {kind[:40]!r}", "use `quorate verify`")
+    trust.require_recent(proved.block, proved.time_ns, now)
+    return proved

@@ -1,0 +1,71 @@
+"""The proof file of block format 5."""
+
+from dataclasses import dataclass, replace
+from typing import Any
+
+from ..errors import StaleAnswer
+from .anchor import Anchor
+from .basis import Basis
+from .block import ZEROS, Header, reader_with_history
+from .claim import Claim, read_claim
+from .codec import binary, member, require
+from .footing import Footing, read_footing
+from .hashes import Frontier, hash_in
+from .keys import view_signed
+from .trust import Trust
+from .view import View
+
+KIND = "quorate.proof.v5"
+
+
+@dataclass(frozen=True)
+class Proof:
+    """A verified proof."""
+
+    block: Header
+    basis: Basis
+    claim: Claim
+    later: Anchor | None
+    """An anchor after the verifier's, to which the verifier may move."""
+    view: View | None
+    """The view in force after the proof's latest header, if the proof shows it."""
+    frontier: Frontier | None
+    """That of the blocks before `block`, if the proof shows it."""
+    file: dict[str, Any]
+
+
+def _fresh_at(heads: bytes, nonce: bytes, footing: Footing) -> int:
+    """Checks that n - f producers, asked with this nonce, have voted for no later block. Returns their lowest time."""
+    block, view, reader = footing.block, footing.view, reader_with_history(heads, "the signed heads")
+    signed = reader.many(lambda: (reader.number(2), reader.number(8), reader.raw(8), reader.raw(64)))
+    reader.finish()
+    is_next = view and (view.parent == (block.id, block.hash) or (view.number, ZEROS) == (block.view, block.next_view))
+    require(is_next, f"the signed heads are not of the view in force after block {block.id}")
+    assert view
+    view.members_at([place for place, *_ in signed], "the signed heads", view.quorum)
+    for place, height, time, signature in signed:
+        digest = hash_in("head", view.digest, nonce, height, time)
+        holds = view_signed(view.producers[place][1], "quorate.head.v5", digest, signature)
+        require(holds, "a signed head is not by its producer, or not for this request")
+    if (highest := max(height for _, height, *_ in signed)) > block.id:
+        raise StaleAnswer(f"the answer is of block {block.id}, but a producer has voted for block {highest}")
+    return min(int.from_bytes(time, signed=True) for _, _, time, _ in signed)
+
+
+def read_proof(file: object, trust: Trust, nonce: bytes | None = None) -> Proof:
+    """Checks all but the age. With a nonce, the file must have signed heads for it."""
+    require(member(file, "kind", str) == KIND, "the answer is no proof of block format 5")
+    assert isinstance(file, dict)
+    reader = reader_with_history(binary(file, "proof"), "the proof")
+    footing = read_footing(reader, trust)
+    block, latest, view = footing.block, footing.latest, footing.view
+    require(file.get("group_id") in (None, block.group), "the file names another group than its proof")
+    claim = read_claim(reader, block, trust.cipher)
+    reader.finish()
+    basis = trust.cosigned(footing.basis, file, block.id, block.hash)
+    if nonce:
+        basis = replace(basis, fresh_at_ns=_fresh_at(binary(file, "heads"), nonce, footing))
+    may_move = basis.level != "signed" and (not trust.anchor or trust.anchor.head < latest.id)
+    names = ("kind", "group_id", "proof", *(("checkpoint", "inclusion") if trust.witnesses else ()))
+    kept = {name: file[name] for name in names if name in file}
+    return Proof(block, basis, claim, view.anchor(latest) if view and may_move else None, view, footing.frontier, kept)

@@ -1,0 +1,158 @@
+"""The state tree, and the entries and write records of block format 5."""
+
+from dataclasses import dataclass
+from typing import NamedTuple
+from uuid import UUID
+
+from .codec import Reader, require, with_length
+from .hashes import mac, sha256
+from .maps import open_for_readers
+from .trx import decrypt
+
+# These spellings are those of the Jellyfish Merkle tree.
+_LEAF, _NODE, EMPTY = b"JMT::LeafNode", b"JMT::IntrnalNode", b"SPARSE_MERKLE_PLACEHOLDER_HASH__"
+BITS = 256
+_TOMBSTONE, _PLAIN, _SEALED, _FOR_READERS = range(4)
+_NOTHING, _HASH, _SPLIT, _ENTRY, _OTHER_LEAF = range(5)
+_COUNTS = "quorate.maps"
+
+
+def key_hash(map: str, key: bytes) -> bytes:
+    return sha256(with_length(map.encode()) + key)
+
+
+def leaf_hash(key: bytes, value: bytes) -> bytes:
+    return sha256(_LEAF + key + value)
+
+
+def node_hash(left: bytes, right: bytes) -> bytes:
+    return sha256(_NODE + left + right)
+
+
+def commitment(key: bytes) -> bytes:
+    return sha256(b"quorate.key.v5" + key)
+
+
+class Version(NamedTuple):
+    """Where a write is in the ledger. Block 0 stands for no write, or for one from before format 5."""
+
+    block: int
+    place: int
+
+
+def _read_version(reader: Reader) -> Version:
+    return Version(reader.number(8), reader.number(4))
+
+
+class Stored(NamedTuple):
+    """What a key has."""
+
+    map: str
+    key: bytes
+    value: bytes | None
+    is_closed: bool = False
+    """It has a value, which no key at hand opens."""
+    version: Version | None = None
+    for_readers: bytes | None = None
+    """The age file, as the transaction has it."""
+
+
+class _Entry:
+    """A key with its entry, and the key that the prover discloses for it."""
+
+    def __init__(self, reader: Reader) -> None:
+        self.map, self.key = reader.text(), reader.string()
+        self._encoded, self._disclosed = reader.string(), reader.string()
+        self.key_hash, self.hash = key_hash(self.map, self.key), sha256(self._encoded)
+
+    def opened(self, cipher: bytes) -> Stored:
+        """`cipher` is the group's key, or empty."""
+        reader = Reader(self._encoded, "an entry")
+        salt, version, _payer = reader.raw(16), _read_version(reader), reader.raw(20)
+        kind, key = reader.tag("an entry", _TOMBSTONE, _PLAIN, _SEALED, _FOR_READERS), self._disclosed
+        if kind == _SEALED:
+            generation, committed, text = reader.number(4), reader.digest(), reader.raw(reader.left)
+            if not key and cipher and not generation:
+                key = mac(cipher, "value", self.key_hash, salt)
+            value = decrypt(key, bytes(12) + text) if len(key) == 32 and commitment(key) == committed else None
+            require(value is not None or not key, "the disclosed key does not open the value")
+            return Stored(self.map, self.key, value, value is None, version)
+        rest = reader.raw(reader.left)
+        if kind == _FOR_READERS:
+            value = open_for_readers(key, self.map, self.key, rest) if key else None
+            return Stored(self.map, self.key, value, value is None, version, rest)
+        require(not key, "a key is disclosed for a value that is not encrypted")
+        reader.require(kind == _PLAIN or not rest, "a tombstone has a value")
+        return Stored(self.map, self.key, rest if kind == _PLAIN else None, False, version)
+
+
+@dataclass(frozen=True)
+class Record:
+    """One write of a block."""
+
+    replaced: Version
+    trx_id: str | None
+    """None for a system map."""
+    stored: Stored
+
+
+def read_record(encoded: bytes, reader: Reader, block: int, cipher: bytes) -> Record:
+    """Reads the key and entry that follow an encoded record. The caller checks that the block has the record."""
+    fields, entry = Reader(encoded, "a write record"), _Entry(reader)
+    key, replaced, item, digest = fields.digest(), _read_version(fields), fields.raw(16), fields.digest()
+    require((key, digest) == (entry.key_hash, entry.hash), f"block {block} has written something else")
+    stored = entry.opened(cipher)
+    holds = stored.version and stored.version.block == block and replaced < stored.version
+    require(holds, f"a write of block {block} has an impossible version")
+    return Record(replaced, str(UUID(bytes=item)) if any(item) else None, stored)
+
+
+RECORD = 92
+"""Bytes of a write record."""
+
+
+class StatePart:
+    """A part of the state tree."""
+
+    def __init__(self, reader: Reader, root: bytes, cipher: bytes) -> None:
+        self._ends: dict[tuple[int, int], bytes | None] = {}
+        """By depth and way, the key hash of each leaf; None for a subtree without entries."""
+        self._entries: dict[bytes, _Entry] = {}
+        require(self._read(reader, 0, 0) == root, "the value is not in the state of the block")
+        self._stored = {key: entry.opened(cipher) for key, entry in self._entries.items()}
+
+    def _read(self, reader: Reader, depth: int, way: int) -> bytes:
+        tag = reader.tag("a node", _NOTHING, _HASH, _SPLIT, _ENTRY, _OTHER_LEAF)
+        if tag == _HASH:
+            return reader.digest()
+        if tag == _SPLIT:
+            reader.require(depth < BITS, "its tree is too deep")
+            return node_hash(self._read(reader, depth + 1, 2 * way), self._read(reader, depth + 1, 2 * way + 1))
+        if tag == _NOTHING:
+            self._ends[depth, way] = None
+            return EMPTY
+        if tag == _ENTRY:
+            entry = _Entry(reader)
+            key, value = entry.key_hash, entry.hash
+            self._entries[key] = entry
+        else:
+            key, value = reader.digest(), reader.digest()
+        require(int.from_bytes(key) >> BITS - depth == way, "a leaf of the state lies where its key does not lead")
+        self._ends[depth, way] = key
+        return leaf_hash(key, value)
+
+    def get(self, map: str, key: bytes) -> Stored:
+        own = key_hash(map, key)
+        if own in self._stored:
+            return self._stored[own]
+        ways = ((depth, int.from_bytes(own) >> BITS - depth) for depth in range(BITS + 1))
+        require(any(self._ends.get(way, own) != own for way in ways), "the proof does not show what the key has")
+        return Stored(map, key, None)
+
+    def whole(self, map: str) -> list[Stored]:
+        """All values of a map, sorted by key."""
+        require(not map.startswith("quorate."), "a system map has no count, so no proof shows it whole")
+        count = int.from_bytes((self.get(_COUNTS, map.encode()).value or b"")[:8])
+        found = [one for one in self._stored.values() if one.map == map and (one.is_closed or one.value is not None)]
+        require(len(found) == count, f"the map has {count} keys, but the proof shows {len(found)}")
+        return sorted(found, key=lambda one: one.key)

@@ -1,0 +1,48 @@
+"""What a verifier trusts, and what it demands."""
+
+from dataclasses import dataclass, replace
+
+from ..errors import StaleAnswer
+from .anchor import Anchor
+from .basis import Basis
+from .codec import require
+from .cosignatures import Witness, cosigners
+from .seed import Seed
+
+
+@dataclass(frozen=True)
+class Trust:
+    """It has a seed, an anchor, or both."""
+
+    group: str
+    seed: Seed | None = None
+    anchor: Anchor | None = None
+    max_age: float | None = None
+    allow_takeover: bool = False
+    witnesses: tuple[Witness, ...] = ()
+    min_cosignatures: int = 0
+
+    @property
+    def cipher(self) -> bytes:
+        """The group's key; empty without a seed, and then it opens nothing."""
+        return self.seed.cipher if self.seed else b""
+
+    def is_too_old(self, time_ns: int | None, now_ns: int) -> bool:
+        return self.max_age is not None and (time_ns is None or now_ns - time_ns > self.max_age * 10**9)
+
+    def require_recent(self, block: int, time_ns: int | None, now_ns: int) -> None:
+        if self.is_too_old(time_ns, now_ns):
+            raise StaleAnswer(
+                f"block {block} is older than the max_age of {self.max_age} s",
+                "get a newer answer; only the producers of block format 5 can sign that an old block is still the last",
+            )
+
+    def require_no_witnesses(self) -> None:
+        require(not self.witnesses, "cosignatures are demanded, but only groups of block format 5 have them")
+
+    def cosigned(self, basis: Basis, file: object, block: int, block_hash: bytes) -> Basis:
+        if not self.witnesses:
+            return basis
+        names = tuple(one.name for one in cosigners(file, self.group, block, block_hash, self.witnesses))
+        require(len(names) >= self.min_cosignatures, f"{len(names)} cosignatures of {self.min_cosignatures} needed")
+        return replace(basis, cosigners=names)
