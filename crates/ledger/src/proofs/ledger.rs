@@ -219,3 +219,56 @@ impl LedgerCheck {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ccf::Flags;
+    use crate::ccf::test_support::{Service, puts};
+    use crate::ids::GroupId;
+
+    /// A service that has signed one write for each value, with the anchor of its last signature.
+    fn service(seed: u64, values: &[&str]) -> (Service, Anchor) {
+        let mut service = Service::found(seed, 1_700_000_000_000);
+        let anchor = extend(&mut service, values);
+        (service, anchor)
+    }
+
+    fn extend(service: &mut Service, values: &[&str]) -> Anchor {
+        let anchors = values.iter().map(|value| {
+            let written = service.append(puts(&[("public:seats", "7", value)]));
+            let signature = service.sign(Flags::ENDS_CHUNK);
+            let root = service.covering(written.seqno).signature.root;
+            Anchor::of_service(
+                GroupId::from_random([1; 16]),
+                service.certificate(),
+                signature,
+                root,
+            )
+        });
+        Vec::from_iter(anchors).pop().unwrap().unwrap()
+    }
+
+    fn covers(service: &Service, anchor: Anchor) -> Result<bool, ProofError> {
+        let mut check = LedgerCheck::new(None).unwrap();
+        check.look_for(&anchor);
+        service.files().iter().for_each(|(name, file)| check.add(name, file, |_, _| {}).unwrap());
+        let ledger = check.finish();
+        ledger.check(&Trust::anchor(anchor)).map(|()| ledger.covers(&anchor))
+    }
+
+    #[test]
+    fn a_ledger_must_be_of_the_anchors_service_and_pass_through_its_head() {
+        let (mut own, anchor) = service(1, &["free", "taken"]);
+        let later = extend(&mut own, &["free"]);
+        assert_eq!((covers(&own, anchor), covers(&own, later)), (Ok(true), Ok(true)));
+        let ahead = Anchor { head: later.head.next(), ..later };
+        assert_eq!(covers(&own, ahead), Ok(false));
+        let rewritten = Anchor { head_hash: later.head_hash, ..anchor };
+        assert!(matches!(covers(&own, rewritten), Err(ProofError::OtherHistory(_))));
+        assert_eq!(
+            covers(&service(2, &["free", "taken"]).0, anchor),
+            Err(ProofError::ForeignService)
+        );
+    }
+}
