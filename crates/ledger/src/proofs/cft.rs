@@ -51,7 +51,7 @@ impl ProvedEntry {
     }
 
     fn if_recent(self, trust: &Trust) -> Result<Self, ProofError> {
-        trust.check_age(self.stamp().and_then(|stamp| stamp.time_ns().try_into().ok()))?;
+        trust.check_demands(self.stamp().and_then(|stamp| stamp.time_ns().try_into().ok()))?;
         Ok(self)
     }
 

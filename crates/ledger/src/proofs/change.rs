@@ -51,7 +51,7 @@ impl ChangeFile {
             ),
         };
         trust.check_group(group)?;
-        trust.check_age(None)?;
+        trust.check_demands(None)?;
         let has_key_material = resps.iter().any(|resp| resp.key_material.is_some());
         let bundle = ChangeConsensusResultBundle {
             result: ChangeConsensusResult::from(result) as i32,

@@ -10,6 +10,7 @@ use crate::ids::{BlockId, GroupId, ViewNumber};
 use crate::receipt::ReceiptError;
 use crate::state::part::PartError;
 use crate::summary::{CharterError, LinkError};
+use crate::tlog::CosignedError;
 use crate::value_proof::ValueProofError;
 use crate::view::ChainError;
 
@@ -91,6 +92,9 @@ pub enum ProofError {
     /// The signed heads do not show that the block is the latest.
     #[error(transparent)]
     Heads(#[from] HeadsError),
+    /// Too few of the named witnesses have seen the block.
+    #[error(transparent)]
+    Cosignatures(#[from] CosignedError),
     /// The block is older than the verifier allows.
     #[error("the proof is {age} s old, and at most {allowed} s are allowed")]
     TooOld {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::block::BlockHeader;
 use crate::certificate::{Takeover, Votes};
 use crate::ids::{BlockId, ViewNumber};
+use crate::tlog::Cosigner;
 use crate::view::Producer;
 
 /// What a check rests on, from the weakest to the strongest.
@@ -109,13 +110,24 @@ pub struct Standing {
     pub takeovers: Vec<TakenOver>,
     /// Who could have forged the file alone, sorted. Empty at [`Level::Fixed`].
     pub rests_on: Vec<Reliance>,
+    /// The named witnesses that have cosigned a history with the block. Empty unless the verifier demands some.
+    pub cosigners: Vec<Cosigner>,
 }
 
 impl Standing {
     /// The standing of a block before any certificate has counted.
-    pub(super) fn new(level: Level, time: i64) -> Self {
+    #[must_use]
+    pub fn new(level: Level, time: i64) -> Self {
         let rests_on = Vec::from_iter((level == Level::Owner).then_some(Reliance::Owner));
-        Self { level, time, signers: Vec::new(), producers: 0, takeovers: Vec::new(), rests_on }
+        Self {
+            level,
+            time,
+            signers: Vec::new(),
+            producers: 0,
+            takeovers: Vec::new(),
+            rests_on,
+            cosigners: Vec::new(),
+        }
     }
 
     /// Counts the next verified certificate on the way to the block. The last one gives the signers.
@@ -140,7 +152,8 @@ impl Standing {
         }
     }
 
-    pub(super) fn rely_on(&mut self, reliance: Reliance) {
+    /// Adds a reliance, in the place of an earlier one of its kind.
+    pub fn rely_on(&mut self, reliance: Reliance) {
         self.rests_on.retain(|earlier| earlier.name() != reliance.name());
         self.rests_on.push(reliance);
         self.rests_on.sort();

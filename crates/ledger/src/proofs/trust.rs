@@ -9,6 +9,7 @@ use crate::heads::Nonce;
 use crate::ids::GroupId;
 use crate::mutants::{Mutant, mutated};
 use crate::seed::Seed;
+use crate::tlog::{CosignedError, WitnessPolicy};
 
 /// What a verifier knows from another source than the file, and what it demands of the file.
 #[derive(Clone, Debug)]
@@ -26,6 +27,8 @@ pub struct Trust {
     /// The random bytes that the verifier has just sent. The file must then have the producers' heads for them, which
     /// satisfy any `max_age`.
     pub nonce: Option<Nonce>,
+    /// The witnesses that must have cosigned a history with the proved block.
+    pub witnesses: Option<WitnessPolicy>,
 }
 
 /// The highest age of an answer.
@@ -47,6 +50,7 @@ impl Trust {
         allow_takeover: false,
         max_age: None,
         nonce: None,
+        witnesses: None,
     };
 
     /// Trusts the anchor of a verified seed, or its owner if it has none.
@@ -166,12 +170,27 @@ impl Trust {
         self.check_header(base)
     }
 
+    /// Checks the verifier's demands for a file that is not of format 5, and so has no checkpoint.
+    pub(super) fn check_demands(&self, time_ns: Option<i64>) -> Result<(), ProofError> {
+        if self.witnesses.is_some() {
+            return Err(CosignedError::Absent.into());
+        }
+        self.check_age(time_ns)
+    }
+
     /// Refuses an answer of this time, or without one, if it can be too old. A nonce has no effect on such an answer.
     pub(super) fn check_age(&self, time_ns: Option<i64>) -> Result<(), ProofError> {
         if self.nonce.is_some() {
             return Err(ProofError::Missing("heads"));
         }
-        let Some(MaxAge { seconds, now_ns }) = self.max_age else { return Ok(()) };
+        self.max_age.map_or(Ok(()), |max_age| max_age.check(time_ns))
+    }
+}
+
+impl MaxAge {
+    /// Refuses an answer of this time, or without one, if it can be too old.
+    pub fn check(self, time_ns: Option<i64>) -> Result<(), ProofError> {
+        let Self { seconds, now_ns } = self;
         let age_ns = i128::from(now_ns) - i128::from(time_ns.ok_or(ProofError::NoTime)?);
         if age_ns <= i128::from(seconds) * 1_000_000_000 || mutated(Mutant::AgeIgnored) {
             return Ok(());

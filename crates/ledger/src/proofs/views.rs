@@ -155,7 +155,7 @@ impl VerifiedViews {
         let unknown = || ProofError::Block(header.id, ReceiptError::UnknownView(header.view));
         let view = self.of(header).ok_or_else(unknown)?;
         self.trust.check_header(header)?;
-        self.trust.check_age(Some(header.timestamp))?;
+        self.trust.check_demands(Some(header.timestamp))?;
         let is_fixed = self.fixes(header);
         let anchor = self.trust.anchor;
         let later = anchor.filter(|anchor| anchor.view > header.view);
@@ -183,7 +183,7 @@ impl VerifiedViews {
 
     /// The standing of the last view. Its signers are those of the last link, and it has no time.
     pub fn standing_of_last(&self) -> Result<Standing, ProofError> {
-        self.trust.check_age(None)?;
+        self.trust.check_demands(None)?;
         self.way(self.trust.anchor.map(|anchor| anchor.view), ViewNumber(self.ends.len() as u64), 0)
     }
 

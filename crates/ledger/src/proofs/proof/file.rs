@@ -8,6 +8,7 @@ use crate::anchor::{Anchor, AnchorKind};
 use crate::heads::{Heads, HeadsError};
 use crate::ids::GroupId;
 use crate::proofs::{Encoded, Level, ProofError, Trust, check_label};
+use crate::tlog::Cosigned;
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 enum Kind {
@@ -27,6 +28,9 @@ pub struct ProofFile {
     /// The producers' heads for a verifier's nonce. They mean nothing to another verifier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heads: Option<Encoded<Heads>>,
+    /// A checkpoint that witnesses have cosigned, and the place of the claim's block in it.
+    #[serde(flatten)]
+    pub cosigned: Cosigned,
 }
 
 impl ProofFile {
@@ -37,15 +41,20 @@ impl ProofFile {
     #[must_use]
     pub fn new(group: GroupId, proof: &Proof) -> Self {
         let (group_id, proof) = (Some(group.to_string()), Encoded::new(proof));
-        Self { kind: Kind::Proof, group_id, proof, heads: None }
+        Self { kind: Kind::Proof, group_id, proof, heads: None, cosigned: Cosigned::default() }
     }
 
     /// Verifies the proof, and opens what it discloses.
     pub fn check(&self, trust: &Trust) -> Result<ProvedClaim, ProofError> {
         let heads = self.heads.as_ref().filter(|_| trust.nonce.is_some());
         let heads = heads.map(|heads| heads.decode("heads")).transpose()?;
-        let proved = self.proof.decode("proof")?.check(trust, heads.as_ref())?;
+        let mut proved = self.proof.decode("proof")?.check(trust, heads.as_ref())?;
         check_label("group_id", self.group_id.as_deref(), proved.block.group.to_string())?;
+        if let Some(witnesses) = &trust.witnesses {
+            let block = &proved.block;
+            proved.standing.cosigners =
+                witnesses.check(&self.cosigned, block.group, (block.id, &block.hash()))?;
+        }
         Ok(proved)
     }
 }
