@@ -56,7 +56,7 @@ pub use execute::{Executed, execute, genesis_state};
 pub use layout::{
     ChainConfig, ListEntry, Proof, USERS, VIEWS, ViewEntry, announced, announced_producer,
     announced_user, app_config, chain_config, excludes_some, holds_permissions, known_nonce,
-    known_request, last_nonce, permitted, proof, proofs, views,
+    known_request, last_nonce, permitted, proof, proofs, view_entry, views,
 };
 pub use rules::{
     Admitted, Payload, Refusal, RuleContext, admit, admit_id, configurable, permit, read_payload,

@@ -182,6 +182,33 @@ pub const ID_PAGE_IDS: usize = 65_536;
 /// still counts.
 pub const ID_PAGE_MS: u64 = 3_000;
 
+/// Most blocks that one turn adds to the history while a node computes it from its ledger. It also stops after
+/// [`FETCH_BYTES`], so that the turn stays short.
+pub const HISTORY_STEP: usize = 1_024;
+
+/// Most tiles of the history in one question, in one answer, and in one turn's check of the disk: 512 KiB.
+pub const MAX_FETCH_TILES: usize = 32;
+
+/// Pause between two such turns, in milliseconds. A node then checks the hashes of 400,000 blocks in a second, with a
+/// small share of one processor.
+pub const HISTORY_PAUSE_MS: u64 = 20;
+
+/// Most requests for signed heads that wait on one node. It refuses further ones.
+pub const MAX_HEAD_REQUESTS: usize = 256;
+
+/// Pause before a node asks a producer for its signed head again, in milliseconds.
+pub const HEADS_AGAIN_MS: u64 = 500;
+
+/// How long a request for signed heads waits, in milliseconds. A block that a producer has voted for arrives in this
+/// time.
+pub const HEADS_MS: u64 = 4_000;
+
+/// Most heads that a producer signs in a second: about a tenth of its thread's time. It ignores further questions.
+pub const MAX_HEADS_SIGNED: usize = 2_000;
+
+/// Most of these that one peer gets, so that it cannot keep the others from theirs.
+pub const MAX_HEADS_FOR_A_PEER: usize = 500;
+
 /// For how many days a dated trx id of this node is valid. That outlasts the repair of a group, and bounds the ids
 /// that a new producer needs.
 pub const ID_DAYS: u16 = 30;

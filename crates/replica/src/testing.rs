@@ -114,6 +114,8 @@ pub struct Net {
     pub muted: BTreeSet<usize>,
     /// The newest block format that the owner allows in a consensus change.
     pub format: Option<Format>,
+    /// The last block that the owner leaves blank in an upgrade.
+    pub blanked: u64,
     encryption: Encryption,
 }
 
@@ -158,6 +160,7 @@ impl Net {
             tickets: 0,
             muted: BTreeSet::new(),
             format: None,
+            blanked: 0,
             encryption,
         };
         for _ in 0..size {
@@ -166,14 +169,11 @@ impl Net {
         net
     }
 
-    /// As [`Self::new`], with the newest block format from the start.
-    pub fn with_newest_format(size: usize, seed: u64) -> Self {
+    /// As [`Self::new`], with this block format from the start.
+    pub fn with_format(format: Format, size: usize, seed: u64) -> Self {
         let mut net = Self::new(0, seed);
         for index in 0..size as u64 {
-            net.join_with(GroupConfig {
-                genesis_format: Some(Format::WITH_REFUSALS),
-                ..config(index)
-            });
+            net.join_with(GroupConfig { genesis_format: Some(format), ..config(index) });
         }
         net
     }
@@ -214,7 +214,7 @@ impl Net {
         self.join_with(config)
     }
 
-    fn join_with(&mut self, config: GroupConfig) -> usize {
+    pub fn join_with(&mut self, config: GroupConfig) -> usize {
         let index = self.nodes.len();
         let seed = self.rng.next_u64();
         self.nodes.push(Node {
@@ -338,7 +338,7 @@ impl Net {
             trx_epoch_tick,
             agreement_tick_length: 5_000,
             agreement_tick_count: 10,
-            contract: Contract { protocol, format: self.format, blanked: 0 },
+            contract: Contract { protocol, format: self.format, blanked: self.blanked },
         };
         let ticket = self.command(0, command);
         match self.reply(0, ticket) {

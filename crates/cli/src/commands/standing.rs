@@ -114,6 +114,12 @@ pub fn status(status: &GroupStatus, health: &Health, absent: &[KnownMember]) -> 
              which they do from block format 4 on"
         );
     }
+    if let Some(blocks @ 1..) = status.blocks().map(|blocks| blocks.lacks_hashes) {
+        lines += &format!(
+            "\nthis node still collects the hashes of up to {blocks} blocks, which proofs of old blocks and the \
+             upgrade to block format 5 need"
+        );
+    }
     // Only `bft` needs this line: the role of a `cft` node already names the leader.
     if let Some((leader, blocks)) = status.leader.as_ref().zip(status.blocks()) {
         lines += &format!("\nleader: {leader}, regency {}", or_blank(blocks.regency));

@@ -32,7 +32,8 @@ use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::{BlockId, GroupId, TrxId};
+use quorate_ledger::heads::{Heads, Nonce};
+use quorate_ledger::ids::{BlockId, GroupId, TrxId, ViewNumber};
 use quorate_ledger::proto::{ActionType, AnnounceItem, AnnounceType, Trx};
 use quorate_ledger::stored;
 use quorate_ledger::trx::TrxType;
@@ -561,6 +562,14 @@ impl Group {
             _ => None,
         };
         self.command(Command::Announce { action, kind, memo }, pick).await
+    }
+
+    /// The heads that `n - f` producers have signed for a caller's nonce, and their view. It returns when the ledger
+    /// of this node has reached all of them, so a read that follows is fresh unless it finds a later view.
+    pub async fn fresh_heads(&self, nonce: Nonce) -> Result<(ViewNumber, Heads), AskError> {
+        let pick =
+            |reply| if let Reply::Heads(view, heads) = reply { Some((view, heads)) } else { None };
+        self.command(Command::FreshHeads(nonce), pick).await
     }
 
     /// See [`Command::Resume`].

@@ -155,6 +155,8 @@ pub struct Facts {
     pub retired: bool,
     /// Whether peers refuse this node the blocks.
     pub refused: bool,
+    /// What this node's seed says against the group's charter.
+    pub wrong_seed: Option<String>,
     /// What this node lacks of the ledger.
     pub behind: Option<Behind>,
     /// Why this producer sends no protocol messages.

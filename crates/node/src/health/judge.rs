@@ -83,18 +83,23 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
     };
     // Any peer can refuse, so a refusal alone must not take the node out of service.
     let refused = || finding("refused", Fault, "lacks blocks on this node", REFUSED);
+    let wrong_seed = |why| {
+        finding("wrong_seed", Unready, "was joined with a changed seed", why)
+            .remedy(format!("`quorate group leave {group} --clear`, and join with the true seed"))
+    };
     let joining = || {
         let message = "this node waits for the group's first documents, or for its admission";
         finding("joining", Unready, "is being fetched", message)
     };
     let silent = |why| finding("held_back", Unready, "orders nothing on this node", why);
     let waiting = standstill(facts).map(|wait| of_wait(facts, wait));
-    let joins = facts.joining && waiting.is_none();
+    let joins = facts.joining && waiting.is_none() && facts.wrong_seed.is_none();
     let all = [
         facts.forked.then(forked),
         facts.stopped.as_deref().map(stopped),
         facts.stalled.as_deref().map(stalled),
         facts.retired.then(retired),
+        facts.wrong_seed.as_deref().map(wrong_seed),
         facts.refused.then(refused),
         facts.behind.map(|behind| of_lag(facts, behind)),
         waiting,

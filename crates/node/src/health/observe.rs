@@ -90,6 +90,7 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
         stalled: live.stalled.clone(),
         joining: !status.ready,
         refused: status.refused,
+        wrong_seed: status.wrong_seed.map(|error| error.to_string()),
         silent: status.silence.and_then(Silence::reason),
         clock: clocks::wrong(status.last_update),
         ..Facts::default()

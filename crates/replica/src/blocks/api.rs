@@ -13,8 +13,10 @@ use quorate_ledger::certificate::Certificate;
 use quorate_ledger::change::Contract;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::heads::{Heads, Nonce};
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
 use quorate_ledger::proto;
+use quorate_ledger::summary::CharterError;
 use quorate_ledger::view::{Protocol, View};
 
 use crate::api::{Address, PeerRef, Ticket, WaitingFor};
@@ -114,6 +116,8 @@ pub enum Command {
         /// Last block that may go. If the node can do without more, it removes nothing.
         up_to: BlockId,
     },
+    /// Collect the signed heads of `n - f` producers for a caller's nonce. The reply can come in a later turn.
+    FreshHeads(Nonce),
     /// The node is about to leave the group or to stop.
     Leave,
 }
@@ -146,6 +150,8 @@ pub enum Reply {
         /// The first block that this node still has.
         first: BlockId,
     },
+    /// The heads that the producers of this view have signed. None is above the head of this node.
+    Heads(ViewNumber, Heads),
     /// The command is done.
     Left,
 }
@@ -158,7 +164,7 @@ impl Reply {
             Self::Accepted { trx_id }
             | Self::Announced { trx_id, .. }
             | Self::ChangeStarted { trx_id, .. } => Some(*trx_id),
-            Self::Pruned { .. } | Self::Left => None,
+            Self::Pruned { .. } | Self::Heads(..) | Self::Left => None,
         }
     }
 }
@@ -222,6 +228,12 @@ pub enum CommandError {
     /// The group's genesis documents have not been fetched yet.
     #[error("the group is not synchronised yet")]
     NotReady,
+    /// The seed with which this node has joined contradicts the group.
+    #[error(transparent)]
+    WrongSeed(#[from] CharterError),
+    /// Too few producers have signed their heads in time.
+    #[error("the node cannot show that its answer is fresh: {0}")]
+    NotFresh(String),
     /// The node has carried the command out in memory, and the disk has refused the result. The command takes effect
     /// if the disk accepts it before the node ends.
     #[error("the node cannot write now: {reason}; the request may still take effect{}", as_trx(*trx_id))]
@@ -312,6 +324,10 @@ pub struct GroupStatus {
     pub first: BlockId,
     /// Of how many earlier blocks this node still lacks the trx ids. It can order only if that is 0.
     pub lacks_ids: u64,
+    /// Of up to how many blocks this node still lacks the hashes, which proofs of format 5 and an upgrade to it need.
+    pub lacks_hashes: u64,
+    /// What the seed with which this node has joined says against the group. The node then sends no trx.
+    pub wrong_seed: Option<CharterError>,
     /// Last certified block.
     pub head: BlockId,
     /// Its hash.

@@ -5,8 +5,9 @@
 //! | BLK-1 | A decision with trxs makes one block on the certified head, with the same header at every producer ([`build`]). A producer records the block before its vote for it leaves. |
 //! | BLK-2 | A producer votes once for each block id, in the view that made the block, and repeats its vote until the block is certified. |
 //! | BLK-3 | Only the first vote of each producer for a block id counts. Another vote for another hash is evidence of a fault. |
-//! | BLK-4 | `2f + 1` votes for the hash of the own block certify it. The producer records the certificate, then executes the block. |
+//! | BLK-4 | `2f + 1` votes for the hash of the own block certify it, and from block format 5 on `n - f`. The producer records the certificate, then executes the block. |
 //! | BLK-5 | A producer handles the next decision, and proposes in the next epoch, only when the block before is certified. |
+//! | BLK-6 | From block format 5 on a certificate may need a producer that has left the block's epoch without its decision. The others send it the block. It votes if `f + 1` of them have voted, and the block follows its head by all rules. |
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::{Block, BlockHeader, Roots};
+use quorate_ledger::block::{Block, BlockHeader, Draft, Roots};
 use quorate_ledger::certificate::{BlockVote, Certificate};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::format::Format;
@@ -82,6 +83,9 @@ pub struct Pending {
     /// The tree of the state after the block, if the header has its root.
     #[unsaved]
     pub tree: Option<StateTree>,
+    /// The record of what the block writes, while the block is in a note and not in the ledger files (TKO-4).
+    #[unsaved] // added
+    pub unfiled: Option<Arc<[u8]>>,
 }
 
 impl Pending {
@@ -97,7 +101,7 @@ impl Pending {
         let hash = block.hash();
         let parent = (block.header.id, hash);
         let next_view = next_view.map(|view| View { parent, ..view });
-        Self { encoded: None, block, hash, writes, next_view, tree }
+        Self { encoded: None, block, hash, writes, next_view, tree, unfiled: None }
     }
 
     /// Its id.
@@ -113,6 +117,17 @@ impl Pending {
     }
 }
 
+/// What a header of format 5 says of the ledger before it, beside the [`Head`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Lineage {
+    /// The root over the hashes of all earlier blocks.
+    pub history: Digest,
+    /// The digest of the owners' record.
+    pub owners: Digest,
+    /// The last block that a takeover has made; 0 if none.
+    pub last_takeover: BlockId,
+}
+
 /// BLK-1: the block of a decision of `view` on `head`, in the format of the view. Every producer
 /// builds the same. `tree` is that of the state after the block, if the format has its root.
 ///
@@ -123,31 +138,52 @@ impl Pending {
 #[must_use]
 pub fn build(
     view: &View,
-    head: &Head,
+    (head, lineage): (&Head, Lineage),
     epoch: Epoch,
     planned: Planned,
     tree: Option<StateTree>,
 ) -> Pending {
-    let Planned { trxs, checked, results, writes, timestamp, next_view, .. } = planned;
+    let Planned { trxs, checked, results, writes, timestamp, next_view, salting, .. } = planned;
     assert!(view.format <= Format::NEWEST, "a producer knows the format of its view");
     let results = if view.format == Format::FIRST { Vec::new() } else { results };
     let checkpoint_root = tree.as_ref().map(StateTree::root).unwrap_or_default();
-    let header = BlockHeader {
-        group: view.group,
-        id: head.id.next(),
-        epoch,
-        view: view.number,
-        previous: head.hash,
-        trx_root: MerkleTree::from_leaf_hashes(checked.iter().map(|trx| trx.leaf).collect()).root(),
-        trx_count: u32::try_from(trxs.len()).expect("a block has few trxs"),
-        write_set: writes.digest(),
-        last_checkpoint: BlockId(0),
-        last_view_change: head.last_view_change,
-        timestamp,
-        roots: Roots::new(view.format, &results, next_view.as_ref())
-            .map(|roots| Roots { checkpoint_root, ..roots }),
+    let block = if let Some(salting) = salting {
+        let draft = Draft {
+            group: view.group,
+            id: head.id.next(),
+            epoch,
+            view: view.number,
+            previous: head.hash,
+            timestamp,
+            history: lineage.history,
+            write_root: writes.digest(),
+            writes: u32::try_from(writes.records().len()).expect("a block has few writes"),
+            state_root: checkpoint_root,
+            next_view: next_view.as_ref(),
+            owners: lineage.owners,
+            last_view_change: head.last_view_change,
+            last_takeover: lineage.last_takeover,
+        };
+        Block::salted_with(&draft, (trxs, &checked), results, salting)
+    } else {
+        let header = BlockHeader {
+            group: view.group,
+            id: head.id.next(),
+            epoch,
+            view: view.number,
+            previous: head.hash,
+            trx_root: MerkleTree::from_leaf_hashes(checked.iter().map(|trx| trx.leaf).collect())
+                .root(),
+            trx_count: u32::try_from(trxs.len()).expect("a block has few trxs"),
+            write_set: writes.digest(),
+            last_checkpoint: BlockId(0),
+            last_view_change: head.last_view_change,
+            timestamp,
+            roots: Roots::new(view.format, &results, next_view.as_ref())
+                .map(|roots| Roots { checkpoint_root, ..roots }),
+        };
+        Block { header, trxs, results, salting: None }
     };
-    let block = Block { header, trxs, results, salting: None };
     let encoded = Some(block.to_bytes_with(&checked).into());
     Pending { encoded, ..Pending::new(block, writes, next_view, tree) }
 }
@@ -218,8 +254,12 @@ impl Votes {
     /// BLK-4: the certificate of a block, if enough producers have voted for it.
     #[must_use]
     pub fn certificate(&self, id: BlockId, hash: Digest, view: &View) -> Option<Certificate> {
-        let votes = self.0.get(&id)?.values().filter(|vote| vote.hash == hash);
-        Certificate::assemble(votes, view.producers.len(), view.format)
+        Certificate::assemble(self.of(id, hash), view.producers.len(), view.format)
+    }
+
+    /// The votes for a block.
+    pub fn of(&self, id: BlockId, hash: Digest) -> impl Iterator<Item = &BlockVote> {
+        self.0.get(&id).into_iter().flat_map(BTreeMap::values).filter(move |vote| vote.hash == hash)
     }
 
     /// Whether a member has voted for the block with this hash.

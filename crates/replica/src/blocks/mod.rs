@@ -14,6 +14,7 @@
 //! | [`change`] | consensus change: owner's and participants' side, key generation |
 //! | [`author`] | trxs of this node's member, made on any thread |
 //! | [`catchup`] | fetching, verifying and serving certified blocks; skipping blockless epochs |
+//! | [`history`] | the tree over the hashes of all blocks, in tiles |
 //! | [`query`] | reads of certified state and blocks |
 pub mod api;
 pub mod author;
@@ -23,6 +24,7 @@ pub mod change;
 pub mod compact;
 mod download;
 pub mod dropped;
+pub mod history;
 mod machine;
 pub mod pool;
 pub mod query;

@@ -2,6 +2,7 @@
 //! disk. A search can need many, so the group's thread only prepares it, and another thread carries
 //! it out ([`search`]).
 
+mod history;
 pub mod ledger;
 pub mod parallel;
 pub mod progress;

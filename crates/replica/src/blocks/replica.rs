@@ -13,6 +13,7 @@
 //!
 //! The other modules have the rules that involve several parts. [`Replica::drive`] runs them.
 
+mod backfill;
 mod blocks;
 mod changing;
 mod commands;
@@ -21,6 +22,7 @@ mod earlier_ids;
 mod fetched;
 pub(crate) mod genesis;
 mod handover;
+mod heads;
 mod ledger;
 mod mempool;
 mod ordering;
@@ -29,9 +31,11 @@ mod producing;
 mod pruning;
 mod recovery;
 mod replay;
+mod seed;
 mod serving;
 pub(crate) mod succession;
 mod sync;
+mod takeover;
 mod waiting;
 
 use std::convert::Infallible;
@@ -47,13 +51,15 @@ use quorate_ledger::state::State;
 use quorate_ledger::view::View;
 
 use crate::api::{Address, PeerRef};
-use crate::blocks::api::{GroupConfig, GroupStatus, Input, Output};
+use crate::blocks::api::{Command, GroupConfig, GroupStatus, Input, Output};
 use crate::blocks::author::Author;
 use crate::blocks::wire::{self, Inbound, Packet};
 use crate::executor::RuleContext;
 use crate::incident::{Question, answer};
+use backfill::Backfill;
 use changing::Changing;
 use earlier_ids::IdFetch;
+use heads::FreshHeads;
 use ledger::Ledger;
 use mempool::Mempool;
 use ordering::Ordering;
@@ -82,6 +88,16 @@ pub struct Replica<C: Core> {
     pub(crate) pool: Mempool,
     sync: Syncer,
     id_fetch: IdFetch,
+    #[unsaved] // added
+    backfill: Backfill,
+    #[unsaved] // added
+    fresh: FreshHeads,
+    /// TKO-1: since when the owner's CONSENSUS trx waits in a view that it can take over.
+    #[unsaved] // added
+    change_waits_since: Option<Time>,
+    /// What the seed says against the group's charter.
+    #[unsaved] // added
+    wrong_field: Option<&'static str>,
     changing: Changing<C::Generation>,
     succession: Succession,
     unreached: Option<Unreached>,
@@ -128,6 +144,8 @@ impl<C: Core> Replica<C> {
         let mut status = GroupStatus {
             first: self.ledger.first(),
             lacks_ids: self.ledger.missing_ids().map_or(0, |(first, last)| last.0 + 1 - first.0),
+            lacks_hashes: self.backfill.lacking(self.ledger.head_id()),
+            wrong_seed: self.wrong_seed(),
             head: BlockId(0),
             head_hash,
             epoch: self.ordering.epoch(),
@@ -218,6 +236,9 @@ impl<C: Core> Replica<C> {
         self.sync.footprint(into);
         self.ordering.footprint(committee, into);
         self.changing.footprint(into);
+        if self.view().is_some_and(|view| view.format.has_history()) {
+            self.fresh.footprint(into);
+        }
     }
 
     /// Completes a replica that was loaded from an image.
@@ -275,10 +296,16 @@ impl<C: Core> Replica<C> {
         self.pool.begin_turn();
         self.ledger.update_missing_ids(journal);
         self.now = env.now;
+        self.fill_history(env, journal, &mut out);
         for input in inputs {
             match input {
                 Input::Inbound(peer, inbound) => {
                     self.inbound(env, journal, &peer, inbound, &mut out);
+                }
+                Input::Command(ticket, Command::FreshHeads(nonce)) => {
+                    if let Err(error) = self.request_heads(ticket, nonce) {
+                        out.output(Output::Reply(ticket, Err(error)));
+                    }
                 }
                 Input::Command(ticket, command) => {
                     let reply = self.command(env, journal, command, &mut out);
@@ -318,6 +345,9 @@ impl<C: Core> Replica<C> {
             }
             Inbound::Blocks(blocks) if blocks.is_empty() => self.refused(peer),
             Inbound::Blocks(blocks) => {
+                if self.collect(journal, peer, &blocks, out) {
+                    return;
+                }
                 if let Some(bootstrap) = self.sync.bootstrap() {
                     bootstrap.checkpoint_block(&blocks);
                 }
@@ -340,6 +370,7 @@ impl<C: Core> Replica<C> {
             }
             Inbound::FetchOffer(by)
             | Inbound::FetchIds { by, .. }
+            | Inbound::FetchTiles { by, .. }
             | Inbound::FetchSegment { by, .. }
                 if !self.may_fetch(by) =>
             {
@@ -360,6 +391,10 @@ impl<C: Core> Replica<C> {
                 self.serve_ids(journal, peer, range, whole, out)
             }
             Inbound::Ids(page) => self.id_page(*page.into_inner(), out),
+            Inbound::FetchTiles { ids, .. } => self.serve_tiles(journal, peer, &ids, out),
+            Inbound::Tiles(tiles) => self.take_tiles(journal, peer, &tiles, out),
+            Inbound::FetchSignedHead(question) => self.serve_signed_head(peer, &question, out),
+            Inbound::SignedHead(question, head) => self.fresh.receive(&question, head.into_inner()),
             Inbound::FetchSegment { block, index, .. } => {
                 self.serve_segment(journal, peer, (block, index), out);
             }
@@ -431,6 +466,9 @@ impl<C: Core> Replica<C> {
         self.sync.fetch_blocks(env.now, self.ledger.head_id(), out);
         // The question names the view and the day of that head.
         self.fetch_ids(out);
+        // Both depend on the head and the view with which the turn ends.
+        self.plan_history();
+        self.gather_heads(out);
         // The epochs move no more, so one note for the turn is enough.
         self.ordering.note_epoch(self.ledger.head_id(), out);
         // All committee messages are known, so each receiver costs one signature.
@@ -447,6 +485,8 @@ impl<C: Core> Replica<C> {
             self.succession.wake(),
             self.pool.wake(),
             self.id_fetch.wake(),
+            self.backfill.wake(),
+            self.fresh.wake(),
             self.pool.gossip_due(),
             self.sync.wake(self.now),
             self.ordering.wake(self.now, &self.pool, self.backlog()),

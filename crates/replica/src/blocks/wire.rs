@@ -16,6 +16,10 @@
 //! states    = list of (header, certificate, segments)      offered by any node, from block format 4 on
 //! fetch ids = first(8) last(8) day(2) whole(1)
 //! ids       = view(8) sender(2) first(8) last(8) day(2) digest(32) lists of id signature(64)    by the view key
+//! fetch tiles = list of (level(1) index(8))                from block format 5 on, as are the next three
+//! tiles     = list of (level(1) index(8) hashes digests)   of the tree over the block hashes
+//! fetch signed head = view(8) nonce(32)
+//! signed head = view(8) nonce(32) sender(2) height(8) time(8) signature(64)    by the view key
 //! ```
 //! Numbers are big-endian, lists and strings follow their length ([`quorate_ledger::codec`]). All
 //! committee messages of one turn for one receiver travel in one frame, so they are signed once.
@@ -26,6 +30,7 @@
 //! [`Packet`].
 
 mod error;
+mod history;
 mod joining;
 mod packet;
 mod status;
@@ -34,7 +39,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use quorate_consensus::core::{Message, Verified};
+use quorate_consensus::core::{Message, TileId, Verified};
 use quorate_consensus::evidence::Fault;
 use quorate_consensus::image::{Image, ImageError, Loader, Saver};
 use quorate_crypto::hash::{Digest, Hasher, sha256};
@@ -46,10 +51,15 @@ use quorate_ledger::certificate::{BlockVote, Certificate};
 use quorate_ledger::checkpoint::{CertifiedCheckpoint, SEGMENT};
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::group::GenesisDocuments;
+use quorate_ledger::heads::SignedHead;
 use quorate_ledger::ids::{BlockId, Epoch, GroupId, TrxId, ViewNumber};
 use quorate_ledger::view::{Producer, View};
 
 pub use self::error::PacketError;
+pub use self::history::{
+    HeadQuestion, Tiles, encode_fetch_signed_head, encode_fetch_tiles, encode_signed_head,
+    encode_tiles,
+};
 pub use self::joining::{
     IdPage, IdRange, Offer, encode_fetch_ids, encode_fetch_links, encode_fetch_offer,
     encode_fetch_segment, encode_ids, encode_links, encode_offer, encode_segment, encode_states,
@@ -91,6 +101,10 @@ const KIND_SEGMENT: u8 = 14;
 const KIND_STATES: u8 = 15;
 const KIND_FETCH_IDS: u8 = 16;
 const KIND_IDS: u8 = 17;
+const KIND_FETCH_TILES: u8 = 18;
+const KIND_TILES: u8 = 19;
+const KIND_FETCH_SIGNED_HEAD: u8 = 20;
+const KIND_SIGNED_HEAD: u8 = 21;
 /// Trxs that may have batch signatures. Earlier releases ignore this kind; they would blame the sender of
 /// such trxs in [`KIND_TRXS`].
 const KIND_BATCHED_TRXS: u8 = 32;
@@ -99,6 +113,7 @@ const PAYLOAD_CORE: u8 = 1;
 const PAYLOAD_VOTE: u8 = 2;
 const PAYLOAD_STATUS: u8 = 3;
 const PAYLOAD_COMPACT: u8 = 4;
+const PAYLOAD_BLOCK: u8 = 5;
 
 /// Messages between the producers of a view.
 #[derive(Clone, Debug, Image)]
@@ -111,6 +126,8 @@ pub enum CommitteeMessage<M> {
     Status(Status),
     /// A proposal that names its trxs, or a question or answer about them.
     Compact(CompactMessage<M>),
+    /// The encoding of a block that waits for the receiver's vote (BLK-6). The replica checks it.
+    Block(Arc<[u8]>),
 }
 
 /// The messages of one producer in one frame, after their signatures have been checked.
@@ -179,7 +196,7 @@ impl InboundBlock {
         let header = Block::peek(block).ok().filter(|header| header.id > head)?;
         let certificate = Certificate::from_bytes(certificate).ok()?;
         let view = context.views.iter().find(|view| view.number == header.view)?;
-        certificate.certifies(&header, view).ok()?;
+        certificate.certifies_for_node(&header, view).ok()?;
         let block = Block::from_bytes(block).ok()?;
         for trx in &block.trxs {
             let trx = CheckedTrx::new(trx.clone(), context.group).ok()?;
@@ -305,6 +322,19 @@ pub enum Inbound<M> {
         /// Its bytes.
         bytes: Arc<[u8]>,
     },
+    /// A peer asks for tiles of the history.
+    FetchTiles {
+        /// Which tiles.
+        ids: Vec<TileId>,
+        /// The peer's member: see [`Inbound::asked_by`].
+        by: Option<MemberPublicKey>,
+    },
+    /// Tiles. The replica checks them.
+    Tiles(Tiles),
+    /// A peer asks a producer for its signed head.
+    FetchSignedHead(HeadQuestion),
+    /// The answer of a producer.
+    SignedHead(HeadQuestion, Verified<SignedHead>),
 }
 
 impl<M> Inbound<M> {
@@ -314,6 +344,7 @@ impl<M> Inbound<M> {
         if let Self::FetchBlocks { by, .. }
         | Self::FetchOffer(by)
         | Self::FetchIds { by, .. }
+        | Self::FetchTiles { by, .. }
         | Self::FetchSegment { by, .. } = self
         {
             *by = member();
@@ -451,6 +482,10 @@ fn check<M: Message>(
             index: reader.u32()?,
             bytes: reader.bytes("segment", SEGMENT)?.into(),
         },
+        KIND_FETCH_TILES => history::fetch_tiles(&mut reader)?,
+        KIND_TILES => history::tiles(&mut reader)?,
+        KIND_FETCH_SIGNED_HEAD => Inbound::FetchSignedHead(HeadQuestion::read(&mut reader)?),
+        KIND_SIGNED_HEAD => history::signed_head(&mut reader, context)?,
         other => return Err(PacketError::Kind(other)),
     };
     reader.finish()?;
@@ -550,6 +585,7 @@ fn payload<M: Message>(
         PAYLOAD_COMPACT => CompactMessage::decode(bytes)
             .map(CommitteeMessage::Compact)
             .map_err(|_| (Fault::Malformed, "a compact proposal does not decode")),
+        PAYLOAD_BLOCK if view.format.has_history() => Ok(CommitteeMessage::Block(bytes.into())),
         _ => Err((Fault::Malformed, "a payload of unknown kind")),
     }
 }
@@ -624,6 +660,7 @@ pub fn encode_payload<M: Message>(message: &CommitteeMessage<M>) -> (u8, Vec<u8>
         CommitteeMessage::Vote(vote) => (PAYLOAD_VOTE, vote.to_bytes()),
         CommitteeMessage::Status(status) => (PAYLOAD_STATUS, write_status(status)),
         CommitteeMessage::Compact(message) => (PAYLOAD_COMPACT, message.encode()),
+        CommitteeMessage::Block(bytes) => (PAYLOAD_BLOCK, bytes.to_vec()),
     }
 }
 

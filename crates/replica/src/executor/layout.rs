@@ -195,17 +195,26 @@ impl ViewEntry {
 /// If the state has something that the executor cannot have written. That would be a mistake in
 /// this program.
 pub fn views(state: &State) -> impl DoubleEndedIterator<Item = ViewEntry> {
-    state.iter(VIEWS).map(|(key, value)| {
-        let parse = || {
-            Some(ViewEntry {
-                number: ViewNumber(number(key)?),
-                block: BlockId(number(value.get(..8)?)?),
-                nonce: number(value.get(8..16)?)?,
-                trx_id: String::from_utf8(value.get(16..)?.to_vec()).ok()?,
-            })
-        };
-        parse().expect("the executor writes what it can read")
-    })
+    state.iter(VIEWS).map(|(key, value)| read_view_entry(key, value))
+}
+
+/// The entry of one view.
+#[must_use]
+pub fn view_entry(state: &State, view: ViewNumber) -> Option<ViewEntry> {
+    let key = view.0.to_be_bytes();
+    state.get(VIEWS, &key).map(|value| read_view_entry(&key, value))
+}
+
+fn read_view_entry(key: &[u8], value: &[u8]) -> ViewEntry {
+    let parse = || {
+        Some(ViewEntry {
+            number: ViewNumber(number(key)?),
+            block: BlockId(number(value.get(..8)?)?),
+            nonce: number(value.get(8..16)?)?,
+            trx_id: String::from_utf8(value.get(16..)?.to_vec()).ok()?,
+        })
+    };
+    parse().expect("the executor writes what it can read")
 }
 
 fn number(bytes: &[u8]) -> Option<u64> {

@@ -150,7 +150,9 @@ impl Fixture {
             epoch: quorate_ledger::ids::Epoch(3),
             last_view_change: BlockId(0),
         };
-        Arc::unwrap_or_clone(build(&self.view, &head, EPOCH, planned.clone(), None).block)
+        Arc::unwrap_or_clone(
+            build(&self.view, (&head, Default::default()), EPOCH, planned.clone(), None).block,
+        )
     }
 
     /// Orders these trxs and no others, and applies them.

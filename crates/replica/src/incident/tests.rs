@@ -80,7 +80,7 @@ fn order(net: &mut Net, node: usize, text: &str) {
 
 /// A sole producer that has ordered three posts.
 fn alone(age_ms: u64) -> (Net, Arc<TestSink>) {
-    let mut net = Net::with_newest_format(1, 1);
+    let mut net = Net::with_format(quorate_ledger::format::Format::WITH_REFUSALS, 1, 1);
     let sink = TestSink::of(&mut net, 0, age_ms);
     (0..3).for_each(|n| order(&mut net, 0, &format!("{{\"n\":{n}}}")));
     (net, sink)

@@ -342,6 +342,9 @@ impl From<CommandError> for ApiError {
                 trx_id: trx_id.map(|id| id.to_string()),
                 ..Self::unavailable("timeout", message)
             },
+            CommandError::WrongSeed(_) => Self::new(StatusCode::CONFLICT, "wrong_seed", message)
+                .hint("nothing was sent; leave the group, clear its data, and join it with the true seed"),
+            CommandError::NotFresh(_) => Self::unavailable("not_fresh", message).retry(1),
             CommandError::NotReady => Self::unavailable("not_ready", message)
                 .hint("the node is looking for members of the group; check its peers"),
         }

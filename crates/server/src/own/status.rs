@@ -37,6 +37,7 @@ pub async fn status(
                 regency: status.leadership.map(|leadership| leadership.regency),
                 first: status.first.0,
                 lacks_ids: status.lacks_ids,
+                lacks_hashes: status.lacks_hashes,
                 silent: status.silence.and_then(Silence::reason),
                 refused: status.refused.then(|| REFUSED.to_owned()),
             });

@@ -189,7 +189,14 @@ fn block(view: &View, trxs: Vec<Trx>) -> Block {
     };
     let planned = quorate_replica::executor::Planned::unchecked(0, trxs);
     Arc::unwrap_or_clone(
-        quorate_replica::blocks::block_maker::build(view, &head, Epoch(1), planned, None).block,
+        quorate_replica::blocks::block_maker::build(
+            view,
+            (&head, Default::default()),
+            Epoch(1),
+            planned,
+            None,
+        )
+        .block,
     )
 }
 

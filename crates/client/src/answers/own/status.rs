@@ -82,6 +82,9 @@ pub struct BlocksStatus {
     /// Of how many earlier blocks this node lacks the trx ids, without which it cannot order.
     #[serde(default)]
     pub lacks_ids: u64,
+    /// Of up to how many blocks this node lacks the hashes, which proofs of block format 5 and the upgrade to it need.
+    #[serde(default)]
+    pub lacks_hashes: u64,
     /// Why this producer sends no protocol messages.
     pub silent: Option<String>,
     /// Why peers refuse this node the blocks.

@@ -54,7 +54,7 @@ fn block(committee: &Committee, timestamp: i64) -> Block {
     let (trx_id, sender_pubkey) = (uuid::Uuid::nil().to_string(), member(0).public().to_string());
     let planned =
         Planned::unchecked(timestamp, vec![Trx { trx_id, sender_pubkey, ..Trx::default() }]);
-    let pending = build(&committee.view, &head(), Epoch(100), planned, None);
+    let pending = build(&committee.view, (&head(), Lineage::default()), Epoch(100), planned, None);
     assert_eq!(*pending.bytes(), pending.block.to_bytes());
     Arc::unwrap_or_clone(pending.block)
 }

@@ -21,7 +21,8 @@
 //!   agreement tick when `n - f` producers have. It never reopens the log. It signs its response
 //!   with view key and log. An owner that is not listed responds at once, without them. The id of a
 //!   response tells which block formats its sender knows. The new view gets the newest format that
-//!   all know.
+//!   all know. A participant names format 5 only if the request does, and in an upgrade it responds
+//!   only when it has the hashes of all blocks that the request does not leave blank.
 //! * CHG-7: A participant with a response reliably broadcasts its proof (request, response) in the
 //!   attempt in progress.
 //! * CHG-8: Attempt 0 begins with the request and lasts one agreement tick. While all participants
@@ -41,7 +42,7 @@
 //!   ledger has settled that change.
 //! * CHG-13: The owner publishes exactly one result of each change as a CONSENSUS trx: a SUCCESS
 //!   under the id chosen at the beginning, any other result under a new one. It publishes them in
-//!   nonce order, each when the one before is final.
+//!   nonce order, each when the one before is final; from format 5 on it waits only for a SUCCESS.
 //! * CHG-14: The ledger decides. With a final SUCCESS the participants take their keys. Any other
 //!   final result of this or a later nonce makes them erase the secrets.
 
@@ -106,6 +107,8 @@ pub struct ChangeContext<'a> {
     pub format: Format,
     /// The newest format that this node knows. Its responses name it.
     pub knows: Format,
+    /// If this node has the history of all blocks up to its head: the last block that it leaves blank.
+    pub history: Option<u64>,
 }
 
 /// What a change wants done after its records are durable.
@@ -364,6 +367,15 @@ impl<G: KeyGeneration> Change<G> {
             let youngest = self.rounds.keys().rev().nth(1).copied();
             self.drop_round(youngest.expect("there are several"));
         }
+    }
+
+    /// CHG-6: the last block to leave blank, if a request for format 5 still waits for this member's response.
+    #[must_use]
+    pub fn upgrade(&self) -> Option<u64> {
+        let (_, round) = self.rounds.last_key_value()?;
+        let contract = round.checked.contract;
+        let waits = round.is_running() && !round.responded();
+        (waits && contract.format.is_some_and(Format::has_history)).then_some(contract.blanked)
     }
 
     /// Does what has become due with time.

@@ -52,6 +52,9 @@ impl<G: KeyGeneration> Change<G> {
         check_start(ctx, &producers)?;
         check_limits(&producers, trx_epoch_tick, tick_length, tick_count)?;
         check_contract(ctx, contract)?;
+        // A participant that is behind does not know the format in force, and would name format 4.
+        let in_force = Some(self.format_to_come(ctx)).filter(|format| format.has_history());
+        let contract = Contract { format: contract.format.or(in_force), ..contract };
         let unsettled = self.rounds.values().filter(|round| round.settled.is_none()).count();
         if unsettled >= MAX_OWNER_UNSETTLED {
             return Err(CommandError::ChangesWait(unsettled));
@@ -153,16 +156,17 @@ impl<G: KeyGeneration> Change<G> {
     }
 
     /// CHG-13: publishes the result of the oldest change that is not settled. The next one waits,
-    /// so that the ledger gets the results in nonce order.
+    /// so that the ledger gets the results in nonce order. From format 5 on it waits only for a SUCCESS: a view that
+    /// lacks a producer orders no other result, and would keep the change that removes this producer back for ever.
     pub(super) fn publish(&mut self, turn: &mut StepContext<'_, '_>) {
-        let oldest = self.rounds.values_mut().find(|round| round.settled.is_none());
-        let Some(round) = oldest else { return };
-        if round.emitted {
-            return;
-        }
-        if let Some(Publication { trx_id, bundle }) = round.publication.clone() {
-            round.emitted = true;
-            turn.step.output(ChangeOutput::Publish { trx_id, bundle });
+        for round in self.rounds.values_mut().filter(|round| round.settled.is_none()) {
+            let Some(Publication { trx_id, bundle }) = &round.publication else { return };
+            if !std::mem::replace(&mut round.emitted, true) {
+                turn.step.output(ChangeOutput::Publish { trx_id: *trx_id, bundle: bundle.clone() });
+            }
+            if bundle.is_success() || !turn.ctx.format.has_history() {
+                return;
+            }
         }
     }
 }
@@ -194,6 +198,11 @@ fn check_contract(ctx: &ChangeContext<'_>, contract: Contract) -> Result<(), Com
         && !Protocol::ELIGIBLE.contains(&protocol)
     {
         return Err(CommandError::Protocol(protocol.name().to_owned()));
+    }
+    let upgrades = contract.format.is_some_and(Format::has_history) && !ctx.format.has_history();
+    if contract.blanked > 0 && !upgrades {
+        let why = "only the upgrade to block format 5 can leave old blocks out of the history";
+        return Err(CommandError::Invalid(why.to_owned()));
     }
     match contract.format {
         Some(format) if format < ctx.format || format > Format::NEWEST => {

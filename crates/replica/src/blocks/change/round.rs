@@ -403,7 +403,10 @@ impl<G: KeyGeneration> Round<G> {
     /// CHG-6: closes this member's log when all have acknowledged its dealing, or after half a tick
     /// when `n - f` have, and signs the response. An owner that is not listed responds at once.
     fn respond(&mut self, turn: &mut StepContext<'_, '_>) {
-        if self.response.is_some() {
+        let (ctx, contract) = (turn.ctx, self.checked.contract);
+        let upgrades =
+            contract.claim(ctx.knows, ctx.format).has_history() && !ctx.format.has_history();
+        if self.response.is_some() || (upgrades && ctx.history != Some(contract.blanked)) {
             return;
         }
         let material = match &self.keys {

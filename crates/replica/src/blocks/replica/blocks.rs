@@ -62,8 +62,7 @@ impl<C: Core> Replica<C> {
         journal: &J,
         out: &mut Out,
     ) -> bool {
-        // IDS-4: a producer that was restored from a backup has its seat before it has the ids.
-        if self.ledger.missing_ids().is_some() {
+        if !self.may_make_block() {
             return false;
         }
         let Some(decision) = self.ordering.take_decision() else { return false };
@@ -80,6 +79,14 @@ impl<C: Core> Replica<C> {
                 false
             }
         }
+    }
+
+    /// IDS-4, HIS-5, TKO-3. A producer that was restored from a backup has its seat before it has ids and hashes.
+    pub(super) fn may_make_block(&self) -> bool {
+        let Some(chain) = self.ledger.chain() else { return false };
+        self.ledger.missing_ids().is_none()
+            && (chain.origin.is_none() || chain.edge.is_some())
+            && !chain.is_being_taken_over()
     }
 
     pub(super) fn plan<J: Journal>(
@@ -137,10 +144,12 @@ impl<C: Core> Replica<C> {
         out.output(Output::Notice(Notice::Checked(foreign.map(|trx| trx.leaf).collect())));
         let tree = chain.tree_after(&planned.writes);
         let log = std::mem::take(&mut planned.log);
-        let pending = block_maker::build(chain.view(), &chain.head, decision.epoch, planned, tree);
+        let lineage = chain.lineage(&self.config.descriptor);
+        let head = (&chain.head, lineage.expect("HIS-5: a producer has the edge"));
+        let mut pending = block_maker::build(chain.view(), head, decision.epoch, planned, tree);
         let text = format!("block {} of epoch {}", pending.id(), decision.epoch);
         out.trace(Trace::said("BLK-1", text));
-        self.ledger.record_block(&pending, log, out);
+        self.ledger.record_for_vote(&mut pending, log, out);
         self.ordering.made_block(self.ledger.head_id(), pending, out);
     }
 
@@ -170,6 +179,7 @@ impl<C: Core> Replica<C> {
     /// Ends the view after its last block: its producers stop, and those of the next view begin.
     fn end_view(&mut self, env: &mut Env, block: &Block, out: &mut Out) {
         let view = Arc::clone(self.view().expect("the block has made a view"));
+        self.change_waits_since = None;
         let was_producing = self.ordering.is_producer();
         self.ordering.end_view(&view, out);
         if self.unreached.is_none() {

@@ -17,6 +17,7 @@ use super::{Out, Replica, adopt, earliest, send};
 use crate::api::{Address, Awaited, MissingMember, WaitingFor};
 use crate::blocks::api::{GroupConfig, Notice, Output};
 use crate::blocks::change::{Change, ChangeContext, ChangeOutput, ChangeStep};
+use crate::blocks::history::Edge;
 use crate::blocks::wire::{self, MemberFrame};
 use crate::executor::{self, Payload};
 
@@ -37,6 +38,11 @@ impl<G: KeyGeneration> Changing<G> {
     /// When the change needs its next step.
     pub(super) const fn wake(&self) -> Option<Time> {
         self.wake
+    }
+
+    /// The `L` of a change to format 5 for which this member has yet to respond.
+    pub(super) fn upgrade(&self) -> Option<u64> {
+        self.change.as_ref()?.upgrade()
     }
 
     /// The participants whose answers a consensus change lacks: it needs one from each.
@@ -70,6 +76,7 @@ fn change_context<'a>(config: &'a GroupConfig, chain: &'a Chain) -> ChangeContex
         last_nonce: executor::last_nonce(&chain.state),
         format: chain.view().format,
         knows: Format::NEWEST,
+        history: chain.edge.as_ref().map(Edge::blanked),
     }
 }
 

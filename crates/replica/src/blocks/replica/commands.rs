@@ -49,11 +49,17 @@ impl<C: Core> Replica<C> {
         if matches!(command, Command::Leave) {
             return Ok(Reply::Left);
         }
+        if let Some(error) = self.wrong_seed() {
+            return Err(error.into());
+        }
         if self.ledger.chain().is_none() {
             return Err(CommandError::NotReady);
         }
         match command {
             Command::Leave => Ok(Reply::Left),
+            Command::FreshHeads(_) => {
+                unreachable!("the turn takes it, because its reply comes later")
+            }
             Command::Resume => self.ordering.resume_speaking(),
             Command::Prune { up_to } => self.prune(journal, up_to, out),
             Command::Submit { kind: TrxType::Consensus, .. } => Err(CommandError::Invalid(

@@ -7,16 +7,19 @@ use quorate_consensus::core::{Core, Env, Journal};
 use quorate_consensus::trace::Trace;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
+use quorate_ledger::changes::WriteLog;
 use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::summary::CharterError;
 
 use super::ordering::accuse_signers;
 use super::{Out, Replica};
 use crate::api::PeerRef;
 use crate::blocks::block_maker::{self, Pending};
 use crate::blocks::wire::InboundBlock;
-use crate::executor;
+use crate::executor::{self, CheckedTrx, RuleContext};
 
 /// What the replica did with a block of a peer.
 enum BlockVerdict {
@@ -89,6 +92,7 @@ impl<C: Core> Replica<C> {
         let Some(chain) = self.ledger.chain() else { return };
         if let Some(downloaded) = self.sync.fetch_state(env.now, &self.config, chain, out) {
             self.ledger.take_over(downloaded, out);
+            self.compare_seed();
             self.ready(env, out);
         }
     }
@@ -122,10 +126,10 @@ impl<C: Core> Replica<C> {
         };
         let view = chain.view();
         let linked = block_maker::check_link(&block, self.group(), &chain.head, view);
-        if let Err(error) = linked {
+        if let Err(error) = linked.and_then(|()| chain.check_lineage(&block, Some(&certificate))) {
             return BlockVerdict::Wrong(error.to_string());
         }
-        if let Err(error) = certificate.certifies(&block.header, view)
+        if let Err(error) = certificate.certifies_for_node(&block.header, view)
             && !mutated(Mutant::UncheckedBlock)
         {
             return BlockVerdict::Wrong(error.to_string());
@@ -139,38 +143,53 @@ impl<C: Core> Replica<C> {
             Err(why) => return BlockVerdict::Wrong(why),
         }
         self.ordering.recognise(env, &chain.head, &block.header, &certificate, out);
-        let replayed = executor::replay::<C::Generation, _>(
-            &Self::ground(&self.config, chain),
-            view,
-            chain.head.parent(),
-            &block,
-            &executor::LedgerLookup {
-                pooled: &|id| inbound.trxs().get(id).or_else(|| self.pool.get(id)).cloned(),
-                packaged: &|trx| self.ledger.packaged(journal, trx, id),
-            },
-        );
-        let pending = match replayed {
-            Err(error) => return BlockVerdict::Unread(error.to_string()),
-            Ok(Err(error)) => Err(error.to_string()),
-            Ok(Ok(replayed)) => chain
-                .checked_tree_after(&block.header, &replayed.writes)
-                .map(|tree| {
-                    (Pending::new(block, replayed.writes, replayed.next_view, tree), replayed.log)
-                })
-                .map_err(|error| error.to_string()),
-        };
-        match pending {
-            Err(why) => {
+        let pooled = |id: &TrxId| inbound.trxs().get(id).or_else(|| self.pool.get(id)).cloned();
+        match self.execute_block(journal, &self.config.descriptor, Arc::clone(&block), &pooled) {
+            Err(error) => BlockVerdict::Unread(error.to_string()),
+            Ok(Err(why)) if self.suits_other_encryption(journal, block) => {
+                self.refuse_seed(CharterError::Seed("encryption type"));
+                BlockVerdict::Wrong(why)
+            }
+            Ok(Err(why)) => {
                 // At least 2f + 1 producers have signed what the rules forbid, so more than f of
                 // them are faulty.
                 accuse_signers(&certificate, &why, out);
                 BlockVerdict::Wrong(why)
             }
-            Ok((pending, log)) => {
+            Ok(Ok((pending, log))) => {
+                // TKO-4: the block replaces any that this member has voted for.
+                self.ordering.take_pending();
                 self.ledger.record_block(&pending, log, out);
                 self.certified(env, pending, certificate, out);
                 BlockVerdict::Applied
             }
         }
+    }
+
+    /// Checks the trxs of a block of others that follows the head, and executes them. The inner error says which rule
+    /// the block breaks.
+    pub(super) fn execute_block<J: Journal>(
+        &self,
+        journal: &J,
+        descriptor: &GroupDescriptor,
+        block: Arc<Block>,
+        pooled: &dyn Fn(&TrxId) -> Option<CheckedTrx>,
+    ) -> Result<Result<(Pending, WriteLog), String>, J::Error> {
+        let (chain, id) = (self.ledger.chain().expect("a block follows a chain"), block.header.id);
+        let replayed = executor::replay::<C::Generation, _>(
+            &RuleContext { descriptor, state: &chain.state },
+            chain.view(),
+            chain.head.parent(),
+            &block,
+            &executor::LedgerLookup {
+                pooled,
+                packaged: &|trx| self.ledger.packaged(journal, trx, id),
+            },
+        )?;
+        Ok(replayed.map_err(|error| error.to_string()).and_then(|replayed| {
+            let tree = chain.checked_tree_after(&block.header, &replayed.writes);
+            let tree = tree.map_err(|error| error.to_string())?;
+            Ok((Pending::new(block, replayed.writes, replayed.next_view, tree), replayed.log))
+        }))
     }
 }

@@ -8,11 +8,12 @@ use quorate_consensus::trace::Trace;
 use quorate_crypto::keygen::{KeyGeneration, KeygenError};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::group::GenesisDocuments;
+use quorate_ledger::group::{DocumentsError, GenesisDocuments};
 use quorate_ledger::proto::KeyMaterial;
 use quorate_ledger::{announce, change};
 use rand_core::Rng as _;
 
+use super::backfill::Backfill;
 use super::commands::fresh_uuid;
 use super::dropping::Scope;
 use super::ledger::Chain;
@@ -75,6 +76,9 @@ impl<C: Core> Replica<C> {
             Err(error) => {
                 let text = format!("genesis documents of a peer are wrong: {error}");
                 out.trace(Trace::said("GENESIS", text));
+                if let DocumentsError::Charter(error) = error {
+                    self.refuse_seed(error);
+                }
             }
             Ok(chain) => {
                 self.ledger.begin(chain, out);
@@ -88,6 +92,7 @@ impl<C: Core> Replica<C> {
         let step = self.restore_change(env, Vec::new(), &BTreeMap::new());
         let chain = self.ledger.chain().expect("called with a chain");
         self.sync = Syncer::new(env.now, &self.config, Some(chain));
+        self.backfill = Backfill::default();
         self.ordering.follow(chain);
         self.pool.judge_later(env.now, chain.head.id, Scope::All);
         let view = Arc::clone(chain.view());

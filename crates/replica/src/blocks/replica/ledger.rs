@@ -6,24 +6,27 @@
 pub(super) mod audit;
 mod before;
 pub(super) mod history;
+pub(super) mod lineage;
 mod rebuild;
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use prost::Message as _;
-use quorate_consensus::core::{BlockTrxIds, Journal, Record};
+use quorate_consensus::core::{BlockTrxIds, Journal, Record, Topic};
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::{Block, BlockHeader};
-use quorate_ledger::certificate::Certificate;
+use quorate_ledger::certificate::{Certificate, Takeover};
 use quorate_ledger::changes::{BlockWrites, WriteLog};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::{State, StateTree, WriteSet, WrongState};
+use quorate_ledger::summary;
 use quorate_ledger::view::{Link, View};
 
 use super::Out;
@@ -31,8 +34,17 @@ use super::genesis::genesis_note;
 use crate::backlog::{Backlog, period};
 use crate::blocks::api::{GroupConfig, Notice, Output};
 use crate::blocks::block_maker::{Head, Pending};
+use crate::blocks::history::Edge;
 use crate::limits::{SNAPSHOT_BACKLOG, SNAPSHOT_BLOCKS};
 use before::LedgerPrefix;
+use lineage::{Origin, edge_note};
+
+/// Note of [`Topic::Group`] with a block that waits for votes and that a takeover can replace (TKO-4).
+pub(super) const PENDING_NOTE: &[u8] = b"pending";
+
+fn pending_note(bytes: Arc<[u8]>) -> Record {
+    Record::Note { topic: Topic::Group, key: PENDING_NOTE.to_vec(), bytes }
+}
 
 /// The certified ledger, as far as the replica keeps it in memory. [`Ledger`] lends it for
 /// reading only.
@@ -50,12 +62,32 @@ pub(crate) struct Chain {
     pub(crate) tree: Option<StateTree>,
     /// The blocks since the last one after which all members store their state.
     backlog: Backlog,
+    /// `None` until a view has format 5.
+    #[unsaved] // added
+    pub(crate) origin: Option<Origin>,
+    /// The edge of the history up to the head, if this node has it. Before format 5 it has one only for an upgrade.
+    #[unsaved] // added
+    pub(crate) edge: Option<Edge>,
+    /// The certificate of the head, if that has format 5.
+    #[unsaved] // added
+    pub(crate) certificate: Option<Arc<Certificate>>,
 }
 
 impl Chain {
     /// The view in force.
     pub(crate) fn view(&self) -> &Arc<View> {
         self.views.last().expect("a chain has its genesis view")
+    }
+
+    /// Whether the owner can end the view in force by a takeover.
+    pub(super) fn allows_takeover(&self) -> bool {
+        self.view().format.has_history() && Takeover::is_possible(self.view().producers.len())
+    }
+
+    /// Keeps the certificate of the head, on which a takeover may have to build.
+    fn keep_certificate(&mut self, certificate: &Certificate) {
+        let has_history = self.header.as_ref().is_some_and(|head| head.format().has_history());
+        self.certificate = has_history.then(|| Arc::new(certificate.clone()));
     }
 
     /// The first epoch whose outcome is not in the ledger.
@@ -86,7 +118,8 @@ impl Chain {
         if fits { Ok(tree) } else { Err(WrongState(header.id)) }
     }
 
-    /// Applies the next block. State, tree, head and views always move together.
+    /// Applies the next block. State, tree, head, views and edge always move together. Returns the records of
+    /// the tiles that the block fills.
     fn extend(
         &mut self,
         header: &BlockHeader,
@@ -94,13 +127,15 @@ impl Chain {
         writes: &WriteSet,
         next_view: Option<View>,
         tree: Option<StateTree>,
-    ) {
+    ) -> Vec<Record> {
         self.state.apply(writes);
         self.tree = tree;
         self.header = Some(header.clone());
         self.head = Head::after(header, hash, next_view.is_some());
         self.views
             .extend(next_view.map(|view| Arc::new(View { parent: (header.id, hash), ..view })));
+        self.find_origin();
+        self.extend_edge(header, hash)
     }
 
     /// Counts the block that has just become the head. Returns the record of the state, if members store it there.
@@ -135,6 +170,8 @@ impl Chain {
         self.state = state;
         self.tree = tree;
         self.header = Some(block.header.clone());
+        self.edge = None;
+        self.find_origin();
     }
 
     /// What the next block changes by these writes.
@@ -190,6 +227,9 @@ pub(crate) struct Ledger {
     /// Callers read this while the disk refuses the turn.
     #[unsaved]
     chain_before: ChainBefore,
+    /// The links that proofs have needed. Each has cost the reading of a block.
+    #[unsaved]
+    summary_links: RefCell<BTreeMap<ViewNumber, summary::Link>>,
 }
 
 impl Ledger {
@@ -274,6 +314,20 @@ impl Ledger {
         self.before.link(view)
     }
 
+    /// The link that makes a view, as proofs have it. It calls `read` once for each view.
+    pub(crate) fn summary_link<E>(
+        &self,
+        view: ViewNumber,
+        read: impl FnOnce() -> Result<summary::Link, E>,
+    ) -> Result<summary::Link, E> {
+        if let Some(link) = self.summary_links.borrow().get(&view) {
+            return Ok(link.clone());
+        }
+        let link = read()?;
+        self.summary_links.borrow_mut().insert(view, link.clone());
+        Ok(link)
+    }
+
     /// Whether the journal has this block and its certificate, so that other nodes can fetch them.
     pub(super) fn is_durable(&self, id: BlockId) -> bool {
         id <= self.durable
@@ -312,6 +366,20 @@ impl Ledger {
 
     /// Records the block after the head in the ledger files.
     pub(super) fn record_block(&mut self, pending: &Pending, log: WriteLog, out: &mut Out) {
+        let chain = self.chain.as_ref().expect("a block follows a chain");
+        self.file(pending, chain.changes(pending.writes.clone(), log).to_record(), out);
+    }
+
+    /// BLK-1, TKO-4: records the block after the head before this member votes for it.
+    pub(super) fn record_for_vote(&mut self, pending: &mut Pending, log: WriteLog, out: &mut Out) {
+        let Some(chain) = self.chain.as_ref().filter(|chain| chain.allows_takeover()) else {
+            return self.record_block(pending, log, out);
+        };
+        pending.unfiled = Some(chain.changes(pending.writes.clone(), log).to_record());
+        out.record(pending_note(pending.bytes()));
+    }
+
+    fn file(&mut self, pending: &Pending, writes: Arc<[u8]>, out: &mut Out) {
         let ids: Vec<TrxId> = pending.block.trxs.iter().filter_map(|trx| trx.id()).collect();
         assert_eq!(ids.len(), pending.block.trxs.len(), "the rules checked the ids");
         out.record(Record::Block {
@@ -319,9 +387,7 @@ impl Ledger {
             bytes: pending.bytes(),
             trx_ids: ids.iter().map(|id| *id.0.as_bytes()).collect(),
         });
-        let chain = self.chain.as_ref().expect("a block follows a chain");
-        let bytes = chain.changes(pending.writes.clone(), log).to_record();
-        out.record(Record::Writes { id: pending.id(), bytes });
+        out.record(Record::Writes { id: pending.id(), bytes: writes });
         self.fresh.extend(ids);
     }
 
@@ -334,7 +400,13 @@ impl Ledger {
         certificate: &Certificate,
         out: &mut Out,
     ) -> Head {
+        if let Some(writes) = &pending.unfiled {
+            self.file(pending, Arc::clone(writes), out);
+        }
         let chain = self.change_chain();
+        if chain.allows_takeover() {
+            out.record(pending_note(Arc::from([])));
+        }
         let id = pending.id();
         out.record(Record::Certificate { id, bytes: certificate.to_bytes().into() });
         out.trace(Trace::said("BLK-4", format!("block {id} is certified")));
@@ -343,15 +415,18 @@ impl Ledger {
             .next_view
             .clone()
             .map(|view| View { start_epoch: Epoch(view.start_epoch.0 + late), ..view });
-        chain.extend(
+        let tiles = chain.extend(
             &pending.block.header,
             pending.hash,
             &pending.writes,
             next_view,
             pending.tree.clone(),
         );
-        if let Some(snapshot) = chain.count(config, &pending.block) {
-            out.record(snapshot);
+        chain.keep_certificate(certificate);
+        let snapshot = chain.count(config, &pending.block);
+        let edge = snapshot.as_ref().and(chain.edge.as_ref()).map(edge_note);
+        for record in tiles.into_iter().chain(snapshot).chain(edge) {
+            out.record(record);
         }
         chain.head
     }
@@ -371,7 +446,9 @@ impl Ledger {
         for record in self.before.records() {
             out.record(record);
         }
-        self.change_chain().jump_to(&block, state, tree, views);
+        let chain = self.change_chain();
+        chain.jump_to(&block, state, tree, views);
+        chain.keep_certificate(&certificate);
         let text = format!("begins with the state after block {id}, {bytes} bytes");
         out.trace(Trace::said("BST-4", text));
         tracing::info!(%group, block = id.0, bytes, "begins with a stored state");

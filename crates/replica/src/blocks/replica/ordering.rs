@@ -12,6 +12,7 @@ pub(super) mod producer;
 pub(super) mod recall;
 mod standstill;
 mod status;
+mod voting;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -111,6 +112,9 @@ pub(super) struct Ordering<C: Core> {
     begun: EpochHeads,
     /// The epochs in the note that was written last: the next epoch, and the core's.
     noted: (Epoch, Epoch),
+    /// The epoch in which this member has begun anew in the view in force (AMN-1); 0 if it never has.
+    #[unsaved] // added
+    remembered: Epoch,
 }
 
 impl<C: Core> Ordering<C> {
@@ -127,6 +131,7 @@ impl<C: Core> Ordering<C> {
             next_epoch: Epoch(0),
             begun: EpochHeads::default(),
             noted: (Epoch(u64::MAX), Epoch(u64::MAX)),
+            remembered: Epoch(0),
         }
     }
 
@@ -209,8 +214,14 @@ impl<C: Core> Ordering<C> {
             .producing
             .as_ref()
             .filter(|p| p.committee.size() > 1 && p.committee.faulty() == 0)?;
+        let since = if producing.view.format.has_history() {
+            // TKO-1: the group may also wait for a vote.
+            producing.since_progress()
+        } else {
+            producing.awaits_others_since()?
+        };
         let pauses = producing.view.interval_ms.saturating_mul(5);
-        Some(producing.awaits_others_since()?.after(pauses.clamp(HANDOVER_MS, HANDOVER_LATEST_MS)))
+        Some(since.after(pauses.clamp(HANDOVER_MS, HANDOVER_LATEST_MS)))
     }
 
     /// HND-3: whether the epoch in progress cannot have made a block at another producer.
@@ -321,7 +332,7 @@ impl<C: Core> Ordering<C> {
     }
 
     /// CUP-5: takes the recorded block, if there is one, because a peer has sent the certificate of
-    /// the next block. Fails with the reason if that certifies another block.
+    /// the next block. Fails with the reason if that certifies another block, unless a takeover may replace it (TKO-4).
     pub(super) fn take_recorded(
         &mut self,
         certificate: &Certificate,
@@ -329,7 +340,8 @@ impl<C: Core> Ordering<C> {
     ) -> Result<Option<Pending>, String> {
         match &self.pending {
             Some(pending) if pending.hash != certificate.hash => {
-                Err(conflict(pending, certificate, out))
+                let is_replaced = pending.unfiled.is_some() && certificate.takeover().is_some();
+                if is_replaced { Ok(None) } else { Err(conflict(pending, certificate, out)) }
             }
             _ => Ok(self.pending.take()),
         }
@@ -367,6 +379,7 @@ impl<C: Core> Ordering<C> {
         self.queue.clear();
         self.next_epoch = next.start_epoch;
         self.begun = EpochHeads::default();
+        self.remembered = Epoch(0);
     }
 
     /// Ends the epochs that are known to have made no block after the head.

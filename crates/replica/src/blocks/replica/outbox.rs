@@ -74,6 +74,9 @@ impl<C: Core> Replica<C> {
 
     /// Sends trxs to each of these addresses, in bundles.
     fn send_trxs(&self, trxs: Vec<CheckedTrx>, to: &[Address], out: &mut Out) {
+        if self.wrong_seed().is_some() {
+            return;
+        }
         let capacity = Capacity { items: MAX_BUNDLE_TRXS, bytes: BUNDLE_BYTES };
         for bundle in capacity.split(trxs, |trx| trx.bytes.len()) {
             let packet = wire::encode_checked(&self.group(), &bundle);

@@ -12,15 +12,21 @@
 //! [`super::ordering`] has the producer's state, its statuses and what it does after a restart.
 
 use std::fmt::Display;
+use std::sync::Arc;
 
 use quorate_consensus::core::{Backlog, Core, Env, Journal, Message, Time};
 use quorate_consensus::evidence::{Evidence, Fault};
+use quorate_consensus::trace::Trace;
 use quorate_crypto::threshold::NodeIndex;
+use quorate_ledger::block::Block;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::ids::TrxId;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::ordering::producer::Selection;
 use super::{Out, Replica, nanoseconds};
 use crate::api::PeerRef;
+use crate::blocks::block_maker;
 use crate::blocks::wire::{CommitteeFrame, CommitteeMessage, Status};
 use crate::executor::proposal::Proposal;
 use crate::limits::{BARREN_EPOCHS, JUDGED_TRXS, MAX_AHEAD_MS};
@@ -124,6 +130,9 @@ impl<C: Core> Replica<C> {
                 CommitteeMessage::Vote(vote) if other => {
                     self.ordering.vote(self.ledger.head_id(), *vote, out);
                 }
+                CommitteeMessage::Block(bytes) if other => {
+                    self.vote_for_missed(journal, &bytes, out)
+                }
                 CommitteeMessage::Status(status) if place != Some(frame.sender) => {
                     self.status_of(peer, &status, out);
                     if other {
@@ -133,6 +142,36 @@ impl<C: Core> Replica<C> {
                 _ => {}
             }
             self.advance_chain(env, journal, out);
+        }
+    }
+
+    /// BLK-6: votes for a block that other producers have decided without this one.
+    fn vote_for_missed<J: Journal<Error: Display>>(
+        &mut self,
+        journal: &J,
+        bytes: &[u8],
+        out: &mut Out,
+    ) {
+        let Some(chain) = self.ledger.chain().filter(|_| self.may_make_block()) else { return };
+        let latest = nanoseconds(self.now.after(MAX_AHEAD_MS)).max(chain.head.timestamp);
+        let header = Block::peek(bytes).ok().filter(|header| header.timestamp <= latest);
+        if header.is_none_or(|header| !self.ordering.has_missed(&header)) {
+            return;
+        }
+        let Ok(block) = Block::from_bytes(bytes).map(Arc::new) else { return };
+        let follows = block_maker::check_link(&block, self.group(), &chain.head, chain.view())
+            .and_then(|()| chain.check_lineage(&block, None));
+        let pooled = |id: &TrxId| self.pool.get(id).cloned();
+        if follows.is_ok()
+            && let Ok(Ok((mut pending, log))) =
+                self.execute_block(journal, &self.config.descriptor, block, &pooled)
+        {
+            out.trace(Trace::said(
+                "BLK-6",
+                format!("votes for block {} of the others", pending.id()),
+            ));
+            self.ledger.record_for_vote(&mut pending, log, out);
+            self.ordering.made_block(self.ledger.head_id(), pending, out);
         }
     }
 

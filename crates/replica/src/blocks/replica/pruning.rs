@@ -1,7 +1,7 @@
 //! Removes old blocks from this node.
 //!
 //! The node keeps the blocks from the older of its last two stored states on, the links between all
-//! views, and the ids of all trxs. So it can start again, prove every view, and still tell whether a
+//! views, the ids of all trxs, and from block format 5 on the hashes of all blocks. So it can start again, prove every view, and still tell whether a
 //! trx is new.
 
 use std::fmt::Display;
@@ -24,6 +24,10 @@ impl<C: Core> Replica<C> {
             CommandError::Stalled(format!("the ledger cannot be read: {error}"))
         };
         let Some(chain) = self.ledger.chain() else { return Err(CommandError::NotReady) };
+        if self.backfill.reads_blocks() {
+            let why = "the node still reads its blocks for their hashes; try again later";
+            return Err(CommandError::Invalid(why.to_owned()));
+        }
         let stored = journal.checkpoints().map_err(|error| unread(&error))?;
         let first = if stored.len() > 1 { stored[0].0 } else { BlockId(1) };
         if first <= self.ledger.first() {

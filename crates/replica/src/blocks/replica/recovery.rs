@@ -19,12 +19,15 @@ use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{Epoch, ViewNumber};
 use quorate_ledger::view::View;
 
+use super::backfill::Backfill;
 use super::blocks::{VIEW_SECRET, view_secret};
 use super::changing::Changing;
 use super::dropping::Scope;
 use super::earlier_ids::IdFetch;
 use super::genesis::{self, GENESIS_NOTE};
-use super::ledger::{Chain, Ledger};
+use super::heads::FreshHeads;
+use super::ledger::lineage::EDGE_NOTE;
+use super::ledger::{Chain, Ledger, PENDING_NOTE};
 use super::mempool::Mempool;
 use super::ordering::recall::{self, Past};
 use super::ordering::{EPOCH_NOTE, JointKey, Noted, Ordering, RecoveredProducer};
@@ -84,6 +87,8 @@ struct Sorted {
     epoch: Option<Arc<[u8]>>,
     forgot: Option<Arc<[u8]>>,
     anew: Option<Arc<[u8]>>,
+    edge: Option<Arc<[u8]>>,
+    pending: Option<Arc<[u8]>>,
     /// The other notes of [`Topic::Group`], for ledger and pool.
     group: Notes,
     /// Whether the member cannot have sent anything, because the group is being created or its view
@@ -103,6 +108,8 @@ impl Sorted {
                 Topic::Group if key == EPOCH_NOTE => sorted.epoch = Some(bytes),
                 Topic::Group if key == recall::FORGOT_NOTE => sorted.forgot = Some(bytes),
                 Topic::Group if key == recall::ANEW_NOTE => sorted.anew = Some(bytes),
+                Topic::Group if key == EDGE_NOTE => sorted.edge = Some(bytes),
+                Topic::Group if key == PENDING_NOTE => sorted.pending = Some(bytes),
                 Topic::Group => sorted.group.push((key, bytes)),
             }
         }
@@ -182,6 +189,7 @@ impl<C: Core> Replica<C> {
         let (Some(keys), true) = (keys, unreached.view == view.number) else { return false };
         let head = self.ledger.head_id();
         let epoch = self.ordering.restore(head, unreached.noted).max(unreached.floor);
+        self.ordering.remembers_from(unreached.floor);
         let past = unreached.past[usize::from(view.producers.len() == 1)];
         let memory = RecoveredProducer { epoch, votes: unreached.votes, past };
         out.trace(Trace::said("VIEW", format!("takes part in view {} again", view.number)));
@@ -258,7 +266,13 @@ impl<C: Core> Replica<C> {
             last_block,
             last_certificate,
         )?;
+        let pending = match (pending, &sorted.pending) {
+            (None, Some(note)) => ledger.unfiled::<C::Generation>(descriptor, note)?,
+            (pending, _) => pending,
+        };
         let mut this = Self::new(env.now, config, ledger, pool, pending);
+        this.backfill = Backfill::restore(sorted.edge.as_deref());
+        this.compare_seed();
         if let Some(keys) = created {
             this.ledger.record_genesis(&mut out);
             let chain = this.ledger.chain().expect("just recovered");
@@ -282,6 +296,10 @@ impl<C: Core> Replica<C> {
             sync: Syncer::new(now, &config, ledger.chain()),
             author: Arc::new(Author::new(&config)),
             id_fetch: IdFetch::default(),
+            backfill: Backfill::default(),
+            fresh: FreshHeads::default(),
+            change_waits_since: None,
+            wrong_field: None,
             changing: Changing::new(),
             succession: Succession::default(),
             unreached: None,
@@ -323,6 +341,7 @@ impl<C: Core> Replica<C> {
         let remembered = self.ordering.restore(head.id, sorted.epochs(view.number));
         self.unreached = Unreached::find(&sorted, Some(view.number));
         let epoch = remembered.max(sorted.floor(view.number));
+        self.ordering.remembers_from(sorted.floor(view.number));
         let past = sorted.past(view.number, view.producers.len());
         out.output(Output::Notice(Notice::Ready));
         self.ledger.announce_views(out);
@@ -330,6 +349,7 @@ impl<C: Core> Replica<C> {
         self.succession = Succession::restore(&sorted.secrets, &self.pool);
         let step = self.restore_change(env, sorted.change, &sorted.secrets);
         self.changed(env, step, out);
+        self.fill_history(env, journal, out);
         self.pool.judge_later(env.now, head.id, Scope::All);
         let keys = match sorted.secrets.get(&view_secret(view.number)) {
             Some(bytes) => Self::decode_secret(bytes),

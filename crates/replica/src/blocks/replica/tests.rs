@@ -6,29 +6,39 @@ mod committee;
 mod dropping;
 mod earlier_ids;
 mod formats;
+mod fresh;
+mod history;
 mod intervals;
 mod late;
 mod overload;
 mod private;
 mod protocols;
 mod refusal;
+mod seeds;
 mod state_root;
+mod takeover;
+mod upgrade;
+mod votes;
 
 use std::sync::Arc;
 
 use prost::Message as _;
-use quorate_consensus::core::Topic;
+use quorate_consensus::core::{Decision, Topic};
 use quorate_consensus::evidence::Fault;
 use quorate_crypto::bls::BlsGeneration;
+use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
+use quorate_ledger::block::{Block, BlockHeader};
 use quorate_ledger::certificate::{BlockVote, Certificate};
 use quorate_ledger::change::ChangeResult;
 use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::format::Format;
+use quorate_ledger::history::{Subtrees as _, root_from};
 use quorate_ledger::ids::{BlockId, TrxId, ViewNumber};
 use quorate_ledger::proto::{AnnounceType, ChangeConsensusResult, MapWrite, MapWriteBatch, Trx};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::trx::{self, TrxType};
-use quorate_ledger::view::View;
+use quorate_ledger::view::{Protocol, View};
 
 use super::OpenError;
 use crate::api::QueryError;
@@ -51,6 +61,47 @@ fn ordered(net: &mut Net, posts: &[TrxId]) {
 }
 
 impl Net {
+    /// A group that is founded in format 5, and whose committee is the first `n` of `size` nodes.
+    fn with_history(protocol: Protocol, size: usize, n: usize, seed: u64) -> Self {
+        let mut net = Self::with_format(Format::WITH_HISTORY, size, seed);
+        net.await_view("genesis everywhere", |_| true);
+        for index in 1..n {
+            net.announce(index, AnnounceType::AsProducer);
+        }
+        net.await_candidates(n);
+        net.change_to((0..n).collect(), 1, Some(protocol));
+        net.await_view("the committee is in force", |view| view.number == ViewNumber(1));
+        net
+    }
+
+    /// Lets all nodes store their state every so many blocks.
+    fn store_states_every(&mut self, blocks: u64) {
+        for index in 0..self.nodes.len() {
+            self.nodes[index].config.snapshot_blocks = blocks;
+            self.restart(index);
+        }
+    }
+
+    fn prune(&mut self, index: usize) {
+        self.ask(index, Command::Prune { up_to: BlockId(u64::MAX) }).expect("it prunes");
+    }
+
+    /// The votes that these producers could give any block of their view.
+    fn votes_for(&self, voters: &[usize], view: &View, header: &BlockHeader) -> Vec<BlockVote> {
+        let vote = |index: &usize| {
+            let node = &self.nodes[*index];
+            let place = view.index_of(&node.key()).expect("a producer");
+            BlockVote::sign(header, place, &node.view_key(view.number), &node.config.member)
+        };
+        voters.iter().map(vote).collect()
+    }
+
+    /// Gives a node a block, as if the owner's node had sent it.
+    fn offer_block(&mut self, to: usize, block: &Block, certificate: &Certificate) {
+        let pair = (block.to_bytes().into(), certificate.to_bytes().into());
+        self.deliver(0, to, wire::encode_blocks(&block.header.group, &[pair]).bytes());
+    }
+
     /// Posts [`texts`] at a node, and runs until all nodes have them and agree.
     fn order_posts(&mut self, index: usize, numbers: std::ops::Range<u32>) -> Vec<TrxId> {
         let posts = post_all(self, index, numbers);
@@ -88,6 +139,12 @@ impl Net {
         trx::build(&member(9), group.id, TrxType::Post, data, id, stamp, expires)
     }
 
+    /// A post of such a client that a block can take now.
+    fn stray_post(&self, number: u8) -> Trx {
+        let now = super::nanoseconds(self.now);
+        self.foreign_post(TrxId::from_random([number; 16]), now, trx::expiry(now))
+    }
+
     fn gossip(&mut self, from: usize, to: usize, trx: &Trx) {
         let group = self.nodes[0].config.descriptor.id;
         self.deliver(from, to, wire::encode_trxs(&group, &[trx.encode_to_vec().into()]).bytes());
@@ -120,6 +177,46 @@ impl Net {
 }
 
 impl Node {
+    fn head(&self) -> BlockId {
+        self.driver().status().head
+    }
+
+    fn chain(&self) -> &super::Chain {
+        self.driver().replica().ledger.chain().expect("a chain")
+    }
+
+    /// The block that waits for votes.
+    fn pending(&self) -> Option<Arc<Block>> {
+        self.driver().replica().ordering.pending().map(|pending| Arc::clone(&pending.block))
+    }
+
+    fn view_key(&self, view: ViewNumber) -> ViewKey {
+        let secret = self.journal.secret(&super::blocks::view_secret(view));
+        ViewKey::from_seed(secret.expect("a producer has keys").first_chunk().expect("a seed"))
+    }
+
+    /// The leaf of a block, if the node can prove it by the history in its head.
+    fn proven_leaf(&self, id: u64) -> Option<quorate_crypto::hash::Digest> {
+        let (ledger, head) = (self.ledger(), self.chain().header.clone()?);
+        let tree = ledger.history().expect("readable")?;
+        let (leaf, path) = (tree.leaf(BlockId(id))?, tree.path(id, head.id.0)?);
+        assert_eq!(root_from(&leaf, id, head.id.0, &path), head.history());
+        Some(leaf)
+    }
+
+    /// A block after the head with this trx, which keeps all rules but may say anything of the past.
+    fn build(&self, trx: &Trx, edit: impl FnOnce(&mut block_maker::Lineage)) -> Arc<Block> {
+        let (replica, chain) = (self.driver().replica(), self.chain());
+        let (time_ns, trxs) = (trx.time_stamp, vec![Arc::<[u8]>::from(trx.encode_to_vec())]);
+        let batch = crate::executor::proposal::Proposal { time_ns, trxs }.encode();
+        let (epoch, batches) = (replica.ordering.epoch(), [(NodeIndex(0), batch)].into());
+        let planned = replica.plan(&self.journal, &Decision { epoch, batches }).expect("readable");
+        let mut lineage = chain.lineage(&self.config.descriptor).expect("it has the edge");
+        edit(&mut lineage);
+        let tree = chain.tree_after(&planned.writes);
+        block_maker::build(chain.view(), (&chain.head, lineage), epoch, planned, tree).block
+    }
+
     /// The views of the node's ledger, verified offline.
     fn proven_views(&self) -> Vec<View> {
         self.ledger().view_chain().expect("readable").verify::<BlsGeneration>().expect("holds")
@@ -639,18 +736,8 @@ fn a_block_further_ahead_is_no_answer_of_whoever_was_asked() {
 }
 
 /// The certificate that the first three of four producers could give any block.
-fn certified_by_three(net: &Net, view: &View, block: &quorate_ledger::block::Block) -> Certificate {
-    let votes: Vec<BlockVote> = (0..3_u16)
-        .map(|index| {
-            let node = &net.nodes[usize::from(index)];
-            let member = &node.config.member;
-            let place = view.index_of(&member.public()).expect("a producer");
-            let name = super::blocks::view_secret(view.number);
-            let secret = node.journal.secret(&name).expect("a producer has its keys");
-            let key = ViewKey::from_seed(secret.first_chunk().expect("the view key is first"));
-            BlockVote::sign(&block.header, place, &key, member)
-        })
-        .collect();
+fn certified_by_three(net: &Net, view: &View, block: &Block) -> Certificate {
+    let votes = net.votes_for(&[0, 1, 2], view, &block.header);
     Certificate::assemble(&votes, 4, block.header.format()).expect("enough have signed")
 }
 
@@ -668,7 +755,9 @@ fn a_fetched_block_with_a_bad_trx_is_refused_and_its_signers_are_accused() {
     let mut bad = trx::build(key, group, TrxType::Post, data, id, head.timestamp, 0);
     bad.sender_sign[7] ^= 1;
     let planned = crate::executor::Planned::unchecked(head.timestamp, vec![bad]);
-    let block = block_maker::build(&view, &head, head.epoch.next(), planned, None).block;
+    let block =
+        block_maker::build(&view, (&head, Default::default()), head.epoch.next(), planned, None)
+            .block;
     let certificate = certified_by_three(&net, &view, &block);
     let pair = (block.to_bytes().into(), certificate.to_bytes().into());
     let packet = Arc::clone(wire::encode_blocks(&group, &[pair]).bytes());

@@ -128,12 +128,14 @@ impl<C: Core> Replica<C> {
 
     fn awaited_documents(&self) -> Option<WaitingFor> {
         let since = self.watch.opened;
-        (self.now >= since.after(STANDSTILL_MS)).then(|| WaitingFor {
-            what: Awaited::Join,
-            since,
-            members: vec![self.watch.missing(self.config.descriptor.owner)],
-            there: Some(0),
-            needed: 1,
+        (self.now >= since.after(STANDSTILL_MS) && self.wrong_seed().is_none()).then(|| {
+            WaitingFor {
+                what: Awaited::Join,
+                since,
+                members: vec![self.watch.missing(self.config.descriptor.owner)],
+                there: Some(0),
+                needed: 1,
+            }
         })
     }
 }

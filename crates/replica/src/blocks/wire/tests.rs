@@ -99,7 +99,10 @@ impl Fixture {
             last_view_change: BlockId(0),
         };
         let planned = crate::executor::Planned::unchecked(1, trxs);
-        Arc::unwrap_or_clone(build(&self.context.views[0], &head, Epoch(1), planned, None).block)
+        Arc::unwrap_or_clone(
+            build(&self.context.views[0], (&head, Default::default()), Epoch(1), planned, None)
+                .block,
+        )
     }
 
     /// A block as a peer sends it, certified by these voters.

@@ -274,6 +274,7 @@ impl ModelSetup {
             last_nonce: nonce,
             format: Format::FIRST,
             knows: Format::NEWEST,
+            history: None,
         }
     }
 

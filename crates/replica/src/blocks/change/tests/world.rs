@@ -125,6 +125,7 @@ macro_rules! context {
             last_nonce: $node.last_nonce,
             format: Format::FIRST,
             knows: $node.knows,
+            history: None,
         }
     };
 }

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use quorate_consensus::core::Topic;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
-use quorate_ledger::block::Block;
+use quorate_ledger::block::{Block, BlockHeader};
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::BlockId;
-use quorate_ledger::receipt::certified_among;
+use quorate_ledger::receipt::{ReceiptError, certified_among};
 use quorate_ledger::state::State;
 use quorate_ledger::view::{GenesisLink, Link, View};
 
@@ -20,6 +20,7 @@ use super::Chain;
 use super::audit::Note;
 use super::before::LedgerPrefix;
 use crate::blocks::block_maker;
+use crate::blocks::history::Edge;
 use crate::blocks::query::link_in;
 use crate::blocks::replica::genesis::GENESIS_NOTE;
 use crate::executor;
@@ -46,7 +47,8 @@ fn decode(id: BlockId, bytes: &[Arc<[u8]>; 2]) -> Result<(Block, Certificate), H
     Ok((block, Certificate::from_bytes(&bytes[1]).map_err(|error| wrong(id, error))?))
 }
 
-/// Checks consecutive blocks from the seed alone: their hash links, their certificates, and the links between views.
+/// Checks consecutive blocks from the seed alone: their hash links, their certificates, the links between views, and
+/// from block 1 on also the history in each header.
 pub struct HistoryCheck<G> {
     group: GroupDescriptor,
     /// The blocks are executed, because only the state names the view that a committee has elected.
@@ -55,6 +57,8 @@ pub struct HistoryCheck<G> {
     links: Vec<Link>,
     /// The next block, and the hash of the one before it. That is unknown where a pruned ledger begins.
     next: (BlockId, Option<Digest>),
+    /// The hashes of all blocks from block 0 on, until an upgrade tells which of them the history has.
+    before_upgrade: Option<Vec<Digest>>,
     keys: PhantomData<fn() -> G>,
 }
 
@@ -66,7 +70,16 @@ impl<G: KeyGeneration> HistoryCheck<G> {
     pub fn new(group: &GroupDescriptor, documents: GenesisDocuments) -> Result<Self, HistoryError> {
         let chain = Chain::new::<G>(group, documents).map_err(|error| wrong(BlockId(0), error))?;
         let (views, next) = (vec![View::clone(chain.view())], (BlockId(1), Some(chain.head.hash)));
-        Ok(Self { group: group.clone(), chain, views, links: Vec::new(), next, keys: PhantomData })
+        let before_upgrade = chain.origin.is_none().then(|| vec![chain.head.hash]);
+        Ok(Self {
+            group: group.clone(),
+            chain,
+            views,
+            links: Vec::new(),
+            next,
+            before_upgrade,
+            keys: PhantomData,
+        })
     }
 
     /// As [`Self::new`], with the documents in the notes of a node's journal.
@@ -113,7 +126,7 @@ impl<G: KeyGeneration> HistoryCheck<G> {
         }
         let views = self.views.iter().cloned().map(Arc::new).collect();
         self.chain.jump_to(&certified(id)?.0, state, None, views);
-        self.next = (first, None);
+        (self.next, self.before_upgrade) = ((first, None), None);
         Ok(())
     }
 
@@ -123,6 +136,35 @@ impl<G: KeyGeneration> HistoryCheck<G> {
         self.views.push(view.map_err(|error| wrong(link.header().id, error))?);
         self.links.push(link);
         Ok(())
+    }
+
+    /// A whole ledger can have the blocks of a takeover, as that of a node does.
+    fn check_certificate(
+        &self,
+        header: &BlockHeader,
+        certificate: &Certificate,
+    ) -> Result<(), ReceiptError> {
+        let place = self.views.iter().position(|view| view.number == header.view);
+        let Some(place) = place.filter(|_| certificate.takeover().is_some()) else {
+            return certified_among(header, certificate, &self.views).map(drop);
+        };
+        let view = &self.views[place];
+        certificate.certifies_for_node(header, view)?;
+        let is_within = view.spans(header, self.views.get(place + 1));
+        if is_within { Ok(()) } else { Err(ReceiptError::OutsideView(view.number)) }
+    }
+
+    /// Keeps the hash of the head. If that is the block of the upgrade, gives the chain its edge.
+    fn note_old_block(&mut self) {
+        let Some(hashes) = &mut self.before_upgrade else { return };
+        hashes.push(self.chain.head.hash);
+        let Some(origin) = self.chain.origin else { return };
+        let mut edge = Edge::new(hashes[0], origin.blanked);
+        for (id, hash) in (0..).map(BlockId).zip(hashes.iter()).skip(1) {
+            let is_blank = self.chain.is_blank(id, origin.blanked);
+            edge.push(if is_blank { Digest::default() } else { *hash }, Digest::default());
+        }
+        (self.chain.edge, self.before_upgrade) = (Some(edge), None);
     }
 
     /// Checks the encodings of the next block and its certificate, and returns both decoded.
@@ -135,11 +177,13 @@ impl<G: KeyGeneration> HistoryCheck<G> {
         if previous.is_some_and(|previous| previous != block.header.previous) {
             return Err(wrong(id, "it does not follow the block before it"));
         }
-        certified_among(&block.header, &certificate, &self.views).map_err(|e| wrong(id, e))?;
+        self.check_certificate(&block.header, &certificate).map_err(|e| wrong(id, e))?;
         if id > self.chain.head.id {
             block_maker::check_link(&block, self.group.id, &self.chain.head, self.chain.view())
+                .and_then(|()| self.chain.check_lineage(&block, Some(&certificate)))
                 .map_err(|error| wrong(id, error))?;
             self.chain.replay::<G>(&self.group, &block).map_err(|error| wrong(id, error))?;
+            self.note_old_block();
         }
         if self.chain.views.len() > self.views.len() {
             let entry = executor::views(&self.chain.state).next_back();

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quorate_consensus::core::{Journal, Record};
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_ledger::block::Block;
+use quorate_ledger::certificate::Certificate;
 use quorate_ledger::changes::{BlockWrites, WriteLog};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::{DocumentsError, GenesisDocuments, GroupDescriptor};
@@ -28,8 +29,9 @@ impl Chain {
     ) -> Result<Self, DocumentsError> {
         let genesis = &descriptor.genesis;
         let view = documents.verify::<G>(genesis)?;
+        documents.charter.as_ref().map_or(Ok(()), |charter| charter.agrees_with(descriptor))?;
         let head = genesis_head(&view, genesis.timestamp);
-        Ok(Self {
+        let mut chain = Self {
             state: executor::genesis_state(&documents),
             documents: Arc::new(documents),
             views: vec![Arc::new(view)],
@@ -37,7 +39,12 @@ impl Chain {
             header: None,
             tree: None,
             backlog: Backlog::default(),
-        })
+            origin: None,
+            edge: None,
+            certificate: None,
+        };
+        chain.find_origin();
+        Ok(chain)
     }
 
     /// Extends the chain by a block of this member's ledger. Returns what the block writes.
@@ -71,6 +78,9 @@ impl Chain {
         }
         if let Some(header) = &self.header {
             self.tree = StateTree::checked(&self.state, header)?;
+            if header.format().has_history() {
+                self.keep_certificate(&read_certificate(journal, header.id)?);
+            }
         }
         Ok((self, due))
     }
@@ -180,6 +190,26 @@ impl Ledger {
         let chain = self.chain.as_mut().expect("an assumed view follows the genesis view");
         let parent = (BlockId(0), chain.documents.genesis.hash());
         chain.views.push(Arc::new(View { parent, ..view }));
+        chain.find_origin();
+    }
+
+    /// TKO-4: the block of a note, if it follows the head. Damage may have cut the ledger back.
+    pub(in crate::blocks::replica) fn unfiled<G: KeyGeneration>(
+        &self,
+        descriptor: &GroupDescriptor,
+        note: &[u8],
+    ) -> Result<Option<Pending>, OpenError> {
+        let chain = self.chain.as_ref().expect("blocks follow a chain");
+        let block = Block::from_bytes(note)
+            .map_err(|error| damaged(format!("the block that waits for votes: {error}")))?;
+        if block.header.previous != chain.head.hash {
+            return Ok(None);
+        }
+        let (writes, log, next_view) = chain.redo::<G>(descriptor, &block)?;
+        let tree = chain.checked_tree_after(&block.header, &writes)?;
+        let mut pending = Pending::new(block, writes, next_view, tree);
+        pending.unfiled = Some(chain.changes(pending.writes.clone(), log).to_record());
+        Ok(Some(pending))
     }
 
     /// Reads the block after the last certified one, if there is one.
@@ -242,6 +272,15 @@ fn read_block<J: Journal<Error: Display>>(journal: &J, id: BlockId) -> Result<Bl
         return Err(damaged(format!("block {id} is another block")));
     }
     Ok(block)
+}
+
+fn read_certificate<J: Journal<Error: Display>>(
+    journal: &J,
+    id: BlockId,
+) -> Result<Certificate, OpenError> {
+    let bytes = journal.certificate(id).map_err(|error| OpenError::Journal(error.to_string()))?;
+    let certificate = bytes.and_then(|bytes| Certificate::from_bytes(&bytes).ok());
+    certificate.ok_or_else(|| damaged(format!("the certificate of block {id} is missing")))
 }
 
 /// The view that an entry of the state and its proof describe, still without the hash of its

@@ -30,6 +30,11 @@ impl EpochHeads {
         self.0.iter().rev().find(|(_, at)| **at <= head).map(|(epoch, _)| *epoch)
     }
 
+    /// The latest block that was ever the head. The ledger ends before it only after damage.
+    pub(super) fn last_head(&self) -> BlockId {
+        self.0.values().max().copied().unwrap_or_default()
+    }
+
     /// Writes the first epoch whose votes a core in epoch `core` still remembers, with its head.
     pub(super) fn write(&self, core: Epoch, writer: &mut Writer) {
         let remembered = Epoch(core.0.saturating_sub(PAST_EPOCHS));

@@ -356,6 +356,7 @@ impl<C: Core> Ordering<C> {
                     // With f = 0 no epoch can have been decided without this member.
                     self.next_epoch = epoch;
                 }
+                self.remembered = epoch;
                 out.trace(Trace::said("AMN-1", format!("begins with epoch {epoch}")));
                 tracing::info!(group = %self.group, %view, %epoch, "takes part in the view again");
                 let mut writer = Writer::new();

@@ -3,6 +3,7 @@
 use quorate_consensus::core::{Core, Time};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::BlockId;
+use quorate_ledger::view::certificate_quorum;
 
 use super::Ordering;
 use crate::api::{Awaited, MissingMember, WaitingFor};
@@ -58,7 +59,8 @@ impl<C: Core> Ordering<C> {
             }
         } else if let Some(pending) = &self.pending {
             let voted = |member: &NodeIndex| self.votes.has(pending.id(), pending.hash, *member);
-            (Awaited::Certificate, silent(&voted), committee.certificate())
+            let needed = certificate_quorum(committee.size(), producing.view.format);
+            (Awaited::Certificate, silent(&voted), needed)
         } else if producing.core.as_ref().is_some_and(|core| core.epoch() > self.next_epoch) {
             // Its core knows nothing of the epoch in progress, but producers that run send statuses.
             let runs = |member: &NodeIndex| {

@@ -13,7 +13,7 @@ use quorate_ledger::ids::{BlockId, Epoch};
 
 use super::Ordering;
 use super::recall::{Heard, Hold};
-use crate::blocks::block_maker::Head;
+use crate::blocks::block_maker::{Head, Pending};
 use crate::blocks::replica::Out;
 use crate::blocks::wire::{CommitteeMessage, HEARD_ASKED, HEARD_MASK, Status};
 use crate::limits::{STATUS_ANSWER_MS, STATUS_MAX_MS};
@@ -55,6 +55,10 @@ impl<C: Core> Ordering<C> {
                 if let (Some(vote), Some(producing)) = (vote, &mut self.producing) {
                     producing.say(to, &CommitteeMessage::Vote(Box::new(vote)));
                 }
+            }
+            let block = self.block_for(sender, &status).map(Pending::bytes);
+            if let (Some(block), Some(producing)) = (block, &mut self.producing) {
+                producing.say(to, &CommitteeMessage::Block(block));
             }
             if let Some(from) = status.resend_from {
                 self.step_core(env, Event::Resend { to: sender, from }, out);

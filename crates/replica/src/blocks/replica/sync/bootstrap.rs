@@ -341,8 +341,8 @@ impl Bootstrap {
                 continue;
             };
             let view = self.views.iter().find(|view| view.number == block.header.view);
-            let is_certified =
-                view.is_some_and(|view| certificate.certifies(&block.header, view).is_ok());
+            let is_certified = view
+                .is_some_and(|view| certificate.certifies_for_node(&block.header, view).is_ok());
             let Checkpoint { block: id, hash, .. } = target.checkpoint;
             if is_certified && block.header.id == id && block.hash() == hash {
                 target.block = Some((Arc::new(block), certificate));

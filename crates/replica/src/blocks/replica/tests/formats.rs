@@ -41,8 +41,8 @@ fn a_change_raises_the_format_and_everything_still_verifies() {
 }
 
 #[test]
-fn a_group_can_have_the_newest_format_from_its_first_block_on() {
-    let mut net = Net::with_newest_format(2, 13);
+fn a_group_can_have_format_4_from_its_first_block_on() {
+    let mut net = Net::with_format(Format::WITH_REFUSALS, 2, 13);
     let posts = net.order_posts(0, 0..1);
     let ledger = net.nodes[1].ledger();
     let views = ledger.view_chain().expect("readable").verify::<BlsGeneration>().expect("holds");

@@ -1,0 +1,96 @@
+//! Reads the whole tree: its edge from memory, and the full tiles from the journal.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_consensus::core::{Journal, TileId};
+use quorate_crypto::hash::Digest;
+use quorate_ledger::codec::{Canonical as _, Reader};
+use quorate_ledger::history::Subtrees;
+use quorate_ledger::ids::BlockId;
+
+use super::{Edge, HEIGHT, Tile, WIDTH, full_tiles};
+
+/// The tree over the hashes of a ledger's blocks, for one question. A path reads one or two tiles of each level.
+///
+/// A tile that the journal lacks, cannot read, or has in another form than the edge demands counts as missing.
+pub struct Tree<'a, J> {
+    edge: &'a Edge,
+    journal: &'a J,
+    /// The full tiles that were read and checked.
+    read: RefCell<BTreeMap<TileId, Arc<Tile>>>,
+}
+
+impl<'a, J: Journal> Tree<'a, J> {
+    /// The tree that ends with this edge.
+    pub const fn new(edge: &'a Edge, journal: &'a J) -> Self {
+        Self { edge, journal, read: RefCell::new(BTreeMap::new()) }
+    }
+
+    /// A tile, full or unfinished.
+    pub fn tile(&self, id: TileId) -> Option<Arc<Tile>> {
+        let full = full_tiles(self.edge.size(), id.level);
+        if id.index >= full {
+            return self.edge.tile(id.level).filter(|_| id.index == full).cloned();
+        }
+        if let Some(tile) = self.read.borrow().get(&id) {
+            return Some(Arc::clone(tile));
+        }
+        let tile = Tile::read(&mut Reader::new(&self.journal.tile(id).ok()??)).ok();
+        let tile = Arc::new(tile.filter(|tile| self.has_root_of(id, tile))?);
+        self.read.borrow_mut().insert(id, Arc::clone(&tile));
+        Some(tile)
+    }
+
+    /// Whether a tile is full, and has the root that the tile above names.
+    fn has_root_of(&self, id: TileId, tile: &Tile) -> bool {
+        let root = tile.root_if_full(id.level);
+        root.is_some() && root == self.entry(id.level + 1, id.index, |above| &above.hashes)
+    }
+
+    /// Whether a peer's tile is the full tile at this place. The blocks after `origin` have format 5.
+    pub fn accepts(&self, id: TileId, tile: &Tile, origin: BlockId) -> bool {
+        let digests_fit = || {
+            let before = self.frontier_at(id.index << HEIGHT);
+            before.is_some_and(|before| tile.digests_fit(before, origin))
+        };
+        id.index < full_tiles(self.edge.size(), id.level)
+            && self.has_root_of(id, tile)
+            && (id.level > 0 || digests_fit())
+    }
+
+    /// An element of one list of the tiles of a level.
+    fn entry(&self, level: u8, at: u64, list: fn(&Tile) -> &Vec<Digest>) -> Option<Digest> {
+        let tile = self.tile(TileId { level, index: at >> HEIGHT })?;
+        list(&tile).get((at % WIDTH as u64) as usize).copied()
+    }
+
+    /// The hash of a block, or zeros if the upgrade has left it blank.
+    pub fn leaf(&self, block: BlockId) -> Option<Digest> {
+        self.entry(0, block.0, |tile| &tile.hashes)
+    }
+
+    /// The header digest of a block, or zeros if the block is older than format 5.
+    pub fn header_digest(&self, block: BlockId) -> Option<Digest> {
+        self.entry(0, block.0, |tile| &tile.digests)
+    }
+
+    /// The edge that the tree had at an earlier size.
+    pub fn edge_at(&self, size: u64) -> Option<Edge> {
+        Edge::of(size, self.edge.blanked(), |id| self.tile(id))
+    }
+}
+
+impl<J: Journal> Subtrees for Tree<'_, J> {
+    fn size(&self) -> u64 {
+        self.edge.size()
+    }
+
+    fn subtree(&self, level: u32, index: u64) -> Option<Digest> {
+        let (level, count) = (u8::try_from(level / HEIGHT).ok()?, 1 << (level % HEIGHT));
+        let first = index.checked_mul(count as u64)?;
+        let start = (first % WIDTH as u64) as usize;
+        self.tile(TileId { level, index: first >> HEIGHT })?.root(level, start..start + count)
+    }
+}

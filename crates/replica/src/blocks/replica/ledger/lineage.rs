@@ -1,0 +1,132 @@
+//! What a chain of block format 5 knows of its past: the edge of the history, and the last takeover.
+
+use quorate_consensus::core::{Record, Topic};
+use quorate_consensus::image::Image;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::block::{Block, BlockHeader};
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::change::Contract;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::history::is_blanked;
+use quorate_ledger::ids::BlockId;
+
+use super::{Chain, Ledger};
+use crate::blocks::block_maker::{Lineage, LinkError};
+use crate::blocks::history::Edge;
+use crate::blocks::replica::Out;
+use crate::executor::{self, RuleContext};
+
+/// Note of [`Topic::Group`] with the edge of the history at the last stored state, or later.
+pub(in crate::blocks::replica) const EDGE_NOTE: &[u8] = b"history";
+
+pub(super) fn edge_note(edge: &Edge) -> Record {
+    Record::Note { topic: Topic::Group, key: EDGE_NOTE.to_vec(), bytes: edge.to_bytes().into() }
+}
+
+/// Where format 5 begins in a ledger.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
+pub(crate) struct Origin {
+    /// The block with the upgrade; 0 in a group that was founded in format 5.
+    pub(crate) block: BlockId,
+    /// The number `L` of the upgrade.
+    pub(crate) blanked: u64,
+}
+
+impl Chain {
+    /// Notes where format 5 begins, once a view has it.
+    pub(super) fn find_origin(&mut self) {
+        if self.origin.is_some() || !self.view().format.has_history() {
+            return;
+        }
+        let first = &self.views[self.views.partition_point(|view| !view.format.has_history())];
+        let request = executor::proof(&self.state, first.nonce).and_then(|proof| proof.bundle.req);
+        let (block, blanked) = (first.parent.0, request.map_or(0, |it| Contract::of(&it).blanked));
+        self.origin = Some(Origin { block, blanked });
+        self.edge.take_if(|edge| edge.blanked() != blanked);
+        if self.head.id == BlockId(0) {
+            self.edge = Some(Edge::new(self.head.hash, blanked));
+        }
+    }
+
+    /// Whether a history with this `L` has zeros in place of a block's hash. Before the upgrade, its block is still
+    /// to come.
+    pub(in crate::blocks::replica) fn is_blank(&self, id: BlockId, blanked: u64) -> bool {
+        is_blanked(id, blanked, self.origin.map_or(BlockId(u64::MAX), |origin| origin.block))
+    }
+
+    /// Appends the new head to the edge. Returns the records of the tiles that it fills.
+    pub(super) fn extend_edge(&mut self, header: &BlockHeader, hash: Digest) -> Vec<Record> {
+        let is_blank = self.edge.as_ref().is_some_and(|it| self.is_blank(header.id, it.blanked()));
+        let Some(edge) = &mut self.edge else { return Vec::new() };
+        let leaf = if is_blank { Digest::default() } else { hash };
+        edge.push(leaf, header.digest().unwrap_or_default())
+    }
+
+    fn last_takeover(&self) -> BlockId {
+        let commitments = self.header.as_ref().and_then(BlockHeader::commitments);
+        commitments.map_or(BlockId(0), |commitments| commitments.last_takeover)
+    }
+
+    /// TKO-3: whether the owner has taken the head over, and has yet to end the view.
+    pub(in crate::blocks::replica) fn is_being_taken_over(&self) -> bool {
+        let takeover = self.certificate.as_ref().and_then(|certificate| certificate.takeover());
+        takeover.is_some() && self.head.view == self.view().number
+    }
+
+    /// What the next header says of the past. `None` if it has format 5 and this node lacks the edge.
+    pub(in crate::blocks::replica) fn lineage(
+        &self,
+        descriptor: &GroupDescriptor,
+    ) -> Option<Lineage> {
+        if self.origin.is_none() {
+            return Some(Lineage::default());
+        }
+        let owners =
+            executor::next_owners(&RuleContext { descriptor, state: &self.state }).digest();
+        Some(Lineage {
+            history: self.edge.as_ref()?.root(),
+            owners,
+            last_takeover: self.last_takeover(),
+        })
+    }
+
+    /// Checks what the next block says of the past, if it has format 5. A node without the edge takes the history
+    /// on the word of the certificate, which only a block that waits for votes lacks.
+    pub(in crate::blocks::replica) fn check_lineage(
+        &self,
+        block: &Block,
+        certificate: Option<&Certificate>,
+    ) -> Result<(), LinkError> {
+        let header = &block.header;
+        let Some(said) = header.commitments() else { return Ok(()) };
+        if self.edge.as_ref().map_or(certificate.is_none(), |edge| edge.root() != said.history) {
+            return Err(LinkError("history"));
+        }
+        let is_unmarked = said.last_takeover == self.last_takeover();
+        let holds = certificate.and_then(Certificate::takeover).map_or(is_unmarked, |takeover| {
+            let base = takeover.base.hash();
+            let is_first = base == self.head.hash;
+            let is_second = self.header.as_ref().is_some_and(|head| head.previous == base);
+            let is_marked = said.last_takeover == header.id
+                && block.trxs.len() == 1
+                && header.next_view().is_some();
+            (is_first && is_unmarked) || ((is_first || is_second) && is_marked)
+        });
+        if holds { Ok(()) } else { Err(LinkError("last takeover")) }
+    }
+}
+
+impl Ledger {
+    /// Takes the edge of all blocks up to the head, and records it.
+    pub(in crate::blocks::replica) fn set_edge(&mut self, edge: Edge, out: &mut Out) {
+        assert_eq!(edge.size(), self.head_id().0 + 1, "the edge ends with the head");
+        out.record(edge_note(&edge));
+        self.change_chain().edge = Some(edge);
+    }
+
+    /// Drops an edge that was made for an upgrade with another `L`.
+    pub(in crate::blocks::replica) fn drop_edge(&mut self) {
+        self.change_chain().edge = None;
+    }
+}

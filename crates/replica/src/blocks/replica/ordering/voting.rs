@@ -1,0 +1,76 @@
+//! What block format 5 adds to a producer's votes: they may all be needed, and callers ask for the last one.
+
+use quorate_consensus::core::Core;
+use quorate_crypto::threshold::NodeIndex;
+use quorate_ledger::block::BlockHeader;
+use quorate_ledger::certificate::{BlockVote, Certificate, Takeover};
+use quorate_ledger::ids::{BlockId, Epoch};
+
+use super::Ordering;
+use crate::blocks::block_maker::{Head, Pending};
+use crate::blocks::wire::Status;
+
+impl<C: Core> Ordering<C> {
+    /// The block that waits for its certificate.
+    pub(in crate::blocks::replica) const fn pending(&self) -> Option<&Pending> {
+        self.pending.as_ref()
+    }
+
+    /// Takes that block out, because a takeover certifies or replaces it.
+    pub(in crate::blocks::replica) const fn take_pending(&mut self) -> Option<Pending> {
+        self.pending.take()
+    }
+
+    /// TKO-2: the certificate of a takeover, with this producer's vote and those that have arrived.
+    pub(in crate::blocks::replica) fn certify_by(
+        &self,
+        takeover: Takeover,
+        header: &BlockHeader,
+    ) -> Certificate {
+        let producing = self.producing.as_ref().expect("only a producer takes its view over");
+        let own = BlockVote::sign(header, producing.me, &producing.key, &self.member);
+        let votes = [&own].into_iter().chain(self.votes.of(own.id, own.hash));
+        Certificate::taken_over(votes, producing.committee.size(), takeover)
+            .expect("there is a vote")
+    }
+
+    /// BLK-6: the block that waits for the vote of a producer whose status shows that it has left the block's epoch.
+    pub(super) fn block_for(&self, producer: NodeIndex, status: &Status) -> Option<&Pending> {
+        self.pending.as_ref().filter(|pending| {
+            let header = &pending.block.header;
+            header.format().has_history()
+                && header.previous == status.hash
+                && status.resend_from.is_some_and(|epoch| epoch > header.epoch)
+                && !self.votes.has(header.id, pending.hash, producer)
+        })
+    }
+
+    /// BLK-6: whether this producer will never decide the epoch of a block for which a correct one has voted.
+    pub(in crate::blocks::replica) fn has_missed(&self, header: &BlockHeader) -> bool {
+        let (Some(producing), Some(core)) = (&self.producing, self.core()) else { return false };
+        self.pending.is_none()
+            && !self.queue.contains_key(&header.epoch)
+            && header.epoch < core.epoch()
+            && self.votes.of(header.id, header.hash()).count() >= producing.committee.one_correct()
+    }
+
+    /// Notes that the journal may lack this producer's votes of the epochs before `epoch`, in the view in force.
+    pub(in crate::blocks::replica) const fn remembers_from(&mut self, epoch: Epoch) {
+        self.remembered = epoch;
+    }
+
+    /// FRS-2: the last block for which this producer has voted, or a later one. `None` if it cannot know.
+    pub(in crate::blocks::replica) fn last_voted(&self, head: &Head) -> Option<BlockId> {
+        let producing = self.producing.as_ref().filter(|producing| producing.hold.is_none())?;
+        let (id, view, epoch) =
+            self.pending.as_ref().map_or((head.id, head.view, head.epoch), |it| {
+                (it.id(), it.block.header.view, it.block.header.epoch)
+            });
+        // Votes that it has lost are for blocks before any of the epochs that it remembers. A sole producer has
+        // gone on only with its whole ledger (REC-4).
+        let knows_votes = self.remembered == Epoch(0)
+            || producing.committee.size() == 1
+            || (view == producing.view.number && epoch >= self.remembered);
+        (knows_votes && self.begun.last_head() <= head.id).then_some(id)
+    }
+}

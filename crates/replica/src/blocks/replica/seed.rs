@@ -1,0 +1,54 @@
+//! Finds out that the seed with which a node has joined was changed on its way.
+//!
+//! A node whose seed calls a private group public would send its posts and values for all to read. The charter
+//! fixes that. A group that was founded in format 5 has it in the genesis documents, and an upgraded one in its state.
+
+use std::sync::Arc;
+
+use quorate_consensus::core::{Core, Journal};
+use quorate_ledger::block::Block;
+use quorate_ledger::group::{Encryption, GroupDescriptor};
+use quorate_ledger::summary::CharterError;
+
+use super::Replica;
+use crate::executor;
+
+impl<C: Core> Replica<C> {
+    /// What the seed says against the group.
+    pub(super) fn wrong_seed(&self) -> Option<CharterError> {
+        self.wrong_field.map(CharterError::Seed)
+    }
+
+    /// From now on this node takes and sends no trx.
+    pub(super) fn refuse_seed(&mut self, error: CharterError) {
+        if let (CharterError::Seed(field), None) = (error, self.wrong_field) {
+            tracing::error!(group = %self.group(), "{error}");
+            self.wrong_field = Some(field);
+        }
+    }
+
+    /// Compares the seed with the charter in a state that this node has not computed itself.
+    pub(super) fn compare_seed(&mut self) {
+        let charter = self.state().and_then(executor::charter);
+        if let Some(Err(error)) = charter.map(|it| it.agrees_with(&self.config.descriptor)) {
+            self.refuse_seed(error);
+        }
+    }
+
+    /// Whether a certified block that this node cannot execute would be right if the seed had the other encryption
+    /// type. That holds for the block that writes the charter of an upgraded group, if no earlier one has shown it.
+    pub(super) fn suits_other_encryption<J: Journal>(
+        &self,
+        journal: &J,
+        block: Arc<Block>,
+    ) -> bool {
+        let own = &self.config.descriptor;
+        let encryption = match own.encryption {
+            Encryption::Public => Encryption::Private,
+            Encryption::Private => Encryption::Public,
+        };
+        let other = GroupDescriptor { encryption, ..own.clone() };
+        self.state().and_then(executor::charter).is_none()
+            && matches!(self.execute_block(journal, &other, block, &|_| None), Ok(Ok(_)))
+    }
+}

@@ -1,0 +1,146 @@
+//! Signed heads.
+
+use quorate_ledger::heads::{Heads, Nonce, SignedHead};
+use quorate_ledger::summary::Summary;
+
+use super::votes::without_vote_of;
+use super::*;
+use crate::api::Ticket;
+use crate::blocks::wire::{HeadQuestion, Inbound, VerifyContext};
+use crate::limits::{MAX_HEAD_REQUESTS, MAX_HEADS_FOR_A_PEER};
+
+const NONCE: Nonce = [9; 32];
+
+/// Waits for the reply, and checks its heads against the node's head as a verifier does.
+fn heads(net: &mut Net, index: usize, ticket: Ticket) -> Result<Heads, CommandError> {
+    net.run_until("it replies", |net| net.nodes[index].replies.contains_key(&ticket));
+    let Reply::Heads(view, heads) = net.reply(index, ticket)? else { panic!("another reply") };
+    let chain = net.nodes[index].chain();
+    assert_eq!(view, chain.view().number);
+    heads
+        .check(&Summary::of(chain.view()), &NONCE, chain.header.as_ref().expect("a head"))
+        .expect("fresh");
+    Ok(heads)
+}
+
+fn ask(net: &mut Net, index: usize) -> Result<Heads, CommandError> {
+    let ticket = net.command(index, Command::FreshHeads(NONCE));
+    heads(net, index, ticket)
+}
+
+#[test]
+fn any_node_gets_heads_of_an_idle_group_while_enough_producers_run() {
+    let mut net = Net::with_history(Protocol::Bft, 5, 4, 60);
+    net.run_for(60_000);
+    let head = net.nodes[0].head();
+    net.kill(3);
+    for index in [0, 4] {
+        let asked = super::super::nanoseconds(net.now);
+        assert!(ask(&mut net, index).expect("fresh").0.iter().all(|head| head.time >= asked));
+    }
+    assert_eq!(net.nodes[0].head(), head, "it takes no block");
+    net.kill(2);
+    let why = ask(&mut net, 4).expect_err("two of four").to_string();
+    assert!(
+        why.contains(&net.nodes[2].key().to_string())
+            && !why.contains(&net.nodes[1].key().to_string())
+    );
+}
+
+#[test]
+fn a_node_that_is_behind_answers_only_with_the_latest_block_and_view() {
+    let mut net = Net::with_history(Protocol::Bft, 3, 2, 61);
+    net.cut.insert(2);
+    net.change(vec![1, 0], 1);
+    net.run_until("changed", |net| net.nodes[0].driver().status().view == ViewNumber(2));
+    let post = net.post(0, "{}");
+    net.run_until("ordered", |net| net.nodes[0].has(&post) && net.nodes[1].has(&post));
+    net.run_for(100);
+    net.cut.clear();
+    ask(&mut net, 2).expect("fresh");
+    assert!(net.nodes[2].has(&post));
+}
+
+#[test]
+fn a_block_that_may_be_certified_elsewhere_counts() {
+    let mut net = Net::with_history(Protocol::Poa, 2, 2, 62);
+    let (_, voted) = without_vote_of(&mut net, 1);
+    let chain = net.nodes[0].chain();
+    assert_eq!(
+        net.nodes[0].driver().replica().ordering.last_voted(&chain.head),
+        Some(voted.header.id)
+    );
+    // The other producer denies the block for which it has all votes.
+    let question = HeadQuestion { view: chain.view().number, nonce: NONCE };
+    let key = net.nodes[1].view_key(question.view);
+    let lie = SignedHead::sign(
+        &Summary::of(chain.view()),
+        (NodeIndex(1), &key),
+        &NONCE,
+        chain.head.id,
+        0,
+    );
+    let packet = wire::encode_signed_head(&chain.view().group, &question, &lie);
+    let ticket = net.command(0, Command::FreshHeads(NONCE));
+    net.deliver(1, 0, packet.bytes());
+    assert!(heads(&mut net, 0, ticket).expect_err("not fresh").to_string().contains("have voted"));
+}
+
+#[test]
+fn false_and_old_heads_hold_nothing_up() {
+    let mut net = Net::with_history(Protocol::Bft, 5, 4, 63);
+    let (view, head) = (Arc::clone(net.nodes[0].chain().view()), net.nodes[0].head());
+    let (question, summary) =
+        (HeadQuestion { view: view.number, nonce: NONCE }, Summary::of(&view));
+    let key = net.nodes[0].view_key(view.number);
+    let lies = [(0, NONCE, BlockId(u64::MAX)), (1, NONCE, head), (0, [1; 32], head)];
+    let ticket = net.command(4, Command::FreshHeads(NONCE));
+    for (place, nonce, height) in lies.into_iter().rev() {
+        let lie = SignedHead::sign(&summary, (NodeIndex(place), &key), &nonce, height, 0);
+        net.deliver(0, 4, wire::encode_signed_head(&view.group, &question, &lie).bytes());
+    }
+    let signers: Vec<_> =
+        heads(&mut net, 4, ticket).expect("fresh").0.iter().map(|head| head.producer.0).collect();
+    assert_eq!(signers, [1, 2, 3]);
+}
+
+#[test]
+fn a_producer_that_has_lost_its_votes_signs_again_only_after_a_new_one() {
+    let mut net = Net::with_history(Protocol::Poa, 2, 2, 64);
+    net.kill(1);
+    let mut recovered = net.nodes[1].journal.recover();
+    recovered.amnesia = true;
+    net.try_start_with(1, recovered).expect("opens");
+    net.run_until("it takes part again", |net| net.nodes[1].driver().replica().core().is_some());
+    ask(&mut net, 0).expect_err("it may have voted for a later block");
+    net.restart(1);
+    ask(&mut net, 0).expect_err("a restart does not bring the votes back");
+    net.order_posts(0, 0..1);
+    ask(&mut net, 0).expect("fresh");
+}
+
+#[test]
+fn requests_and_signatures_are_limited_and_older_formats_have_none() {
+    let mut net = Net::with_history(Protocol::Bft, 3, 1, 65);
+    let (view, group) = (ViewNumber(1), net.nodes[0].config.descriptor.id);
+    let packet = wire::encode_fetch_signed_head(&group, &HeadQuestion { view, nonce: NONCE });
+    net.flying.clear();
+    for from in [1; MAX_HEADS_FOR_A_PEER + 5].into_iter().chain([2]) {
+        net.deliver(from, 0, packet.bytes());
+    }
+    let context = VerifyContext { group, views: net.nodes[0].views.clone(), known: None };
+    let is_head = |packet: &[u8]| {
+        matches!(
+            wire::verify::<super::votes::Message>(packet, &context),
+            Ok(Inbound::SignedHead(..))
+        )
+    };
+    let answers =
+        |to| net.flying.iter().filter(|flight| flight.to == to && is_head(&flight.message)).count();
+    assert_eq!((answers(1), answers(2)), (MAX_HEADS_FOR_A_PEER, 1));
+    (0..MAX_HEAD_REQUESTS).for_each(|_| _ = net.command(2, Command::FreshHeads(NONCE)));
+    assert!(matches!(net.ask(2, Command::FreshHeads(NONCE)), Err(CommandError::NotFresh(_))));
+
+    let mut old = Net::with_committee(1, 1, 66);
+    assert!(matches!(old.ask(0, Command::FreshHeads(NONCE)), Err(CommandError::Invalid(_))));
+}

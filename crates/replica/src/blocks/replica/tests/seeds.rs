@@ -1,0 +1,62 @@
+//! Nodes whose seed was changed on its way.
+
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::group::{Encryption, GroupDescriptor};
+use quorate_ledger::summary::CharterError;
+
+use super::*;
+use crate::blocks::api::GroupConfig;
+use crate::testing::config;
+
+/// Joins a private group with a changed seed, and checks that the node finds that out, also after a restart.
+fn is_refused(
+    net: &mut Net,
+    from_checkpoint: bool,
+    field: &'static str,
+    edit: fn(&mut GroupDescriptor),
+) {
+    let mut descriptor = net.nodes[0].config.descriptor.clone();
+    edit(&mut descriptor);
+    let index = net.join_with(GroupConfig {
+        descriptor,
+        from_checkpoint,
+        ..config(net.nodes.len() as u64)
+    });
+    let error = CharterError::Seed(field);
+    for _ in 0..2 {
+        net.run_until("it knows", |net| {
+            net.nodes[index].driver().status().wrong_seed == Some(error)
+        });
+        assert_eq!(net.submit(index, TrxType::Post, b"{}".to_vec()), Err(error.into()));
+        net.restart(index);
+    }
+    assert_eq!(net.nodes[index].evidence, []);
+    net.kill(index);
+}
+
+#[test]
+fn a_node_does_not_join_a_group_whose_charter_contradicts_its_seed() {
+    let mut net = Net::new(0, 50);
+    let mut owner = GroupConfig { genesis_format: Some(Format::WITH_HISTORY), ..config(0) };
+    owner.descriptor.encryption = Encryption::Private;
+    net.join_with(owner);
+    is_refused(&mut net, false, "encryption type", |seed| seed.encryption = Encryption::Public);
+    is_refused(&mut net, false, "consensus type", |seed| seed.consensus = Protocol::Bft);
+    is_refused(&mut net, false, "cipher key", |seed| seed.cipher_key = SymmetricKey([8; 32]));
+    assert!(net.nodes[1..].iter().all(|node| node.journal.recover().notes.is_empty()));
+}
+
+#[test]
+fn in_an_upgraded_group_the_blocks_or_the_state_show_it() {
+    let mut net = Net::with_encryption(Encryption::Private, 1, 51);
+    net.store_states_every(1);
+    net.format = Some(Format::WITH_HISTORY);
+    net.change(vec![0], 1);
+    net.await_view("upgraded", |view| view.format == Format::WITH_HISTORY);
+    net.order_posts(0, 0..1);
+    for from_checkpoint in [false, true] {
+        is_refused(&mut net, from_checkpoint, "encryption type", |seed| {
+            seed.encryption = Encryption::Public
+        });
+    }
+}
