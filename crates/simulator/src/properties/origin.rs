@@ -66,7 +66,7 @@ impl Origins {
             Command::ChangeConsensus { .. } => {
                 self.others.insert((member, TrxType::Consensus as i32));
             }
-            Command::Resume | Command::Prune { .. } | Command::Leave => {}
+            Command::Resume | Command::Prune { .. } | Command::FreshHeads(_) | Command::Leave => {}
         }
     }
 

@@ -251,7 +251,10 @@ impl<C: ObservedCore> PoaWorld<C> {
                     self.counts.add("old_blocks_removed");
                     self.seat_mut(place).record.lacks_first = true;
                 }
-                Output::Reply(_, Ok(Reply::ChangeStarted { .. } | Reply::Left)) => {}
+                Output::Reply(
+                    _,
+                    Ok(Reply::ChangeStarted { .. } | Reply::Heads(..) | Reply::Left),
+                ) => {}
                 Output::Reply(ticket, Err(error)) => {
                     if self.play.groups[place.group].refusable.remove(&ticket) {
                         self.answers.insert(ticket.0, Err(error.to_string()));
