@@ -341,6 +341,16 @@ pub const MAX_STREAMED_BLOCKS: usize = 64;
 /// Such a read takes no further block once it has so many bytes.
 pub const STREAMED_BYTES: usize = 1024 * 1024;
 
+/// Most keys in the proof of a whole map. Each takes some 200 bytes beside its name and value, and in a private group a
+/// key exchange.
+pub const MAX_PROVED_KEYS: usize = 65_536;
+
+/// Most bytes of keys and values in one proof, and also of its links. In base64 the answer then fits the node's budget.
+pub const MAX_PROVED_BYTES: usize = 16 * 1024 * 1024;
+
+/// Most links that the group's thread adds to a proof between two turns. It may read a block for each.
+pub const MAX_LINKS_AT_ONCE: u64 = 32;
+
 /// Largest number of main blocks in one answer. The group's thread reads each of them from the
 /// ledger's files.
 pub const MAX_BLOCKS: usize = 64;

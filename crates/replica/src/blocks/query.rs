@@ -2,10 +2,12 @@
 //! disk. A search can need many, so the group's thread only prepares it, and another thread carries
 //! it out ([`search`]).
 
+pub mod anchors;
 mod history;
 pub mod ledger;
 pub mod parallel;
 pub mod progress;
+pub mod prover;
 pub mod search;
 mod witness;
 
@@ -228,13 +230,6 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     pub fn receipt(&self, id: TrxId) -> Result<Receipt, QueryError> {
         let Certified { block, certificate, .. } = self.block(self.trx(id)?.1)?;
         Receipt::new(&block, &certificate, id).ok_or(QueryError::NotFound("trx"))
-    }
-
-    /// The head, if the view's format has state roots and no block has one yet.
-    pub fn head_before_first_root(&self) -> Result<Option<BlockId>, QueryError> {
-        let (chain, head) = (self.chain()?, self.head()?);
-        let has_root = chain.header.is_some() && chain.tree.is_some();
-        Ok((chain.view().format.has_state_root() && !has_root).then_some(head))
     }
 
     /// Proves the value of a key after [`Self::head`], or that it has none. Fails with

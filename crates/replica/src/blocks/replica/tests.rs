@@ -13,6 +13,7 @@ mod late;
 mod overload;
 mod private;
 mod protocols;
+mod prover;
 mod refusal;
 mod seeds;
 mod state_root;

@@ -1,0 +1,212 @@
+//! Makes the [proofs](quorate_ledger::proofs::proof) of block format 5.
+//!
+//! A proof is made in three steps, so that no request holds up the group's thread:
+//!
+//! | step | runs on | work |
+//! |---|---|---|
+//! | [`BlockLedger::draft_proof`] | the group's thread | two paths of the history, and at most one block from the disk |
+//! | [`BlockLedger::add_links`], as often as needed | the group's thread | a bounded number of the links after the anchor |
+//! | [`Draft::finish`] | any thread | decodes the block, cuts the state tree, derives the keys that the proof discloses |
+//!
+//! The first step fixes the answer: it takes the state of the head, and certified blocks and links never change.
+
+mod basis;
+mod claim;
+
+use std::fmt::Display;
+use std::num::NonZeroUsize;
+
+use quorate_consensus::core::{Core, Journal};
+use quorate_ledger::anchor::Anchor;
+use quorate_ledger::format::Format;
+use quorate_ledger::ids::{BlockId, TrxId, ViewNumber};
+use quorate_ledger::proofs::proof::Proof;
+use quorate_ledger::state::State;
+use quorate_ledger::state::entry::Version;
+
+use self::basis::Route;
+use self::claim::{Keys, Material};
+use super::BlockLedger;
+use super::anchors::Passage;
+use crate::api::QueryError;
+use crate::limits::{MAX_PROVED_BYTES, MAX_PROVED_KEYS};
+
+/// What a proof is about.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Subject {
+    /// The last block.
+    Head,
+    /// This block, which can be from before the upgrade.
+    Block(BlockId),
+    /// This trx and its result. One from before the upgrade stays encrypted.
+    Trx(TrxId),
+    /// The values of these keys of these maps after the last block, or that they have none.
+    Values(Vec<(String, Vec<u8>)>),
+    /// All values of this map after the last block.
+    Map(String),
+    /// The write that has given a key this version.
+    Write {
+        /// The map.
+        map: String,
+        /// The key.
+        key: Vec<u8>,
+        /// The block and place of the write.
+        version: Version,
+    },
+}
+
+/// A request for a proof.
+#[derive(Clone, Debug)]
+pub struct Question {
+    /// What the proof is about.
+    pub subject: Subject,
+    /// The verifier's anchor. Without one the proof begins at view 0, and is not tied.
+    pub anchor: Option<Anchor>,
+    /// If more links follow the anchor, the answer is only a [step](Proven::more).
+    pub links: Option<NonZeroUsize>,
+    /// Whether the proof must show the view in force, as signed heads need, also where the anchor alone would do.
+    pub with_view: bool,
+}
+
+impl Question {
+    /// Asks without an anchor, and for all links.
+    #[must_use]
+    pub const fn about(subject: Subject) -> Self {
+        Self { subject, anchor: None, links: None, with_view: false }
+    }
+}
+
+/// The answer to a [`Question`].
+#[derive(Clone, Debug)]
+pub struct Proven {
+    /// The proof.
+    pub proof: Proof,
+    /// Whether it is only a step: the block that ends a later view. The verifier moves its anchor there and asks again.
+    pub more: bool,
+    /// The view in force after its header.
+    pub view: ViewNumber,
+    /// The state after the block of the claim, if the claim is about values.
+    pub state: Option<State>,
+}
+
+/// Why a node cannot prove something.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum ProveError {
+    /// The ledger cannot be read.
+    #[error(transparent)]
+    Query(#[from] QueryError),
+    /// The view in force has this format.
+    #[error("proofs from an anchor need blocks of format 5, and this group has format {0}")]
+    OldFormat(Format),
+    /// The view has format 5, but see [`BlockLedger::unprovable_head`].
+    #[error("the group can give proofs when its producers have made their first block of format 5")]
+    NoHeader,
+    /// The ledger does not pass through the anchor.
+    #[error("the ledger on this node does not pass through the anchor")]
+    OtherHistory,
+    /// The anchor's head is later than the node's.
+    #[error("the anchor names block {anchor}, and this node has only block {own}")]
+    Behind {
+        /// The node's head.
+        own: BlockId,
+        /// The anchor's head.
+        anchor: BlockId,
+    },
+    /// The node has joined with a state, and has not fetched the hashes of the earlier blocks yet.
+    #[error("this node lacks the hashes of earlier blocks")]
+    NoHashes,
+    /// The owner has left this block out of the history.
+    #[error("the upgrade has left block {0} out of the history, so no later block proves it")]
+    Blanked(BlockId),
+    /// The node has removed or skipped this block, or the group has not made it yet.
+    #[error("this node has no block {0}")]
+    NoBlock(BlockId),
+    /// No block of the node has the trx.
+    #[error("no block of this node has the trx")]
+    NoTrx,
+    /// No write record has this version and the key.
+    #[error("this node knows no write of format 5 that has given the key the version {0}")]
+    NoWrite(Version),
+    /// No proof can have the subject.
+    #[error("{0}")]
+    Invalid(&'static str),
+    /// The values are too many for one proof.
+    #[error(
+        "one proof has at most {MAX_PROVED_KEYS} keys and {} MiB of keys and values; these are {keys} keys",
+        MAX_PROVED_BYTES >> 20
+    )]
+    LargeMap {
+        /// Their number.
+        keys: usize,
+    },
+    /// The links are too many for one proof.
+    #[error("the links of all views since the start of the proof have more than {} MiB", MAX_PROVED_BYTES >> 20)]
+    ManyLinks,
+}
+
+/// A proof that is being made.
+pub struct Draft {
+    route: Route,
+    material: Material,
+    keys: Keys,
+}
+
+impl Draft {
+    /// Whether [`BlockLedger::add_links`] has more to add.
+    #[must_use]
+    pub fn lacks_links(&self) -> bool {
+        self.route.missing_links() > 0
+    }
+
+    /// Whether the proof may take far more time and memory than a block does.
+    #[must_use]
+    pub fn is_large(&self) -> bool {
+        self.lacks_links() || matches!(self.material, Material::Map { .. })
+    }
+
+    /// Completes the proof.
+    ///
+    /// # Panics
+    /// If it [lacks links](Self::lacks_links).
+    pub fn finish(self) -> Result<Proven, ProveError> {
+        assert!(!self.lacks_links(), "the caller has added all links");
+        let Route { basis, more, view, .. } = self.route;
+        let (claim, state) = self.material.into_claim(&self.keys)?;
+        Ok(Proven { proof: Proof { basis, claim }, more, view, state })
+    }
+}
+
+impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
+    /// Takes all steps at once.
+    pub fn answer(&self, question: Question) -> Result<Proven, ProveError> {
+        let mut draft = self.draft_proof(question)?;
+        while draft.lacks_links() {
+            draft = self.add_links(draft)?;
+        }
+        draft.finish()
+    }
+
+    /// Begins a proof. It adds the first links, so most drafts lack none.
+    pub fn draft_proof(&self, question: Question) -> Result<Draft, ProveError> {
+        let chain = self.chain()?;
+        if !chain.view().format.has_history() {
+            return Err(ProveError::OldFormat(chain.view().format));
+        }
+        if let Some(anchor) = &question.anchor {
+            match self.passage(anchor)? {
+                Passage::Passed => {}
+                Passage::Ahead => {
+                    return Err(ProveError::Behind { own: chain.head.id, anchor: anchor.head });
+                }
+                Passage::Other => return Err(ProveError::OtherHistory),
+            }
+        }
+        if self.unprovable_head()?.is_some() {
+            return Err(ProveError::NoHeader);
+        }
+        let (header, material) = self.material(&question.subject)?;
+        let route = self.route(&question, header)?;
+        let material = if route.more { Material::Block } else { material };
+        self.add_links(Draft { route, material, keys: Keys::of(&self.replica.config) })
+    }
+}

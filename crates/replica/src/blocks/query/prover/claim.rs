@@ -1,0 +1,229 @@
+//! Makes the claim of a proof. The only secrets that enter it are the salt and keys of the claimed items.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use quorate_consensus::core::{Core, Journal};
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::recipient::{self, EncryptKey};
+use quorate_ledger::block::{Block, BlockHeader};
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::changes::BlockWrites;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::group::Encryption;
+use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::proofs::proof::{Claim, ItemClaim, WriteClaim};
+use quorate_ledger::proto::{Trx, TrxType};
+use quorate_ledger::receipt::Receipt;
+use quorate_ledger::sealed;
+use quorate_ledger::state::entry::{Discloser, Version};
+use quorate_ledger::state::{SYSTEM, State, StateTree, check_write};
+use quorate_ledger::trx::{decrypt_payload, read_map_writes};
+
+use super::super::{BlockLedger, block_bytes, certificate, storage};
+use super::{ProveError, Subject};
+use crate::api::QueryError;
+use crate::blocks::api::GroupConfig;
+use crate::limits::{MAX_PROVED_BYTES, MAX_PROVED_KEYS};
+
+/// What a claim is made from. It shares or borrows nothing that the group's thread changes.
+pub(super) enum Material {
+    Block,
+    Trx { id: TrxId, block: Arc<[u8]>, certificate: Certificate },
+    Values { keys: Vec<(String, Vec<u8>)>, state: State, tree: StateTree },
+    Map { map: String, state: State, tree: StateTree },
+    Write { map: String, key: Vec<u8>, version: Version, writes: Arc<[u8]> },
+}
+
+/// The keys with which this node's member reads.
+pub(super) struct Keys {
+    group: SymmetricKey,
+    /// Only in a private group.
+    own: Option<EncryptKey>,
+}
+
+impl Keys {
+    pub(super) fn of(config: &GroupConfig) -> Self {
+        let is_private = config.descriptor.encryption == Encryption::Private;
+        let own = is_private.then(|| config.encrypt.clone());
+        Self { group: config.descriptor.cipher_key.clone(), own }
+    }
+
+    fn discloser(&self) -> Discloser {
+        Discloser::new(&self.group, self.own.as_ref())
+    }
+
+    /// What opens a trx whose content has this salt, as far as this member can read it.
+    fn disclose(&self, trx: &Trx, salt: &[u8]) -> Vec<Vec<u8>> {
+        if let (Some(own), Some(TrxType::Post)) = (&self.own, trx.trx_type()) {
+            return recipient::file_key(own, &trx.data).into_iter().map(Vec::from).collect();
+        }
+        let Ok(plaintext) = decrypt_payload(&self.group, &trx.data) else { return Vec::new() };
+        let mut file_keys = Vec::new();
+        if let (Some(own), Some(TrxType::MapWrite)) = (&self.own, trx.trx_type()) {
+            let writes = read_map_writes(&plaintext).unwrap_or_default().entries;
+            let files = writes.iter().filter(|write| {
+                sealed::is_encrypted(&write.map) && sealed::is_for_readers(&write.value)
+            });
+            let keys =
+                files.map(|write| sealed::file_key(own, &write.map, &write.key, &write.value));
+            file_keys.extend(keys.map(|key| key.map(Vec::from).unwrap_or_default()));
+        }
+        [salt.to_vec(), plaintext].into_iter().chain(file_keys).collect()
+    }
+}
+
+impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
+    /// The header of the block that a claim is about, and what the claim is made from.
+    pub(super) fn material(
+        &self,
+        subject: &Subject,
+    ) -> Result<(BlockHeader, Material), ProveError> {
+        let chain = self.chain()?;
+        let head = chain.head.id;
+        let present = || {
+            let tree = chain.tree.clone().ok_or(ProveError::NoHeader)?;
+            Ok::<_, ProveError>((chain.state.clone(), tree))
+        };
+        let (id, material) = match subject.clone() {
+            Subject::Head => (head, Material::Block),
+            Subject::Block(BlockId(0)) => {
+                return Err(ProveError::Invalid(
+                    "block 0 is the genesis block: its seed proves it",
+                ));
+            }
+            Subject::Block(id) => (id, Material::Block),
+            Subject::Trx(id) => return self.material_of_trx(id),
+            Subject::Values(keys) => {
+                keys.iter().try_for_each(|(map, key)| check_place(map, key))?;
+                let (state, tree) = present()?;
+                (head, Material::Values { keys, state, tree })
+            }
+            Subject::Map(map) => {
+                check_place(&map, &[])?;
+                if map.starts_with(SYSTEM) {
+                    return Err(ProveError::Invalid("the group's own maps are proved key by key"));
+                }
+                let (state, tree) = present()?;
+                (head, Material::Map { map, state, tree })
+            }
+            Subject::Write { map, key, version } => {
+                check_place(&map, &key)?;
+                let id = version.block;
+                if id == BlockId(0) || id > head {
+                    return Err(ProveError::NoWrite(version));
+                }
+                let header = self.bare_header(id).map_err(lacking(id))?;
+                let writes = self.journal.writes(id).map_err(storage)?;
+                let writes = writes.ok_or(ProveError::NoWrite(version))?;
+                return Ok((header, Material::Write { map, key, version, writes }));
+            }
+        };
+        Ok((self.bare_header(id).map_err(lacking(id))?, material))
+    }
+
+    fn material_of_trx(&self, id: TrxId) -> Result<(BlockHeader, Material), ProveError> {
+        let found = match self.place(id) {
+            Err(QueryError::NotFound(_)) => return Err(ProveError::NoTrx),
+            place => place?.0,
+        };
+        let block = block_bytes(self.journal, self.head()?, found).map_err(lacking(found))?;
+        let certificate = certificate(self.journal, found).map_err(lacking(found))?;
+        Ok((Block::peek(&block).map_err(storage)?, Material::Trx { id, block, certificate }))
+    }
+}
+
+fn lacking(block: BlockId) -> impl Fn(QueryError) -> ProveError {
+    move |error| match error {
+        QueryError::NotFound(_) => ProveError::NoBlock(block),
+        error => error.into(),
+    }
+}
+
+fn check_place(map: &str, key: &[u8]) -> Result<(), ProveError> {
+    check_write(map, key, &[])
+        .map_err(|_| ProveError::Invalid("the map's name or the key is longer than a state allows"))
+}
+
+/// Refuses more keys and values than one proof takes. It stops counting there.
+fn check_size(keys: usize, mut sizes: impl Iterator<Item = usize>) -> Result<(), ProveError> {
+    let fits = keys <= MAX_PROVED_KEYS
+        && sizes.try_fold(MAX_PROVED_BYTES, |room, size| room.checked_sub(size)).is_some();
+    if fits { Ok(()) } else { Err(ProveError::LargeMap { keys }) }
+}
+
+impl Material {
+    /// The claim, and the state if it is about values.
+    pub(super) fn into_claim(self, secrets: &Keys) -> Result<(Claim, Option<State>), ProveError> {
+        Ok(match self {
+            Self::Block => (Claim::Block, None),
+            Self::Trx { id, block, certificate } => {
+                let block = Block::from_bytes(&block).map_err(storage)?;
+                let claim = if block.header.format().has_history() {
+                    item(&block, id, secrets).map(|item| Claim::Item(Box::new(item)))
+                } else {
+                    Receipt::new(&block, &certificate, id)
+                        .map(|old| Claim::OldReceipt(Box::new(old)))
+                };
+                (claim.ok_or(ProveError::NoTrx)?, None)
+            }
+            Self::Values { keys, state, tree } => {
+                let places = || keys.iter().map(|(map, key)| (map.as_str(), key.as_slice()));
+                let stored = |map, key| state.get(map, key).map_or(0, |value| value.len());
+                check_size(keys.len(), places().map(|(map, key)| key.len() + stored(map, key)))?;
+                let part = tree.part(&state, places(), &secrets.discloser());
+                (Claim::Values { keys, part }, Some(state))
+            }
+            Self::Map { map, state, tree } => {
+                let sizes =
+                    state.iter(&map).map(|(key, value)| map.len() + key.len() + value.len());
+                check_size(state.len(&map), sizes)?;
+                let part = tree.whole_map(&state, &map, &secrets.discloser());
+                (Claim::Map { map, part }, Some(state))
+            }
+            Self::Write { map, key, version, writes } => {
+                let writes = BlockWrites::from_bytes(&writes).map_err(storage)?.writes;
+                let missing = || ProveError::NoWrite(version);
+                let index = writes.find_record(version.place, &map, &key).ok_or_else(missing)?;
+                let written = &writes.records()[index];
+                let shown = secrets.discloser().show(&map, &key, &written.shown.entry);
+                let claim = WriteClaim {
+                    index: u32::try_from(index).map_err(storage)?,
+                    record: written.record,
+                    path: writes.record_tree().proof(index).ok_or_else(missing)?,
+                    shown,
+                };
+                (Claim::Write(Box::new(claim)), None)
+            }
+        })
+    }
+}
+
+/// The claim of a trx in a block of format 5.
+fn item(block: &Block, id: TrxId, secrets: &Keys) -> Option<ItemClaim> {
+    let index = block.trxs.iter().position(|trx| trx.id() == Some(id))?;
+    let place = u32::try_from(index).ok()?;
+    let (leaf, (run_index, run, run_path)) = (block.trx_leaf(place)?, block.run_of(place)?);
+    let salt = block.salting.as_ref()?.secret.content_salt(place);
+    Some(ItemClaim {
+        index: place,
+        path: block.trx_tree().proof(index)?,
+        run_index,
+        run,
+        run_path,
+        disclosed: secrets.disclose(&leaf.trx, &salt),
+        leaf,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_proof_takes_keys_and_bytes_up_to_its_limits() {
+        let fits = |keys, sizes: [usize; 2]| check_size(keys, sizes.into_iter()).is_ok();
+        assert!(fits(MAX_PROVED_KEYS, [MAX_PROVED_BYTES - 1, 1]));
+        assert!(!fits(MAX_PROVED_KEYS + 1, [0, 0]) && !fits(2, [MAX_PROVED_BYTES, 1]));
+    }
+}
