@@ -17,8 +17,11 @@ CELL = re.compile(r"(?<=\| )\d+")
 NO_INPUT = "it bounds no input"
 OUTGOING = "it bounds what a node sends; crates/p2p/src/links.rs tests the queues"
 CACHE = "it bounds what a program remembers, and refuses nothing"
+OF_PROOFS = "it bounds an answer; crates/replica/src/blocks/query/prover/claim.rs tests it for maps"
 NOT_TRIED = [
     ("api-kv.md", "The latest 16 votes", CACHE),
+    ("api-proofs.md", "waits up to 10 s", NO_INPUT),
+    ("api-proofs.md", "more than 65,536 keys or 16 MiB, or the links have more than 16 MiB", OF_PROOFS),
     ("changes.md", "the latest 32,768 (4 MiB)", CACHE),
     ("changes.md", "it remembers 64 MiB", CACHE),
     ("changes.md", "for 10 s, up to 16 MiB", CACHE),

@@ -103,7 +103,7 @@ class Fields(Case):
 
         self.bounded(limit, create, "invalid_request", *TOO_LARGE)
 
-    @tries("api-quorum.md", "`block_format` + (up to 4")
+    @tries("api-quorum.md", "`block_format` + (up to 5")
     @tries("api-quorum.md", "`app_key` (4 to 20 characters)")
     @tries("api-quorum.md", "`group_name` (2 to 100 characters)")
     def test_group(self, block_format, app_key, name):
@@ -156,7 +156,7 @@ class Fields(Case):
         vote = {"action": "add", "member": group.key}
         self.bounded(limit, lambda n: self.api.post(f"{group.path}/committee", vote | {"weight": n}), "invalid_request")
 
-    @tries("api-quorum.md", "`block_format must be from 1 to 4")
+    @tries("api-quorum.md", "`block_format must be from 1 to 5")
     @tries("api-quorum.md", "at most 604,800,000 ms")
     @tries("api-quorum.md", "`agreement_tick_count` is at most 1,000,000, and `start_from_epoch` at most 2^53")
     def test_consensus_change(self, block_format, tick, count, epoch):

@@ -49,7 +49,7 @@ async fn the_turns_of_a_killed_producer_are_replayed_without_its_directory() {
     let change = group.committee(&["p1", "p2", "p3", "p4"]);
     group.change(&change).await.expect("four producers");
     let in_poa = order(&group).await;
-    let bft = ChangeOptions { protocol: Some("bft".to_owned()), block_format: None };
+    let bft = ChangeOptions { protocol: Some("bft".to_owned()), ..ChangeOptions::default() };
     group.change_on(&change, &bft).await.expect("a leader");
     let (id, api) = (group.id.clone(), cluster.url("p2"));
     let put = ["kv", "put", "public:m", KEY, POST, "--group", &id, "--api", &api];

@@ -103,7 +103,7 @@ async fn a_node_joins_with_a_state_and_another_removes_old_blocks() {
 
     // With format 4 the node that has begun with a state can order.
     for changed in [true, false] {
-        let upgraded = told(&["group", "upgrade", &group.id, "--api", &api]);
+        let upgraded = told(&["group", "upgrade", &group.id, "--block-format", "4", "--api", &api]);
         assert_eq!(
             upgraded,
             json!({ "group_id": group.id, "block_format": 4, "changed": changed })

@@ -31,12 +31,14 @@
 //!
 //! [`Terms`] change these defaults. [`Store::put`] and [`Store::delete`] always wait for the commit.
 
+mod anchor;
 mod blocks;
 mod call;
 mod error;
 pub mod idempotency;
 mod pipeline;
 mod proof;
+pub mod prover;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +63,7 @@ use self::call::{Mode, status_of};
 pub use self::error::Error;
 pub use self::idempotency::IdempotencyKey;
 pub use self::pipeline::{Decided, Pipeline};
-pub use self::proof::{Proof, Proved};
+pub use self::proof::{Known, Proof, Proved};
 use crate::groups::Hosted;
 use crate::groups::blocks::Group;
 use crate::groups::cft::{CftGroup, unanswered};
@@ -74,7 +76,7 @@ pub trait Caller: Send + Sync {
     /// Whether it may write to the group as this node's member.
     fn may_write(&self, group: GroupId) -> bool;
 
-    /// Whether it may know the group's key, which the proofs of `poa` and `bft` groups contain.
+    /// Whether it may know the group's key, which the proofs of block formats 1 to 4 contain.
     fn may_see_key(&self, group: GroupId) -> bool;
 
     /// Checks that the lists and rules of a `poa` or `bft` group let it send such a trx with these writes.

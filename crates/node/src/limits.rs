@@ -17,6 +17,9 @@ pub const MAX_SMALL_ENTRIES: usize = 64 * 1024;
 /// clients that hang several times within it.
 pub const MAX_WAIT_FOR_ROOM: Duration = Duration::from_secs(30);
 
+/// How many proofs of whole maps or of long chains of views the node makes at once. Further requests wait.
+pub const MAX_LARGE_PROOFS: usize = 2;
+
 /// Size in bytes at which the current file of the audit log replaces the previous one. A file holds
 /// some 15,000 records, and both are small enough to be part of every backup.
 pub const MAX_AUDIT_FILE: u64 = 4 << 20;

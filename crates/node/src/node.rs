@@ -362,8 +362,8 @@ impl Node {
     }
 
     /// A seed URL of a group. With `with_url` it has this node's chain API URL and a token for it, which ends
-    /// with the caller's token `by`.
-    pub fn seed(
+    /// with the caller's token `by`. Its anchor is this node's, or that of the node's own seed while this is later.
+    pub async fn seed(
         &self,
         group: &Hosted,
         with_url: bool,
@@ -380,7 +380,12 @@ impl Node {
                 Seed { urls, ..Seed::parse(&record.seed)? }
             }
         };
-        Ok(seed.to_url()?)
+        let store = crate::kv::Store { group: group.clone(), caller: crate::kv::Local };
+        // A node that has just joined has none yet.
+        let own = store.anchor().await.ok().map(|found| found.anchor);
+        let anchor = seed.anchor.into_iter().chain(own).max_by_key(|anchor| anchor.head);
+        // Nodes refuse a seed with an anchor and without the signature.
+        Ok(Seed { anchor: seed.owner_sign.and(anchor), ..seed }.to_url()?)
     }
 
     fn chain_url(&self, group: &Hosted, by: Option<&Grant>) -> Result<ChainUrl, TokenError> {

@@ -9,6 +9,7 @@ pub mod ledger;
 pub mod missing;
 pub mod parallel;
 pub mod peers;
+pub mod proofs;
 pub mod status;
 pub mod stream;
 pub mod tokens;

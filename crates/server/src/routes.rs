@@ -36,6 +36,7 @@ pub fn endpoints(kind: NodeKind) -> Vec<Endpoint> {
             (Tag::Posts, stream::endpoints()),
             (Tag::Posts, pubqueue::endpoints()),
             (Tag::Ledger, of_ledgers()),
+            (Tag::Ledger, own::proofs::endpoints()),
             (Tag::Ledger, witnesses::endpoints()),
             (Tag::Consensus, of_announcements()),
             (Tag::Consensus, of_consensus()),
@@ -164,7 +165,8 @@ fn of_consensus() -> Vec<Endpoint> {
             [must("group_id", Text), must("start_from_epoch", Integer),
              must("trx_epoch_tick", Integer), must("agreement_tick_length", Integer),
              must("agreement_tick_count", Integer), must("producer_pubkey", Texts), may("memo", Text),
-             may("protocol", Text), may("block_format", Integer)]; act("change consensus")),
+             may("protocol", Text), may("block_format", Integer), may("blank_up_to", Integer)];
+            act("change consensus")),
         endpoint!(GET "/api/v1/group/{gid}/committee", Status, committee::show,
             "Who orders a bft group and who can be chosen"),
         endpoint!(POST "/api/v1/group/{gid}/committee", Operate, committee::vote,
@@ -204,9 +206,10 @@ fn of_settings() -> Vec<Endpoint> {
 
 fn of_light_nodes() -> Vec<Endpoint> {
     vec![
-        endpoint!(POST "/api/v1/node/{gid}/trx", Forward, light::send, "Sends a signed post",
+        endpoint!(POST "/api/v1/node/{gid}/trx", Forward, light::send, "Sends a signed post or write",
             [must("trx_id", Text), must("data", Text), must("timestamp", Text), must("version", Text),
-             must("sender_pubkey", Text), must("sender_sign", Text)]; post()),
+             must("sender_pubkey", Text), must("sender_sign", Text), may("type", Unchecked),
+             may("expired", Unchecked)]; post()),
         endpoint!(POST "/api/v1/node/{gid}/announce", Forward, light::announce,
             "Sends a signed announcement",
             [must("trx_id", Text), must("data", Unchecked), must("timestamp", Text),

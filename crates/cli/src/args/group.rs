@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use quorate_ledger::anchor::Anchor;
+use quorate_ledger::format::Format;
 
 /// `quorate group`.
 #[derive(Debug, Subcommand)]
@@ -25,8 +27,9 @@ pub enum GroupCommand {
         /// Leave this node's URL and token out of the seed.
         #[arg(long)]
         no_chain_url: bool,
-        /// Format of the blocks (default: 4). An older one admits nodes of older releases, but proves no values
-        /// and has no rules about writers until `quorate group upgrade`.
+        /// Format of the blocks (default: 4). With 5, proofs disclose no key and the owner alone cannot forge them,
+        /// but nodes and verifying clients need release 0.4 or later. A format before 4 proves no values and has no
+        /// rules about writers.
         #[arg(long, value_name = "NUMBER")]
         block_format: Option<u8>,
     },
@@ -48,6 +51,12 @@ pub enum GroupCommand {
         #[arg(long)]
         no_chain_url: bool,
     },
+    /// Print the anchor of a group: a public text against which anybody checks its proofs. Unlike the seed it reads
+    /// nothing and admits nobody.
+    Anchor {
+        /// Group id.
+        group: String,
+    },
     /// List the groups of a node.
     List,
     /// Show whether a group works, how many of its producers or nodes can vote, and what to do.
@@ -65,10 +74,19 @@ pub enum GroupCommand {
     #[command(subcommand)]
     User(UserCommand),
     /// Raise a `poa` or `bft` group to the newest block format (only on the owner's node). All producers must
-    /// run. Members with an earlier release get no further blocks until they are updated.
+    /// run, and no command takes it back. Members with an earlier release get no further blocks, and its verifying
+    /// clients accept no further answers, until they are updated.
     Upgrade {
         /// Group id.
         group: String,
+        /// Raise it only to this format. Release 0.3 knows format 4.
+        #[arg(long, value_name = "NUMBER", default_value_t = Format::NEWEST.0)]
+        #[arg(value_parser = clap::value_parser!(u8).range(2..=i64::from(Format::NEWEST.0)))]
+        block_format: u8,
+        /// Leave the blocks up to this one out of the history of format 5, because no node has them any more. No
+        /// anchor will prove them.
+        #[arg(long, value_name = "BLOCK")]
+        blank_up_to: Option<u64>,
     },
     /// Write the latest stored state of a `poa` or `bft` group to a file for `quorate verify state`.
     Checkpoint {
@@ -160,6 +178,10 @@ pub enum TrxCommand {
         /// Write the trx's receipt to a file for `quorate verify receipt`.
         #[arg(long, value_name = "FILE")]
         receipt: Option<PathBuf>,
+        /// The anchor of the verifier, who then learns that the proof continues its history. From block format 5 on the
+        /// file has only the views after it.
+        #[arg(long, requires = "receipt")]
+        anchor: Option<Anchor>,
         /// Wait until the trx has ended, and fail unless it has taken effect.
         #[arg(long)]
         wait: bool,
@@ -199,9 +221,13 @@ pub enum BlockCommand {
         group: String,
         /// Number of the block; 0 is the genesis block.
         block: u64,
-        /// Write block, certificate and view chain to a file for `quorate verify block`.
+        /// Write the block's proof to a file for `quorate verify block`. From block format 5 on it has no trxs.
         #[arg(long, value_name = "FILE")]
         bundle: Option<PathBuf>,
+        /// The anchor of the verifier, who then learns that the proof continues its history. From block format 5 on the
+        /// file has only the views after it.
+        #[arg(long, requires = "bundle")]
+        anchor: Option<Anchor>,
     },
 }
 
@@ -273,8 +299,8 @@ pub struct ChangeArgs {
     /// leader and no timeouts. `bft`: Mod-SMaRt, whose leader orders a post as soon as it arrives.
     #[arg(long, value_name = "NAME")]
     pub protocol: Option<String>,
-    /// Newest format that blocks may have from now on; without it the newest that all producers and the owner
-    /// know. `1` keeps a group readable for users that still run a release without format 2.
+    /// Newest format that blocks may have from now on; without it the newest up to 4 that all producers and the
+    /// owner know. No change lowers it. `1` keeps a group readable for users that still run a release without format 2.
     #[arg(long, value_name = "NUMBER")]
     pub block_format: Option<u8>,
     /// Wait for the result.

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use quorate_client::calls::kv::Consistency;
+use quorate_ledger::anchor::Anchor;
 
 /// Parses the level of a read.
 fn consistency() -> impl TypedValueParser<Value = Consistency> {
@@ -63,6 +64,10 @@ pub enum KvCommand {
         /// Also write a proof of the value, or of its absence, for `quorate verify value`.
         #[arg(long, value_name = "FILE")]
         prove: Option<PathBuf>,
+        /// The anchor of the verifier, who then learns that the proof continues its history. From block format 5 on the
+        /// file has only the views after it.
+        #[arg(long, requires = "prove")]
+        anchor: Option<Anchor>,
         /// Also write the certificate of a cft group's service (PEM), which checks the proof.
         #[arg(long, value_name = "FILE", requires = "prove")]
         service_cert: Option<PathBuf>,
@@ -166,6 +171,14 @@ pub enum KvCommand {
         /// Maximum number of keys.
         #[arg(long, default_value_t = 100, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=1000))]
         limit: usize,
+        /// List the whole map, and write a proof that these are all its keys and values, for `quorate verify`. Needs
+        /// block format 5.
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["prefix", "from", "to", "limit", "consistency"])]
+        prove: Option<PathBuf>,
+        /// The anchor of the verifier, who then learns that the proof continues its history. From block format 5 on the
+        /// file has only the views after it.
+        #[arg(long, requires = "prove")]
+        anchor: Option<Anchor>,
         /// Consistency level of the read. Default: linearizable in a cft group, else committed.
         #[arg(long, value_parser = consistency())]
         consistency: Option<Consistency>,

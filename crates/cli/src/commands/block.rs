@@ -2,15 +2,16 @@
 
 use quorate_client::Api;
 use quorate_client::answers::ledger::CertifiedBlock;
+use quorate_client::calls::ledger::Claimed;
 use quorate_ledger::proofs::{BlockFile, ViewsFile};
 
-use super::trx::write_json;
+use super::proof_file;
 use crate::args::BlockCommand;
 use crate::error::{CliError, Result};
 use crate::output::Report;
 
 pub async fn run(api: &Api, command: BlockCommand) -> Result<Report> {
-    let BlockCommand::Get { group, block, bundle } = command;
+    let BlockCommand::Get { group, block, bundle, anchor } = command;
     let Some(found) = api.block(&group, block).await? else {
         let first = first_block(api, &group).await;
         return Err(if block < first {
@@ -24,9 +25,18 @@ pub async fn run(api: &Api, command: BlockCommand) -> Result<Report> {
         });
     };
     if let Some(path) = bundle {
-        write_json(&path, &block_file(api, &group, block).await?)?;
+        if block == 0 {
+            return Err(of_genesis());
+        }
+        let older = async || block_file(api, &group, block).await;
+        proof_file::save(api, &group, (Claimed::Block(block), anchor), &path, older).await?;
     }
     Ok(Report::plain(found.json))
+}
+
+fn of_genesis() -> CliError {
+    CliError::usage("block 0 is the genesis block: the seed alone proves it")
+        .hint("`quorate seed inspect URL` checks it")
 }
 
 /// The part of a proof file that leads back to the seed.
@@ -34,14 +44,13 @@ pub(super) async fn views_file(api: &Api, group: &str) -> Result<ViewsFile> {
     Ok(ViewsFile { group_id: Some(group.to_owned()), views: api.views(group).await?.encoded })
 }
 
-/// The file for `verify block`.
+/// A block with its trxs and the view chain, for `verify block`.
 ///
 /// # Errors
 /// If `block` is 0, or the node does not return the block or the views.
 pub async fn block_file(api: &Api, group: &str, block: u64) -> Result<BlockFile> {
     if block == 0 {
-        return Err(CliError::usage("block 0 is the genesis block: the seed alone proves it")
-            .hint("`quorate seed inspect URL` checks it"));
+        return Err(of_genesis());
     }
     let CertifiedBlock { block, certificate } = api.certified(group, block).await?;
     Ok(BlockFile { chain: views_file(api, group).await?, block, certificate })

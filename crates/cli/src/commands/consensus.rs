@@ -30,11 +30,11 @@ const ANNOUNCED_WITHIN: Duration = Duration::from_secs(2);
 pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
     match command {
         ConsensusCommand::Show { group } => show_current(api, &group).await,
-        ConsensusCommand::Change(args) => change(api, args).await,
+        ConsensusCommand::Change(args) => change(api, args, None).await,
         ConsensusCommand::Renew { group, agreement_tick } => {
             // A later format would cut off members that run an earlier release.
             let format = block_format(api, &group).await?;
-            keep_committee(api, &group, format, agreement_tick).await
+            keep_committee(api, &group, (format, None), agreement_tick).await
         }
         ConsensusCommand::History { group } => history::run(api, &group).await,
         ConsensusCommand::Proof { group, req_id, out } => {
@@ -130,7 +130,12 @@ fn voted_settings(committee: &Committee) -> Vec<String> {
 
 /// Makes a consensus change that keeps producers, protocol and epoch length, and waits for its result. Like every
 /// change, it gives all producers new keys.
-async fn keep_committee(api: &Api, group: &str, format: u8, agreement_tick: u64) -> Result<Report> {
+async fn keep_committee(
+    api: &Api,
+    group: &str,
+    (format, blank_up_to): (u8, Option<u64>),
+    agreement_tick: u64,
+) -> Result<Report> {
     let epoch = api.consensus(group).await?.curr_epoch;
     let args = ChangeArgs {
         group: group.to_owned(),
@@ -145,40 +150,68 @@ async fn keep_committee(api: &Api, group: &str, format: u8, agreement_tick: u64)
         block_format: Some(format),
         wait: true,
     };
-    change(api, args).await
+    change(api, args, blank_up_to).await
 }
 
 /// `quorate group upgrade`: a consensus change that keeps everything but the block format.
-pub async fn upgrade(api: &Api, group: &str) -> Result<Report> {
+pub async fn upgrade(
+    api: &Api,
+    group: &str,
+    wanted: u8,
+    blank_up_to: Option<u64>,
+) -> Result<Report> {
     // The node refuses this for a `cft` group, and says why.
     api.consensus(group).await?;
-    let (before, newest) = (block_format(api, group).await?, Format::NEWEST.0);
-    if before < newest {
-        keep_committee(api, group, newest, 1000).await?;
+    let before = block_format(api, group).await?;
+    if before < wanted {
+        let changed = keep_committee(api, group, (wanted, blank_up_to), 1000).await;
+        changed.map_err(|error| {
+            if error.partial["result"] != "TIMEOUT" || !Format(wanted).has_history() {
+                return error;
+            }
+            error.hint(
+                "all producers must run, and have the hashes of all blocks (`lacks_hashes` in their status): repeat the \
+                 command. If no node has the first blocks any more, name the last of these with --blank-up-to",
+            )
+        })?;
     }
     let now = block_format(api, group).await?;
     let value = json!({ "group_id": group, "block_format": now, "changed": now != before });
-    if now < newest {
+    if now < wanted {
         let message = format!(
-            "the blocks have format {now}: a producer runs a release that does not know format {newest}"
+            "the blocks have format {now}: a producer runs a release that does not know format {wanted}"
         );
-        let hint = "update the nodes of all producers, and repeat the command";
+        let hint = "update the nodes of all producers, and repeat the command; --block-format NUMBER asks for an \
+                    older format";
         return Err(CliError::failed(message).hint(hint).with(value));
     }
-    if now != before {
-        // The request for a proof orders the first block with a state root. The node of a member that
+    if now != before && Format(now).has_state_root() {
+        // The request for a proof orders the first block of the new format. The node of a member that
         // may not write could not do that.
-        if let Err(error) = KvApi::new(api.clone(), Some(group)).prove(MARKERS, "root", None).await
-        {
+        let anchor = api.anchor(group).await.ok().map(|found| found.anchor);
+        let service = KvApi::new(api.clone(), Some(group));
+        if let Err(error) = service.prove_from(anchor, MARKERS, "root", None).await {
             print_note(&format!("values have proofs after the next write or post: {error}"));
         }
     }
     let when = if now == before { "already" } else { "from now on" };
-    Ok(Report::new(value, format!("the blocks of group {group} have format {now} {when}")))
+    let mut human = format!("the blocks of group {group} have format {now} {when}");
+    if Format(now).has_history() && !Format(before).has_history() {
+        human += &format!(
+            "\n  nodes before release 0.4 get no further blocks, and clients that verify need that release, too\n  \
+             proof files from before stay valid with the seeds from before, and still contain the group's key\n  \
+             give auditors a new anchor: `quorate group anchor {group}`"
+        );
+    }
+    Ok(Report::new(value, human))
 }
 
-async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
-    let terms = ChangeOptions { protocol: args.protocol.clone(), block_format: args.block_format };
+async fn change(api: &Api, args: ChangeArgs, blank_up_to: Option<u64>) -> Result<Report> {
+    let terms = ChangeOptions {
+        protocol: args.protocol.clone(),
+        block_format: args.block_format,
+        blank_up_to,
+    };
     let named = [&args.producer, &args.add, &args.remove].into_iter().any(|keys| !keys.is_empty());
     let has_terms = terms.protocol.is_some() || terms.block_format.is_some();
     if !named && !has_terms && args.epoch_tick.is_none() {

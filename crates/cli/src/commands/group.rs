@@ -2,12 +2,13 @@
 
 use quorate_client::Api;
 use quorate_client::answers::quorum::{CreatedGroup, GroupInfo, UnopenedGroup};
+use quorate_ledger::format::Format;
 use serde_json::json;
 
 use crate::args::GroupCommand;
 use crate::commands::{checkpoint, consensus, join, leave, peer, standing, users};
 use crate::error::{CliError, Result};
-use crate::output::{Report, inline, plain, table};
+use crate::output::{Report, inline, plain, print_note, table};
 
 pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
     match command {
@@ -44,10 +45,13 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
             let seed = api.seed(&group, !no_chain_url).await?;
             Ok(Report::new(json!(seed), seed.seed))
         }
+        GroupCommand::Anchor { group } => anchor(api, &group).await,
         GroupCommand::List => list(api).await,
         GroupCommand::Status { group, check, strict } => status(api, &group, check, strict).await,
         GroupCommand::User(command) => users::run(api, command).await,
-        GroupCommand::Upgrade { group } => consensus::upgrade(api, &group).await,
+        GroupCommand::Upgrade { group, block_format, blank_up_to } => {
+            consensus::upgrade(api, &group, block_format, blank_up_to).await
+        }
         GroupCommand::Checkpoint { group, out } => checkpoint::download(api, &group, &out).await,
         GroupCommand::Prune { group } => {
             let pruned = api.prune_group(&group).await?;
@@ -56,6 +60,26 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
         }
         GroupCommand::Leave { group, clear, yes } => leave::run(api, &group, clear, yes).await,
     }
+}
+
+/// Prints only the anchor on standard output, so that scripts can take it.
+async fn anchor(api: &Api, group: &str) -> Result<Report> {
+    let found = api.anchor(group).await.map_err(|error| match error.status() {
+        Some(404) => CliError::from(error).hint("anchors need a node of release 0.4 or later"),
+        _ => error.into(),
+    })?;
+    match found.format.map(Format) {
+        Some(_) if found.producers == 1 => print_note(
+            "warning: the group has one producer, which alone can sign any later history for this anchor",
+        ),
+        Some(format) if !format.has_history() && found.producers < 4 => print_note(&format!(
+            "warning: in block format {format} one of the {} producers alone can sign a block. After `quorate group \
+             upgrade {group}` all of them must",
+            found.producers
+        )),
+        _ => {}
+    }
+    Ok(Report::new(json!(found), found.anchor.to_string()))
 }
 
 async fn status(api: &Api, group: &str, check: bool, strict: bool) -> Result<Report> {

@@ -124,7 +124,8 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
             | GroupCommand::Status { group, .. }
             | GroupCommand::Prune { group }
             | GroupCommand::Checkpoint { group, .. }
-            | GroupCommand::Upgrade { group }
+            | GroupCommand::Upgrade { group, .. }
+            | GroupCommand::Anchor { group }
             | GroupCommand::User(
                 UserCommand::Add(UserArgs { group, .. })
                 | UserCommand::Remove(UserArgs { group, .. })

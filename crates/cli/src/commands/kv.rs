@@ -21,9 +21,17 @@ use crate::output::{Report, print_line, table};
 pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option<Report>> {
     let kv = |group: &Option<String>| KvApi::new(api.clone(), group.as_deref());
     let report = match command {
-        KvCommand::Get { map, key, prove: Some(file), service_cert, consistency, target: args } => {
+        KvCommand::Get {
+            map,
+            key,
+            prove: Some(file),
+            anchor,
+            service_cert,
+            consistency,
+            target: args,
+        } => {
             let kv = kv(&args.group);
-            let answer = super::changes::indexed(|| kv.prove(&map, &key, consistency));
+            let answer = super::changes::indexed(|| kv.prove_from(anchor, &map, &key, consistency));
             let answer = answer.await.map_err(explain)?;
             if let Some(path) = service_cert {
                 super::tx::write_certificate(&kv, &path).await?;
@@ -60,7 +68,13 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             super::changes::history(api, &args, format).await?;
             return Ok(None);
         }
-        KvCommand::List { map, prefix, from, to, limit, consistency, target: args } => {
+        KvCommand::List { map, prove: Some(file), anchor, target: args, .. } => {
+            let listed = super::proof_file::save_map(api, args.group, &map, anchor, &file).await?;
+            let mut report = list(&map, &listed);
+            report.value["file"] = json!(file);
+            report
+        }
+        KvCommand::List { map, prefix, from, to, limit, consistency, target: args, .. } => {
             let kv = kv(&args.group);
             let range =
                 KeyRange { prefix: prefix.as_deref(), from: from.as_deref(), to: to.as_deref() };
@@ -228,7 +242,7 @@ fn proven(
     if !answer.proof.is_object() {
         return Err(CliError::failed("the node has sent no proof").hint("it needs a newer release"));
     }
-    super::trx::write_json(file, &answer.proof)?;
+    super::proof_file::write(file, &answer.proof)?;
     let value = answer.value.as_ref().and_then(|text| STANDARD.decode(text).ok());
     if format == Format::Human {
         match &value {
@@ -237,8 +251,8 @@ fn proven(
             None => eprintln!("there is no key {key:?} in map {map:?}"),
         }
         let is_write = answer.proof["receipt"].is_object();
-        let anchor = if is_write { " --service-cert FILE" } else { "" };
-        eprintln!("wrote {0}; check it with `quorate verify value {0}{anchor}`", file.display());
+        let trust = if is_write { "--service-cert FILE" } else { "--anchor ANCHOR" };
+        eprintln!("wrote {0}; check it with `quorate verify value {0} {trust}`", file.display());
         if is_write {
             eprintln!("it proves this write to the key, but not that no later one exists");
         }

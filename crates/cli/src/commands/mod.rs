@@ -25,6 +25,7 @@ mod member;
 mod node;
 pub mod para;
 mod peer;
+mod proof_file;
 mod recover;
 pub mod seed;
 #[doc(hidden)]

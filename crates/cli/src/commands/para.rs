@@ -75,6 +75,12 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
         ParaCommand::Proof { group, chain, height, out } => {
             let (file, settled) = proof(api, &group, &chain, height).await?;
             write_json(&out, &file)?;
+            if super::proof_file::has_key(&file) {
+                crate::output::print_note(&format!(
+                    "warning: {} contains the group's key, so whoever gets it can join the group, read and write",
+                    out.display()
+                ));
+            }
             let human = format!(
                 "height {height} of {chain} is final since block {} of the group; `quorate verify final {} --seed \
                  URL` proves it to others",

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use quorate_client::answers::kv::{TransactionStatus, TxStatus};
 use quorate_client::answers::quorum::{AcceptedTrx, Outcome, ShownTrx};
+use quorate_client::calls::ledger::Claimed;
 use quorate_client::{Api, ApiError, KvApi};
+use quorate_ledger::anchor::Anchor;
 use quorate_ledger::proofs::ReceiptFile;
 use quorate_ledger::proto::TrxType;
 use quorate_ledger::result::TrxResult;
@@ -16,6 +18,7 @@ use serde_json::{Value, json};
 
 use super::block::{first_block, views_file};
 use super::idempotency::Key;
+use super::proof_file;
 use crate::args::{DEFAULT_API, Format, TrxCommand, TrxListArgs};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, inline, one_line, spinner, table, utc};
@@ -30,11 +33,11 @@ pub async fn run(api: &Api, command: TrxCommand, format: Format) -> Result<Repor
             let key = Key::new(idempotency_key.as_deref())?;
             post(api, &group, &data, &key, wait.then(|| Duration::from_secs(timeout))).await
         }
-        TrxCommand::Get { group, trx, receipt, wait, timeout } => {
+        TrxCommand::Get { group, trx, receipt, anchor, wait, timeout } => {
             if wait {
                 ordered(api, &group, &trx, Duration::from_secs(timeout)).await?;
             }
-            get(api, &group, &trx, receipt.as_deref()).await
+            get(api, &group, &trx, receipt.as_deref(), anchor).await
         }
         TrxCommand::List(args) => list(api, &args, format).await,
     }
@@ -194,7 +197,13 @@ impl Post {
     }
 }
 
-async fn get(api: &Api, group: &str, trx: &str, receipt: Option<&Path>) -> Result<Report> {
+async fn get(
+    api: &Api,
+    group: &str,
+    trx: &str,
+    receipt: Option<&Path>,
+    anchor: Option<Anchor>,
+) -> Result<Report> {
     let Some(found) = look_up(api, group, trx).await.map_err(|error| not_shown(error, trx))? else {
         let message = format!("trx {trx} is not in a block of group {group}");
         return Err(match first_block(api, group).await {
@@ -210,7 +219,8 @@ async fn get(api: &Api, group: &str, trx: &str, receipt: Option<&Path>) -> Resul
         });
     };
     if let Some(path) = receipt {
-        write_json(path, &receipt_file(api, group, trx).await?)?;
+        let older = async || receipt_file(api, group, trx).await;
+        proof_file::save(api, group, (Claimed::Trx(trx), anchor), path, older).await?;
     }
     // Only posts have a content. It is encrypted in the trx itself.
     let decrypted = match api.post_at(group, trx).await {
@@ -223,7 +233,7 @@ async fn get(api: &Api, group: &str, trx: &str, receipt: Option<&Path>) -> Resul
     Ok(Report::exact(&Post { trx, content }, None))
 }
 
-/// The file for `verify receipt`.
+/// The file for `verify receipt` in block formats 1 to 4.
 async fn receipt_file(api: &Api, group: &str, trx: &str) -> Result<ReceiptFile> {
     let found = api.receipt(group, trx).await?;
     let chain = views_file(api, group).await?;

@@ -173,14 +173,14 @@ pub struct ProvedValue {
     pub value: Option<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unreadable: bool,
-    /// A `ValueFile` or `WriteFile` of `quorate_ledger::proofs`, which a client stores as it is.
+    /// A `ProofFile`, `ValueFile` or `WriteFile` of `quorate_ledger::proofs`, which a client stores as it is.
     #[serde(default)]
     #[schema(required, value_type = ValueProof)]
     pub proof: Value,
 }
 
-/// The file that `quorate verify value` checks: with proof and views, or in a `cft` group with map, key, receipt and
-/// entry. Proof, views, key and entry are in base64.
+/// The file that `quorate verify value` checks: with proof, before block format 5 also with views, or in a `cft` group
+/// with map, key, receipt and entry. Proof, views, key and entry are in base64.
 #[derive(ToSchema)]
 pub struct ValueProof {
     pub kind: String,

@@ -1,11 +1,13 @@
-//! Answers with the proofs of a `poa` or `bft` group's ledger.
+//! Answers with anchors, and with the proofs of a `poa` or `bft` group's ledger.
 
 #![allow(missing_docs, reason = "a field has a comment where its name and type do not say it all")]
 
+use quorate_ledger::anchor::Anchor;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::proofs::Encoded;
+use quorate_ledger::proofs::proof::ProofFile;
 use quorate_ledger::proto::{AnnounceItem, ChangeConsensusResultBundle, ProtoBlock};
 use quorate_ledger::receipt::Receipt;
 use quorate_ledger::view::ViewChain;
@@ -13,7 +15,44 @@ use quorate_ledger::written::Written;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::schemas::{self, AnyObject, Base64, Digest};
+use super::schemas::{self, AnyObject, Base64, Digest, described_by};
+
+/// The anchor of a group on this node, and what it says.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct GroupAnchor {
+    #[schema(value_type = String)]
+    pub anchor: Anchor,
+    pub group_id: String,
+    /// The view in force after the head.
+    pub view: u64,
+    /// A block, or in a `cft` group the seqno of a committed signature.
+    pub head: u64,
+    /// How many producers the view has; in a `cft` group the trusted nodes.
+    pub producers: usize,
+    /// The block format of the view; null in a `cft` group.
+    #[schema(required)]
+    pub format: Option<u8>,
+}
+
+impl GroupAnchor {
+    /// Describes an anchor.
+    #[must_use]
+    pub fn new(anchor: Anchor, producers: usize, format: Option<u8>) -> Self {
+        let (group_id, view, head) = (anchor.group.to_string(), anchor.view.0, anchor.head.0);
+        Self { anchor, group_id, view, head, producers, format }
+    }
+}
+
+/// A proof of block format 5, as its file has it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ServedProof {
+    #[serde(flatten)]
+    pub file: ProofFile,
+    /// Whether it only leads to a later anchor, from which the caller asks again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub more: bool,
+}
+described_by!(ServedProof, schemas::ProofFile);
 
 /// A block and its certificate in canonical bytes.
 #[derive(Serialize, Deserialize, ToSchema)]

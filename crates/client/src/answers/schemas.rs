@@ -221,3 +221,15 @@ pub struct ChainWrite {
     #[schema(required = false)]
     pub absent: bool,
 }
+
+/// The file of a proof of block format 5.
+#[derive(ToSchema)]
+pub struct ProofFile {
+    pub kind: String,
+    pub group_id: String,
+    pub proof: Base64,
+    /// True if it only leads to a later anchor, from which the caller asks again.
+    pub more: Option<bool>,
+    /// What the producers have signed for the caller's nonce.
+    pub heads: Option<Base64>,
+}

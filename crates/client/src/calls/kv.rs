@@ -6,6 +6,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_ledger::anchor::Anchor;
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -284,7 +285,19 @@ impl KvApi {
         key: &str,
         consistency: Option<Consistency>,
     ) -> Result<ProvedValue, ApiError> {
-        self.get(format!("{}prove=true{}", place(map, key), level(consistency))).await
+        self.prove_from(None, map, key, consistency).await
+    }
+
+    /// As [`Self::prove`]. A proof of block format 5 begins at the anchor, and is tied to it.
+    pub async fn prove_from(
+        &self,
+        anchor: Option<Anchor>,
+        map: &str,
+        key: &str,
+        consistency: Option<Consistency>,
+    ) -> Result<ProvedValue, ApiError> {
+        let anchor = anchor.map(|anchor| format!("&anchor={anchor}")).unwrap_or_default();
+        self.get(format!("{}prove=true{}{anchor}", place(map, key), level(consistency))).await
     }
 
     /// All maps that have keys.

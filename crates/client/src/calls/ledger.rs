@@ -1,9 +1,99 @@
-//! Calls for the proofs of a `poa` or `bft` group's ledger. They verify nothing.
+//! Calls for anchors, and for the proofs of a `poa` or `bft` group's ledger. They verify nothing.
 
-use crate::answers::ledger::{BlockWrites, CertifiedBlock, EncodedReceipt, Views};
+use std::fmt::{self, Write as _};
+
+use quorate_ledger::anchor::Anchor;
+use quorate_ledger::state::entry::Version;
+
+use super::kv::escape;
+use crate::answers::Received;
+use crate::answers::ledger::{
+    BlockWrites, CertifiedBlock, EncodedReceipt, GroupAnchor, ServedProof, Views,
+};
 use crate::{Api, ApiError};
 
+/// What a proof shall be about.
+#[derive(Clone, Copy, Debug)]
+pub enum Claimed<'a> {
+    /// The node's last block.
+    Head,
+    /// This block.
+    Block(u64),
+    /// The trx with this id.
+    Trx(&'a str),
+    /// All values of this map.
+    Map(&'a str),
+    /// The value of a map's key.
+    Value(&'a str, &'a [u8]),
+    /// The write that has given a map's key this version.
+    Write(&'a str, &'a [u8], Version),
+}
+
+/// The parameters of [`Api::prove`].
+#[derive(Clone, Copy, Debug)]
+pub struct ProofRequest<'a> {
+    /// What the proof is about.
+    pub claim: Claimed<'a>,
+    /// Where the proof begins. Without one it has the links of all views.
+    pub anchor: Option<Anchor>,
+    /// If more links follow the anchor, the answer is only a step, with [`ServedProof::more`].
+    pub links: Option<usize>,
+    /// A random number for which the producers sign their heads.
+    pub nonce: Option<[u8; 32]>,
+    /// Whether the proof must lead to a checkpoint that witnesses have cosigned.
+    pub checkpoint: bool,
+}
+
+impl<'a> ProofRequest<'a> {
+    /// Asks for a claim and nothing else.
+    #[must_use]
+    pub const fn of(claim: Claimed<'a>) -> Self {
+        Self { claim, anchor: None, links: None, nonce: None, checkpoint: false }
+    }
+}
+
+/// The query, with `&` before each parameter.
+impl fmt::Display for ProofRequest<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let place = |map, key| format!("&map={}&key_hex={}", escape(map), digits(key));
+        match self.claim {
+            Claimed::Head => Ok(()),
+            Claimed::Block(id) => write!(f, "&block_id={id}"),
+            Claimed::Trx(id) => write!(f, "&trx_id={}", escape(id)),
+            Claimed::Map(map) => write!(f, "&map={}", escape(map)),
+            Claimed::Value(map, key) => f.write_str(&place(map, key)),
+            Claimed::Write(map, key, version) => write!(f, "{}&version={version}", place(map, key)),
+        }?;
+        self.anchor.iter().try_for_each(|anchor| write!(f, "&anchor={anchor}"))?;
+        self.links.iter().try_for_each(|links| write!(f, "&links={links}"))?;
+        self.nonce.iter().try_for_each(|nonce| write!(f, "&nonce={}", digits(nonce)))?;
+        f.write_str(if self.checkpoint { "&checkpoint=true" } else { "" })
+    }
+}
+
+fn digits(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::new(), |mut text, byte| {
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}
+
 impl Api {
+    /// The anchor of a group of any kind. It is only as good as the node.
+    pub async fn anchor(&self, group: &str) -> Result<GroupAnchor, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/anchor")).await
+    }
+
+    /// A proof of block format 5. The JSON is the file that verifiers take.
+    pub async fn prove(
+        &self,
+        group: &str,
+        request: &ProofRequest<'_>,
+    ) -> Result<Received<ServedProof>, ApiError> {
+        let query = request.to_string();
+        self.get(&format!("/api/v1/group/{group}/proof?{}", query.trim_start_matches('&'))).await
+    }
+
     /// A block with its certificate.
     pub async fn certified(&self, group: &str, block: u64) -> Result<CertifiedBlock, ApiError> {
         self.get(&format!("/api/v1/group/{group}/certified/{block}")).await

@@ -3,7 +3,7 @@
 
 mod cft;
 pub mod kv;
-mod ledger;
+pub mod ledger;
 mod operations;
 mod own;
 pub mod quorum;

@@ -32,8 +32,10 @@ pub struct ConsensusChange {
 pub struct ChangeOptions {
     /// The new committee's protocol; `None` keeps the current one.
     pub protocol: Option<String>,
-    /// Newest format that its blocks may have; `None`: the newest that all participants know.
+    /// Newest format that its blocks may have; `None`: the newest up to 4 that all participants know.
     pub block_format: Option<u8>,
+    /// In an upgrade to format 5: the last of the first blocks that its history leaves out, because no node has them.
+    pub blank_up_to: Option<u64>,
 }
 
 impl Api {
@@ -207,6 +209,7 @@ impl Api {
                 "producer_pubkey": change.producers,
                 "protocol": terms.protocol,
                 "block_format": terms.block_format,
+                "blank_up_to": terms.blank_up_to,
             }),
         )
         .await

@@ -11,6 +11,7 @@ mod limit;
 mod notices;
 mod permissions;
 mod recent;
+mod seed_anchor;
 mod signing;
 mod waiters;
 mod writes;
@@ -28,6 +29,7 @@ use quorate_consensus::core::Core;
 use quorate_consensus::ordering;
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::anchor::Anchor;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::format::Format;
@@ -71,6 +73,7 @@ pub(crate) use lag::Lag;
 pub(crate) use limit::Retention;
 pub use permissions::Permissions;
 use recent::Recent;
+pub use seed_anchor::UnreachedAnchor;
 use signing::BatchSigner;
 
 /// The ordering protocols, with real signatures.
@@ -107,6 +110,7 @@ pub struct Port {
     descriptor: GroupDescriptor,
     context: ArcSwap<VerifyContext>,
     permissions: ArcSwapOption<Permissions>,
+    unreached: ArcSwapOption<UnreachedAnchor>,
     /// See [`Port::behind`]. May be stale. A stale value costs time, never correctness.
     behind: AtomicU64,
     /// See [`Port::keeps_trxs`]. May be stale. Then trxs are checked without need, or have to be
@@ -139,6 +143,7 @@ impl Port {
             descriptor,
             context: ArcSwap::from_pointee(context),
             permissions: ArcSwapOption::empty(),
+            unreached: ArcSwapOption::empty(),
             behind: AtomicU64::new(NOT_BEHIND),
             keeps_trxs: AtomicBool::new(false),
             full_until: AtomicU64::new(0),
@@ -296,6 +301,8 @@ pub struct Live {
 pub(crate) struct Opening {
     /// The group.
     pub descriptor: GroupDescriptor,
+    /// The anchor of the seed with which this node has joined.
+    pub anchor: Option<Anchor>,
     /// The member's keys.
     pub keys: GroupKeys,
     /// Whether this node has created the group. Then the genesis documents are made if there are
@@ -413,6 +420,8 @@ impl Group {
             driver.record(sink);
         }
         let port = Arc::new(Port::new(opening.descriptor.clone()));
+        let unreached = opening.anchor.map(|anchor| UnreachedAnchor { anchor, is_refuted: false });
+        port.unreached.store(unreached.map(Arc::new));
         // The first turn tells who leads.
         let status = GroupStatus { leadership: None, ..driver.status() };
         let live = Live { status, stalled: None };
@@ -539,6 +548,7 @@ impl Group {
         if let Some(why) = self.clock_fault() {
             return Err(AskError::Clock(why));
         }
+        self.reach_anchor().await?;
         let (answer, wait) = oneshot::channel();
         queue(answer)?;
         let reply = wait.await.map_err(|_| AskError::Stopped)??;
@@ -628,6 +638,7 @@ impl Group {
         &self,
         read: impl FnOnce(&Ledger<'_>) -> Result<T, QueryError> + Send + 'static,
     ) -> Result<T, AskError> {
+        self.check_history()?;
         Ok(self.port.host.read(|worker| read(&worker.driver.ledger())).await??)
     }
 
@@ -703,6 +714,7 @@ impl BlockWorker {
         self.keeper.follow(&self.driver);
         // Before the outputs, so that a removed member's streams do not get the blocks of this turn.
         self.publish_permissions();
+        self.compare_with_anchor();
         for trace in &turn.trace {
             tracing::trace!(group = %self.group, line = trace.line, "{}", trace.text);
         }

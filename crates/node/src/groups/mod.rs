@@ -77,6 +77,9 @@ pub enum AskError {
     /// This machine's clock is so wrong that producers would refuse every trx.
     #[error("{0}")]
     Clock(String),
+    /// The ledger on this node does not pass through the anchor of the seed with which the node has joined.
+    #[error("peers have given this node another history than the one that its seed names")]
+    OtherHistory,
     /// Too many requests wait.
     #[error("too many requests wait for this group")]
     Busy,
@@ -95,7 +98,11 @@ impl AskError {
                 error.code,
                 Code::InvalidInput | Code::PreconditionFailed | Code::RequestBodyTooLarge
             ),
-            Self::Command(_) | Self::Query(_) | Self::Clock(_) | Self::Busy => false,
+            Self::Command(_)
+            | Self::Query(_)
+            | Self::Clock(_)
+            | Self::OtherHistory
+            | Self::Busy => false,
         }
     }
 }

@@ -145,6 +145,8 @@ pub struct Facts {
     pub relayed: bool,
     /// Whether this node has a proof of a fork.
     pub forked: bool,
+    /// Whether this node's ledger does not pass through the anchor of its seed.
+    pub other_history: bool,
     /// Why the group or chain has stopped on this node.
     pub stopped: Option<String>,
     /// Why this node cannot write to its disk.

@@ -72,6 +72,12 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
             format!("save the proof with `quorate witness fork {group}`; the members must decide which history counts"),
         )
     };
+    let other_history = || {
+        let message = "the ledger on this node does not pass through the anchor of its seed";
+        finding("other_history", Unready, "has another history on this node", message).remedy(format!(
+            "ask other members for a seed, run `quorate group leave {group} --clear`, and join again"
+        ))
+    };
     let stopped = |why| finding("stopped", Unready, "has stopped on this node", why);
     let stalled = |why| {
         finding("stalled", Unready, "cannot write on this node", why)
@@ -96,6 +102,7 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
     let joins = facts.joining && waiting.is_none() && facts.wrong_seed.is_none();
     let all = [
         facts.forked.then(forked),
+        facts.other_history.then(other_history),
         facts.stopped.as_deref().map(stopped),
         facts.stalled.as_deref().map(stalled),
         facts.retired.then(retired),

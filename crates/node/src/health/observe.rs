@@ -85,8 +85,13 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
         reach: network.reachability(group.id(), &producer.member),
         unheard: status.unheard.contains(&producer.member),
     });
+    let seed = group.unreached_anchor();
     let facts = Facts {
         kind: Kind::Blocks,
+        other_history: seed.is_some_and(|seed| seed.is_refuted),
+        behind: seed
+            .filter(|seed| status.ready && seed.anchor.head > status.head)
+            .map(|seed| Behind { own: status.head.0, head: seed.anchor.head.0, pruned_to: None }),
         stalled: live.stalled.clone(),
         joining: !status.ready,
         refused: status.refused,
@@ -138,7 +143,7 @@ fn observe(Observer { network, forks, parallel }: &Observer, group: &Hosted) -> 
     facts.waiting = waiting::of(group, network).as_ref().and_then(Wait::of);
     if !facts.retired {
         let own = Own { kind: facts.kind, head: report.head, voters: seats.len(), votes };
-        facts.behind = lag::behind(own, &peers.claims(&seats, report.head));
+        facts.behind = lag::behind(own, &peers.claims(&seats, report.head)).or(facts.behind);
     }
     if let Some(behind) = &mut facts.behind {
         // Such a node takes a later state by itself.
@@ -173,7 +178,7 @@ fn observe(Observer { network, forks, parallel }: &Observer, group: &Hosted) -> 
 /// What keeps this node from voting even if it has its keys.
 fn obstacle(facts: &Facts) -> Option<Absence> {
     let obstacles = [
-        (facts.stopped.is_some(), Absence::Failing),
+        (facts.stopped.is_some() || facts.other_history, Absence::Failing),
         (facts.stalled.is_some(), Absence::Stalled),
         (facts.joining || facts.behind.is_some(), Absence::Behind),
         (facts.silent.is_some(), Absence::HeldBack),

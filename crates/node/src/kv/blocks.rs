@@ -114,12 +114,12 @@ fn marker() -> Vec<u8> {
     MapWriteBatch { entries }.encode_to_vec()
 }
 
-/// Makes a group that is new or just upgraded order its first block with a state root, which proofs need.
+/// Makes a group that is new, just upgraded or just taken over order the block on which proofs can rest.
 ///
 /// A caller that may only read can cause this: the trx's id follows from the head, so all callers
 /// together add one trx to the ledger.
-pub async fn reach_a_state_root(group: &Group, deadline: Instant) -> Result<(), Error> {
-    let Some(head) = group.read(|ledger| ledger.head_before_first_root()).await? else {
+pub async fn reach_a_provable_head(group: &Group, deadline: Instant) -> Result<(), AskError> {
+    let Some(head) = group.read(|ledger| ledger.unprovable_head()).await? else {
         return Ok(());
     };
     // An idempotency key has no spaces, so no caller's write has this id.

@@ -8,6 +8,7 @@ use quorate_ledger::result::Reason;
 use quorate_replica::blocks::dropped::Dropped;
 use quorate_replica::kv::{self, Code};
 
+use super::prover::Unproved;
 use super::{Content, Position};
 use crate::groups::AskError;
 
@@ -74,8 +75,13 @@ pub enum Error {
     #[error("the value is not encrypted to this node's member")]
     Unreadable(Position),
     /// The caller may not know the group's key, and so gets no proof.
-    #[error("a proof contains the group's key, which this token may not read")]
+    #[error(
+        "before block format 5 a proof contains the group's key, which this token may not read"
+    )]
     ProofShowsKey,
+    /// The group has block format 5, and gives no proof.
+    #[error(transparent)]
+    Unproved(#[from] Unproved),
     /// A `cft` group proves only the values of public maps.
     #[error("the ledger has the map {0} encrypted, so no receipt can show its values")]
     EncryptedMap(String),

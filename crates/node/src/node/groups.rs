@@ -12,7 +12,7 @@ use quorate_ledger::format::Format;
 use quorate_ledger::genesis::GenesisBlock;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::GroupId;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::seed::{Seed, SeedError};
 use quorate_ledger::view::Protocol;
 use uuid::Uuid;
 
@@ -152,6 +152,11 @@ impl Node {
     /// its directory, or leave and clear the group.
     pub async fn join_group(&self, url: &str, from_checkpoint: bool) -> Result<Hosted, NodeError> {
         let seed = Seed::parse_verified(url)?;
+        // Only seeds of quorum lack the signature, and they have no anchor.
+        if seed.anchor.is_some() && seed.owner_sign.is_none() {
+            let reason = "missing, so somebody has edited the seed";
+            return Err(SeedError::Field { field: 'x', reason }.into());
+        }
         let (node, url) = (self.clone(), url.trim().to_owned());
         self.change(async move { node.join_alone(seed, url, from_checkpoint).await }).await
     }
@@ -172,12 +177,13 @@ impl Node {
         let before = self.inner.files.read_or_put_aside(id)?;
         let known = before.as_ref().and_then(|record| {
             // The record has no seed if the node left the group without understanding its descriptor.
-            Some((record, Seed::parse_verified(&record.seed).ok()?.group))
+            Some((record, Seed::parse_verified(&record.seed).ok()?))
         });
         // Existing data were made with the stored seed, so keep that one.
         let (create, descriptor, url) = match known {
-            Some((record, old)) if old.genesis == seed.group.genesis => {
-                (record.create, old, record.seed.clone())
+            Some((record, old)) if old.group.genesis == seed.group.genesis => {
+                let old = Seed { anchor: seed.anchor.or(old.anchor), ..old };
+                (record.create, old.group.clone(), old.to_url()?)
             }
             Some(_) => {
                 return Err(self.damaged(id, "it is of another group with the same id".to_owned()));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::seed::Seed;
 use quorate_ledger::view::Protocol;
 use quorate_p2p::{Delivery, Sink};
 
@@ -101,6 +102,7 @@ impl Node {
                 let keystore = Arc::clone(&inner.keystore);
                 let opening = Opening {
                     descriptor,
+                    anchor: Seed::parse(&record.seed).ok().and_then(|seed| seed.anchor),
                     keys,
                     create,
                     genesis_format: record.format,

@@ -61,7 +61,7 @@ fn usual_hint(code: &str) -> &'static str {
 }
 
 impl ApiError {
-    fn new(status: StatusCode, code: &'static str, message: impl Into<String>) -> Self {
+    pub(crate) fn new(status: StatusCode, code: &'static str, message: impl Into<String>) -> Self {
         Self {
             status,
             code,
@@ -387,6 +387,8 @@ impl From<AskError> for ApiError {
             },
             AskError::Clock(_) => Self::unavailable("wrong_clock", message)
                 .hint("nothing was accepted; set the clock of the node's machine, best by NTP"),
+            AskError::OtherHistory => Self::new(StatusCode::CONFLICT, "other_history", message)
+                .hint("ask other members for a seed; then leave and clear the group, and join it again"),
             AskError::Busy => Self::new(StatusCode::TOO_MANY_REQUESTS, "busy", message)
                 .retry(1)
                 .hint("nothing was accepted; send again later"),

@@ -75,7 +75,8 @@ async fn list(
 ) -> Result<At<Entries>, Refusal> {
     let query = parts.uri.query().unwrap_or_default();
     if params.get("prove").is_some_and(|prove| prove != "false") {
-        return Err(Refusal::parameter("a list has no proof: prove=true needs one key"));
+        return Err(Refusal::parameter("a list has no proof: prove=true needs one key")
+            .hint("GET /api/v1/group/{group_id}/proof?map=MAP proves a whole map"));
     }
     let (op, form) = range_of(map, params, query)?;
     let found = store.call(terms_of(store, parts)?.read(vec![op])).await?;

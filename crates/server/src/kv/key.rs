@@ -19,7 +19,7 @@ use quorate_client::answers::error::Cause;
 use quorate_client::answers::kv::ProvedValue;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::state;
-use quorate_node::kv::{Answer, Content, Op, Proved, TxStatus};
+use quorate_node::kv::{Answer, Content, Known, Op, Proved, TxStatus};
 use serde_json::json;
 
 use super::names::{bytes_of, map_of};
@@ -32,6 +32,7 @@ use crate::Context;
 use crate::http::access::{Access, allowed, wait_for_start};
 use crate::http::input;
 use crate::limits::MAX_BODY;
+use crate::own::proofs::anchor_of;
 
 const AT_ROOT: &str = "/app/kv/";
 const OF_GROUP: &str = "/api/v1/group/";
@@ -176,15 +177,26 @@ pub fn written(answer: &Answer, results: Option<&str>) -> Response {
     response
 }
 
+/// The parameters `anchor` and `views` of a request for a proof.
+fn known_of(query: &str) -> Result<Known, Refusal> {
+    let anchor = parameter(query, "anchor")?.map(anchor_of).transpose().map_err(refusal_of)?;
+    let views = parameter(query, "views")?.map(str::parse).transpose();
+    Ok(Known { anchor, views: views.map_err(|_| Refusal::parameter("views must be a number"))? })
+}
+
 async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
     let terms = terms_of(store, parts)?;
-    match parameter(parts.uri.query().unwrap_or_default(), "prove")? {
+    let query = parts.uri.query().unwrap_or_default();
+    match parameter(query, "prove")? {
         None | Some("false") => {}
         Some("true") => {
-            let Proved { at, value, proof } = Box::pin(store.prove(map, key, terms)).await?;
-            let unreadable = value == Content::Unreadable;
-            let proved =
-                ProvedValue { value: ops::base64(&value), unreadable, proof: json!(proof) };
+            let proved = store.prove(map, key, terms, known_of(query)?);
+            let Proved { at, value, proof } = Box::pin(proved).await?;
+            let (unreadable, mut proof) = (value == Content::Unreadable, json!(proof));
+            if let Some(fields) = proof.as_object_mut() {
+                fields.retain(|_, field| !field.is_null());
+            }
+            let proved = ProvedValue { value: ops::base64(&value), unreadable, proof };
             return Ok(app::answer(proved, at).into_response());
         }
         Some(_) => return Err(Refusal::parameter("prove must be `true` or `false`")),

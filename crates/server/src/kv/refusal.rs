@@ -6,6 +6,7 @@ use quorate_client::answers::error::{Cause, ErrorBody, NestedError};
 use quorate_client::answers::kv::{StreamError, StreamRefusal};
 use quorate_ledger::ids::BlockId;
 use quorate_node::groups::AskError;
+use quorate_node::kv::prover::Unproved;
 use quorate_node::kv::{Code, Content, Error, Position};
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::api::CommandError;
@@ -251,7 +252,17 @@ impl From<Error> for Refusal {
                 let hint = "a member reads the values written after the owner has approved it: `quorate group user add`";
                 Self::new(StatusCode::FORBIDDEN, "Unreadable", message, hint).seen(at)
             }
-            Error::ProofShowsKey => forbidden(message, "use a token of a member: `quorate token create --member`"),
+            Error::ProofShowsKey => forbidden(
+                message,
+                "the owner can run `quorate group upgrade GROUP`; or use a token of a member: `quorate token create --member`",
+            ),
+            Error::Unproved(Unproved::Group(error)) => error.into(),
+            Error::Unproved(error) => {
+                let error = ApiError::from(error);
+                let (code, cause) = (error.code, error.cause);
+                let (status, message, hint) = error.parts();
+                Self::new(status, code, message, hint).cause(cause)
+            }
             Error::EncryptedMap(_) => {
                 Self::input(message).hint("a cft group proves values of maps whose names begin with `public:`")
             }

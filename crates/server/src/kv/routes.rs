@@ -39,7 +39,8 @@ pub const ENCODING: Field = may("encoding", Word(schema::<Encoding>));
 const TX: &[Field] = &[must("transaction_id", Text), WAIT, TIMEOUT];
 pub(crate) const WRITE: &[Field] = &[WAIT, TIMEOUT, may("expected", Text), may("absent", Boolean)];
 const MEMBERS: &[Field] = &[may("add", Texts), may("remove", Texts)];
-pub(crate) const READ: &[Field] = &[CONSISTENCY, may("prove", Boolean)];
+pub(crate) const READ: &[Field] =
+    &[CONSISTENCY, may("prove", Boolean), may("anchor", Text), may("views", Integer)];
 const RANGE: &[Field] = &[
     may("prefix", Text),
     may("value_bytes", Integer),
@@ -53,6 +54,8 @@ const NAMED: &[Field] = &[
     must("map", Text),
     may("key", Text),
     may("prove", Boolean),
+    may("anchor", Text),
+    may("views", Integer),
     may("prefix", Text),
     may("value_bytes", Integer),
     may("from", Text),

@@ -104,7 +104,7 @@ fn contract(input: &JsonInput) -> Result<Contract, ApiError> {
     Ok(Contract {
         protocol,
         format: input.number("block_format")?.map(format).transpose()?,
-        blanked: 0,
+        blanked: input.number("blank_up_to")?.unwrap_or_default(),
     })
 }
 

@@ -56,7 +56,7 @@ pub async fn create(
     let format = genesis_format(&input, consensus)?;
     let new = NewGroup { name, app_key, encryption, consensus, format };
     let group = ctx.node.create_group(new).await?;
-    let seed = ctx.node.seed(&group, with_url, pass.grant())?;
+    let seed = ctx.node.seed(&group, with_url, pass.grant()).await?;
     Ok(Json(CreatedGroup { seed, group_id: group.id().to_string(), ..CreatedGroup::default() }))
 }
 
@@ -238,7 +238,7 @@ pub async fn seed(
 ) -> Result<Json<SeedUrl>, ApiError> {
     let group = ctx.hosted(&gid)?;
     let with_url = params.flag("include_chain_url", true)?;
-    Ok(Json(SeedUrl { seed: ctx.node.seed(&group, with_url, pass.grant())? }))
+    Ok(Json(SeedUrl { seed: ctx.node.seed(&group, with_url, pass.grant()).await? }))
 }
 
 /// `POST /api/v1/group/:gid/startsync`

@@ -51,12 +51,20 @@ fn signed(group: &Group, kind: TrxType, input: &JsonInput) -> Result<Trx, ApiErr
     let time = input.required_text("timestamp")?;
     let time_stamp: i64 =
         time.parse().map_err(|_| ApiError::invalid("timestamp is not a number of nanoseconds"))?;
+    let expired = match input.value("expired") {
+        None => Some(0),
+        Some(Value::String(text)) => text.parse().ok(),
+        Some(number) => number.as_i64(),
+    };
+    let expired =
+        expired.ok_or_else(|| ApiError::invalid("expired is not a number of nanoseconds"))?;
     Ok(Trx {
         trx_id,
         r#type: kind as i32,
         group_id: group.id().to_string(),
         data,
         time_stamp,
+        expired,
         version: input.required_text("version")?,
         sender_pubkey: input.required_text("sender_pubkey")?,
         sender_sign: bytes("sender_sign")?,
@@ -72,7 +80,15 @@ pub async fn send(
     input: JsonInput,
 ) -> Result<Json<AcceptedTrx>, ApiError> {
     let group = ctx.group(&gid)?;
-    let trx = signed(&group, TrxType::Post, &input)?;
+    let kind = match input.value("type") {
+        Some(name) if name == "MAP_WRITE" => TrxType::MapWrite,
+        // A client that passes on a whole trx has the number of the type.
+        Some(name) if name != "POST" && *name != TrxType::Post as i32 => {
+            return Err(ApiError::invalid("type must be one of [POST MAP_WRITE]"));
+        }
+        _ => TrxType::Post,
+    };
+    let trx = signed(&group, kind, &input)?;
     forward(&ctx, &pass, &group, trx).await
 }
 

@@ -49,7 +49,7 @@ async fn a_seed_alone_is_enough_to_join() {
     let (owner, user) = (TestNode::start(&[]).await, TestNode::start(&[]).await);
     owner.create_of("poa").await;
     let group = owner.node.groups().remove(0);
-    let seed = owner.node.seed(&group, true, None).expect("a seed");
+    let seed = owner.node.seed(&group, true, None).await.expect("a seed");
     user.node.join_group(&seed, false).await.expect("joined");
     let network = user.node.network();
     eventually("it meets the owner", || !network.group_peers(group.id()).is_empty()).await;

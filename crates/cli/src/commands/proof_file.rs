@@ -1,0 +1,97 @@
+//! Fetches and writes proof files for `kv`, `trx` and `block`.
+
+use std::path::Path;
+
+use quorate_client::answers::Received;
+use quorate_client::answers::error::Cause;
+use quorate_client::answers::kv::Listed;
+use quorate_client::answers::ledger::ServedProof;
+use quorate_client::calls::ledger::{Claimed, ProofRequest};
+use quorate_client::{Api, ApiError};
+use quorate_ledger::anchor::Anchor;
+use quorate_ledger::proofs::proof::{Claim, Proof};
+use quorate_ledger::state::entry::Opened;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::trx::write_json;
+use crate::error::{CliError, Result};
+use crate::output::print_note;
+
+/// Writes the proof of a claim. A group or a node without block format 5 gives the file of `older` instead.
+pub async fn save<T: Serialize>(
+    api: &Api,
+    group: &str,
+    (claim, anchor): (Claimed<'_>, Option<Anchor>),
+    path: &Path,
+    older: impl AsyncFnOnce() -> Result<T>,
+) -> Result<()> {
+    let file = match api.prove(group, &ProofRequest { anchor, ..ProofRequest::of(claim) }).await {
+        Ok(Received::<ServedProof> { json, .. }) => json,
+        Err(error) if is_older(&error) => json!(older().await?),
+        Err(error) => return Err(error.into()),
+    };
+    write(path, &file)
+}
+
+/// Writes the proof of a whole map, and returns the entries in it. It does not check who has signed.
+pub async fn save_map(
+    api: &Api,
+    group: Option<String>,
+    map: &str,
+    anchor: Option<Anchor>,
+    path: &Path,
+) -> Result<Listed> {
+    let group = group.ok_or_else(|| {
+        CliError::usage("only a poa or bft group proves a whole map")
+            .hint("name one with --group ID")
+    })?;
+    let served =
+        api.prove(&group, &ProofRequest { anchor, ..ProofRequest::of(Claimed::Map(map)) }).await?;
+    let entries = entries(&served.file.proof.decode("proof")?, map).ok_or_else(|| {
+        CliError::failed("the node's proof is not one of this whole map")
+            .hint("ask another node with --api URL")
+    })?;
+    write(path, &served.json)?;
+    print_note(&format!(
+        "wrote {0}; check it with `quorate verify value {0} --anchor ANCHOR`",
+        path.display()
+    ));
+    Ok(Listed { entries, ..Listed::default() })
+}
+
+fn entries(proof: &Proof, map: &str) -> Option<Vec<(Vec<u8>, Option<Vec<u8>>)>> {
+    let Claim::Map { part, .. } = &proof.claim else { return None };
+    let checked = part.check(&proof.basis.block().state_root()?).ok()?;
+    let rows = checked.whole_map(map).ok()?.into_iter().map(|entry| match &entry.opened {
+        Opened::Value(value) => (entry.shown.key.clone(), Some(value.to_vec())),
+        Opened::Closed | Opened::Deleted => (entry.shown.key.clone(), None),
+    });
+    let mut rows: Vec<_> = rows.collect();
+    rows.sort();
+    Some(rows)
+}
+
+fn is_older(error: &ApiError) -> bool {
+    matches!(error, ApiError::Refused { cause: Some(Cause::OldBlockFormat), .. })
+        || error.status() == Some(404)
+}
+
+/// Writes a proof, and warns if it has the view chain, which contains the group's key.
+pub fn write(path: &Path, file: &Value) -> Result<()> {
+    write_json(path, file)?;
+    if has_key(file) {
+        let group = file["group_id"].as_str().unwrap_or("GROUP");
+        print_note(&format!(
+            "warning: {} contains the group's key, so whoever gets it can join the group, read and write. After \
+             `quorate group upgrade {group}` on the owner's node, proofs disclose only what they prove",
+            path.display()
+        ));
+    }
+    Ok(())
+}
+
+/// Whether a proof contains the group's key.
+pub fn has_key(file: &Value) -> bool {
+    file["views"].is_string()
+}

@@ -1,0 +1,76 @@
+//! Holds a member to the anchor of the seed with which it has joined.
+//!
+//! The owner's key can sign a second history, and any peer can serve it. Until the ledger has passed through the
+//! anchor, the member of a group of format 5 sends nothing: its ledger may still lack the charter, which says whether
+//! the group is private. If the ledger takes another way, the member neither sends nor answers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_ledger::anchor::{Anchor, AnchorKind};
+use quorate_replica::blocks::api::CommandError;
+use quorate_replica::blocks::query::anchors::Passage;
+use tokio::time::Instant;
+
+use super::{BlockWorker, Group};
+use crate::groups::AskError;
+
+/// How long a command waits for the anchor's head. A node that has just joined a short ledger needs less.
+const CATCH_UP: Duration = Duration::from_secs(10);
+
+/// The seed's anchor, while the ledger has not passed through it.
+#[derive(Clone, Copy, Debug)]
+pub struct UnreachedAnchor {
+    /// The anchor.
+    pub anchor: Anchor,
+    /// Whether the ledger has another block or view in its place.
+    pub is_refuted: bool,
+}
+
+impl Group {
+    /// The seed's anchor, unless the ledger passes through it.
+    #[must_use]
+    pub fn unreached_anchor(&self) -> Option<UnreachedAnchor> {
+        self.port.unreached.load().as_deref().copied()
+    }
+
+    /// Fails if the ledger is another history than that of the seed.
+    pub(super) fn check_history(&self) -> Result<(), AskError> {
+        let is_refuted = self.unreached_anchor().is_some_and(|seed| seed.is_refuted);
+        if is_refuted { Err(AskError::OtherHistory) } else { Ok(()) }
+    }
+
+    /// Waits until this member may send transactions.
+    pub(super) async fn reach_anchor(&self) -> Result<(), AskError> {
+        let Some(UnreachedAnchor { anchor, .. }) = self.unreached_anchor() else { return Ok(()) };
+        // Applications of the older formats post while their node catches up.
+        if anchor.kind == AnchorKind::WholeView {
+            return self.check_history();
+        }
+        if self.live().status.ready {
+            self.reaches(anchor.head, Instant::now() + CATCH_UP).await;
+        }
+        self.check_history()?;
+        self.unreached_anchor().map_or(Ok(()), |_| Err(CommandError::NotReady.into()))
+    }
+}
+
+impl BlockWorker {
+    /// Compares the ledger with the seed's anchor. It must run before callers learn of a new head.
+    pub(super) fn compare_with_anchor(&self) {
+        let Some(UnreachedAnchor { anchor, is_refuted: false }) =
+            self.port.unreached.load().as_deref().copied()
+        else {
+            return;
+        };
+        match self.driver.ledger().passage(&anchor) {
+            Ok(Passage::Passed) => self.port.unreached.store(None),
+            Ok(Passage::Other) => {
+                tracing::error!(group = %self.group, "{}", AskError::OtherHistory);
+                let refuted = UnreachedAnchor { anchor, is_refuted: true };
+                self.port.unreached.store(Some(Arc::new(refuted)));
+            }
+            Ok(Passage::Ahead) | Err(_) => {}
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Proofs of block format 5, made without holding up the group's thread.
+
+use quorate_ledger::heads::Heads;
+use quorate_replica::blocks::api::CommandError;
+pub use quorate_replica::blocks::query::prover::{ProveError, Proven, Question, Subject};
+use tokio::sync::Semaphore;
+
+use super::{blocks, deadline};
+use crate::groups::AskError;
+use crate::groups::blocks::Group;
+use crate::limits::MAX_LARGE_PROOFS;
+
+/// How often a node asks for fresh heads if the view ends meanwhile.
+const FRESH_ATTEMPTS: usize = 3;
+
+/// Proofs of whole maps and of long chains of views take a permit while they are made.
+static LARGE: Semaphore = Semaphore::const_new(MAX_LARGE_PROOFS);
+
+/// Why a node gives no proof.
+#[derive(Debug, thiserror::Error)]
+pub enum Unproved {
+    /// The group cannot answer.
+    #[error(transparent)]
+    Group(#[from] AskError),
+    /// The ledger does not have what the proof needs.
+    #[error(transparent)]
+    Ledger(#[from] ProveError),
+}
+
+/// Answers a question about a group's ledger.
+pub async fn prove(group: &Group, question: Question) -> Result<Proven, Unproved> {
+    let draft = |question: Question| group.read(move |ledger| Ok(ledger.draft_proof(question)));
+    let mut draft = match draft(question.clone()).await? {
+        Err(ProveError::NoHeader) => {
+            blocks::reach_a_provable_head(group, deadline(None)).await?;
+            draft(question).await??
+        }
+        draft => draft?,
+    };
+    let permit = if draft.is_large() { LARGE.acquire().await.ok() } else { None };
+    while draft.lacks_links() {
+        draft = group.read(move |ledger| Ok(ledger.add_links(draft))).await??;
+    }
+    let finished = tokio::task::spawn_blocking(move || (draft.finish(), permit)).await;
+    Ok(finished.map_err(|_| AskError::Stopped)?.0?)
+}
+
+/// As [`prove`], with the producers' statements that no later block was certified before the caller chose `nonce`.
+/// A step towards the proof has none.
+pub async fn prove_fresh(
+    group: &Group,
+    question: Question,
+    nonce: [u8; 32],
+) -> Result<(Proven, Option<Heads>), Unproved> {
+    let question = Question { with_view: true, ..question };
+    // A bad question gets its error before any producer is asked.
+    let trial = Question { subject: Subject::Head, ..question.clone() };
+    let step = prove(group, trial).await?;
+    if step.more {
+        return Ok((step, None));
+    }
+    for _ in 0..FRESH_ATTEMPTS {
+        let (view, heads) = group.fresh_heads(nonce).await?;
+        let proven = prove(group, question.clone()).await?;
+        if proven.more {
+            return Ok((proven, None));
+        }
+        if proven.view == view {
+            return Ok((proven, Some(heads)));
+        }
+    }
+    let why = "the committee has changed during each attempt".to_owned();
+    Err(AskError::from(CommandError::NotFresh(why)).into())
+}

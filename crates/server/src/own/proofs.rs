@@ -1,0 +1,214 @@
+//! Anchors, and the proofs that need no secret.
+
+use axum::extract::{Path, RawQuery, State};
+use axum::http::StatusCode;
+use axum::{Extension, Json};
+use quorate_client::answers::error::Cause;
+use quorate_client::answers::ledger::{GroupAnchor, ServedProof};
+use quorate_ledger::anchor::Anchor;
+use quorate_ledger::proofs::Encoded;
+use quorate_ledger::proofs::proof::ProofFile;
+use quorate_ledger::state::entry::Version;
+use quorate_node::groups::blocks::Group;
+use quorate_node::kv::Store;
+use quorate_node::kv::prover::{self, ProveError, Question, Subject, Unproved};
+
+use super::missing;
+use crate::http::access::Authorization;
+use crate::http::error::UPGRADE;
+use crate::http::group::PathGroup;
+use crate::http::input::Params;
+use crate::kv::names::bytes_of;
+use crate::quorum::ledger::{block_id_of, trx_id_of};
+use crate::routes::Kind::{Boolean, Integer, Key, Text};
+use crate::routes::{Endpoint, Field, endpoint, may};
+use crate::{ApiError, Context};
+
+const PARAMETERS: &[Field] = &[
+    may("anchor", Text),
+    may("map", Text),
+    may("key", Key),
+    may("key_hex", Key),
+    may("version", Text),
+    may("trx_id", Text),
+    may("block_id", Integer),
+    may("links", Integer),
+    may("nonce", Text),
+    may("checkpoint", Boolean),
+];
+
+const ONE_CLAIM: &str =
+    "a proof is about one of: map; map and key; map, key and version; trx_id; block_id";
+
+/// The paths of this module.
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![
+        endpoint!(GET "/api/v1/group/{gid}/anchor", Status, anchor,
+            "The public text against which anybody checks proofs"; strict()),
+        endpoint!(GET "/api/v1/group/{gid}/proof", Read, proof,
+            "Proves a value, a map, a write, a trx or a block, and discloses nothing else", PARAMETERS;
+            strict().refusals(&[409]).note("the file that `quorate verify` checks")),
+    ]
+}
+
+/// `GET /api/v1/group/:gid/anchor`
+async fn anchor(
+    State(ctx): State<Context>,
+    Extension(caller): Extension<Authorization>,
+    Path(gid): Path<String>,
+) -> Result<Json<GroupAnchor>, ApiError> {
+    Ok(Json(Store { group: ctx.hosted(&gid)?, caller }.anchor().await?))
+}
+
+/// `GET /api/v1/group/:gid/proof`
+async fn proof(
+    PathGroup(group): PathGroup,
+    RawQuery(query): RawQuery,
+    params: Params,
+) -> Result<Json<ServedProof>, ApiError> {
+    let query = Query::read(query.as_deref().unwrap_or_default())?;
+    let subject = query.subject()?;
+    let links = query
+        .text("links")?
+        .map(|text| text.parse().map_err(|_| ApiError::invalid("links must be a number from 1")));
+    let question = Question {
+        anchor: query.text("anchor")?.as_deref().map(anchor_of).transpose()?,
+        links: links.transpose()?,
+        ..Question::about(subject.clone())
+    };
+    if params.flag("checkpoint", false)? {
+        return Err(ApiError::invalid("this node has no cosigned checkpoint"));
+    }
+    let answer = match query.text("nonce")? {
+        Some(nonce) => prover::prove_fresh(&group, question, nonce_of(&nonce)?).await,
+        None => prover::prove(&group, question).await.map(|proven| (proven, None)),
+    };
+    match answer {
+        Ok((proven, heads)) => {
+            let mut file = ProofFile::new(group.id(), &proven.proof);
+            file.heads = heads.as_ref().map(Encoded::new);
+            Ok(Json(ServedProof { file, more: proven.more }))
+        }
+        Err(error) => Err(explain(&group, &subject, error).await),
+    }
+}
+
+/// Reads the parameter `anchor`.
+pub fn anchor_of(text: &str) -> Result<Anchor, ApiError> {
+    text.parse().map_err(|error| {
+        ApiError::invalid(format!("anchor: {error}"))
+            .hint("GET /api/v1/group/{group_id}/anchor gives an anchor")
+    })
+}
+
+fn nonce_of(text: &str) -> Result<[u8; 32], ApiError> {
+    let mut nonce = [0; 32];
+    hex::decode_to_slice(text, &mut nonce)
+        .map_err(|_| ApiError::invalid("nonce must be 64 hexadecimal digits"))?;
+    Ok(nonce)
+}
+
+/// A query in which each parameter stands once. Unlike in [`Params`], an empty value counts: the empty key is a key,
+/// and an empty variable in a script must not change the claim or drop the anchor.
+struct Query<'a>(&'a str);
+
+impl<'a> Query<'a> {
+    fn read(query: &'a str) -> Result<Self, ApiError> {
+        let names = || query.split('&').filter_map(|pair| pair.split('=').next());
+        match PARAMETERS.iter().find(|field| names().filter(|name| *name == field.name).count() > 1)
+        {
+            Some(field) => Err(ApiError::invalid(format!("{} is given twice", field.name))),
+            None => Ok(Self(query)),
+        }
+    }
+
+    fn text(&self, name: &str) -> Result<Option<String>, ApiError> {
+        let text = bytes_of(self.0, name).map(String::from_utf8).transpose();
+        text.map_err(|_| ApiError::invalid(format!("{name} is not UTF-8")))
+    }
+
+    fn key(&self) -> Result<Option<Vec<u8>>, ApiError> {
+        match (bytes_of(self.0, "key"), self.text("key_hex")?) {
+            (key, None) => Ok(key),
+            (None, Some(digits)) => hex::decode(digits)
+                .map(Some)
+                .map_err(|_| ApiError::invalid("key_hex must be pairs of hexadecimal digits")),
+            (Some(_), Some(_)) => Err(ApiError::invalid("give key or key_hex, not both")),
+        }
+    }
+
+    fn subject(&self) -> Result<Subject, ApiError> {
+        let in_state = (self.text("map")?, self.key()?, self.text("version")?);
+        Ok(match (in_state, self.text("trx_id")?, self.text("block_id")?) {
+            ((None, None, None), None, None) => Subject::Head,
+            ((None, None, None), Some(id), None) => Subject::Trx(trx_id_of(&id)?),
+            ((None, None, None), None, Some(id)) => Subject::Block(block_id_of(&id)?),
+            ((Some(map), None, None), None, None) => Subject::Map(map),
+            ((Some(map), Some(key), None), None, None) => Subject::Values(vec![(map, key)]),
+            ((Some(map), Some(key), Some(version)), None, None) => {
+                Subject::Write { map, key, version: version_of(&version)? }
+            }
+            _ => {
+                return Err(
+                    ApiError::invalid("the parameters name no single claim").hint(ONE_CLAIM)
+                );
+            }
+        })
+    }
+}
+
+fn version_of(text: &str) -> Result<Version, ApiError> {
+    text.parse().map_err(|_| ApiError::invalid("version must be BLOCK.PLACE, such as 12.0"))
+}
+
+/// Adds what only the node knows about a missing trx or block.
+async fn explain(group: &Group, subject: &Subject, error: Unproved) -> ApiError {
+    match (error, subject) {
+        (Unproved::Ledger(ProveError::NoBlock(_) | ProveError::NoTrx), Subject::Trx(id)) => {
+            missing::trx(group, *id).await
+        }
+        (Unproved::Ledger(ProveError::NoBlock(id)), _) => missing::block(group, id),
+        (error, _) => error.into(),
+    }
+}
+
+impl From<Unproved> for ApiError {
+    fn from(error: Unproved) -> Self {
+        let message = error.to_string();
+        let conflict = |code| Self::new(StatusCode::CONFLICT, code, &message);
+        let error = match error {
+            Unproved::Group(error) => return error.into(),
+            Unproved::Ledger(error) => error,
+        };
+        match error {
+            ProveError::Query(error) => error.into(),
+            ProveError::OldFormat(_) => {
+                conflict("old_format").cause(Cause::OldBlockFormat).hint(UPGRADE)
+            }
+            ProveError::NoHeader => conflict("old_format").hint(
+                "this node could not get a block ordered: ask a node whose member may write, or see `quorate group \
+                 status GROUP`",
+            ),
+            ProveError::OtherHistory => conflict("other_history").hint(
+                "check that the anchor is of this group. If it is, this node or the source of the anchor has a false \
+                 history: ask other members",
+            ),
+            ProveError::Behind { .. } => {
+                Self::unavailable("behind", message).hint("ask again in a moment, or ask another node")
+            }
+            ProveError::NoHashes => Self::unavailable("no_history", message)
+                .hint("the node fetches them from its peers; ask again later, or ask another node"),
+            ProveError::Blanked(_) => Self::missing(message)
+                .cause(Cause::Pruned)
+                .hint("members still prove it by the signatures of its time: /certified and /receipt"),
+            ProveError::NoBlock(_) | ProveError::NoTrx => Self::missing(message),
+            ProveError::NoWrite(_) => Self::missing(message)
+                .hint("the proof of a value names its version, and that of a write the version before it"),
+            ProveError::Invalid(_) => Self::invalid(message),
+            ProveError::LargeMap { .. } => conflict("proof_too_large").hint("prove single keys"),
+            ProveError::ManyLinks => {
+                conflict("proof_too_large").hint("give a recent anchor, or ask in steps with `links`")
+            }
+        }
+    }
+}
