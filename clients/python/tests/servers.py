@@ -2,6 +2,8 @@
 
 import json
 import os
+import re
+import shutil
 import socket
 import subprocess
 import tempfile
@@ -25,6 +27,17 @@ def command(*arguments, node=NODE):
     return json.loads(done.stdout)
 
 
+def api(group, path, body=None, node=NODE):
+    """The JSON of a path of a group."""
+    answer = httpx.request("POST" if body else "GET", f"{node}/api/v1/group/{group.id}{path}", json=body, timeout=60)
+    return answer.raise_for_status().json()
+
+
+def without_anchor(seed):
+    """A seed as earlier releases have given it out."""
+    return re.sub("&anchor=[^&]*", "", seed)
+
+
 def verify_offline(kind, proof, seed):
     with tempfile.NamedTemporaryFile("w") as file:
         json.dump(proof, file)
@@ -41,9 +54,12 @@ def free_port():
 class OwnNode:
     """A node that a test may stop, copy and start again at the same address."""
 
-    def __init__(self, case):
+    def __init__(self, case, peer=None, copy_of=None):
         self.folder = case.enterContext(tempfile.TemporaryDirectory())
         self.data = f"{self.folder}/data"
+        self.peers = ("--peer", peer.address) if peer else ()
+        if copy_of:
+            shutil.copytree(copy_of, self.data)
         self.url = f"http://127.0.0.1:{free_port()}"
         self.start()
         case.addCleanup(self.stop)
@@ -59,8 +75,8 @@ class OwnNode:
 
     def start(self):
         addresses = "--api-listen", self.url.removeprefix("http://"), "--listen", "/ip4/127.0.0.1/tcp/0"
-        self.process = self._run("node", "run", "--exit-with-parent", *addresses)
-        assert self.process.stdout.readline(), "the node has not started"
+        self.process = self._run("node", "run", "--exit-with-parent", *addresses, *self.peers)
+        self.address = json.loads(self.process.stdout.readline())["listen"][0]
 
     def stop(self):
         if self.process.returncode is None:
@@ -80,9 +96,7 @@ class Case(unittest.TestCase):
         return self.client().create_group("a test", protocol, **options)
 
     def create_in_format(self, block_format, protocol="poa"):
-        request = {"group_name": "old", "consensus_type": protocol, "encryption_type": "public", "app_key": "test"}
-        answer = httpx.post(f"{NODE}/api/v1/group", json=request | {"block_format": block_format}, timeout=60)
-        return self.client().group(answer.json()["seed"])
+        return self.create(protocol, block_format=block_format)
 
     def stand_in(self, *interfere, node=NODE, **options):
         return self.enterContext(StandIn(node, *interfere, **options))
@@ -100,13 +114,15 @@ class Case(unittest.TestCase):
 
 
 def for_each(*protocols):
-    """Runs a test with a new group of each protocol."""
+    """Runs a test with a new group of each protocol. A block format may follow a slash."""
 
     def decorate(test):
         def run(self):
-            for self.protocol in protocols:
-                with self.subTest(self.protocol):
-                    test(self, self.create(self.protocol))
+            for kind in protocols:
+                self.protocol, _, block_format = kind.partition("/")
+                self.format = int(block_format) if block_format else None
+                with self.subTest(kind):
+                    test(self, self.create(self.protocol, block_format=self.format))
 
         return run
 

@@ -9,13 +9,14 @@ from typing import Any
 from uuid import UUID
 
 from ._block_stream import BlockStream, events_of, in_batches
-from ._changes import changes
+from ._changes import old_step
 from ._committees import Committees
 from ._http import Http, Query
-from ._ledger import Event, Frame, Ledger, Step
+from ._ledger import Frame, Ledger, Step
 from ._position import Position
 from ._proved import post_of, receipt_of, values_of
 from ._prover import UPGRADE, Prover
+from ._sent import check_writes
 from .errors import MissingHistory, NodeError, StaleAnswer
 from .results import Post, Receipt, Value
 from .signer import Signer
@@ -25,19 +26,19 @@ from .verify.block import (
     FORMAT_WITH_HISTORY,
     Certificate,
     Header,
+    Row,
     read_block,
     read_certificate,
     read_receipt,
-    read_writes,
 )
-from .verify.claim import Claim
-from .verify.codec import Reader, binary, member, require
+from .verify.claim import Claim, opened
+from .verify.codec import binary, member, require
 from .verify.hashes import hash_fields
 from .verify.items import Item, read_items, read_records
-from .verify.maps import MapWrite, is_encrypted, open_value, writes_of
+from .verify.maps import MapWrite, is_encrypted
 from .verify.proof import KIND, Proof, read_proof
 from .verify.trust import Trust
-from .verify.trx import POST, Trx
+from .verify.trx import Trx
 from .verify.value import FORMAT_WITH_ROOT, ValueProof
 
 _HIDDEN_POSTS = (
@@ -62,7 +63,6 @@ class BlockLedger(Ledger):
     ) -> None:
         super().__init__(http, trust, allow_unverified, seen)
         self.signer = signer
-        self.is_private = bool(trust.seed and trust.seed.is_private)
         self._prover: Prover | None = None
         self._begin([anchor for anchor in (trust.anchor, self.seen.anchor) if anchor])
 
@@ -175,9 +175,6 @@ class BlockLedger(Ledger):
     def is_hidden(self, map: str) -> bool:
         return self.is_private and is_encrypted(map)
 
-    def _open(self, map: str, key: bytes, stored: bytes | None) -> bytes | None:
-        return None if stored is None else open_value(self.trust.cipher, map, key, stored)
-
     def proof(self, query: Query) -> tuple[Proof, Position]:
         proof = self._upgraded().prove(query)
         return proof, self._noted(proof)
@@ -248,7 +245,7 @@ class BlockLedger(Ledger):
         if at.block < floor:
             raise StaleAnswer(f"the value is of block {at.block}, but block {floor} was verified before")
         self.trust.require_recent(at.block, proof.header.time, began)
-        value, verified = self._open(map, key, proof.value), True
+        value, verified = opened(Row(map, key, proof.value), self.trust.cipher).value, True
         said = None if answer.get("value") is None else binary(answer, "value")
         if proof.value is None or value is not None:
             require(said == value, "the value differs from its proof")
@@ -329,17 +326,11 @@ class BlockLedger(Ledger):
 
     def confirm(self, trx_id: str, writes: list[MapWrite], idempotency_key: str) -> Receipt:
         receipt, item = self.own_final(trx_id)
-        asked, found = as_ordered(writes), writes_of(item.trx, self.trust.cipher)
-        require(
-            len(asked) == len(found) and all(self._is_same(*pair, item) for pair in zip(asked, found, strict=True)),
-            "the transaction has other writes than the client has sent",
-        )
+        is_open = check_writes(item, writes, self.is_hidden)
         if receipt.status is None and any(write.is_conditional for write in writes):
             self._no_results()
             status = member(self.http.get(f"{self.path}/app/tx", {"transaction_id": trx_id}), "status", str)
             return replace(receipt, status="done" if status == "Committed" else "condition_failed", verified=False)
-        hidden = [one for one in found if self.is_hidden(one.map)]
-        is_open = all(one.expected is None and (one.value is None or one[:3] in item.opened) for one in hidden)
         if not is_open:
             self.unverifiable(
                 f"transaction {trx_id} is final, but the node shows no key for the values that it has encrypted"
@@ -356,17 +347,6 @@ class BlockLedger(Ledger):
 
     def _no_results(self) -> None:
         self.unverifiable("blocks of format 1 do not prove whether a condition has held", UPGRADE)
-
-    def _is_same(self, asked: MapWrite, found: MapWrite, item: Item) -> bool:
-        def fits(plain: bytes | None, stored: bytes | None) -> bool:
-            if plain is None or stored is None:
-                return plain is stored
-            if self.is_hidden(asked.map):
-                return item.opened.get((asked.map, asked.key, stored), plain) == plain
-            return self._open(asked.map, asked.key, stored) == plain
-
-        same = (asked.map, asked.key, asked.is_conditional) == (found.map, found.key, found.is_conditional)
-        return same and fits(asked.value, found.value) and fits(asked.expected, found.expected)
 
     def post(self, item: Item, receipt: Receipt) -> Post:
         """A final transaction as a post. Before format 5, that of a private group has no content."""
@@ -439,27 +419,4 @@ class BlockLedger(Ledger):
             at, basis = place(header, frame)
         else:
             at, basis = self._certify(header, read_certificate(binary(frame.block, "certificate")), block.trxs)
-        events: list[Event] = []
-        for trx in block.trxs:
-            trx.check(self.trust.group, header.format)
-            if trx.type == POST:
-                event, content = (
-                    at.at(len(events) + 1),
-                    None if self.is_private else Item(trx, None, self.trust.cipher).content,
-                )
-                post = Post(trx.id, trx.sender, content, at.block, header.time, str(event), not self.is_private, basis)
-                events.append(Event(event, post))
-        if frame.block.get("writes") is None:
-            return Step(at, events, header.previous, lacks_writes=True)
-        rows = read_writes(Reader(binary(frame.block, "writes"), "the write set", 1), header)
-        written = changes(self, block, rows, at.at(len(events)), frame.claims, basis)
-        return Step(at, [*events, *written], header.previous)
-
-
-def as_ordered(writes: list[MapWrite]) -> list[MapWrite]:
-    """The ledger has no conditional delete: it compares and empties the key, and then deletes it."""
-    ordered = []
-    for write in writes:
-        splits = write.is_conditional and write.value is None
-        ordered += [write._replace(value=b""), MapWrite(write.map, write.key, None)] if splits else [write]
-    return ordered
+        return old_step(self, block, frame, at, basis)

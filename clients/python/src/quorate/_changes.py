@@ -1,4 +1,4 @@
-"""The changes of a block of format 1 to 4.
+"""The events of a block of format 1 to 4.
 
 Its write set has each key's last value. The authors, and the writes that later transactions of the block have
 overwritten, follow from its transactions and their results.
@@ -7,14 +7,14 @@ overwritten, follow from its transactions and their results.
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from ._ledger import Event, Ledger, claimed
+from ._ledger import Event, Frame, Ledger, Step, claimed
 from ._position import Position
-from .results import Change
+from .results import Change, Post
 from .verify.basis import Basis
-from .verify.block import Block, Row
-from .verify.codec import member
+from .verify.block import Block, Row, read_writes
+from .verify.codec import Reader, binary, member
 from .verify.maps import open_value, own_writes
-from .verify.trx import Trx
+from .verify.trx import POST, Trx, decrypt
 
 _FORMAT_WITH_WAITING = 4
 Key = tuple[str, bytes]
@@ -54,7 +54,7 @@ def _split(versions: list[Version], row: Row) -> tuple[list[Version], Version]:
     return earlier, Version(row.value, last.trx)
 
 
-def changes(
+def _changes(
     ledger: Ledger, block: Block, rows: list[Row], start: Position, claims: list[Any], basis: Basis
 ) -> Iterator[Event]:
     """The events after `start`: the keys in the write set's order, and the writes of each in the block's order."""
@@ -81,3 +81,18 @@ def changes(
             time = block.header.time
             change = Change(map, key, value, trx_id, sender, place.block, time, str(place), unreadable, verified, basis)
             yield Event(place, change, place.back > 0)
+
+
+def old_step(ledger: Ledger, block: Block, frame: Frame, at: Position, basis: Basis) -> Step:
+    """The posts and changes of a block whose header is verified."""
+    header, is_private, events = block.header, ledger.is_private, list[Event]()
+    for trx in block.trxs:
+        trx.check(ledger.trust.group, header.format)
+        if trx.type == POST:
+            place, data = at.at(len(events) + 1), None if is_private else decrypt(ledger.trust.cipher, trx.data)
+            post = Post(trx.id, trx.sender, data, at.block, header.time, str(place), not is_private, basis)
+            events.append(Event(place, post))
+    if frame.block.get("writes") is None:
+        return Step(at, events, header.previous, lacks_writes=True)
+    rows = read_writes(Reader(binary(frame.block, "writes"), "the write set", 1), header)
+    return Step(at, [*events, *_changes(ledger, block, rows, at.at(len(events)), frame.claims, basis)], header.previous)

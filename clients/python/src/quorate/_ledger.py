@@ -98,6 +98,7 @@ class Ledger(ABC):
         self.trust = trust
         self.path = f"/api/v1/group/{trust.group}"
         self.allow_unverified = allow_unverified
+        self.is_private = bool(trust.seed and trust.seed.is_private)
         self.genesis = Position(0, 0, trust.seed.genesis_hash if trust.seed else b"")
         self.seen = seen or self.genesis
         given = [self.seen, Position.of(trust.anchor)] if trust.anchor else [self.seen]
@@ -116,8 +117,9 @@ class Ledger(ABC):
 
     def note(self, found: Position, previous: bytes | None = None) -> Position:
         """Compares a verified block with the newest one so far, and keeps the newer."""
-        for old in self.unmatched:
-            if found.block > old.block or (found.block == old.block and not old.hash):
+        passed = {old for old in self.unmatched if old.block <= found.block}
+        for old in passed:
+            if found.block > old.block or not old.hash:
                 self.match(old)
         with self.lock():
             seen = self.seen
@@ -129,7 +131,7 @@ class Ledger(ABC):
                     not forks,
                     f"block {found.block} is of another history than block {known.block}, which was verified before",
                 )
-            self.unmatched = {old for old in self.unmatched if old.block > found.block}
+            self.unmatched = self.unmatched - passed
             if found.block >= seen.block:
                 self.seen = found
         return found

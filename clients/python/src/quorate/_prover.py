@@ -95,8 +95,8 @@ class Prover:
         require(proof.later or not has_more, "the node asks for another request, but leads to no later anchor")
         return proof, has_more
 
-    def prove(self, query: Query, nonce: bytes | None = None) -> Proof:
-        """Afterwards the client's anchor covers the proof's block."""
+    def prove(self, query: Query, nonce: bytes | None = None, *, is_present: bool = False) -> Proof:
+        """`is_present`: the claim must be about the latest block that the client knows."""
         self.is_used, has_more = True, True
         while has_more:
             start = self.anchor
@@ -106,6 +106,8 @@ class Prover:
             elif proof.view and proof.view.is_named_by(start):
                 self.move(start, start, proof.view, proof.basis)
         block, anchor = proof.block, self.anchor
+        if is_present and block.id < (floor := (proof.later or start).head):
+            raise StaleAnswer(f"the answer is of block {block.id}, but block {floor} is verified")
         if anchor not in (start, proof.later) and (anchor.head, anchor.head_hash) != (block.id, block.hash):
             # Another thread has moved the anchor, and nothing shows yet that both have seen one history.
             if block.id <= anchor.head:
@@ -115,26 +117,18 @@ class Prover:
         return replace(proof, basis=self.resting(proof.basis))
 
     def latest(self, query: Query) -> Proof:
-        """As `prove`, for a claim about the present."""
+        """A proof about the present that is not older than `max_age`."""
         began = time.time_ns()
-        proof = self._present(query, None)
+        proof = self.prove(query, is_present=True)
         if not self._trust.is_too_old(proof.block.time, began):
             return proof
         for _ in self._http.attempts():
             try:
-                return self._present(query, secrets.token_bytes(32))
+                return self.prove(query, secrets.token_bytes(32), is_present=True)
             except StaleAnswer as error:
                 # In a busy group a producer may have voted for a block that the node does not have yet.
                 failure = error
         raise failure
-
-    def _present(self, query: Query, nonce: bytes | None) -> Proof:
-        floor = self.anchor.head
-        proof = self.prove(query, nonce)
-        floor = proof.later.head if proof.later else floor
-        if proof.block.id < floor:
-            raise StaleAnswer(f"the answer is of block {proof.block.id}, but block {floor} is verified")
-        return proof
 
     def block(self, number: int) -> Proof:
         proof = self.prove({"block_id": number})

@@ -10,12 +10,12 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Any
 
-from ._blocks import BlockLedger, as_ordered
+from ._blocks import BlockLedger
 from ._deadline import left
 from ._http import Http, Query, checked_timeout, did_nothing, may_pass
 from ._ledger import Ledger
+from ._sent import payload_of, signed_request
 from ._service import ServiceLedger
-from ._signed import signed_request
 from .errors import (
     ConditionFailed,
     InvalidInput,
@@ -28,7 +28,7 @@ from .errors import (
 )
 from .results import Receipt
 from .verify.codec import member, require
-from .verify.maps import MapWrite, encode_writes, seal_value
+from .verify.maps import MapWrite
 from .verify.trx import MAP_WRITE, POST
 
 _NODE_WAIT = 10.0
@@ -150,13 +150,6 @@ def _submit_signed(ledger: BlockLedger, request: Request, kind: int, payload: by
     require(request.answered_id(answer, "trx_id") == request.trx_id, "the transaction has another idempotency key")
 
 
-def _sealed(cipher: bytes, write: MapWrite) -> MapWrite:
-    value, expected = (
-        None if one is None else seal_value(cipher, write.map, write.key, one) for one in (write.value, write.expected)
-    )
-    return write._replace(value=value, expected=expected)
-
-
 def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -> None:
     """Returns when the write has its id, and the node has accepted it or says that a block has refused it."""
 
@@ -168,8 +161,7 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
     ledger, known = request.ledger, request.ledger.id_of(request.key)
     request.trx_id = known
     if isinstance(ledger, BlockLedger) and ledger.signer:
-        payload = encode_writes(_sealed(ledger.trust.cipher, write) for write in as_ordered(writes))
-        return _submit_signed(ledger, request, MAP_WRITE, payload)
+        return _submit_signed(ledger, request, MAP_WRITE, payload_of(writes, ledger.trust.cipher))
     body = {"ops": [_operation(write) for write in writes], "encoding": "base64"}
     try:
         answered = request.answered_id(

@@ -1,0 +1,72 @@
+"""The transactions of a client: those that it signs itself, and the comparison of any with what it has asked for."""
+
+import secrets
+import time
+from base64 import b64encode
+from collections.abc import Callable
+
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from .signer import Signer
+from .verify.codec import require
+from .verify.hashes import sha256
+from .verify.items import Item
+from .verify.maps import MapWrite, encode_writes, open_value, seal_value, writes_of
+from .verify.proto import field
+from .verify.trust import Trust
+from .verify.trx import MAP_WRITE, VERSION
+
+
+def _as_ordered(writes: list[MapWrite]) -> list[MapWrite]:
+    """The ledger has no conditional delete: it compares and empties the key, and then deletes it."""
+    ordered = []
+    for write in writes:
+        splits = write.is_conditional and write.value is None
+        ordered += [write._replace(value=b""), MapWrite(write.map, write.key, None)] if splits else [write]
+    return ordered
+
+
+def payload_of(writes: list[MapWrite], cipher: bytes) -> bytes:
+    def sealed(write: MapWrite, value: bytes | None) -> bytes | None:
+        return None if value is None else seal_value(cipher, write.map, write.key, value)
+
+    ordered = _as_ordered(writes)
+    return encode_writes(
+        one._replace(value=sealed(one, one.value), expected=sealed(one, one.expected)) for one in ordered
+    )
+
+
+def check_writes(item: Item, writes: list[MapWrite], is_hidden: Callable[[str], bool]) -> bool:
+    """Checks that a transaction has exactly these writes. False if some of its values are closed to the client."""
+    otherwise, is_open = "the transaction has other writes than the client has sent", True
+    asked, found = _as_ordered(writes), writes_of(item.trx, item.cipher)
+    require(len(asked) == len(found), otherwise)
+    for own, sent in zip(asked, found, strict=True):
+        require((own.map, own.key, own.is_conditional) == (sent.map, sent.key, sent.is_conditional), otherwise)
+        for plain, stored in ((own.value, sent.value), (own.expected, sent.expected)):
+            if plain is None or stored is None:
+                require(plain is stored, otherwise)
+            elif not is_hidden(own.map):
+                require(open_value(item.cipher, own.map, own.key, stored) == plain, otherwise)
+            elif (own.map, own.key, stored) in item.opened:
+                require(item.opened[own.map, own.key, stored] == plain, otherwise)
+            else:
+                is_open = False
+    return is_open
+
+
+def signed_request(signer: Signer, trust: Trust, trx_id: str, kind: int, payload: bytes) -> dict[str, str]:
+    """The body for the node's path of light clients."""
+    nonce, now = secrets.token_bytes(12), time.time_ns()
+    data = nonce + AESGCM(trust.cipher).encrypt(nonce, payload, None)
+    fields: dict[int, bytes | int] = {1: trx_id.encode(), 2: kind, 3: trust.group.encode(), 4: data, 5: now}
+    fields |= {6: VERSION.encode(), 10: signer.key.encode()}
+    signature = signer.sign(sha256(b"".join(field(number, value) for number, value in fields.items() if value)))
+    return {
+        "trx_id": trx_id,
+        "data": b64encode(data).decode(),
+        "timestamp": str(now),
+        "version": VERSION,
+        "sender_pubkey": signer.key,
+        "sender_sign": b64encode(signature).decode(),
+    } | ({"type": "MAP_WRITE"} if kind == MAP_WRITE else {})

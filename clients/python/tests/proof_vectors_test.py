@@ -1,0 +1,105 @@
+"""`check_proof` with the files that all verifiers share. It needs no node."""
+
+import base64
+import unittest
+from unittest import mock
+
+import quorate
+from quorate._options import demanding, trust_in
+from quorate.verify import basis, g2
+from quorate.verify.blake3 import blake3
+from quorate.verify.hashes import Frontier, merkle_root
+from quorate.verify.proof import read_proof
+from vectors_test import vectors
+
+RESTS_ON = {
+    basis.OWNER: "owner",
+    basis.ONE_PRODUCER: "one_producer",
+    basis.ONE_OF_SEVERAL: "one_of_several",
+    basis.FORMER_COMMITTEE: "former_committee",
+}
+
+
+def encoded(data):
+    return None if data is None else base64.b64encode(data).decode()
+
+
+def entry(one):
+    state = "closed" if one.unreadable else "absent" if one.value is None else "plain"
+    return {"map": one.map, "key": encoded(one.key), "state": state, "value": encoded(one.value)}
+
+
+def facts_of(case):
+    trusted, options = (case["seed"], {"anchor": case["anchor"]}) if case["seed"] else (case["anchor"], {})
+    options["allow_takeover"] = case["allow_takeover"]
+    if "nonce" in case:
+        trust = demanding(trust_in(trusted, options.pop("anchor", None)), **options)
+        return {"time": str(read_proof(case["file"], trust, bytes.fromhex(case["nonce"])).basis.fresh_at_ns)}
+    with mock.patch("time.time_ns", return_value=int(case.get("now", 0))):
+        proved = quorate.check_proof(case["file"], trusted, max_age=case.get("max_age"), **options)
+    found, receipt = proved.basis, proved.receipt
+    facts = {"level": found.level, "group_id": proved.group_id, "block_id": proved.block, "time": str(proved.time_ns)}
+    facts |= {"block_hash": proved.block_hash, "anchor": proved.anchor, "map": proved.whole_map}
+    facts |= {"signers": list(found.signers), "producers": found.producers or 0, "takeovers": list(found.takeover_by)}
+    facts |= {"rests_on": [RESTS_ON[warning] for warning in found.warnings if warning in RESTS_ON]}
+    if receipt:
+        facts |= {"trx_id": receipt.trx_id, "sender": receipt.sender, "result": receipt.status}
+    if proved.post:
+        facts["content"] = encoded(proved.post.data)
+    return facts | {"entries": [entry(one) for one in proved.values or proved.changes]}
+
+
+def expected(facts):
+    """The facts of a vector as far as the client's results have them."""
+    found = dict(facts)
+    if "takeovers" in facts:
+        found["takeovers"] = list(dict.fromkeys(owner for one in facts["takeovers"] for owner in one["owners"]))
+    if "result" in facts:
+        found["result"] = facts["result"] and facts["result"]["status"]
+    if "entries" in facts:
+        found["entries"] = [{name: one[name] for name in one if name != "version"} for one in facts["entries"]]
+    return found
+
+
+class ProofVectors(unittest.TestCase):
+    def test_proofs(self):
+        for case in vectors("proofs-5")["cases"]:
+            with self.subTest(case["name"]):
+                if case["facts"] is None:
+                    self.assertRaises((quorate.VerificationFailed, quorate.InvalidInput), facts_of, case)
+                    continue
+                found, wanted = facts_of(case), expected(case["facts"])
+                common = sorted(found.keys() & wanted.keys())
+                self.assertEqual([(name, found[name]) for name in common], [(name, wanted[name]) for name in common])
+                self.assertTrue(common)
+
+    def test_cosignatures(self):
+        def cosigners(case):
+            demands = {name: case[name] for name in ("witnesses", "min_cosignatures")}
+            trust = demanding(quorate.verify.trust.Trust(case["group_id"]), **demands)
+            found = trust.cosigned(basis.Basis("fixed"), case, case["block_id"], bytes.fromhex(case["block_hash"]))
+            return list(found.cosigners)
+
+        for case in vectors("cosignatures")["cases"]:
+            with self.subTest(case["name"]):
+                if case["cosigners"] is None:
+                    self.assertRaises((quorate.VerificationFailed, quorate.InvalidInput), cosigners, case)
+                else:
+                    self.assertEqual(cosigners(case), case["cosigners"])
+
+    def test_a_frontier_has_the_root_of_its_leaves(self):
+        frontier, leaves = Frontier(0, ()), [bytes([number]) for number in range(20)]
+        for size, leaf in enumerate(leaves):
+            self.assertEqual(frontier.root, merkle_root(leaves[:size]))
+            frontier = frontier.then(leaf)
+
+    def test_the_parts_of_a_joint_key_that_only_large_or_faulty_committees_need(self):
+        """Inputs of several chunks, with digests from the package blake3; and multiples of a point."""
+        data = bytes(number % 251 for number in range(5121))
+        self.assertEqual(blake3(data).hex(), "628bd2cb2004694adaab7bbd778a25df25c47b9d4155a55f8fbd79f2fe154cff")
+        self.assertEqual(
+            blake3(data[:2048], bytes(range(32))).hex(),
+            "636bfa717d4f9fc3e59da9b2e5cce6a2b78eb70469c0fce49da38b5419892423",
+        )
+        order, generator = 0x73EDA753299D7D483339D80809A1D80553BDA402FFFE5BFEFFFFFFFF00000001, g2.decode(g2.GENERATOR)
+        self.assertEqual(g2.encode(g2.multiply(generator, order + 1)), g2.GENERATOR)
