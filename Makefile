@@ -92,7 +92,8 @@ check-long: test-build ## The long forms of simulator, services and torture, whi
 	QUORATE_TEST_FORM=long $(TEST_CARGO) test --locked --workspace --test simulation
 	$(MAKE) --assume-old=test-build QUORATE_TEST_FORM=long test-services test-torture
 
-test-clients: test-build $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python and JavaScript against real nodes.
+test-clients: test-build $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python, JavaScript and Go against real nodes.
+	.ci/setup go
 	QUORATE_BIN=$(TESTED) $(VENV)/bin/python -m unittest discover \
 	    --start-directory tests/clients --pattern '*_test.py' --verbose
 	cd tests/clients/js && QUORATE_BIN=$(TESTED) npm test

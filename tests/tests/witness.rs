@@ -1,5 +1,7 @@
 //! Groups that witness each other, and real second histories: nodes that run from an old copy of their data.
 
+mod servers;
+
 use quorate_cli::output::text;
 use quorate_tests::prelude::*;
 

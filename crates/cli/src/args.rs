@@ -169,7 +169,7 @@ pub enum Command {
     /// Verify blocks, proofs, receipts and ledgers offline.
     #[command(subcommand)]
     Verify(VerifyCommand),
-    /// Record the heads of one group in another, so that an auditor notices a rewrite.
+    /// Show the heads of a group to other groups or to servers, so that an auditor notices a rewrite.
     #[command(subcommand)]
     Witness(WitnessCommand),
     /// Back up a node into one encrypted file. The node may keep running.

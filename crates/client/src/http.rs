@@ -107,6 +107,38 @@ pub struct RawResponse {
     pub body: Vec<u8>,
 }
 
+/// An HTTP client for a URL, which trusts the certificates of the system or of `SSL_CERT_FILE`.
+///
+/// # Panics
+/// If the client cannot be built, which does not depend on the environment.
+pub fn http_client(
+    url: &str,
+    adjust: fn(reqwest::ClientBuilder) -> reqwest::ClientBuilder,
+) -> reqwest::Client {
+    // The pool drops an idle connection before the node closes it, which it does after 30 s.
+    let client = || {
+        adjust(
+            reqwest::Client::builder()
+                .timeout(REQUEST_TIMEOUT)
+                .pool_idle_timeout(Duration::from_secs(20))
+                .no_proxy(),
+        )
+    };
+    // Only `https:` needs the certificates of the system, which some machines lack.
+    let secure = || match std::env::var_os("SSL_CERT_FILE") {
+        // The file may hold the server's own certificate, which the library's verifier refuses.
+        Some(_) => {
+            client().tls_backend_preconfigured(tls::Settings::default().config().ok()?).build().ok()
+        }
+        None => client().build().ok(),
+    };
+    let with_system = url.starts_with("https:").then(secure).flatten();
+    with_system.unwrap_or_else(|| {
+        let client = client().tls_certs_only([]).build();
+        client.expect("an HTTP client without certificates needs nothing")
+    })
+}
+
 /// A node's HTTP API.
 #[derive(Clone, Debug)]
 pub struct Api {
@@ -123,27 +155,7 @@ impl Api {
     #[must_use]
     pub fn new(base: &str, token: Option<String>) -> Self {
         let base = base.trim().trim_end_matches('/');
-        // The pool drops an idle connection before the node closes it, which it does after 30 s.
-        let client = || {
-            reqwest::Client::builder()
-                .timeout(REQUEST_TIMEOUT)
-                .pool_idle_timeout(Duration::from_secs(20))
-                .no_proxy()
-        };
-        // Only `https:` needs the certificates of the system, which some machines lack.
-        let secure = || match std::env::var_os("SSL_CERT_FILE") {
-            // The file may hold the server's own certificate, which the library's verifier refuses.
-            Some(_) => client()
-                .tls_backend_preconfigured(tls::Settings::default().config().ok()?)
-                .build()
-                .ok(),
-            None => client().build().ok(),
-        };
-        let with_system = base.starts_with("https:").then(secure).flatten();
-        let http = with_system.unwrap_or_else(|| {
-            let client = client().tls_certs_only([]).build();
-            client.expect("an HTTP client without certificates needs nothing")
-        });
+        let http = http_client(base, |builder| builder);
         let scheme = if base.contains("://") { "" } else { "http://" };
         Self { base: format!("{scheme}{base}"), token, http }
     }

@@ -7,6 +7,7 @@
 //! <data>/groups/<gid>/             the group's store
 //! ```
 
+pub(crate) mod list_file;
 mod record;
 
 use std::fs::{self, File, OpenOptions};

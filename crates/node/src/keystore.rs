@@ -11,8 +11,8 @@
 //! ```
 //! All files but the first are encrypted with AES-256-GCM under the master key, with the file name
 //! as associated data. So a start takes one scrypt however many groups there are, and no file can
-//! replace another one. The keys that encrypt each group's vault and the seeds are also derived from
-//! the master key.
+//! replace another one. The keys that encrypt each group's vault and the seeds, and those that sign
+//! notes, are also derived from the master key.
 
 use std::fs::{self, File};
 use std::io;
@@ -32,6 +32,7 @@ use crate::config::{NodeConfig, Secret, text};
 
 mod backup;
 mod import;
+mod notes;
 mod producer;
 
 pub use backup::open_backup_key;

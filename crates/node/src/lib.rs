@@ -8,7 +8,7 @@
 //! | [`kv`] | reads and writes the maps of a group |
 //! | [`health`] | judges whether a group works on this node, and how many of its voters may still fail |
 //! | [`waiting`] | reports what a group waits for while it makes no progress, and which members are missing |
-//! | [`witness`] | records the heads of groups in other groups, and looks for forks |
+//! | [`witness`] | shows the heads of groups to other groups and to servers, and looks for forks |
 //! | [`stream`] | reads and follows the final entries of a ledger |
 //! | [`archive`] | copies of the ledgers in a directory or an S3-compatible store |
 //! | [`backup`] | one sealed file with everything that a node needs to be restored |
@@ -16,6 +16,7 @@
 //! | [`resources`] | measures disk and memory, and warns before the disk is full |
 //! | `verify` | checks packets on a few threads |
 //! | [`groups`] | runs each group and parallel chain on a thread of its own |
+//! | [`cosigner`] | cosigns the checkpoints of other logs |
 //! | [`data_dir`] | locks the data directory, and stores the seeds of groups in it |
 //! | [`audit`] | records administrative acts |
 //! | [`tokens`] | makes, checks and revokes access tokens |
@@ -32,6 +33,7 @@ pub mod audit;
 pub mod backup;
 pub mod clock;
 pub mod config;
+pub mod cosigner;
 pub mod data_dir;
 pub mod dropped;
 pub mod groups;

@@ -116,7 +116,7 @@ pub const MAX_RING_PIECE: usize = 256 * 1024;
 /// With less room for its ring, in bytes, a node records nothing.
 pub const SMALLEST_RING: u64 = 1024 * 1024;
 
-/// Largest number of pairs of a group and its witness that a node records.
+/// Largest number of pairs of a group and its witness that a node records, and of a group and a server that it asks.
 pub const MAX_WITNESSES: usize = 256;
 
 /// Shortest time between two witness records, in milliseconds.
@@ -124,6 +124,25 @@ pub const MIN_WITNESS_INTERVAL_MS: u64 = 100;
 
 /// Longest time between two witness records, in milliseconds: 30 days.
 pub const MAX_WITNESS_INTERVAL_MS: u64 = 30 * 24 * 3_600_000;
+
+/// Most servers that a node asks to cosign one group. With the node's own, a note then has the 16 signatures that
+/// every verifier of notes must take.
+pub const MAX_GROUP_SERVERS: usize = 15;
+
+/// Longest URL of such a server, in bytes.
+pub const MAX_WITNESS_URL: usize = 1024;
+
+/// Most requests to a server about one checkpoint. Each refusal tells the size from which the next must prove it.
+pub const MAX_SUBMISSIONS: usize = 4;
+
+/// Most cosigned checkpoints that a node keeps of one group. It needs more than one only while servers fail.
+pub const MAX_KEPT_NOTES: usize = 8;
+
+/// Most logs that a node witnesses, or has witnessed.
+pub const MAX_WITNESSED_LOGS: usize = 1024;
+
+/// Most keys that may sign the checkpoints of one such log. Each node of a group has its own.
+pub const MAX_LOG_KEYS: usize = 16;
 
 /// Most proofs of forks that a node stores for one group. One is enough to convince a third party.
 pub const MAX_FORKS: usize = 8;

@@ -27,6 +27,7 @@ pub use self::address::address_of;
 use self::groups::stop_group;
 use crate::archive::Archive;
 use crate::config::NodeConfig;
+use crate::cosigner::Cosigner;
 use crate::data_dir::{self, DataDirError, Files};
 use crate::dropped::Drops;
 use crate::groups::blocks::{Committed, GroupError, events};
@@ -188,6 +189,7 @@ struct Inner {
     archive: Arc<Archive>,
     incidents: Arc<Ring>,
     witnesses: Arc<Witnesses>,
+    cosigner: Cosigner,
     forks: Arc<Forks>,
     health: Arc<Observer>,
     disk: Arc<DiskMonitor>,
@@ -245,10 +247,16 @@ impl Node {
     ) -> Result<Self, NodeError> {
         telemetry::metrics();
         let (groups, stop) = (Arc::<Registry>::default(), Stop::default());
-        let witnesses = Witnesses::open(&config.data_dir, Arc::clone(&groups), stop.clone())?;
         let forks = Arc::new(Forks::open(&config.data_dir));
         quorate_p2p::clocks::keep_in(&config.data_dir);
         let keystore = Arc::new(open_keystore(&config).await?);
+        let witnesses = Witnesses::open(
+            &config.data_dir,
+            Arc::clone(&groups),
+            Arc::clone(&keystore),
+            stop.clone(),
+        )?;
+        let cosigner = Cosigner::open(&config.data_dir, keystore.witness_signer())?;
         let files = Files::new(&config.data_dir, &keystore, Some(lock));
         files.seal_earlier_seeds(&keystore);
         let identity = keystore.node_key()?;
@@ -282,6 +290,7 @@ impl Node {
             archive,
             incidents,
             witnesses: Arc::new(witnesses),
+            cosigner,
             health: Arc::new(health),
             forks,
             verifier,

@@ -1,17 +1,21 @@
-//! Groups witness each other, and the node looks for forks.
+//! Other groups and servers witness a group, and the node looks for forks.
 //!
 //! | module | what it does |
 //! |---|---|
-//! | this one | the list of witnesses, in `<data>/witnesses.json` |
+//! | this one | the list of witnesses that are groups, in `<data>/witnesses.json` |
 //! | `poster` | one task for each of them, which records the heads of a group in the other group |
+//! | `servers` | the servers that cosign a group's checkpoints |
+//! | `failure` | why a witness of either kind lacks a head |
 //! | `records` | finds new records in the groups of this node |
 //! | `lookout` | one task that compares these, and the heads that peers show, with the node's own ledgers |
 //! | `forks` | the proofs, in `<data>/forks` |
 
+mod failure;
 mod forks;
 mod lookout;
 mod poster;
 mod records;
+mod servers;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,21 +23,27 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use parking_lot::Mutex;
-use quorate_client::answers::own::{Witness, WitnessFailure, WitnessRecord};
+use quorate_client::answers::own::{Witness, WitnessRecord};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::GroupId;
+use quorate_ledger::tlog::KeyError;
 use quorate_p2p::Network;
 use quorate_storage::private_file;
 use serde::{Deserialize, Serialize};
 use tokio::task::AbortHandle;
 
+use self::failure::{Failure, Reason};
 pub use self::forks::Forks;
-use self::poster::{Failure, Reason};
+pub use self::servers::{NotCosigned, Servers};
 use crate::clock::{seconds_since, utc};
 use crate::data_dir::DataDirError;
 use crate::groups::{Hosted, Registry};
-use crate::limits::{MAX_WITNESS_INTERVAL_MS, MAX_WITNESSES, MIN_WITNESS_INTERVAL_MS};
+use crate::keystore::Keystore;
+use crate::limits::{
+    MAX_GROUP_SERVERS, MAX_WITNESS_INTERVAL_MS, MAX_WITNESS_URL, MAX_WITNESSES,
+    MIN_WITNESS_INTERVAL_MS,
+};
 use crate::stop::Stop;
 
 const FILE: &str = "witnesses.json";
@@ -53,9 +63,20 @@ pub enum WitnessError {
     Interval,
     #[error("this node has {MAX_WITNESSES} witnesses already; remove one first")]
     TooMany,
+    #[error(
+        "this node asks {MAX_GROUP_SERVERS} servers to cosign that group already; remove one first"
+    )]
+    TooManyServers,
+    #[error(transparent)]
+    Key(#[from] KeyError),
+    #[error(
+        "the URL of a witness begins with https:// or http://, and has at most {MAX_WITNESS_URL} bytes and no user, \
+         query or fragment"
+    )]
+    Url,
     #[error("this node does not record that group in that witness")]
     Unknown,
-    #[error("{FILE} cannot be written: {0}")]
+    #[error("the list of witnesses cannot be written: {0}")]
     Io(#[from] io::Error),
 }
 
@@ -109,6 +130,7 @@ impl Entry {
         Witness {
             group_id: pair.group_id.to_string(),
             witness_id: pair.witness_id.to_string(),
+            url: None,
             every_ms: *every_ms,
             last: last.as_ref().map(|last| WitnessRecord {
                 height: last.height,
@@ -117,23 +139,20 @@ impl Entry {
                 time: utc(last.time_ms),
                 age_seconds: seconds_since(last.time_ms),
             }),
-            failure: self.failure.as_ref().map(|failure| WitnessFailure {
-                reason: failure.reason.name().to_owned(),
-                message: failure.message.clone(),
-            }),
+            failure: self.failure.as_ref().map(Failure::shown),
         }
     }
 }
 
-/// Sets the metrics of a witness. An age of `None` shows as NaN, which no alert compares.
-fn publish(pair: Pair, age_seconds: Option<u64>, failing: Option<Reason>) {
-    let labels = [("group", pair.group_id.to_string()), ("witness", pair.witness_id.to_string())];
-    let age = age_seconds.map_or(f64::NAN, |seconds| seconds as f64);
-    metrics::gauge!("quorate_witness_age_seconds", &labels).set(age);
-    for reason in Reason::ALL {
-        let labels = [labels[0].clone(), labels[1].clone(), ("reason", reason.name().to_owned())];
-        metrics::gauge!("quorate_witness_failing", &labels).set(f64::from(failing == Some(reason)));
+impl Pair {
+    fn labels(&self) -> (GroupId, &dyn std::fmt::Display) {
+        (self.group_id, &self.witness_id)
     }
+}
+
+fn check_interval(every_ms: u64) -> Result<(), WitnessError> {
+    let fits = (MIN_WITNESS_INTERVAL_MS..=MAX_WITNESS_INTERVAL_MS).contains(&every_ms);
+    if fits { Ok(()) } else { Err(WitnessError::Interval) }
 }
 
 /// Which groups this node records in which others.
@@ -142,6 +161,7 @@ pub struct Witnesses {
     entries: Mutex<BTreeMap<Pair, Entry>>,
     /// Held from reading the entries until the file has them. Readers of the entries never wait for the disk.
     writing: Mutex<()>,
+    servers: Arc<Servers>,
     groups: Arc<Registry>,
     stop: Stop,
 }
@@ -154,6 +174,7 @@ impl Witnesses {
     pub(crate) fn open(
         dir: &Path,
         groups: Arc<Registry>,
+        keystore: Arc<Keystore>,
         stop: Stop,
     ) -> Result<Self, DataDirError> {
         let failed = |source| DataDirError::Io { path: dir.join(FILE), source };
@@ -174,7 +195,13 @@ impl Witnesses {
         }
         let entry = |stored: Stored| (stored.pair, Entry { stored, failure: None, task: None });
         let entries = Mutex::new(file.witnesses.into_iter().map(entry).collect());
-        Ok(Self { dir: dir.to_owned(), entries, writing: Mutex::new(()), groups, stop })
+        let servers = Arc::new(Servers::open(dir, Arc::clone(&groups), keystore, stop.clone())?);
+        Ok(Self { dir: dir.to_owned(), entries, writing: Mutex::new(()), servers, groups, stop })
+    }
+
+    /// The witnesses that are servers.
+    pub const fn servers(&self) -> &Arc<Servers> {
+        &self.servers
     }
 
     /// The witnesses that `wanted` selects, as the API shows them.
@@ -207,26 +234,22 @@ impl Witnesses {
     fn report(&self, pair: Pair, failure: Option<Failure>) {
         let mut entries = self.entries.lock();
         let Some(entry) = entries.get_mut(&pair) else { return };
-        let (group, witness) = (pair.group_id, pair.witness_id);
-        match (&entry.failure, &failure) {
-            (Some(_), None) => tracing::info!(%group, %witness, "the group is witnessed again"),
-            (before, Some(now)) if before.as_ref().map(|old| old.reason) != Some(now.reason) => {
-                tracing::warn!(%group, %witness, why = now.message, "the head cannot be recorded");
-            }
-            _ => {}
-        }
+        failure::log_change(pair.labels(), entry.failure.as_ref(), failure.as_ref());
         entry.failure = failure;
     }
 
     fn publish(&self) {
         for (pair, entry) in self.entries.lock().iter() {
-            publish(*pair, entry.age_seconds(), entry.failure.as_ref().map(|now| now.reason));
+            let (age, failure) = (entry.age_seconds(), entry.failure.as_ref());
+            failure::publish(pair.labels(), Reason::OF_GROUPS, age, failure);
         }
+        self.servers.publish();
     }
 
     /// Starts the lookout, and the posters of the stored witnesses.
     pub(crate) fn start(self: &Arc<Self>, network: Network, forks: Arc<Forks>) {
         self.stop.spawn(lookout::run(Arc::clone(self), network, forks));
+        self.servers.start();
         for entry in self.entries.lock().values_mut() {
             entry.task = Some(self.post(entry.stored.clone()));
         }
@@ -250,9 +273,7 @@ impl Witnesses {
         if witness.descriptor().encryption == Encryption::Private {
             return Err(WitnessError::Private);
         }
-        if !(MIN_WITNESS_INTERVAL_MS..=MAX_WITNESS_INTERVAL_MS).contains(&every_ms) {
-            return Err(WitnessError::Interval);
-        }
+        check_interval(every_ms)?;
         let _writing = self.writing.lock();
         let mut all = self.stored();
         let stored = Stored { pair, every_ms, last: all.remove(&pair).and_then(|old| old.last) };
@@ -279,7 +300,7 @@ impl Witnesses {
         self.write(all)?;
         let entry = self.entries.lock().remove(&pair).ok_or(WitnessError::Unknown)?;
         entry.task.iter().for_each(AbortHandle::abort);
-        publish(pair, None, None);
+        failure::publish(pair.labels(), Reason::OF_GROUPS, None, None);
         Ok(entry.shown())
     }
 }

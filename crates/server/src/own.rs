@@ -12,6 +12,7 @@ pub mod peers;
 pub mod proofs;
 pub mod status;
 pub mod stream;
+pub mod tlog;
 pub mod tokens;
 pub mod users;
 pub mod witnesses;

@@ -9,8 +9,8 @@ pub(crate) use self::line::endpoint;
 pub use self::line::{Body, Endpoint, Field, Kind, Manner, Method, Tag, may, must};
 use crate::kv::{self, Term};
 use crate::own::{
-    self, backup, checkpoint, committee, health, incident, parallel, peers, status, stream, tokens,
-    users, witnesses, writers,
+    self, backup, checkpoint, committee, health, incident, parallel, peers, status, stream, tlog,
+    tokens, users, witnesses, writers,
 };
 use crate::quorum::{
     announce, config, consensus, content, groups, keystore, ledger, light, network, older_light,
@@ -38,6 +38,7 @@ pub fn endpoints(kind: NodeKind) -> Vec<Endpoint> {
             (Tag::Ledger, of_ledgers()),
             (Tag::Ledger, own::proofs::endpoints()),
             (Tag::Ledger, witnesses::endpoints()),
+            (Tag::Ledger, tlog::endpoints()),
             (Tag::Consensus, of_announcements()),
             (Tag::Consensus, of_consensus()),
             (Tag::Consensus, producers::endpoints()),

@@ -2,34 +2,64 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
+use quorate_ledger::tlog::{KeyError, KeyKind, VerifierKey};
 
-/// A group and its witness.
+/// A group and its witness, or a log of which this node is the witness.
 #[derive(Args, Clone, Debug)]
+#[command(group = ArgGroup::new("whom").required(true).args(["witness", "key", "log"]))]
 pub struct WitnessPair {
-    /// Id of the group whose heads are recorded.
-    pub group: String,
-    /// Id of the group that gets the records.
+    /// Id of the group whose heads are witnessed.
+    #[arg(required_unless_present = "log")]
+    pub group: Option<String>,
+    /// Id of another group of this node, which gets records of the heads.
     #[arg(long = "in", value_name = "OTHER")]
-    pub witness: String,
+    pub witness: Option<String>,
+    /// Verifier key of a server that cosigns the group's checkpoints.
+    #[arg(long, value_name = "KEY", value_parser = witness_key)]
+    pub key: Option<VerifierKey>,
+    /// Verifier key of a log whose checkpoints this node cosigns.
+    #[arg(long, value_name = "KEY", value_parser = log_key, conflicts_with = "group")]
+    pub log: Option<VerifierKey>,
+    /// The first line of that log's checkpoints. Default: the name of its key.
+    #[arg(long, conflicts_with_all = ["witness", "key"])]
+    pub origin: Option<String>,
+}
+
+/// Reads the key of a witness.
+pub fn witness_key(text: &str) -> Result<VerifierKey, KeyError> {
+    text.parse::<VerifierKey>()?.of_kind(KeyKind::Witness)
+}
+
+fn log_key(text: &str) -> Result<VerifierKey, KeyError> {
+    text.parse::<VerifierKey>()?.of_kind(KeyKind::Log)
 }
 
 /// `quorate witness`.
 #[derive(Debug, Subcommand)]
 pub enum WitnessCommand {
-    /// Record the heads of a group in another group of this node, or change the interval.
+    /// Show a group's heads to another group (--in) or to a server (--key), or witness a log (--log).
+    #[command(mut_arg("key", |key| key.requires("url")))]
     Add {
-        /// Which groups.
+        /// Who witnesses what.
         #[command(flatten)]
         pair: WitnessPair,
-        /// Shortest time between two records, such as 10s, 5min or 1h.
-        #[arg(long, value_name = "DURATION", default_value = "1min", value_parser = milliseconds)]
+        /// Where the server with --key is: its URL without /add-checkpoint.
+        #[arg(long, conflicts_with_all = ["witness", "log"])]
+        url: Option<String>,
+        /// Time between two heads, such as 10s, 5min or 1h.
+        #[arg(long, value_name = "DURATION", default_value = "1min", value_parser = milliseconds, conflicts_with = "log")]
         every: u64,
     },
-    /// Show what this node records, how old each last record is, and why one fails.
+    /// Show the witnesses, how old their last heads are and why one fails, and the logs that this node witnesses.
     List,
-    /// Stop recording. The records stay in the other group.
+    /// Undo `witness add`. Records and cosignatures stay valid.
     Remove(WitnessPair),
+    /// Print the key of this node's cosignatures, or the key with which it signs a group's checkpoints.
+    Key {
+        /// Group id.
+        group: Option<String>,
+    },
     /// Save a proof of a fork that the node has found.
     Fork {
         /// Group id.

@@ -201,9 +201,10 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
         | Command::Witness(WitnessCommand::Fork { group, .. })
         | Command::Announce(AnnounceArgs { group, .. }) => vec![group],
         Command::Witness(
-            WitnessCommand::Add { pair: WitnessPair { group, witness }, .. }
-            | WitnessCommand::Remove(WitnessPair { group, witness }),
-        ) => vec![group, witness],
+            WitnessCommand::Add { pair: WitnessPair { group, witness, .. }, .. }
+            | WitnessCommand::Remove(WitnessPair { group, witness, .. }),
+        ) => group.iter_mut().chain(witness).collect(),
+        Command::Witness(WitnessCommand::Key { group }) => group.iter_mut().collect(),
         Command::Member(
             MemberCommand::List { target }
             | MemberCommand::Plan { target, .. }

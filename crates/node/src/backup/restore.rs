@@ -30,7 +30,7 @@ use crate::data_dir::{Files, GroupRecord, group_dir, make_private};
 use crate::groups::blocks::{Ordering, trx_ids};
 use crate::groups::rng;
 use crate::keystore::{Keystore, open_backup_key};
-use crate::{audit, tokens};
+use crate::{audit, cosigner, tokens};
 
 /// The temporary directory.
 const HALF: &str = "restoring";
@@ -116,9 +116,10 @@ pub fn restore_with<E: From<BackupError>>(
     done.map(|()| contents)
 }
 
-/// Tells the list of tokens and the audit log that they lack what happened after the backup.
+/// Tells the lists of tokens and of witnessed logs, and the audit log, that they lack what happened after the backup.
 fn note_restore(half: &Path, contents: &Contents) -> Result<(), BackupError> {
     tokens::note_restore(half, contents.suspends_tokens)?;
+    cosigner::note_restore(half).map_err(io(half))?;
     let details =
         serde_json::json!({ "made_at": tokens::text_of(contents.made_at / 1_000_000_000) });
     audit::store_command(half, "restore backup", details).map_err(io(half))

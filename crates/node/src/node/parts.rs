@@ -13,6 +13,7 @@ use super::{Node, NodeKind};
 use crate::archive::Archive;
 use crate::backup::{BackupError, Ledgers, save};
 use crate::config::NodeConfig;
+use crate::cosigner::Cosigner;
 use crate::dropped::Drops;
 use crate::groups::blocks::Committed;
 use crate::groups::parallel::Followers;
@@ -122,6 +123,11 @@ impl Node {
     /// The groups whose heads the node records in other groups.
     pub fn witnesses(&self) -> &Arc<Witnesses> {
         &self.inner.witnesses
+    }
+
+    /// The logs that the node witnesses.
+    pub fn cosigner(&self) -> &Cosigner {
+        &self.inner.cosigner
     }
 
     /// The proofs of forks that the node has found.

@@ -16,6 +16,7 @@ use quorate_replica::cft::api::{Caller, Command, TxStatus};
 use quorate_replica::kv::{Op, Wait};
 use tokio::time::{Instant, sleep};
 
+use super::failure::{Failure, Reason};
 use super::{Pair, Recorded, Stored, Witnesses, height};
 use crate::clock::now_ms;
 use crate::groups::blocks::Group;
@@ -30,46 +31,6 @@ const PATIENCE_MS: u64 = 15_000;
 const RETRY: Duration = Duration::from_secs(5);
 /// The prefix of the maps in which a `cft` group keeps its signatures and snapshots.
 const INTERNAL: &str = "public:ccf.internal.";
-
-/// The kinds of failure.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Reason {
-    /// One of the two groups is not open on this node.
-    NotOpen,
-    /// The head of the witnessed group cannot be read.
-    Unreadable,
-    /// The witness refuses the record.
-    Refused,
-    /// The witness has accepted the record, and has not made it final.
-    NotFinal,
-}
-
-impl Reason {
-    pub(super) const ALL: [Self; 4] =
-        [Self::NotOpen, Self::Unreadable, Self::Refused, Self::NotFinal];
-
-    /// Its name in the API and in metrics.
-    pub(super) const fn name(self) -> &'static str {
-        match self {
-            Self::NotOpen => "not_open",
-            Self::Unreadable => "unreadable",
-            Self::Refused => "refused",
-            Self::NotFinal => "not_final",
-        }
-    }
-}
-
-/// Why the last round has recorded nothing.
-#[derive(Debug)]
-pub(super) struct Failure {
-    pub reason: Reason,
-    pub message: String,
-}
-
-fn unreadable(error: impl Display) -> Failure {
-    let message = format!("the head of the group cannot be read: {error}");
-    Failure { reason: Reason::Unreadable, message }
-}
 
 fn refused(error: impl Display) -> Failure {
     Failure { reason: Reason::Refused, message: format!("the witness refuses the record: {error}") }
@@ -168,10 +129,7 @@ enum Round {
 
 impl Poster {
     fn open(&self, id: GroupId) -> Result<Hosted, Failure> {
-        self.witnesses.groups.get(id).ok_or_else(|| Failure {
-            reason: Reason::NotOpen,
-            message: format!("group {id} is not open on this node; join it, or remove the witness"),
-        })
+        self.witnesses.groups.get(id).ok_or_else(|| Failure::not_open(id))
     }
 
     async fn round(&mut self) -> Result<Round, Failure> {
@@ -183,13 +141,13 @@ impl Poster {
         if top == 0 || self.settled == Some(top) {
             return Ok(Round::Done);
         }
-        let (head, position) = self.head(&group, top).await.map_err(unreadable)?;
+        let (head, position) = self.head(&group, top).await.map_err(Failure::unreadable)?;
         let is_partial = position.0 < top;
         let news = match self.last {
             Some(last) if last == position => News::Nothing,
             Some((last, _)) if last < position.0 && !is_partial => {
                 let after = self.settled.filter(|at| *at < position.0).unwrap_or(last);
-                self.news(&group, after, position.0).await.map_err(unreadable)?
+                self.news(&group, after, position.0).await.map_err(Failure::unreadable)?
             }
             _ => News::Content,
         };

@@ -18,7 +18,7 @@ use crate::routes::Endpoint;
 use crate::{ApiError, Context};
 
 /// The fields of a request that a record repeats, if the endpoint declares them. None of them holds a secret.
-const OF_REQUEST: [&str; 29] = [
+const OF_REQUEST: [&str; 32] = [
     "action",
     "add",
     "addresses",
@@ -30,11 +30,13 @@ const OF_REQUEST: [&str; 29] = [
     "group_id",
     "group_name",
     "id",
+    "key",
     "keyalias",
     "keyname",
     "map",
     "member",
     "name",
+    "origin",
     "peer",
     "peer_id",
     "prefix",
@@ -45,6 +47,7 @@ const OF_REQUEST: [&str; 29] = [
     "title",
     "to_peer",
     "type",
+    "url",
     "user_pubkey",
     "witness_id",
     "writers",

@@ -2,7 +2,9 @@
 
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
-use quorate_client::answers::own::{BlocksStatus, CftStatus, Clock, GroupStatus, KindStatus};
+use quorate_client::answers::own::{
+    BlocksStatus, CftStatus, Clock, GroupStatus, KindStatus, Witness,
+};
 use quorate_node::groups::Hosted;
 use quorate_node::{clock, waiting};
 use quorate_p2p::clocks;
@@ -23,7 +25,10 @@ pub async fn status(
     let peers = node.network().group_peers(id).len();
     let waiting_for = waiting::of(&group, node.network());
     let health = Some(node.health().of(&group));
-    let witnesses = node.witnesses().list(|pair| pair.group_id == id && pass.sees(pair.witness_id));
+    let mut witnesses =
+        node.witnesses().list(|pair| pair.group_id == id && pass.sees(pair.witness_id));
+    let servers = node.witnesses().servers().list(|group| group == id);
+    witnesses.extend(servers.into_iter().map(|server| Witness { url: None, ..server }));
     let forks = node.forks().list(id);
     Ok(Json(match &group {
         Hosted::Group(group) => {

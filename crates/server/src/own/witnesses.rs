@@ -4,6 +4,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use quorate_client::answers::own::{ForkProof, Witness, WitnessList};
 use quorate_ledger::ids::GroupId;
+use quorate_ledger::tlog::VerifierKey;
 use quorate_node::witness::{DEFAULT_INTERVAL_MS, Pair, WitnessError};
 
 use crate::http::input::JsonInput;
@@ -14,13 +15,13 @@ use crate::{ApiError, Context, blocking};
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/witnesses", Operate, list,
-            "Which groups this node records in which others"),
+            "The witnesses of this node's groups, and the logs that it witnesses"),
         endpoint!(POST "/api/v1/witnesses", Operate, add,
-            "Records the heads of a group in another group from now on",
-            [must("group_id", Text), must("witness_id", Text), may("every_ms", Integer)];
+            "Shows the heads of a group to a witness from now on: another group, or the server at url",
+            [must("group_id", Text), must("witness_id", Text), may("url", Text), may("every_ms", Integer)];
             act("add witness")),
         endpoint!(POST "/api/v1/witnesses/remove", Operate, remove,
-            "Stops recording a group in another; the records stay",
+            "Stops showing a group to a witness; records stay",
             [must("group_id", Text), must("witness_id", Text)]; act("remove witness")),
         endpoint!(GET "/api/v1/group/{gid}/forks/{number}", Status, fork,
             "A proof that the group has two histories; the group's status lists them"),
@@ -33,7 +34,11 @@ impl From<WitnessError> for ApiError {
         match error {
             WitnessError::Itself | WitnessError::Private => Self::invalid(message)
                 .hint("choose a public group of this node that other parties order"),
-            WitnessError::Interval | WitnessError::TooMany => Self::invalid(message),
+            WitnessError::Interval
+            | WitnessError::TooMany
+            | WitnessError::TooManyServers
+            | WitnessError::Key(_)
+            | WitnessError::Url => Self::invalid(message),
             WitnessError::Unknown => Self::missing(message)
                 .hint("GET /api/v1/witnesses lists the witnesses of this node"),
             WitnessError::Io(_) => Self::stalled(message),
@@ -41,32 +46,68 @@ impl From<WitnessError> for ApiError {
     }
 }
 
-fn pair_of(input: &JsonInput) -> Result<Pair, ApiError> {
-    let (group_id, witness) =
-        (input.group_id()?, input.required_text("witness_id")?.parse::<GroupId>());
-    let witness_id =
-        witness.map_err(|_| ApiError::invalid("witness_id must be the id of a group"))?;
-    Ok(Pair { group_id, witness_id })
+/// What `witness_id` names.
+enum Named {
+    Group(Pair),
+    Server(GroupId, VerifierKey),
+}
+
+fn named(input: &JsonInput) -> Result<Named, ApiError> {
+    let (group_id, witness) = (input.group_id()?, input.required_text("witness_id")?);
+    if witness.contains('+') {
+        return Ok(Named::Server(group_id, witness.parse().map_err(WitnessError::Key)?));
+    }
+    let witness_id = witness.parse().map_err(|_| {
+        ApiError::invalid("witness_id must be the id of a group, or the verifier key of a server")
+    })?;
+    Ok(Named::Group(Pair { group_id, witness_id }))
 }
 
 /// `GET /api/v1/witnesses`
 async fn list(State(ctx): State<Context>) -> Result<Json<WitnessList>, ApiError> {
-    Ok(Json(WitnessList { witnesses: ctx.node.witnesses().list(|_| true) }))
+    let mut witnesses = ctx.node.witnesses().list(|_| true);
+    witnesses.extend(ctx.node.witnesses().servers().list(|_| true));
+    let cosigner = ctx.node.cosigner();
+    Ok(Json(WitnessList {
+        witnesses,
+        key: Some(cosigner.key().to_string()),
+        logs: cosigner.list(),
+    }))
 }
 
 /// `POST /api/v1/witnesses`
 async fn add(State(ctx): State<Context>, input: JsonInput) -> Result<Json<Witness>, ApiError> {
-    let (pair, every_ms) =
-        (pair_of(&input)?, input.number("every_ms")?.unwrap_or(DEFAULT_INTERVAL_MS));
-    let group = ctx.hosted(&pair.group_id.to_string())?;
-    let other = ctx.hosted(&pair.witness_id.to_string())?;
-    Ok(Json(blocking(move || ctx.node.witnesses().add(&group, &other, every_ms)).await??))
+    let (named, every_ms) =
+        (named(&input)?, input.number("every_ms")?.unwrap_or(DEFAULT_INTERVAL_MS));
+    let added = match named {
+        Named::Group(_) if !input.text("url")?.is_empty() => {
+            return Err(ApiError::invalid(
+                "with a url, witness_id must be the server's verifier key",
+            ));
+        }
+        Named::Group(pair) => {
+            let group = ctx.hosted(&pair.group_id.to_string())?;
+            let other = ctx.hosted(&pair.witness_id.to_string())?;
+            blocking(move || ctx.node.witnesses().add(&group, &other, every_ms)).await
+        }
+        Named::Server(id, key) => {
+            let (group, url) = (ctx.group(&id.to_string())?, input.required_text("url")?);
+            // A group without checkpoints is refused now, and not by a failure in its status.
+            group.read(|ledger| ledger.tree_head(None)).await?;
+            blocking(move || ctx.node.witnesses().servers().add(id, key, &url, every_ms)).await
+        }
+    };
+    Ok(Json(added??))
 }
 
 /// `POST /api/v1/witnesses/remove`
 async fn remove(State(ctx): State<Context>, input: JsonInput) -> Result<Json<Witness>, ApiError> {
-    let pair = pair_of(&input)?;
-    Ok(Json(blocking(move || ctx.node.witnesses().remove(pair)).await??))
+    let named = named(&input)?;
+    let removed = blocking(move || match named {
+        Named::Group(pair) => ctx.node.witnesses().remove(pair),
+        Named::Server(group, key) => ctx.node.witnesses().servers().remove(group, &key),
+    });
+    Ok(Json(removed.await??))
 }
 
 /// `GET /api/v1/group/:gid/forks/:number`

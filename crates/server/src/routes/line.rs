@@ -114,6 +114,7 @@ pub struct Endpoint {
     pub fields: &'static [Field],
     pub query: &'static [Field],
     pub takes_texts: bool,
+    pub takes_plain_text: bool,
     pub bodies: Vec<Body>,
     pub note: Option<&'static str>,
     pub statuses: &'static [u16],
@@ -149,6 +150,7 @@ impl Endpoint {
             fields,
             query: if method == Method::Post { &[] } else { fields },
             takes_texts: false,
+            takes_plain_text: false,
             bodies: answer.into_iter().map(Body::Json).collect(),
             note: None,
             statuses: &[200],
@@ -184,6 +186,11 @@ impl Endpoint {
     /// The body of the request is a list of texts.
     pub fn takes_texts(self) -> Self {
         Self { takes_texts: true, ..self }
+    }
+
+    /// The body of the request is a text that is not JSON.
+    pub fn takes_plain_text(self) -> Self {
+        Self { takes_plain_text: true, ..self }
     }
 
     /// A body that the handler's type does not tell.

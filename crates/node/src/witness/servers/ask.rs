@@ -1,0 +1,164 @@
+//! Asks one server for one cosignature.
+//!
+//! Readers of a group's status see the messages of failures. So these repeat nothing of an answer but its status and
+//! numbers, and not the URL.
+
+use std::time::Duration;
+
+use quorate_client::http::{http_client, innermost};
+use quorate_ledger::limits::MAX_NOTE;
+use quorate_ledger::tlog::{Note, SignatureLine, Submission, VerifierKey, size_in_conflict};
+use reqwest::redirect::Policy;
+use reqwest::{StatusCode, Url};
+
+use super::panel::{Kept, Server};
+use crate::groups::blocks::Group;
+use crate::limits::{MAX_SUBMISSIONS, MAX_WITNESS_URL};
+use crate::witness::WitnessError;
+use crate::witness::failure::{Failure, Reason};
+
+/// How long a server may take for all requests about one checkpoint.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
+const PATH: &str = "/add-checkpoint";
+
+/// The URL that an operator has given, as the beginning of a server's paths.
+pub(super) fn prefix(text: &str) -> Result<String, WitnessError> {
+    let url = Url::parse(text).ok().filter(|url| {
+        let has_more = url.query().is_some() || url.fragment().is_some();
+        let has_user = !url.username().is_empty() || url.password().is_some();
+        ["http", "https"].contains(&url.scheme()) && !has_more && !has_user
+    });
+    let url = url.filter(|url| url.as_str().len() <= MAX_WITNESS_URL).ok_or(WitnessError::Url)?;
+    let prefix = url.as_str().trim_end_matches('/');
+    Ok(prefix.strip_suffix(PATH).unwrap_or(prefix).to_owned())
+}
+
+fn failure(reason: Reason, message: impl Into<String>) -> Failure {
+    Failure { reason, message: message.into() }
+}
+
+fn other_history() -> Failure {
+    failure(
+        Reason::OtherHistory,
+        "the witness has cosigned another history of the group than this node has; compare the \
+         node's ledger with those of other members",
+    )
+}
+
+pub(super) struct Asker {
+    key: VerifierKey,
+    url: String,
+    http: reqwest::Client,
+}
+
+impl Asker {
+    pub fn new(server: Server) -> Self {
+        // Only the operator names where the node sends requests.
+        let http = http_client(&server.url, |builder| builder.redirect(Policy::none()));
+        Self { key: server.key, url: format!("{}{PATH}", server.url), http }
+    }
+
+    /// The verified cosignature of a checkpoint. `old_size` is what the server has probably cosigned last.
+    pub async fn cosignature(
+        &self,
+        group: &Group,
+        signed: &Kept,
+        old_size: u64,
+    ) -> Result<SignatureLine, Failure> {
+        let late = format!("the witness has not answered in {} s", TIMEOUT.as_secs());
+        let answer = tokio::time::timeout(TIMEOUT, self.submit(group, signed, old_size)).await;
+        answer.map_err(|_| failure(Reason::Unreachable, late))?
+    }
+
+    async fn submit(
+        &self,
+        group: &Group,
+        Kept { head, note }: &Kept,
+        old_size: u64,
+    ) -> Result<SignatureLine, Failure> {
+        let size = head.size;
+        // With 0 the server tells its size.
+        let mut old_size = if old_size > size { 0 } else { old_size };
+        for _ in 0..MAX_SUBMISSIONS {
+            let proof = group.read(move |ledger| ledger.consistency(old_size, size)).await;
+            let proof = proof.map_err(Failure::unreadable)?;
+            let (status, body) =
+                self.post(&Submission { old_size, proof, note: note.clone() }).await?;
+            old_size = match (status, size_in_conflict(&body)) {
+                (StatusCode::OK, _) => return self.line_in(&body, note),
+                (StatusCode::CONFLICT, Some(known)) if known > size => {
+                    let message = format!(
+                        "the witness has cosigned block {}, and this node has only block {}; \
+                         unless it catches up, one of the two histories is false",
+                        known - 1,
+                        size - 1
+                    );
+                    return Err(failure(Reason::Ahead, message));
+                }
+                (StatusCode::CONFLICT, Some(known)) if known != old_size => known,
+                (StatusCode::CONFLICT, Some(_)) | (StatusCode::UNPROCESSABLE_ENTITY, _) => {
+                    return Err(other_history());
+                }
+                _ => return Err(refusal(status)),
+            };
+        }
+        Err(failure(Reason::Refused, "the witness names another size in each answer"))
+    }
+
+    async fn post(&self, submission: &Submission) -> Result<(StatusCode, String), Failure> {
+        let broken = |error: reqwest::Error| {
+            let why = innermost(&error.without_url());
+            failure(Reason::Unreachable, format!("the witness does not answer: {why}"))
+        };
+        let request = self.http.post(&self.url).body(submission.to_string());
+        let (mut response, mut body) = (request.send().await.map_err(broken)?, Vec::new());
+        while let Some(part) = response.chunk().await.map_err(broken)? {
+            if body.len() + part.len() > MAX_NOTE {
+                return Err(failure(Reason::Refused, "the witness's answer is too long"));
+            }
+            body.extend_from_slice(&part);
+        }
+        Ok((response.status(), String::from_utf8(body).unwrap_or_default()))
+    }
+
+    fn line_in(&self, body: &str, note: &Note) -> Result<SignatureLine, Failure> {
+        let signatures = SignatureLine::read_all(body).unwrap_or_default();
+        let answered = Note { text: note.text.clone(), signatures };
+        answered.signature_of(&self.key).ok().flatten().cloned().ok_or_else(|| {
+            let message =
+                "the answer has no valid cosignature of the witness's key; check key and URL";
+            failure(Reason::Refused, message)
+        })
+    }
+}
+
+fn refusal(status: StatusCode) -> Failure {
+    let advice = match status {
+        StatusCode::NOT_FOUND | StatusCode::FORBIDDEN => {
+            "; check the URL, and give its operator the key that `quorate witness key GROUP` prints"
+        }
+        _ if status.is_redirection() => "; the node follows no redirection, so name the new URL",
+        _ => "",
+    };
+    failure(Reason::Refused, format!("the witness answers {status}{advice}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::prefix;
+
+    #[test]
+    fn a_url_is_http_or_https_and_has_only_a_host_and_a_path() {
+        for good in
+            ["https://w.example/a", "https://w.example/a/", "https://w.example/a/add-checkpoint"]
+        {
+            assert_eq!(prefix(good).unwrap(), "https://w.example/a");
+        }
+        let long = format!("https://w.example/{}", "a".repeat(2000));
+        let bad =
+            ["", "w.example", "ftp://w.example", "http://u:p@w.example", "http://w.example/?a"];
+        for bad in bad.into_iter().chain([&*long, "http://w.example/#a"]) {
+            assert!(prefix(bad).is_err(), "{bad}");
+        }
+    }
+}

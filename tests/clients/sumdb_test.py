@@ -1,0 +1,40 @@
+"""Go's golang.org/x/mod/sumdb, unmodified, takes a group's checkpoints and proofs, and a node cosigns its log."""
+
+import json
+import os
+import subprocess
+import unittest
+
+from node import BINARY, ROOT, Network
+
+# Debian's package has the library, so Go fetches nothing.
+GO = {
+    "GO111MODULE": "off",
+    "GOPROXY": "off",
+    "GOPATH": "/usr/share/gocode",
+    "GOCACHE": str(ROOT / "target" / "go"),
+    "CGO_ENABLED": "0",
+}
+
+
+class Sumdb(unittest.TestCase):
+    def test_notes_proofs_and_cosignatures_hold_across_an_upgrade(self) -> None:
+        network = Network()
+        self.addCleanup(network.stop)
+        url = network.start("log").ready["api"]
+
+        def quorate(*arguments: str) -> str:
+            command = [BINARY, *arguments, "--api", url, "--output", "json"]
+            return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+        group = json.loads(quorate("group", "create", "books", "--consensus", "bft"))["group_id"]
+        for number in range(8):
+            if number == 3:
+                quorate("group", "upgrade", group, "--wait")
+            quorate("trx", "post", group, json.dumps({"number": number}), "--wait")
+
+        command = ["go", "run", str(ROOT / "tests/clients/go/sumdb.go"), url, group]
+        checked = subprocess.run(command, env=os.environ | GO, capture_output=True, text=True)
+        self.assertEqual(checked.returncode, 0, checked.stderr)
+        # Two proofs for each block of each size, with at least ten blocks.
+        self.assertGreaterEqual(int(checked.stdout), 10 * 11)

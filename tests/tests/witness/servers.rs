@@ -1,0 +1,149 @@
+//! Servers that cosign checkpoints: real nodes, and a server that the test sets up.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::sync::{Arc, Mutex};
+
+use quorate_cli::output::text;
+use quorate_tests::prelude::*;
+
+use super::{judged, metric_shows, post, recorded, set_back, take_copy};
+
+async fn group_of(cluster: &Net) -> Group {
+    Group::create_in(Some(5), "bft", cluster.node("p1"), "books").await.expect("a group")
+}
+
+fn key_of(api: &Api, group: &str) -> String {
+    shown(api, format!("witness key {group}").trim()).trim().to_owned()
+}
+
+fn add(api: &Api, group: &str, key: &str, url: &str, every: &str) {
+    shown(api, &format!("witness add {group} --key {key} --url {url}/api/v1/witnesses --every {every}"));
+}
+
+async fn fails(api: &Api, group: &str, reason: &str, words: &str) -> Value {
+    let fits = |status: &Value| {
+        let failure = &status["witnesses"][0]["failure"];
+        failure["reason"] == reason && text(failure, "message").contains(words)
+    };
+    status_when(api, group, words, fits).await
+}
+
+#[tokio::test]
+async fn the_only_producer_cannot_prove_a_second_history_to_a_verifier_that_demands_cosignatures() {
+    let mut cluster = peers(2).await;
+    let group = group_of(&cluster).await;
+    let (api, other, id) = (cluster.api("p1"), cluster.api("p2"), &group.id);
+    let (log, own, outside) = (key_of(&api, id), key_of(&api, ""), key_of(&other, ""));
+    shown(&api, &format!("kv put orders 1001 open --group {id}"));
+    let anchor = shown(&api, &format!("group anchor {id}")).trim().to_owned();
+    let file = cluster.file("proof.json");
+    let save = async |query: &str| {
+        let (status, proof) = get(&api, &format!("/api/v1/group/{id}/proof?map=orders&key=1001{query}")).await;
+        std::fs::write(&file, proof).expect("written");
+        status
+    };
+    let verify = |flags: &str| judged(format!("verify value {file} --anchor {anchor} {flags}").trim());
+    let (one, both) = (format!("--witness {outside}"), format!("--witness {outside} --witness {own}"));
+    assert_eq!(save("&checkpoint=true").await, 409);
+
+    // With this interval only a request for a proof makes the node ask again.
+    add(&api, id, &outside, other.url(), "1h");
+    let status = fails(&api, id, "refused", "404").await;
+    assert!(!status["witnesses"].to_string().contains(other.url()), "{status}");
+    assert_eq!(save("&checkpoint=true").await, 503);
+    shown(&other, &format!("witness add --log {log}"));
+    recorded(&api, id).await;
+    take_copy(&mut cluster, "p1").await;
+
+    shown(&api, &format!("kv put orders 1001 paid --group {id}"));
+    assert_eq!(save("").await, 200);
+    assert_eq!((verify("").0, verify(&one).0), (0, 1));
+    assert_eq!(save("&checkpoint=true").await, 200);
+    let (code, report) = verify(&one);
+    assert_eq!((code, report["cosigners"].as_array().map(Vec::len)), (0, Some(1)), "{report}");
+    assert_eq!((verify(&both).0, verify(&format!("{both} --min-cosignatures 1")).0), (1, 0));
+    shown(&api, &format!("witness add --log {log}"));
+    add(&api, id, &own, api.url(), "1h");
+    assert_eq!((save("&checkpoint=true").await, verify(&both).0), (200, 0));
+    let honest: Value = serde_json::from_slice(&std::fs::read(&file).expect("a file")).expect("JSON");
+
+    // The producer goes back to before the payment, and the witness restarts.
+    set_back(&mut cluster, "p1").await;
+    cluster.kill("p2");
+    cluster.restart("p2").await;
+    cluster.restart("p1").await;
+    assert_eq!((key_of(&api, id), key_of(&other, "")), (log, outside.clone()));
+    for _ in 0..2 {
+        shown(&api, &format!("kv put orders 1001 unpaid --group {id}"));
+    }
+    assert_eq!(save("&checkpoint=true").await, 503);
+    fails(&api, id, "other_history", "another history").await;
+    metric_shows(&api, "reason=\"other_history\"} 1").await;
+    assert_eq!((save("").await, verify("").0), (200, 0), "without witnesses the forgery passes");
+    let mut forged: Value = serde_json::from_slice(&std::fs::read(&file).expect("a file")).expect("JSON");
+    for field in ["checkpoint", "inclusion"] {
+        forged[field] = honest[field].clone();
+    }
+    std::fs::write(&file, forged.to_string()).expect("written");
+    let (code, report) = verify(&one);
+    assert!(code == 1 && report.to_string().contains("not in the history"), "{report}");
+
+    shown(&api, &format!("witness remove {id} --key {outside}"));
+    assert_eq!(save("&checkpoint=true").await, 409);
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn no_answer_of_a_server_passes_for_a_cosignature_or_sends_the_node_elsewhere() {
+    let mut cluster = peers(1).await;
+    let (group, old) = (group_of(&cluster).await, cluster.group("bft", "old", &["p1"]).await);
+    let (api, id) = (cluster.api("p1"), &group.id);
+    post(&api, id, "first");
+    let (server, port) = listener();
+    let (url, key) = (format!("http://127.0.0.1:{port}"), key_of(&api, ""));
+    let (answer, paths) = (Arc::new(Mutex::new(String::new())), Arc::new(Mutex::new(Vec::new())));
+    let (told, asked) = (Arc::clone(&answer), Arc::clone(&paths));
+    std::thread::spawn(move || {
+        for stream in server.incoming().flatten() {
+            let (mut reader, mut head) = (BufReader::new(&stream), String::new());
+            while reader.read_line(&mut head).is_ok_and(|length| length > 2) {}
+            let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+            let _ = reader.take(length.unwrap_or(0)).read_to_end(&mut Vec::new());
+            asked.lock().expect("a lock").extend(head.split(' ').nth(1).map(str::to_owned));
+            let _ = (&stream).write_all(told.lock().expect("a lock").as_bytes());
+        }
+    });
+
+    let name = key.split('+').next().expect("a name");
+    for (status, body, reason, words) in [
+        ("200 OK", format!("— {name} {}\n", "A".repeat(104)), "refused", "no valid cosignature"),
+        ("200 OK", "secret".repeat(50_000), "refused", "too long"),
+        ("500 Error", "secret".to_owned(), "refused", "500"),
+        ("307 Moved\r\nlocation: /elsewhere", String::new(), "refused", "no redirection"),
+        ("409 Conflict", "99\n".to_owned(), "ahead", "block 98"),
+        ("409 Conflict", "1\n".to_owned(), "other_history", "another history"),
+        ("nonsense", String::new(), "unreachable", "does not answer"),
+    ] {
+        *answer.lock().expect("a lock") = format!("HTTP/1.0 {status}\r\n\r\n{body}");
+        // A new entry has no pause.
+        add(&api, id, &key, &url, "1h");
+        let witness = fails(&api, id, reason, words).await["witnesses"][0].take();
+        assert!(witness["last"].is_null() && !witness.to_string().contains("secret"), "{witness}");
+    }
+    let paths = paths.lock().expect("a lock").clone();
+    assert!(paths.iter().all(|path| path == "/api/v1/witnesses/add-checkpoint"), "{paths:?}");
+
+    let log = key_of(&api, id);
+    for (line, words) in [
+        (format!("add {} --key {key} --url {url}", old.id), "format"),
+        (format!("add {id} --key {log} --url {url}"), "type 4"),
+        (format!("add {id} --key {key} --url {url}/?a"), "query"),
+        (format!("add {id} --key {key}"), "--url"),
+        (format!("add --log {key}"), "type 1"),
+        (format!("remove --log {log}"), "does not take"),
+    ] {
+        let (code, report) = judged(&format!("witness {line} --api {}", api.url()));
+        assert!(code != 0 && report.to_string().contains(words), "{line}: {report}");
+    }
+    cluster.stop().await;
+}
