@@ -1,4 +1,4 @@
-//! Reads and writes the maps of a group, and verifies each answer from the group's seed.
+//! Reads and writes a group, and verifies each answer from an anchor or the group's seed.
 //!
 //! The client takes nothing on the node's word. Where no proof exists it fails with
 //! [`Error::Unverifiable`]; [`KvApi`](crate::KvApi) makes the same calls without checks.
@@ -7,15 +7,28 @@ mod blocks;
 mod cft;
 mod error;
 mod position;
+mod signer;
+mod trail;
+mod trxs;
+mod values;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use quorate_crypto::hash::Digest;
+pub use quorate_ledger::anchor::Anchor;
+use quorate_ledger::anchor::{self, AnchorKind};
 use quorate_ledger::ccf::entry::PUBLIC;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
+use quorate_ledger::ids::GroupId;
+pub use quorate_ledger::proofs::{Level, Standing};
+use quorate_ledger::proofs::Trust;
 use quorate_ledger::sealed;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::seed::{Seed, SeedError};
+pub use quorate_ledger::tlog::WitnessPolicy;
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -23,6 +36,8 @@ use serde_json::{Value, json};
 pub use self::error::Error;
 use self::error::require;
 pub use self::position::Position;
+pub use self::signer::Signer;
+pub(crate) use self::trail::Trail;
 use crate::answers::kv::{ProvedValue, Written};
 use crate::http::if_found;
 use crate::{Api, ApiError};
@@ -81,24 +96,64 @@ pub struct Proved {
     pub value: Option<Vec<u8>>,
     /// The block after which the key has it. In a `cft` group, the transaction that has written it.
     pub position: Position,
-    /// The file that proves it to others: a `ValueFile` or `WriteFile` of [`quorate_ledger::proofs`].
+    /// Its time, who has signed, and who could have forged it.
+    pub standing: Standing,
+    /// The file that proves it to others: a `ProofFile`, `ValueFile` or `WriteFile` of [`quorate_ledger::proofs`].
     pub proof: Value,
 }
 
-/// A write that is final, as a receipt proves.
+/// All values of a map, verified.
+#[derive(Clone, Debug)]
+pub struct Entries {
+    /// By their keys.
+    pub values: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The block after which the map has these and no others.
+    pub position: Position,
+    /// Its time, who has signed, and who could have forged it.
+    pub standing: Standing,
+    /// The `ProofFile` that proves it to others.
+    pub proof: Value,
+}
+
+/// A write or post that is final, as a receipt proves.
 #[derive(Clone, Debug)]
 pub struct Committed {
     /// Its transaction.
     pub transaction_id: String,
+    /// The key that has signed the transaction; `None` in a `cft` group.
+    pub sender: Option<String>,
     /// Its block or entry.
     pub position: Position,
+    /// Its time, who has signed, and who could have forged it.
+    pub standing: Standing,
+}
+
+/// What a client trusts beside the text of [`Group::open`], and what it demands.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// A further anchor. Of all its anchors the client trusts the latest, and finds the others in that one's history.
+    pub anchor: Option<Anchor>,
+    /// What [`Group::seen`] has last returned in an earlier run.
+    pub seen: Option<Position>,
+    /// The application's key, which then signs posts and writes in the place of the node's member.
+    pub signer: Option<Signer>,
+    /// How old a value may be, in whole seconds. In format 5 the producers' word that no later block exists is as good.
+    pub max_age: Option<Duration>,
+    /// Whether the owners may have ended a view of two or three producers. They and one producer can then forge.
+    pub allow_takeover: bool,
+    /// The witnesses that must have cosigned the block of each answer.
+    pub witnesses: Option<WitnessPolicy>,
 }
 
 /// A verifying client of one group on one node.
 #[derive(Debug)]
 pub struct Group {
     api: Api,
-    descriptor: GroupDescriptor,
+    id: GroupId,
+    is_service: bool,
+    trail: Trail,
+    signer: Option<Signer>,
+    max_age: Option<Duration>,
     seen: Option<Position>,
     /// A position of an earlier run, or from before a recovery, that the client has yet to find on this node.
     unmatched: Option<Position>,
@@ -106,25 +161,62 @@ pub struct Group {
     cft: cft::Known,
 }
 
+fn key_or_random(idempotency_key: Option<&str>) -> String {
+    idempotency_key.map_or_else(|| hex::encode(rand::random::<[u8; 16]>()), str::to_owned)
+}
+
 impl Group {
-    /// A client of the group with this seed URL. `seen` is what [`Self::seen`] has last returned in
-    /// an earlier run. It sends no request.
+    /// [`Self::open`] with no other option than `seen`.
     pub fn new(api: Api, seed: &str, seen: Option<Position>) -> Result<Self, Error> {
-        let descriptor = Seed::parse_verified(seed.trim())?.group;
-        let (blocks, cft) = (blocks::Known::default(), cft::Known::after(seen));
-        Ok(Self { api, descriptor, seen, unmatched: seen, blocks, cft })
+        Self::open(api, seed, Options { seen, ..Options::default() })
     }
 
-    /// The newest verified block or entry.
+    /// A client of the group with this seed URL or anchor. With an anchor it has no secret, and only reads. It sends
+    /// no request.
+    pub fn open(api: Api, seed_or_anchor: &str, options: Options) -> Result<Self, Error> {
+        let Options { anchor, seen, signer, max_age, allow_takeover, witnesses } = options;
+        let text = seed_or_anchor.trim();
+        let (id, is_service, trust) = if text.starts_with(anchor::PREFIX) {
+            let anchor: Anchor = text.parse().map_err(SeedError::Anchor)?;
+            (anchor.group, anchor.kind == AnchorKind::Service, Trust::anchor(anchor))
+        } else {
+            let seed = Seed::parse_verified(text)?;
+            (seed.group.id, seed.group.consensus.is_service(), Trust::seed(&seed))
+        };
+        let others = Vec::from_iter(anchor.into_iter().chain(seen.and_then(|seen| seen.anchor)));
+        let fits = |it: &Anchor| it.group == id && (it.kind == AnchorKind::Service) == is_service;
+        require(others.iter().all(fits), "the anchor or the position is of another group")?;
+        if is_service && (signer.is_some() || witnesses.is_some()) {
+            return Err(Error::Unverifiable("a cft group has neither applications' signatures nor cosignatures"));
+        }
+        let trail = Trail::new(id, Trust { allow_takeover, witnesses, ..trust }, &others);
+        // Every ledger of the group has block 0.
+        let seen = seen.filter(|seen| seen.block > 0);
+        let (blocks, cft) = (blocks::Known::default(), cft::Known::after(seen));
+        Ok(Self { api, id, is_service, trail, signer, max_age, seen, unmatched: seen, blocks, cft })
+    }
+
+    /// The newest verified block or entry, with the client's anchor.
     #[must_use]
     pub const fn seen(&self) -> Option<Position> {
         self.seen
     }
 
+    /// The anchor through which all further answers must pass.
+    #[must_use]
+    pub const fn anchor(&self) -> Option<Anchor> {
+        self.trail.anchor()
+    }
+
+    /// What the seed says.
+    fn seed(&self) -> Result<&GroupDescriptor, Error> {
+        self.trail.trust().group.as_ref().ok_or(Error::Unverifiable("with an anchor alone the client only reads"))
+    }
+
     /// Reads a key.
     pub async fn get(&mut self, map: &str, key: impl AsRef<[u8]>) -> Result<Proved, Error> {
-        self.require_readable(map)?;
-        if self.descriptor.consensus.is_service() {
+        if self.is_service {
+            self.require_readable(map)?;
             self.latest_write(map, key.as_ref()).await
         } else {
             self.value_in_state(map, key.as_ref()).await
@@ -156,11 +248,11 @@ impl Group {
         writes: &[Write],
         idempotency_key: Option<&str>,
     ) -> Result<Committed, Error> {
+        self.seed()?;
         writes.iter().try_for_each(|write| self.require_readable(&write.map))?;
         // The key tells the receipt of this request from that of an earlier one with the same writes.
-        let key =
-            idempotency_key.map_or_else(|| hex::encode(rand::random::<[u8; 16]>()), str::to_owned);
-        if self.descriptor.consensus.is_service() {
+        let key = key_or_random(idempotency_key);
+        if self.is_service {
             self.write_entry(writes, &key).await
         } else {
             self.write_trx(writes, &key).await
@@ -169,17 +261,17 @@ impl Group {
 
     /// Refuses a map that nodes encrypt with a key that the seed lacks.
     fn require_readable(&self, map: &str) -> Result<(), Error> {
-        let is_hidden = if self.descriptor.consensus.is_service() {
+        let is_hidden = if self.is_service {
             !map.starts_with(PUBLIC)
         } else {
-            self.descriptor.encryption == Encryption::Private && sealed::is_encrypted(map)
+            self.seed()?.encryption == Encryption::Private && sealed::is_encrypted(map)
         };
         let why = "only nodes can decrypt this map; use one whose name begins with `public:`";
         if is_hidden { Err(Error::Unverifiable(why)) } else { Ok(()) }
     }
 
     fn path(&self, rest: &str) -> String {
-        format!("/api/v1/group/{}/{rest}", self.descriptor.id)
+        format!("/api/v1/group/{}/{rest}", self.id)
     }
 
     async fn ask<T: DeserializeOwned>(&self, rest: &str) -> Result<T, ApiError> {
@@ -201,8 +293,7 @@ impl Group {
     }
 
     /// Sends writes, and returns the node's answer after their commit or its timeout.
-    async fn send(&mut self, writes: &[Write], key: &str) -> Result<Option<Written>, Error> {
-        self.match_seen().await?;
+    async fn send(&self, writes: &[Write], key: &str) -> Result<Option<Written>, Error> {
         let ops = Vec::from_iter(writes.iter().map(Write::to_json));
         let body = json!({ "ops": ops, "encoding": "base64" }).to_string().into();
         let path = self.path("app/batch?wait=committed");
@@ -220,6 +311,11 @@ impl Group {
         if self.seen.is_none_or(|seen| found.block >= seen.block) {
             (self.seen, self.unmatched) = (Some(found), None);
         }
+        // A block that ends a view has no anchor until the next view is known, and that of an earlier block can be later.
+        if let Some(seen) = &mut self.seen {
+            let anchors = [seen.anchor, found.anchor, self.trail.anchor()].into_iter().flatten();
+            seen.anchor = anchors.max_by_key(|anchor| (anchor.view, anchor.head));
+        }
         Ok(())
     }
 
@@ -227,13 +323,13 @@ impl Group {
     /// be behind or have pruned it.
     async fn match_seen(&mut self) -> Result<(), Error> {
         let Some(old) = self.unmatched else { return Ok(()) };
-        let found = if self.descriptor.consensus.is_service() {
+        let found = if self.is_service {
             self.entry_at(old.block).await?
         } else {
             self.block_at(old.block).await?
         };
         if let Some(found) = found {
-            require(found == old, OTHER_HISTORY)?;
+            require(found.is(old), OTHER_HISTORY)?;
             self.unmatched = None;
         }
         Ok(())

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`answers`] | the types of all answers |
 //! | [`calls`] | one method for each call, on [`Api`] or [`KvApi`] |
-//! | [`group`] | reads and writes maps, and verifies each answer from a seed |
+//! | [`group`] | reads, writes and posts, and verifies each answer from an anchor or a seed |
 //! | [`http`] | requests, timeouts and errors |
 //! | [`stream`] | follows the events of a group |
 //! | [`tls`] | which servers a client trusts |

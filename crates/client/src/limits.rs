@@ -15,3 +15,12 @@ pub const MAX_SIGNATURES_IN_A_ROW: u64 = 100;
 
 /// Recoveries of a `cft` group that it follows from the seed.
 pub const MAX_RECOVERIES: usize = 100;
+
+/// Links between views that it asks for in one proof, and keeps for the files that it gives to others.
+pub const MAX_LINKS_AT_ONCE: usize = 1024;
+
+/// Blocks of a stream that wait for one proof, and their size in bytes as the node has sent them.
+pub const MAX_HELD_BLOCKS: usize = 256;
+
+/// See [`MAX_HELD_BLOCKS`].
+pub const MAX_HELD_BYTES: usize = 16 * 1024 * 1024;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::hash::{Digest, sha256};
+use quorate_ledger::anchor::Anchor;
 use quorate_ledger::ccf::entry::leaf_of;
 use quorate_ledger::ccf::maps::{
     GENESIS, IDEMPOTENCY, SERVICE_HANDOVERS, SERVICE_INFO, ServiceInfo, is_reserved, read_row,
@@ -16,12 +17,14 @@ use quorate_ledger::ccf::tree::parent;
 use quorate_ledger::ccf::{Receipt, Transaction, TxId};
 use quorate_ledger::cft::request::encode_write;
 use quorate_ledger::cft::root::Lineage;
+use quorate_ledger::cft::stamp::Stamp;
 use quorate_ledger::codec::Writer;
-use quorate_ledger::proofs::{ProofError, ProvedEntry, Trust, WriteFile};
+use quorate_ledger::proofs::{Level, ProofError, ProvedEntry, Standing, Trust, WriteFile};
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::trail::check_age;
 use super::{
     Committed, Error, Group, OTHER_HISTORY, OTHER_KEY, OTHER_REQUEST, Position, Proved, Write,
     if_found, require,
@@ -40,6 +43,8 @@ const ENTRY_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) struct Known {
     /// The service's certificate, PEM.
     certificate: Option<String>,
+    /// Whether the caller has given a certificate.
+    is_given: bool,
     /// The seqno of the newest write to each key that the client has seen.
     latest: BTreeMap<(String, Vec<u8>), u64>,
     /// The seqno of the `seen` of an earlier run, and the oldest entry that the client has linked to it.
@@ -49,7 +54,7 @@ pub(super) struct Known {
 impl Known {
     pub(super) fn after(seen: Option<Position>) -> Self {
         let recalled = seen.map(|seen| (seen.block, seen));
-        Self { certificate: None, latest: BTreeMap::new(), recalled }
+        Self { certificate: None, is_given: false, latest: BTreeMap::new(), recalled }
     }
 
     fn remember(&mut self, Transaction { id, writes, .. }: &Transaction) {
@@ -79,7 +84,7 @@ impl Frame {
             STANDARD.decode(&self.entry).map_err(|error| ProofError::Base64("entry", error))?;
         let (transaction, hash) = (Transaction::decode_public(&bytes)?, leaf_of(&bytes)?);
         let TxId { view, seqno } = transaction.id;
-        Ok((transaction, Position { view, block: seqno, hash }))
+        Ok((transaction, Position { view, block: seqno, hash, anchor: None }))
     }
 
     /// The roots of the full subtrees left of the entry, the smallest first. They cover all earlier
@@ -95,10 +100,10 @@ impl Group {
     /// Trusts this certificate (PEM) of a `cft` group's service. A recovery without the old key cuts
     /// a service off from its seed, and its operator must then hand out the certificate.
     pub fn trust_service(&mut self, certificate: String) {
-        self.cft.certificate = Some(certificate);
+        (self.cft.certificate, self.cft.is_given) = (Some(certificate), true);
     }
 
-    /// Follows the signatures from the seed, or from the trusted certificate, to the present one.
+    /// Follows the signatures from the trusted certificate, or else the anchor or the seed, to the present one.
     async fn learn_certificate(&mut self) -> Result<(), Error> {
         let network: CftNetwork = self.ask("node/network").await?;
         let present = network.service_certificate.as_str();
@@ -109,7 +114,10 @@ impl Group {
         let statement = self.api.call(Method::GET, &path, Vec::new(), &[]).await?.body;
         let is_first = |certificate: &str| {
             let lineage = Lineage::new(&statement, vec![certificate.to_owned()], &[]);
-            lineage.verify(&self.descriptor.owner).is_ok()
+            match self.trail.anchor() {
+                Some(anchor) => anchor.names_service(certificate),
+                None => self.seed().is_ok_and(|seed| lineage.verify(&seed.owner).is_ok()),
+            }
         };
         let mut trusted = self.cft.certificate.clone();
         if trusted.is_some() || !is_first(present) {
@@ -120,7 +128,7 @@ impl Group {
                     trusted = Some(later);
                 }
             }
-            let why = "no chain of signatures leads from the seed to the service's certificate";
+            let why = "no chain of signatures leads from the anchor or the seed to the service's certificate";
             require(trusted.as_deref() == Some(present), why)?;
         }
         // A recovery from an old ledger drops committed entries.
@@ -155,15 +163,25 @@ impl Group {
             self.learn_certificate().await?;
             check(&self.cft)?;
         }
-        Ok(frame.decode()?)
+        let (transaction, position) = frame.decode()?;
+        let root = frame.edge().iter().fold(position.hash, |right, left| parent(left, &right));
+        let (head, service) = (TxId { view: position.view, seqno: position.block + 1 }, &self.cft.certificate);
+        let anchor = service.as_ref().and_then(|pem| Anchor::of_service(self.id, pem, head, root).ok());
+        Ok((transaction, Position { anchor, ..position }))
     }
 
     /// As [`Self::verify`], and compares the entry with what the client has seen.
-    async fn accept(&mut self, frame: &Frame) -> Result<(Transaction, Position), Error> {
+    async fn accept(&mut self, frame: &Frame) -> Result<(Transaction, Position, Standing), Error> {
         let (transaction, position) = self.verify(frame).await?;
         self.note(position, None).await?;
         self.cft.remember(&transaction);
-        Ok((transaction, position))
+        let is_vouched = self.cft.is_given || self.trail.anchor().is_some();
+        let level = if is_vouched { Level::Signed } else { Level::Owner };
+        let standing = self.trail.inherit(Standing::new(level, time_of(&transaction).unwrap_or(0)));
+        if let Some(anchor) = position.anchor {
+            self.trail.advance(anchor, &standing);
+        }
+        Ok((transaction, position, standing))
     }
 
     /// Opens the node's stream at an entry. With `follow` the node waits for it.
@@ -220,7 +238,7 @@ impl Group {
             require(is_in_place, OTHER_HISTORY)?;
             if seqno == last.block {
                 require(
-                    self.verify(&frame).await?.1 == last && frame.edge() == edge,
+                    self.verify(&frame).await?.1.is(last) && frame.edge() == edge,
                     OTHER_HISTORY,
                 )?;
             }
@@ -250,15 +268,16 @@ impl Group {
         require(file.map == map && file.key == STANDARD.encode(key), OTHER_KEY)?;
         let frame =
             Frame { entry: file.entry.clone().unwrap_or_default(), receipt: file.receipt.clone() };
-        let (transaction, position) = self.accept(&frame).await?;
+        let (transaction, position, standing) = self.accept(&frame).await?;
+        check_age(self.max_age, time_of(&transaction))?;
         let value = transaction.writes.get(map, key).ok_or(Error::False(OTHER_KEY))?;
         self.recall(position.block).await?;
         let latest = known.max(self.cft.latest.get(&place).copied());
         if let Some(later) = latest.filter(|latest| *latest > position.block) {
             return Err(Error::Stale(later));
         }
-        let proof = json!(WriteFile { group_id: Some(self.descriptor.id.to_string()), ..file });
-        Ok(Proved { value: value.map(|value| value.to_vec()), position, proof })
+        let proof = json!(WriteFile { group_id: Some(self.id.to_string()), ..file });
+        Ok(Proved { value: value.map(|value| value.to_vec()), position, standing, proof })
     }
 
     pub(super) async fn write_entry(
@@ -269,17 +288,23 @@ impl Group {
         if self.cft.certificate.is_none() {
             self.learn_certificate().await?;
         }
+        self.match_seen().await?;
         let answer = self.send(writes, key).await?;
         let answer = answer.filter(|answer| answer.status == TxStatus::Committed);
         let id = answer.and_then(|answer| answer.transaction_id.parse::<TxId>().ok());
         let id = id.ok_or(Error::NotFinal)?;
         let mut events = self.frames(id.seqno, true).await?;
         let frame = self.next_frame(&mut events).await?.ok_or(Error::NotFinal)?;
-        let (transaction, position) = self.accept(&frame).await?;
+        let (transaction, position, standing) = self.accept(&frame).await?;
         let row = transaction.writes.get(IDEMPOTENCY, key.as_bytes()).flatten();
         require(row.is_some_and(|row| row.ends_with(&request_digest(writes).0)), OTHER_REQUEST)?;
-        Ok(Committed { transaction_id: transaction.id.to_string(), position })
+        Ok(Committed { transaction_id: transaction.id.to_string(), sender: None, position, standing })
     }
+}
+
+/// When the leader has appended a transaction, if it says so.
+fn time_of(transaction: &Transaction) -> Option<i64> {
+    Stamp::read(&transaction.claims, Some(&transaction.writes))?.time_ns().try_into().ok()
 }
 
 /// The digest of a request's operations, with which the row of its idempotency key ends. It also

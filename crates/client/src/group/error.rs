@@ -9,13 +9,13 @@ use crate::ApiError;
 /// Why a verifying call has failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The seed is malformed, or its owner has not signed it.
+    /// The seed or anchor is malformed, or the owner has not signed the seed.
     #[error(transparent)]
     Seed(#[from] SeedError),
     /// The node has not answered, or has refused. A refusal has no proof.
     #[error(transparent)]
     Node(#[from] ApiError),
-    /// The node's proof does not hold. Do not trust this node.
+    /// The node's proof does not hold, or not with the client's demands.
     #[error(transparent)]
     Proof(#[from] ProofError),
     /// The answer contradicts the question, the seed or an earlier answer. Do not trust this node.
@@ -36,6 +36,12 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether the answer may be true, but is older than one before or than `max_age`.
+    #[must_use]
+    pub const fn is_stale(&self) -> bool {
+        matches!(self, Self::Stale(_) | Self::Proof(ProofError::TooOld { .. }))
+    }
+
     /// Whether a key had another value than a write expected. A `cft` group has no proof of that.
     #[must_use]
     pub const fn is_condition_failed(&self) -> bool {

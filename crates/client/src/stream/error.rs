@@ -1,9 +1,10 @@
 //! Why a follower cannot go on.
 
 use quorate_ledger::ids::BlockId;
+use quorate_ledger::proofs::ProofError;
 
 use super::OffsetError;
-use crate::{ApiError, tls};
+use crate::{ApiError, group, tls};
 
 /// An error of a [`Follower`](super::Follower).
 #[derive(Debug, thiserror::Error)]
@@ -32,6 +33,21 @@ pub enum FollowError {
     /// The node has sent a block without its writes.
     #[error("the node does not know what block {0} has written")]
     WritesUnknown(BlockId),
+}
+
+impl From<group::Error> for FollowError {
+    fn from(error: group::Error) -> Self {
+        match error {
+            group::Error::Node(error) => Self::Api(error),
+            group::Error::Stale(_) | group::Error::Proof(ProofError::BeforeAnchor(..)) => {
+                Self::Interrupted("the node's ledger ends before the anchor".to_owned())
+            }
+            group::Error::Proof(ProofError::OtherGroup(..)) => {
+                Self::Failed("the node has another group than the seed".to_owned())
+            }
+            other => Self::Failed(other.to_string()),
+        }
+    }
 }
 
 impl FollowError {

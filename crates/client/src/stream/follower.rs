@@ -27,8 +27,10 @@ pub struct Selection {
     pub prefix: Option<String>,
     /// Whether to end with the last event that exists now.
     pub once: bool,
-    /// With the group's seed the follower verifies every block. Not for `cft` groups.
+    /// With the group's seed the follower verifies every block, from the seed's anchor if it has one. Not for `cft` groups.
     pub seed: Option<Seed>,
+    /// Whether the owners may have ended a view of two or three producers.
+    pub allow_takeover: bool,
     /// Whether to refuse the state that a node sends in place of writes that it no longer has.
     pub without_state: bool,
 }
@@ -86,7 +88,7 @@ impl<'a> Follower<'a> {
     ) -> Result<Self> {
         let checks = match &selection.seed {
             Some(seed) => {
-                Some(BlockVerifier::new(api, group, &from, selection.filter(), seed).await?)
+                Some(BlockVerifier::new(api, group, &from, selection, seed).await?)
             }
             None => None,
         };
@@ -184,6 +186,7 @@ impl<'a> Follower<'a> {
             };
             match events.next().await? {
                 Some(event) => self.arrived = Some(event),
+                None if self.holds_blocks() => self.release().await?,
                 // A node that stops also ends its streams, before their last block.
                 None if self.once && self.offset().block >= self.head => return Ok(None),
                 None => {
@@ -207,7 +210,30 @@ impl<'a> Follower<'a> {
         }
     }
 
+    fn holds_blocks(&self) -> bool {
+        self.checks.as_ref().is_some_and(BlockVerifier::holds_blocks)
+    }
+
+    /// Queues the events of the blocks that wait for a proof.
+    async fn release(&mut self) -> Result<()> {
+        if let Some(checks) = &mut self.checks {
+            let events = checks.release(self.api).await?;
+            self.queue(events);
+        }
+        Ok(())
+    }
+
+    /// Queues what the verifier has made. The follower connects only when `ready` is empty, so the caller has all
+    /// events up to the verifier's position by then.
+    fn queue(&mut self, events: Vec<Event>) {
+        self.ready.extend(events);
+        if let Some((from, hash)) = self.checks.as_ref().and_then(BlockVerifier::position) {
+            (self.from, self.hash) = (from.to_string(), hash);
+        }
+    }
+
     async fn connect(&mut self) -> Result<()> {
+        self.checks.iter_mut().for_each(BlockVerifier::drop_blocks);
         let mut query = self.query.clone();
         query.extend([("from", self.from.clone()), ("known", self.known.to_string())]);
         query.extend(self.hash.map(|hash| ("hash", hash.to_string())));
@@ -222,6 +248,9 @@ impl<'a> Follower<'a> {
     /// Verifies the event in `arrived` and queues the result in `ready`.
     async fn take_arrived(&mut self) -> Result<()> {
         let Some(event) = &self.arrived else { return Ok(()) };
+        if event.kind != EventKind::Block && self.holds_blocks() {
+            return self.release().await;
+        }
         let last = || event.read::<End>().unwrap_or_default().last;
         match event.kind {
             EventKind::Error => {
@@ -239,11 +268,8 @@ impl<'a> Follower<'a> {
             _ => {}
         }
         if let Some(checks) = &mut self.checks {
-            self.ready.extend(checks.take(self.api, event).await?);
-            // The follower connects only when `ready` is empty, so the caller has all events up to here by then.
-            if let Some((from, hash)) = checks.position() {
-                (self.from, self.hash) = (from.to_string(), hash);
-            }
+            let events = checks.take(self.api, event).await?;
+            self.queue(events);
             self.arrived = None;
         }
         self.ready.extend(self.arrived.take());

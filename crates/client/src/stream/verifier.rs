@@ -3,28 +3,36 @@
 //! The verifier keeps the position, and makes every event itself. It takes three things on the node's word: where
 //! `latest` is, which of the next blocks the node lacks, and where the ledger ends. None of them can move the position
 //! backwards, and the caller gets an event for every gap.
+//!
+//! In format 5 a certificate counts only for the block after the anchor's head. Any other block needs a proof from the
+//! node. The blocks before it then hold by their hashes, so on the way to the anchor's head one proof serves many.
 
 use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::Block;
+use quorate_ledger::block::{Block, BlockHeader};
 use quorate_ledger::certificate::Certificate;
-use quorate_ledger::changes::{Before, BlockWrites, infer_log};
+use quorate_ledger::changes::{Before, BlockWrites, infer_log, log_of_records};
 use quorate_ledger::codec::Canonical;
 use quorate_ledger::group::Encryption;
-use quorate_ledger::ids::ViewNumber;
+use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::post::Opener;
-use quorate_ledger::proofs::{ProofError, Trust, VerifiedViews};
+use quorate_ledger::proofs::{Trust, VerifiedViews};
+use quorate_ledger::receipt::certified_among;
 use quorate_ledger::seed::Seed;
 use quorate_ledger::state::{Key, MapName, SYSTEM, WriteSet};
+use quorate_ledger::trx;
 
 use super::changes::{self, ValueOpener};
 use super::data::{BlockEnd, End, Gap};
 use super::error::{FollowError, Result};
-use super::{Event, EventKind, Filter, Offset};
+use super::{Event, EventKind, Filter, Offset, Selection};
 use crate::Api;
+use crate::calls::ledger::Claimed;
+use crate::group::{self, Trail};
+use crate::limits::{MAX_HELD_BLOCKS, MAX_HELD_BYTES};
 
 /// The verifier forgets its values when they take so many bytes.
 const KEPT_BYTES: usize = 64 * 1024 * 1024;
@@ -61,12 +69,53 @@ impl VerifiedValues {
     }
 }
 
+/// A block whose trxs and writes are those that its header names.
+struct Whole {
+    block: Block,
+    certificate: Certificate,
+    writes: WriteSet,
+    /// Of its event.
+    bytes: usize,
+}
+
+impl Whole {
+    fn of(event: &Event) -> Result<Self> {
+        let data: BlockEnd = serde_json::from_str(&event.data)
+            .map_err(|error| FollowError::Failed(format!("a block is no JSON: {error}")))?;
+        let block: Block = decode("block", data.block.as_deref())?;
+        let certificate = decode("certificate", data.certificate.as_deref())?;
+        let header = &block.header;
+        let writes = decode("writes", data.writes.flatten().as_deref());
+        let writes: WriteSet = writes.map_err(|_| FollowError::WritesUnknown(header.id))?;
+        if !block.body_fits() {
+            return Err(wrong(header.id, "it has other trxs than its header names"));
+        }
+        for trx in &block.trxs {
+            trx::check(trx, header.group).map_err(|error| wrong(header.id, error))?;
+        }
+        if writes.digest() != header.write_set {
+            return Err(wrong(header.id, "it has written something else"));
+        }
+        Ok(Self { block, certificate, writes, bytes: event.data.len() })
+    }
+}
+
+fn wrong(block: BlockId, why: impl std::fmt::Display) -> FollowError {
+    FollowError::Failed(format!("block {block}: {why}"))
+}
+
+const UNLINKED: &str = "it does not follow the one before it";
+
 /// Verifies blocks and derives their events locally.
 pub(super) struct BlockVerifier {
     seed: Seed,
     /// Decrypts posts. `None` in private groups, where only members' keys decrypt them.
     opener: Option<Opener>,
-    views: VerifiedViews,
+    trail: Trail,
+    /// What proves blocks before format 5, unless the anchor has that format.
+    views: Option<VerifiedViews>,
+    /// The blocks after `place`, each the parent of the next. None of them is proved yet.
+    held: Vec<Whole>,
     filter: Filter,
     values: VerifiedValues,
     /// The caller has all events up to here. `None` until the node has said where `latest` is.
@@ -83,7 +132,7 @@ impl BlockVerifier {
         api: &Api,
         group: &str,
         from: &str,
-        filter: Filter,
+        selection: &Selection,
         seed: &Seed,
     ) -> Result<Self> {
         if group.parse().ok() != Some(seed.group.id) {
@@ -100,9 +149,11 @@ impl BlockVerifier {
         Ok(Self {
             seed: seed.clone(),
             opener,
+            trail,
             views,
-            filter,
-            values,
+            held: Vec::new(),
+            filter: selection.filter(),
+            values: VerifiedValues::default(),
             place,
             hash: None,
             ended: None,
@@ -123,12 +174,32 @@ impl BlockVerifier {
 
     /// The events that an event of the node leads to. Cancelling the call changes no position.
     pub(super) async fn take(&mut self, api: &Api, event: &Event) -> Result<Vec<Event>> {
+        if event.kind == EventKind::Block {
+            return self.check(api, Whole::of(event)?).await;
+        }
         match event.kind {
-            EventKind::Block => self.check(api, event).await,
             EventKind::Missing => Ok(vec![self.skip(&event.read().unwrap_or_default())?]),
             EventKind::Heartbeat => Ok(self.heartbeat(event).into_iter().collect()),
             _ => Ok(Vec::new()),
         }
+    }
+
+    /// Whether blocks wait for a proof. No other event may pass them.
+    pub(super) fn holds_blocks(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Forgets these blocks, because a new stream begins at the position.
+    pub(super) fn drop_blocks(&mut self) {
+        self.held.clear();
+    }
+
+    /// Proves these blocks, and returns their events.
+    pub(super) async fn release(&mut self, api: &Api) -> Result<Vec<Event>> {
+        if let Some(last) = self.held.last() {
+            prove(&mut self.trail, api, &last.block.header).await?;
+        }
+        Ok(self.events_of_held())
     }
 
     /// A heartbeat with the verifier's own position.
@@ -161,40 +232,72 @@ impl BlockVerifier {
         Ok(Event::new(EventKind::Missing, None, gap))
     }
 
-    /// Verifies the next block, and returns its events after the position.
-    async fn check(&mut self, api: &Api, event: &Event) -> Result<Vec<Event>> {
-        let data: BlockEnd = serde_json::from_str(&event.data)
-            .map_err(|error| FollowError::Failed(format!("a block is no JSON: {error}")))?;
-        let block: Block = decode("block", data.block.as_deref())?;
-        let certificate: Certificate = decode("certificate", data.certificate.as_deref())?;
-        let (id, hash) = (block.header.id, block.hash());
-        self.expect(id.0)?;
-        let writes = decode("writes", data.writes.flatten().as_deref());
-        let writes: WriteSet = writes.map_err(|_| FollowError::WritesUnknown(id))?;
-        if self.views.of(&block.header).is_none() {
-            self.views = views_of(api, &self.seed).await?;
+    /// Takes the next block, and returns the events of all blocks that are proved with it.
+    async fn check(&mut self, api: &Api, whole: Whole) -> Result<Vec<Event>> {
+        let header = &whole.block.header;
+        let is_linked = match self.held.last().map(|last| &last.block.header) {
+            Some(last) if last.id.next() != header.id => {
+                return Err(FollowError::OutOfOrder(header.id.0, last.id.next().0));
+            }
+            Some(last) => header.previous == last.hash(),
+            None => {
+                self.expect(header.id.0)?;
+                let is_at_place = self.place.is_some_and(|place| place.block == header.id.0);
+                let at_place = if is_at_place { header.hash() } else { header.previous };
+                self.hash.is_none_or(|known| known == at_place)
+            }
+        };
+        if !is_linked {
+            return Err(wrong(header.id, UNLINKED));
         }
-        let wrong = |why: String| FollowError::Failed(format!("block {id}: {why}"));
-        let after = self.place.unwrap_or_default();
-        let at_place = if after.block == id.0 { hash } else { block.header.previous };
-        if self.hash.is_some_and(|known| known != at_place) {
-            return Err(wrong("it does not follow the one before it".to_owned()));
+        if self.views.is_some() && !header.format().has_history() && !self.trail.has_history() {
+            self.certify(api, &whole).await?;
+        } else if !self.trail.step(header, &whole.certificate) {
+            let bytes: usize = self.held.iter().map(|held| held.bytes).sum();
+            let has_room = self.held.len() < MAX_HELD_BLOCKS && bytes + whole.bytes < MAX_HELD_BYTES;
+            if has_room && self.trail.anchor().is_some_and(|anchor| header.id < anchor.head) {
+                self.held.push(whole);
+                return Ok(Vec::new());
+            }
+            prove(&mut self.trail, api, header).await?;
         }
-        if let Some(ended) = self.ended.filter(|ended| block.header.view <= *ended) {
-            return Err(wrong(format!("view {ended} has ended before it")));
+        self.held.push(whole);
+        Ok(self.events_of_held())
+    }
+
+    /// Checks a block before format 5 by the view chain.
+    async fn certify(&mut self, api: &Api, Whole { block, certificate, .. }: &Whole) -> Result<()> {
+        let header = &block.header;
+        let views = match &mut self.views {
+            Some(views) if views.of(header).is_some() => views,
+            views => views.insert(views_of(api, &self.trail).await?),
+        };
+        if let Some(ended) = self.ended.filter(|ended| header.view <= *ended) {
+            return Err(wrong(header.id, format!("view {ended} has ended before it")));
         }
-        block
-            .verify_among(&certificate, &self.views.all)
-            .map_err(|error| wrong(error.to_string()))?;
-        if writes.digest() != block.header.write_set {
-            return Err(wrong("it has written something else".to_owned()));
+        certified_among(header, certificate, &views.all).map_err(|error| wrong(header.id, error))?;
+        if views.trust.anchor.is_some() {
+            views.standing(header, certificate).map_err(|error| wrong(header.id, error))?;
         }
+        if views.end_with(header, block.trxs.last()) {
+            self.ended = Some(header.view);
+        }
+        Ok(())
+    }
+
+    fn events_of_held(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.held).into_iter().flat_map(|whole| self.events_of(whole)).collect()
+    }
+
+    /// Moves past a verified block, and returns its events after the position.
+    fn events_of(&mut self, Whole { block, writes, .. }: Whole) -> Vec<Event> {
+        let (id, hash, after) = (block.header.id, block.hash(), self.place.unwrap_or_default());
         (self.place, self.hash) = (Some(Offset::after(id.0)), Some(hash));
-        if self.views.end_with(&block.header, block.trxs.last()) {
-            self.ended = Some(block.header.view);
-        }
         self.values.is_complete |= id.0 == 1;
-        let log = infer_log(&self.seed.group, &block);
+        let log = match block.header.format().has_history() {
+            true => log_of_records(&block, &writes),
+            false => infer_log(&self.seed.group, &block),
+        };
         let writes = BlockWrites::new(writes, log, |map, key| self.values.get(map, key));
         self.values.apply(&writes.writes, &self.filter);
         let mut events = changes::posts(&block, self.opener.as_ref(), &self.filter, after);
@@ -208,21 +311,23 @@ impl BlockVerifier {
             let data = BlockEnd { verified: true, ..BlockEnd::of(&block) };
             events.push(Event::new(EventKind::Block, self.place, &data));
         }
-        Ok(events.into_iter().map(|event| Event { hash: Some(hash), ..event }).collect())
+        events.into_iter().map(|event| Event { hash: Some(hash), ..event }).collect()
     }
 }
 
-/// Fetches the views, and checks them from the seed on.
-async fn views_of(api: &Api, seed: &Seed) -> Result<VerifiedViews> {
-    let chain = api.views(&seed.group.id.to_string()).await?.encoded.decode("encoded");
-    chain.and_then(|chain| Trust::group(seed.group.clone()).views(&chain)).map_err(|error| {
-        match error {
-            ProofError::OtherGroup(..) => {
-                FollowError::Failed("the node has another group than the seed".to_owned())
-            }
-            other => FollowError::Failed(other.to_string()),
-        }
-    })
+/// Checks that the history of the anchor has this header.
+async fn prove(trail: &mut Trail, api: &Api, header: &BlockHeader) -> Result<()> {
+    if trail.header(api, header.id).await?.hash() == header.hash() {
+        Ok(())
+    } else {
+        Err(wrong(header.id, "the history of the anchor has another block"))
+    }
+}
+
+/// Fetches the views, and checks them against the seed and its anchor.
+async fn views_of(api: &Api, trail: &Trail) -> Result<VerifiedViews> {
+    let chain = api.views(&trail.group().to_string()).await?.encoded.decode("encoded");
+    chain.and_then(|chain| trail.trust().views(&chain)).map_err(|error| group::Error::Proof(error).into())
 }
 
 fn decode<T: Canonical>(key: &str, base64: Option<&str>) -> Result<T> {

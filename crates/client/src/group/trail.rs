@@ -1,0 +1,236 @@
+//! The client's anchor, and the proofs of block format 5 that move it.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use quorate_ledger::anchor::{Anchor, AnchorKind};
+use quorate_ledger::block::BlockHeader;
+use quorate_ledger::certificate::{BareCertificate, Certificate, Takeovers};
+use quorate_ledger::ids::{BlockId, GroupId};
+use quorate_ledger::proofs::proof::{Basis, Proof, ProvedClaim, Start};
+use quorate_ledger::proofs::{
+    Encoded, Level, MaxAge, ProofError, ProofFile, Reliance, Standing, TakenOver, Trust,
+};
+use quorate_ledger::summary::{Link, Summary};
+
+use super::OTHER_HISTORY;
+use super::error::{Error, require};
+use crate::calls::ledger::{Claimed, ProofRequest};
+use crate::limits::MAX_LINKS_AT_ONCE;
+use crate::{Api, ApiError};
+
+/// The wall clock, in nanoseconds since the Unix epoch.
+pub(super) fn now_ns() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since.as_nanos()).unwrap_or(i64::MAX)
+}
+
+/// Refuses an answer of this time, or without one, if it can be older than `max_age`.
+pub(super) fn check_age(max_age: Option<Duration>, time_ns: Option<i64>) -> Result<(), ProofError> {
+    max_age.map_or(Ok(()), |age| MaxAge { seconds: age.as_secs(), now_ns: now_ns() }.check(time_ns))
+}
+
+/// The signatures that lead from an earlier anchor of the client to its present one.
+#[derive(Debug)]
+struct Way {
+    start: Start,
+    links: Vec<Link>,
+    header: BlockHeader,
+    certificate: BareCertificate,
+}
+
+/// What a client trusts of a group. Its anchor moves only to heads whose history passes through it.
+#[derive(Debug)]
+pub(crate) struct Trail {
+    group: GroupId,
+    trust: Trust,
+    /// The anchor's view, if it has format 5 and a proof has told it.
+    view: Option<Summary>,
+    /// The caller's other anchors, until the client has found them in its history.
+    earlier: Vec<Anchor>,
+    /// What the moves of the anchor have rested on. All later answers rest on it, too.
+    rests_on: Vec<Reliance>,
+    takeovers: Vec<TakenOver>,
+    way: Option<Way>,
+}
+
+impl Trail {
+    /// Begins at the latest of the anchors in `trust` and `others`.
+    pub(crate) fn new(group: GroupId, mut trust: Trust, others: &[Anchor]) -> Self {
+        let mut earlier = Vec::from_iter(trust.anchor.iter().chain(others).copied());
+        earlier.sort_by_key(|anchor| (anchor.view, anchor.head));
+        earlier.dedup();
+        trust.anchor = earlier.pop();
+        let (rests_on, takeovers) = (Vec::new(), Vec::new());
+        Self { group, trust, view: None, earlier, rests_on, takeovers, way: None }
+    }
+
+    pub(crate) const fn group(&self) -> GroupId {
+        self.group
+    }
+
+    pub(crate) const fn trust(&self) -> &Trust {
+        &self.trust
+    }
+
+    pub(crate) const fn anchor(&self) -> Option<Anchor> {
+        self.trust.anchor
+    }
+
+    pub(super) fn earlier(&self) -> &[Anchor] {
+        &self.earlier
+    }
+
+    /// Whether the anchor's view has format 5.
+    pub(crate) fn has_history(&self) -> bool {
+        let kind = self.anchor().map(|anchor| anchor.kind);
+        matches!(kind, Some(AnchorKind::BeforeHistory | AnchorKind::History))
+    }
+
+    /// Moves to an anchor that a check with this standing has shown, if it is later.
+    pub(super) fn advance(&mut self, anchor: Anchor, standing: &Standing) {
+        if self.anchor().is_none_or(|old| (old.view, old.head) < (anchor.view, anchor.head)) {
+            let Standing { rests_on, takeovers, .. } = self.inherit(standing.clone());
+            (self.trust.anchor, self.view) = (Some(anchor), None);
+            (self.rests_on, self.takeovers) = (rests_on, takeovers);
+        }
+    }
+
+    /// The standing of an answer for a caller that has only given the first anchor.
+    pub(super) fn inherit(&self, mut standing: Standing) -> Standing {
+        let own = std::mem::replace(&mut standing.rests_on, self.rests_on.clone());
+        own.into_iter().for_each(|reliance| standing.rely_on(reliance));
+        standing.takeovers.retain(|takeover| !self.takeovers.contains(takeover));
+        standing.takeovers.splice(..0, self.takeovers.iter().cloned());
+        if standing.rests_on.contains(&Reliance::Owner) {
+            standing.level = Level::Owner;
+        }
+        standing
+    }
+
+    /// Moves the anchor to the block after its head, if its view has certified that block and goes on. It sends no
+    /// request, and so does not check the block's `history`.
+    pub(crate) fn step(&mut self, header: &BlockHeader, certificate: &Certificate) -> bool {
+        let (Some(anchor), Some(view)) = (&mut self.trust.anchor, &self.view) else { return false };
+        let follows = (header.id, header.previous) == (anchor.head.next(), anchor.head_hash)
+            && header.next_view().is_none()
+            && certificate.bare().certifies(header, view, Takeovers::Refused).is_ok();
+        if follows {
+            (anchor.head, anchor.head_hash, self.way) = (header.id, header.hash(), None);
+        }
+        follows
+    }
+
+    /// Asks for a claim, and verifies it. With `max_age`, an older block needs the producers' word that it is the last.
+    /// The caller compares the facts with its question.
+    pub(crate) async fn prove(
+        &mut self,
+        api: &Api,
+        claim: Claimed<'_>,
+        max_age: Option<Duration>,
+    ) -> Result<(ProvedClaim, ProofFile), Error> {
+        self.find_earlier(api).await?;
+        let (mut proved, mut file) = self.fetch(api, claim, None).await?;
+        if check_age(max_age, Some(proved.block.timestamp)).is_err() {
+            (proved, file) = self.fetch(api, claim, Some(rand::random())).await?;
+        }
+        proved.standing = self.inherit(proved.standing);
+        Ok((proved, file))
+    }
+
+    /// The header of the block with this id.
+    pub(crate) async fn header(&mut self, api: &Api, id: BlockId) -> Result<BlockHeader, Error> {
+        let block = self.fetch(api, Claimed::Block(id.0), None).await?.0.block;
+        require(block.id == id, "the proof is of another block")?;
+        Ok(block)
+    }
+
+    /// Compares the heads of the caller's other anchors with the history. A node that has pruned one passes.
+    async fn find_earlier(&mut self, api: &Api) -> Result<(), Error> {
+        while let Some(anchor) = self.earlier.last().copied() {
+            if anchor.head > BlockId(0) {
+                match self.header(api, anchor.head).await {
+                    Err(Error::Node(error)) if error.is_pruned() => {}
+                    header => require(header?.hash() == anchor.head_hash, OTHER_HISTORY)?,
+                }
+            }
+            self.earlier.pop();
+        }
+        Ok(())
+    }
+
+    async fn fetch(
+        &mut self,
+        api: &Api,
+        claim: Claimed<'_>,
+        nonce: Option<[u8; 32]>,
+    ) -> Result<(ProvedClaim, ProofFile), Error> {
+        loop {
+            let (anchor, checkpoint) = (self.anchor(), self.trust.witnesses.is_some());
+            let floor = anchor.map_or(0, |anchor| anchor.head.0);
+            let request = ProofRequest { claim, anchor, links: Some(MAX_LINKS_AT_ONCE), nonce, checkpoint };
+            let served = api.prove(&self.group.to_string(), &request).await;
+            let served = served.map_err(|error| refusal(error, floor))?.answer;
+            let trust = match served.more {
+                true => Trust { witnesses: None, ..self.trust.clone() },
+                false => Trust { nonce, ..self.trust.clone() },
+            };
+            let proved = served.file.check(&trust)?;
+            if proved.standing.level == Level::Signed && proved.header.id.0 < floor {
+                return Err(Error::Stale(floor));
+            }
+            let is_tied = proved.standing.level != Level::Signed;
+            require(is_tied, "the proof does not show that the node's history passes through the anchor")?;
+            // Each step moves the anchor by a block that producers have signed, so the steps end.
+            let must_move = served.more || proved.header.id.0 > floor;
+            require(proved.anchor.is_some() || !must_move, "the proof does not lead to a later anchor")?;
+            let file = self.follow(&proved, served.file)?;
+            if !served.more {
+                return Ok((proved, file));
+            }
+        }
+    }
+
+    /// Moves to the header of a verified file. Returns the file as others need it: the node has begun it at the
+    /// client's present anchor, which nobody else has.
+    fn follow(&mut self, proved: &ProvedClaim, mut file: ProofFile) -> Result<ProofFile, Error> {
+        let Proof { basis, claim } = file.proof.decode("proof")?;
+        file.heads = None;
+        let before = self.anchor().map(|anchor| anchor.view).unwrap_or_default();
+        if let Some(anchor) = proved.anchor {
+            self.advance(anchor, &proved.standing);
+        }
+        let is_present = |view: &Summary| self.anchor().is_some_and(|it| it.view_digest == view.digest());
+        self.view = proved.view.clone().filter(is_present).or(self.view.take());
+        let earlier = match basis {
+            Basis::Certified { start, links, header, certificate, earlier, .. } if proved.anchor.is_some() => {
+                let way = self.way.take().filter(|way| way.links.len() + links.len() <= MAX_LINKS_AT_ONCE);
+                let Some(mut way) = way else {
+                    self.way = Some(Way { start, links, header, certificate });
+                    return Ok(file);
+                };
+                way.links.extend(links.into_iter().filter(|link| link.header().view >= before));
+                self.way = Some(Way { header, certificate, ..way });
+                earlier
+            }
+            Basis::Certified { earlier, .. } => earlier,
+            Basis::Fixed { head, earlier, .. } => Some(earlier).filter(|it| it.header.id != head),
+        };
+        let Some(Way { start, links, header, certificate }) = &self.way else { return Ok(file) };
+        let (start, links) = (start.clone(), links.clone());
+        let (header, certificate) = (header.clone(), certificate.clone());
+        let basis = Basis::Certified { start, links, header, certificate, tie: None, earlier };
+        file.proof = Encoded::new(&Proof { basis, claim });
+        Ok(file)
+    }
+}
+
+/// What a node's refusal of a proof means. `floor` is the head of the anchor.
+fn refusal(error: ApiError, floor: u64) -> Error {
+    let ApiError::Refused { code, .. } = &error else { return error.into() };
+    match code.as_str() {
+        "behind" => Error::Stale(floor),
+        "other_history" => Error::False(OTHER_HISTORY),
+        "old_format" => Error::Unverifiable("this call needs a group with a block of format 5"),
+        _ => error.into(),
+    }
+}

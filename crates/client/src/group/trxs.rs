@@ -1,0 +1,201 @@
+//! Posts and writes of `poa` and `bft` groups: the node or the application signs them, and a receipt decides.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use prost::Message as _;
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::hash::Hasher;
+use quorate_ledger::format::Format;
+use quorate_ledger::group::Encryption;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::proofs::proof::{Facts, ProvedClaim};
+use quorate_ledger::proofs::{ProvedItem, VerifiedViews};
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
+use quorate_ledger::result::TrxResult;
+use quorate_ledger::sealed;
+use quorate_ledger::trx::{self, encrypt_payload, read_map_writes};
+use reqwest::Method;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::trail::now_ns;
+use super::{Committed, Error, Group, OTHER_REQUEST, Signer, Write, key_or_random, require};
+use crate::ApiError;
+use crate::answers::ledger::EncodedReceipt;
+use crate::calls::ledger::Claimed;
+
+/// How long the client waits for a trx that the node has only accepted. A node waits as long for a write.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// The pauses between two looks for it double from the first to the last.
+const PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(500)];
+
+impl Group {
+    /// Posts a JSON object to a `poa` or `bft` group that is not private, and returns when a receipt proves exactly
+    /// this post. Errors and `idempotency_key` are as for [`Self::batch`].
+    pub async fn post(&mut self, content: &Value, idempotency_key: Option<&str>) -> Result<Committed, Error> {
+        if self.is_service || self.seed()?.encryption == Encryption::Private {
+            return Err(Error::Unverifiable("this client posts only to poa and bft groups that are not private"));
+        }
+        let key = key_or_random(idempotency_key);
+        let id = self.prepare(&key, false).await?;
+        if let Some(signer) = &self.signer {
+            self.send_signed(signer, TrxType::Post, id, content.to_string().as_bytes()).await?;
+        } else {
+            let (path, body) = (self.path("content"), json!({ "data": content }).to_string());
+            self.api.call(Method::POST, &path, body.into(), &[("idempotency-key", &key)]).await?;
+        }
+        let (item, committed) = self.final_item(id, PATIENCE).await?;
+        let posted = item.plaintext.as_deref().and_then(|text| serde_json::from_slice::<Value>(text).ok());
+        require(item.trx.trx_type() == Some(TrxType::Post) && posted.as_ref() == Some(content), OTHER_REQUEST)?;
+        outcome(item.result, false, committed)
+    }
+
+    pub(super) async fn write_trx(&mut self, writes: &[Write], key: &str) -> Result<Committed, Error> {
+        let has_condition = writes.iter().any(|write| write.expected.is_some());
+        let (id, cipher) = (self.prepare(key, has_condition).await?, self.seed()?.cipher_key.clone());
+        let patience = if let Some(signer) = &self.signer {
+            let batch = MapWriteBatch { entries: writes.iter().flat_map(|write| write.entries(&cipher)).collect() };
+            self.send_signed(signer, TrxType::MapWrite, id, &batch.encode_to_vec()).await?;
+            PATIENCE
+        } else {
+            // The receipt decides the outcome, whatever the node says.
+            match self.send(writes, key).await {
+                Err(error) if !error.is_condition_failed() => return Err(error),
+                _ => Duration::ZERO,
+            }
+        };
+        let (item, committed) = self.final_item(id, patience).await?;
+        require(asks_for(&item, writes, &cipher), OTHER_REQUEST)?;
+        outcome(item.result, has_condition, committed)
+    }
+
+    /// Checks that a receipt will prove the trx with this idempotency key, and returns its id.
+    async fn prepare(&mut self, key: &str, has_condition: bool) -> Result<TrxId, Error> {
+        let cipher = self.seed()?.cipher_key.clone();
+        let shows_result = |views: &VerifiedViews| {
+            !has_condition || views.all.last().is_some_and(|view| view.format > Format::FIRST)
+        };
+        if !self.has_history().await && !shows_result(&self.views(shows_result).await?.1) {
+            return Err(Error::Unverifiable("blocks of format 1 do not prove whether a condition has held"));
+        }
+        self.match_seen().await?;
+        let Some(Signer(signer)) = &self.signer else { return Ok(TrxId::of_key(&cipher, key.as_bytes())) };
+        // Two applications may choose the same idempotency key.
+        let hasher = Hasher::new("quorate.idempotency.v1").field(cipher.as_bytes());
+        let digest = hasher.field(key.as_bytes()).field(&signer.public().to_bytes()).finish();
+        Ok(TrxId::from_random(std::array::from_fn(|place| digest.0[place])))
+    }
+
+    async fn send_signed(&self, Signer(key): &Signer, kind: TrxType, id: TrxId, payload: &[u8]) -> Result<(), Error> {
+        let data = encrypt_payload(&self.seed()?.cipher_key, &mut rand::rng(), payload);
+        let trx = trx::build(key, self.id, kind, data, id, now_ns(), 0);
+        let body = json!({
+            "type": if kind == TrxType::Post { "POST" } else { "MAP_WRITE" },
+            "trx_id": trx.trx_id,
+            "data": STANDARD.encode(&trx.data),
+            "timestamp": trx.time_stamp.to_string(),
+            "version": trx.version,
+            "sender_pubkey": trx.sender_pubkey,
+            "sender_sign": STANDARD.encode(&trx.sender_sign),
+        });
+        let Err(refusal) = self.api.post::<Value>(&format!("/api/v1/node/{}/trx", self.id), &body).await else {
+            return Ok(());
+        };
+        // A node refuses other bytes under an id that it has, and a repetition has other bytes.
+        let is_known = refusal.status().is_some_and(|status| [400, 409].contains(&status))
+            && self.api.get::<Value>(&format!("/api/v1/trx/{}/{id}", self.id)).await.is_ok();
+        if is_known { Ok(()) } else { Err(refusal.into()) }
+    }
+
+    /// The trx with this id, when a block has it. If the client has a signer, that must be its sender.
+    async fn final_item(&mut self, id: TrxId, patience: Duration) -> Result<(ProvedItem, Committed), Error> {
+        let (deadline, mut pause) = (Instant::now() + patience, PAUSES[0]);
+        let (item, committed) = loop {
+            match self.item(id).await {
+                Err(Error::Node(error)) if is_unknown(&error) => {}
+                found => break found?,
+            }
+            if Instant::now() >= deadline {
+                return Err(Error::NotFinal);
+            }
+            sleep(pause).await;
+            pause = PAUSES[1].min(2 * pause);
+        };
+        require(item.trx.trx_id == committed.transaction_id, OTHER_REQUEST)?;
+        let is_own = self.signer.as_ref().is_none_or(|signer| item.trx.sender_pubkey == signer.key());
+        require(is_own, "another key than the application's has signed the transaction")?;
+        Ok((item, committed))
+    }
+
+    async fn item(&mut self, id: TrxId) -> Result<(ProvedItem, Committed), Error> {
+        let transaction_id = id.to_string();
+        if !self.has_history().await {
+            let receipt = self.ask::<EncodedReceipt>(&format!("receipt/{id}")).await?;
+            let receipt = receipt.encoded.decode("encoded")?;
+            if !receipt.header.format().has_history() {
+                let verify = |views: &VerifiedViews| Ok(receipt.verify_among(&views.all)?);
+                let (position, standing) = self.certified((&receipt.header, &receipt.certificate, None), verify).await?;
+                self.accept_block(position, receipt.header.previous, &standing).await?;
+                let item = ProvedItem::of_receipt(&receipt, Some(&self.seed()?.cipher_key));
+                let (sender, standing) = (Some(item.trx.sender_pubkey.clone()), self.trail.inherit(standing));
+                return Ok((item, Committed { transaction_id, sender, position, standing }));
+            }
+            self.blocks.has_history = Some(true);
+        }
+        let (ProvedClaim { block, facts, standing, .. }, _) =
+            self.trail.prove(&self.api, Claimed::Trx(&transaction_id), None).await?;
+        let Facts::Item(item) = facts else { return Err(Error::False(OTHER_REQUEST)) };
+        let (sender, position) = (Some(item.trx.sender_pubkey.clone()), self.note_proved(&block).await?);
+        Ok((*item, Committed { transaction_id, sender, position, standing }))
+    }
+}
+
+/// Whether the node has no block with the trx, but may get one.
+fn is_unknown(error: &ApiError) -> bool {
+    matches!(error, ApiError::Refused { code, .. } if code == "not_found") && !error.is_pruned()
+}
+
+fn outcome(result: Option<TrxResult>, has_condition: bool, committed: Committed) -> Result<Committed, Error> {
+    match result {
+        None if has_condition => Err(Error::False("the receipt has no result")),
+        None | Some(TrxResult::Done) => Ok(committed),
+        Some(failed) => Err(Error::Failed(failed)),
+    }
+}
+
+impl Write {
+    /// The write as a trx has it. A trx has no conditional delete: it compares and empties the key, and then deletes it.
+    fn entries(&self, cipher: &SymmetricKey) -> impl Iterator<Item = MapWrite> + use<> {
+        let Self { map, key, value, expected } = self;
+        let seal = |plain: &Vec<u8>| match sealed::is_encrypted(map) {
+            true => sealed::seal(cipher, map, key, plain),
+            false => plain.clone(),
+        };
+        let entry = |op: MapWriteOp, value, expected| MapWrite { map: map.clone(), key: key.clone(), op: op as i32, value, expected };
+        let set = match (value.as_ref().map(seal), expected) {
+            (value, Some(expected)) => Some(entry(MapWriteOp::CompareAndSet, value.unwrap_or_default(), expected.as_ref().map(seal))),
+            (value, None) => value.map(|value| entry(MapWriteOp::Put, value, None)),
+        };
+        set.into_iter().chain(value.is_none().then(|| entry(MapWriteOp::Delete, Vec::new(), None)))
+    }
+}
+
+/// Whether a trx has exactly these writes and conditions.
+fn asks_for(item: &ProvedItem, writes: &[Write], cipher: &SymmetricKey) -> bool {
+    let payload = item.plaintext.as_ref().filter(|_| item.trx.trx_type() == Some(TrxType::MapWrite));
+    let Some(batch) = payload.and_then(|payload| read_map_writes(payload).ok()) else { return false };
+    let mut found = batch.entries.iter();
+    let is_there = |write: &Write| {
+        let open = |stored: &[u8]| sealed::open(cipher, None, &write.map, &write.key, stored).map(Vec::from);
+        write.entries(cipher).all(|wanted| {
+            found.next().is_some_and(|entry| {
+                (entry.op, &entry.map, &entry.key) == (wanted.op, &wanted.map, &wanted.key)
+                    && entry.expected.as_deref().map(open) == wanted.expected.as_deref().map(open)
+                    && (write.value.is_none() || open(&entry.value) == write.value)
+            })
+        })
+    };
+    writes.iter().all(is_there) && found.next().is_none()
+}
