@@ -84,7 +84,7 @@ impl Group {
         let Some(Signer(signer)) = &self.signer else { return Ok(TrxId::of_key(&cipher, key.as_bytes())) };
         // Two applications may choose the same idempotency key.
         let hasher = Hasher::new("quorate.idempotency.v1").field(cipher.as_bytes());
-        let digest = hasher.field(key.as_bytes()).field(&signer.public().to_bytes()).finish();
+        let digest = hasher.field(key.as_bytes()).field(signer.public().as_bytes()).finish();
         Ok(TrxId::from_random(std::array::from_fn(|place| digest.0[place])))
     }
 

@@ -145,7 +145,17 @@ impl BlockVerifier {
         let place = Offset::start(from)?;
         let public = seed.group.encryption == Encryption::Public;
         let opener = public.then(|| Opener::Group(seed.group.cipher_key.clone()));
-        let (views, values) = (views_of(api, seed).await?, VerifiedValues::default());
+        let trust = Trust { allow_takeover: selection.allow_takeover, ..Trust::seed(seed) };
+        let mut trail = Trail::new(seed.group.id, trust, &[]);
+        // A node of another group or history is refused at once, also if no block ever comes.
+        let views = if trail.has_history() {
+            match trail.prove(api, Claimed::Head, None).await {
+                Ok(_) | Err(group::Error::Unverifiable(_)) => None,
+                Err(error) => return Err(error.into()),
+            }
+        } else {
+            Some(views_of(api, &trail).await?)
+        };
         Ok(Self {
             seed: seed.clone(),
             opener,
@@ -317,7 +327,8 @@ impl BlockVerifier {
 
 /// Checks that the history of the anchor has this header.
 async fn prove(trail: &mut Trail, api: &Api, header: &BlockHeader) -> Result<()> {
-    if trail.header(api, header.id).await?.hash() == header.hash() {
+    let is_head = trail.anchor().is_some_and(|anchor| anchor.head_hash == header.hash());
+    if is_head || trail.header(api, header.id).await?.hash() == header.hash() {
         Ok(())
     } else {
         Err(wrong(header.id, "the history of the anchor has another block"))

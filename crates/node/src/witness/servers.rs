@@ -21,6 +21,7 @@ use parking_lot::Mutex;
 use quorate_client::answers::own::Witness;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::tlog::{Cosigned, KeyKind, VerifierKey};
+use quorate_replica::blocks::query::prover::ProveError;
 use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
@@ -48,7 +49,9 @@ pub enum NotCosigned {
     #[error("no witness has cosigned a checkpoint with block {0} yet")]
     NotYet(BlockId),
     #[error(transparent)]
-    Unreadable(#[from] AskError),
+    Group(#[from] AskError),
+    #[error(transparent)]
+    Ledger(#[from] ProveError),
 }
 
 /// The task of a group, and how to wake it.
@@ -213,12 +216,9 @@ impl Servers {
             }
             let kept = best.ok_or(NotCosigned::NotYet(block))?;
             let head = kept.head;
-            let path = group.read(move |ledger| {
-                let is_ours = head.size <= ledger.tree_head(None)?.size
-                    && ledger.tree_head(Some(head.size))? == head;
-                is_ours.then(|| ledger.inclusion(block, head.size)).transpose()
-            });
-            if let Some(path) = path.await? {
+            let size = group.read(|ledger| ledger.head()).await?.next().0;
+            if head.size <= size && group.read(move |ledger| Ok(ledger.tree_head(Some(head.size)))).await?? == head {
+                let path = group.read(move |ledger| Ok(ledger.inclusion(block, head.size))).await??;
                 return Ok(Cosigned::new(&kept.note, &path));
             }
             // The ledger was cleared or restored since.

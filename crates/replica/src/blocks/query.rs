@@ -9,6 +9,7 @@ pub mod parallel;
 pub mod progress;
 pub mod prover;
 pub mod search;
+mod tlog;
 mod witness;
 
 use std::collections::BTreeMap;

@@ -10,8 +10,10 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_client::answers::own::{SignedCheckpoint, WitnessedLog};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ids::BlockId;
-use quorate_ledger::tlog::{Checkpoint, Refusal, Submission, VerifierKey, origin_of};
+use quorate_ledger::tlog::{Checkpoint, Refusal, Submission, TreeHead, VerifierKey, origin_of};
 use quorate_node::cosigner::CosignerError;
+use quorate_node::groups::blocks::Group;
+use quorate_node::kv::prover::Unproved;
 use quorate_node::witness::NotCosigned;
 
 use crate::http::group::PathGroup;
@@ -75,9 +77,15 @@ impl From<NotCosigned> for ApiError {
             ),
             NotCosigned::NotYet(_) => Self::unavailable("not_cosigned", message)
                 .hint("`quorate group status GROUP` says why the witnesses fail"),
-            NotCosigned::Unreadable(error) => error.into(),
+            NotCosigned::Group(error) => error.into(),
+            NotCosigned::Ledger(error) => Unproved::Ledger(error).into(),
         }
     }
+}
+
+/// The tree over the first `size` blocks of a group, by default over all.
+pub async fn tree_head(group: &Group, size: Option<u64>) -> Result<TreeHead, ApiError> {
+    Ok(group.read(move |ledger| Ok(ledger.tree_head(size))).await?.map_err(Unproved::Ledger)?)
 }
 
 /// `GET /api/v1/group/:gid/tlog`
@@ -92,15 +100,14 @@ async fn checkpoint(
             ApiError::invalid(format!("{name} must be from {} to {}", range.start(), range.end()))
         })
     };
-    let latest = group.read(|ledger| ledger.tree_head(None)).await?.size;
+    let latest = tree_head(&group, None).await?.size;
     let size = number("size", 1..=latest)?.unwrap_or(latest);
     let (old, block) = (number("old", 0..=size)?, number("block_id", 0..=size - 1)?);
-    let read = group.read(move |ledger| {
-        let consistency = old.map(|old| ledger.consistency(old, size)).transpose()?;
-        let inclusion = block.map(|block| ledger.inclusion(BlockId(block), size)).transpose()?;
-        Ok((ledger.tree_head(Some(size))?, consistency, inclusion))
-    });
-    let (head, consistency, inclusion) = read.await?;
+    let head = tree_head(&group, Some(size)).await?;
+    let (consistency, inclusion) = group.read(move |ledger| {
+        let consistency = old.map(|old| ledger.consistency(old, size)).transpose();
+        Ok((consistency, block.map(|block| ledger.inclusion(BlockId(block), size)).transpose()))
+    }).await?;
     let signer = ctx.node.keystore().log_signer(group.id());
     let encoded = |hashes: Vec<Digest>| hashes.iter().map(|hash| STANDARD.encode(hash)).collect();
     Ok(Json(SignedCheckpoint {
@@ -108,8 +115,8 @@ async fn checkpoint(
         checkpoint: Checkpoint { origin: origin_of(group.id()), head }
             .signed_by(&signer)
             .to_string(),
-        consistency: consistency.map(encoded),
-        inclusion: inclusion.map(encoded),
+        consistency: consistency.map_err(Unproved::Ledger)?.map(encoded),
+        inclusion: inclusion.map_err(Unproved::Ledger)?.map(encoded),
     }))
 }
 

@@ -93,7 +93,7 @@ async fn add(State(ctx): State<Context>, input: JsonInput) -> Result<Json<Witnes
         Named::Server(id, key) => {
             let (group, url) = (ctx.group(&id.to_string())?, input.required_text("url")?);
             // A group without checkpoints is refused now, and not by a failure in its status.
-            group.read(|ledger| ledger.tree_head(None)).await?;
+            super::tlog::tree_head(&group, None).await?;
             blocking(move || ctx.node.witnesses().servers().add(id, key, &url, every_ms)).await
         }
     };

@@ -80,8 +80,8 @@ impl Asker {
         // With 0 the server tells its size.
         let mut old_size = if old_size > size { 0 } else { old_size };
         for _ in 0..MAX_SUBMISSIONS {
-            let proof = group.read(move |ledger| ledger.consistency(old_size, size)).await;
-            let proof = proof.map_err(Failure::unreadable)?;
+            let proof = group.read(move |ledger| Ok(ledger.consistency(old_size, size))).await;
+            let proof = proof.map_err(Failure::unreadable)?.map_err(Failure::unreadable)?;
             let (status, body) =
                 self.post(&Submission { old_size, proof, note: note.clone() }).await?;
             old_size = match (status, size_in_conflict(&body)) {

@@ -62,8 +62,8 @@ impl Rounds {
         let Some(Hosted::Group(group)) = self.servers.groups.get(self.group) else {
             return Err(Failure::not_open(self.group));
         };
-        let head =
-            group.read(|ledger| ledger.tree_head(None)).await.map_err(Failure::unreadable)?;
+        let head = group.read(|ledger| Ok(ledger.tree_head(None))).await;
+        let head = head.map_err(Failure::unreadable)?.map_err(Failure::unreadable)?;
         let checkpoint = Checkpoint { origin: origin_of(self.group), head };
         let note = checkpoint.signed_by(&self.servers.keystore.log_signer(self.group));
         Ok((group, Kept { head, note }))
