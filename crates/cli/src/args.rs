@@ -12,6 +12,7 @@ mod ledger;
 mod node;
 mod para;
 mod peer;
+mod proof;
 mod quorum;
 mod simulate;
 mod sink;
@@ -45,6 +46,7 @@ pub use self::para::{
     ParaSubject,
 };
 pub use self::peer::PeerCommand;
+pub use self::proof::ProofFlags;
 pub use self::quorum::QuorumArgs;
 pub use self::simulate::{DevArgs, PlanArgs, ScenarioArgs, SimArgs, SimCommand};
 pub use self::sink::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand};

@@ -24,8 +24,8 @@ use quorate_ledger::anchor::{self, AnchorKind};
 use quorate_ledger::ccf::entry::PUBLIC;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::GroupId;
-pub use quorate_ledger::proofs::{Level, Standing};
 use quorate_ledger::proofs::Trust;
+pub use quorate_ledger::proofs::{Level, Standing};
 use quorate_ledger::sealed;
 use quorate_ledger::seed::{Seed, SeedError};
 pub use quorate_ledger::tlog::WitnessPolicy;
@@ -187,7 +187,9 @@ impl Group {
         let fits = |it: &Anchor| it.group == id && (it.kind == AnchorKind::Service) == is_service;
         require(others.iter().all(fits), "the anchor or the position is of another group")?;
         if is_service && (signer.is_some() || witnesses.is_some()) {
-            return Err(Error::Unverifiable("a cft group has neither applications' signatures nor cosignatures"));
+            return Err(Error::Unverifiable(
+                "a cft group has neither applications' signatures nor cosignatures",
+            ));
         }
         let trail = Trail::new(id, Trust { allow_takeover, witnesses, ..trust }, &others);
         // Every ledger of the group has block 0.
@@ -210,7 +212,11 @@ impl Group {
 
     /// What the seed says.
     fn seed(&self) -> Result<&GroupDescriptor, Error> {
-        self.trail.trust().group.as_ref().ok_or(Error::Unverifiable("with an anchor alone the client only reads"))
+        self.trail
+            .trust()
+            .group
+            .as_ref()
+            .ok_or(Error::Unverifiable("with an anchor alone the client only reads"))
     }
 
     /// Reads a key.

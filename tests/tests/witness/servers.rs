@@ -17,7 +17,10 @@ fn key_of(api: &Api, group: &str) -> String {
 }
 
 fn add(api: &Api, group: &str, key: &str, url: &str, every: &str) {
-    shown(api, &format!("witness add {group} --key {key} --url {url}/api/v1/witnesses --every {every}"));
+    shown(
+        api,
+        &format!("witness add {group} --key {key} --url {url}/api/v1/witnesses --every {every}"),
+    );
 }
 
 async fn fails(api: &Api, group: &str, reason: &str, words: &str) -> Value {
@@ -38,12 +41,15 @@ async fn the_only_producer_cannot_prove_a_second_history_to_a_verifier_that_dema
     let anchor = shown(&api, &format!("group anchor {id}")).trim().to_owned();
     let file = cluster.file("proof.json");
     let save = async |query: &str| {
-        let (status, proof) = get(&api, &format!("/api/v1/group/{id}/proof?map=orders&key=1001{query}")).await;
+        let (status, proof) =
+            get(&api, &format!("/api/v1/group/{id}/proof?map=orders&key=1001{query}")).await;
         std::fs::write(&file, proof).expect("written");
         status
     };
-    let verify = |flags: &str| judged(format!("verify value {file} --anchor {anchor} {flags}").trim());
-    let (one, both) = (format!("--witness {outside}"), format!("--witness {outside} --witness {own}"));
+    let verify =
+        |flags: &str| judged(format!("verify value {file} --anchor {anchor} {flags}").trim());
+    let (one, both) =
+        (format!("--witness {outside}"), format!("--witness {outside} --witness {own}"));
     assert_eq!(save("&checkpoint=true").await, 409);
 
     // With this interval only a request for a proof makes the node ask again.
@@ -65,7 +71,8 @@ async fn the_only_producer_cannot_prove_a_second_history_to_a_verifier_that_dema
     shown(&api, &format!("witness add --log {log}"));
     add(&api, id, &own, api.url(), "1h");
     assert_eq!((save("&checkpoint=true").await, verify(&both).0), (200, 0));
-    let honest: Value = serde_json::from_slice(&std::fs::read(&file).expect("a file")).expect("JSON");
+    let honest: Value =
+        serde_json::from_slice(&std::fs::read(&file).expect("a file")).expect("JSON");
 
     // The producer goes back to before the payment, and the witness restarts.
     set_back(&mut cluster, "p1").await;
@@ -80,7 +87,8 @@ async fn the_only_producer_cannot_prove_a_second_history_to_a_verifier_that_dema
     fails(&api, id, "other_history", "another history").await;
     metric_shows(&api, "reason=\"other_history\"} 1").await;
     assert_eq!((save("").await, verify("").0), (200, 0), "without witnesses the forgery passes");
-    let mut forged: Value = serde_json::from_slice(&std::fs::read(&file).expect("a file")).expect("JSON");
+    let mut forged: Value =
+        serde_json::from_slice(&std::fs::read(&file).expect("a file")).expect("JSON");
     for field in ["checkpoint", "inclusion"] {
         forged[field] = honest[field].clone();
     }
@@ -107,7 +115,8 @@ async fn no_answer_of_a_server_passes_for_a_cosignature_or_sends_the_node_elsewh
         for stream in server.incoming().flatten() {
             let (mut reader, mut head) = (BufReader::new(&stream), String::new());
             while reader.read_line(&mut head).is_ok_and(|length| length > 2) {}
-            let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+            let length =
+                head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
             let _ = reader.take(length.unwrap_or(0)).read_to_end(&mut Vec::new());
             asked.lock().expect("a lock").extend(head.split(' ').nth(1).map(str::to_owned));
             let _ = (&stream).write_all(told.lock().expect("a lock").as_bytes());

@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
-use quorate_ledger::anchor::Anchor;
 use quorate_ledger::format::Format;
+
+use super::ProofFlags;
 
 /// `quorate group`.
 #[derive(Debug, Subcommand)]
@@ -176,12 +177,11 @@ pub enum TrxCommand {
         /// Trx id.
         trx: String,
         /// Write the trx's receipt to a file for `quorate verify receipt`.
-        #[arg(long, value_name = "FILE")]
+        #[arg(long, value_name = "FILE", group = "proof_file")]
         receipt: Option<PathBuf>,
-        /// The anchor of the verifier, who then learns that the proof continues its history. From block format 5 on the
-        /// file has only the views after it.
-        #[arg(long, requires = "receipt")]
-        anchor: Option<Anchor>,
+        /// For whom the proof is.
+        #[command(flatten)]
+        proof: ProofFlags,
         /// Wait until the trx has ended, and fail unless it has taken effect.
         #[arg(long)]
         wait: bool,
@@ -222,12 +222,11 @@ pub enum BlockCommand {
         /// Number of the block; 0 is the genesis block.
         block: u64,
         /// Write the block's proof to a file for `quorate verify block`. From block format 5 on it has no trxs.
-        #[arg(long, value_name = "FILE")]
+        #[arg(long, value_name = "FILE", group = "proof_file")]
         bundle: Option<PathBuf>,
-        /// The anchor of the verifier, who then learns that the proof continues its history. From block format 5 on the
-        /// file has only the views after it.
-        #[arg(long, requires = "bundle")]
-        anchor: Option<Anchor>,
+        /// For whom the proof is.
+        #[command(flatten)]
+        proof: ProofFlags,
     },
 }
 

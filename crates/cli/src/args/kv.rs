@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use quorate_client::calls::kv::Consistency;
-use quorate_ledger::anchor::Anchor;
+
+use super::ProofFlags;
 
 /// Parses the level of a read.
 fn consistency() -> impl TypedValueParser<Value = Consistency> {
@@ -62,12 +63,11 @@ pub enum KvCommand {
         /// Key.
         key: String,
         /// Also write a proof of the value, or of its absence, for `quorate verify value`.
-        #[arg(long, value_name = "FILE")]
+        #[arg(long, value_name = "FILE", group = "proof_file")]
         prove: Option<PathBuf>,
-        /// The anchor of the verifier, who then learns that the proof continues its history. From block format 5 on the
-        /// file has only the views after it.
-        #[arg(long, requires = "prove")]
-        anchor: Option<Anchor>,
+        /// For whom the proof is.
+        #[command(flatten)]
+        proof: ProofFlags,
         /// Also write the certificate of a cft group's service (PEM), which checks the proof.
         #[arg(long, value_name = "FILE", requires = "prove")]
         service_cert: Option<PathBuf>,
@@ -173,12 +173,11 @@ pub enum KvCommand {
         limit: usize,
         /// List the whole map, and write a proof that these are all its keys and values, for `quorate verify`. Needs
         /// block format 5.
-        #[arg(long, value_name = "FILE", conflicts_with_all = ["prefix", "from", "to", "limit", "consistency"])]
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["prefix", "from", "to", "limit", "consistency"], group = "proof_file")]
         prove: Option<PathBuf>,
-        /// The anchor of the verifier, who then learns that the proof continues its history. From block format 5 on the
-        /// file has only the views after it.
-        #[arg(long, requires = "prove")]
-        anchor: Option<Anchor>,
+        /// For whom the proof is.
+        #[command(flatten)]
+        proof: ProofFlags,
         /// Consistency level of the read. Default: linearizable in a cft group, else committed.
         #[arg(long, value_parser = consistency())]
         consistency: Option<Consistency>,

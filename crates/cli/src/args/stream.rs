@@ -3,6 +3,7 @@
 use clap::Args;
 
 use super::GroupFlag;
+use quorate_ledger::anchor::Anchor;
 
 /// `quorate stream`.
 #[derive(Args, Clone, Debug)]
@@ -36,6 +37,12 @@ pub struct Selection {
     /// trusting the node. Not for cft groups.
     #[arg(long, value_name = "URL")]
     pub seed: Option<String>,
+    /// Verify from this anchor, in place of the one in the seed.
+    #[arg(long, requires = "seed")]
+    pub anchor: Option<Anchor>,
+    /// Go on after the owners have ended a view of two or three producers. They and one producer can then forge.
+    #[arg(long, requires = "seed")]
+    pub allow_takeover: bool,
 }
 
 /// `quorate kv watch`.

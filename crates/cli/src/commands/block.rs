@@ -11,7 +11,7 @@ use crate::error::{CliError, Result};
 use crate::output::Report;
 
 pub async fn run(api: &Api, command: BlockCommand) -> Result<Report> {
-    let BlockCommand::Get { group, block, bundle, anchor } = command;
+    let BlockCommand::Get { group, block, bundle, proof } = command;
     let Some(found) = api.block(&group, block).await? else {
         let first = first_block(api, &group).await;
         return Err(if block < first {
@@ -29,7 +29,7 @@ pub async fn run(api: &Api, command: BlockCommand) -> Result<Report> {
             return Err(of_genesis());
         }
         let older = async || block_file(api, &group, block).await;
-        proof_file::save(api, &group, (Claimed::Block(block), anchor), &path, older).await?;
+        proof_file::save(api, &group, (Claimed::Block(block), proof), &path, older).await?;
     }
     Ok(Report::plain(found.json))
 }

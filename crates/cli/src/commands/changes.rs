@@ -26,8 +26,8 @@ async fn follow(api: &Api, args: &WatchArgs, without_state: bool, format: Format
         prefix: args.key.clone().or_else(|| args.prefix.clone()),
         kinds: vec![EventKind::Write],
         once: args.once,
-        seed: None,
         without_state,
+        ..Selection::default()
     };
     let follower = Follower::new(api, &group, args.from.clone(), &selection).await?;
     each(follower, |event| {

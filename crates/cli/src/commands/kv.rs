@@ -25,14 +25,19 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             map,
             key,
             prove: Some(file),
-            anchor,
+            proof,
             service_cert,
             consistency,
             target: args,
         } => {
             let kv = kv(&args.group);
-            let answer = super::changes::indexed(|| kv.prove_from(anchor, &map, &key, consistency));
-            let answer = answer.await.map_err(explain)?;
+            let answer =
+                super::changes::indexed(|| kv.prove_from(proof.anchor, &map, &key, consistency));
+            let mut answer = answer.await.map_err(explain)?;
+            if proof.cosigned {
+                // The first read has waited for the consistency level, and this one is no older.
+                answer = super::proof_file::value(api, args.group, (&map, &key), proof).await?;
+            }
             if let Some(path) = service_cert {
                 super::tx::write_certificate(&kv, &path).await?;
             }
@@ -68,8 +73,8 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             super::changes::history(api, &args, format).await?;
             return Ok(None);
         }
-        KvCommand::List { map, prove: Some(file), anchor, target: args, .. } => {
-            let listed = super::proof_file::save_map(api, args.group, &map, anchor, &file).await?;
+        KvCommand::List { map, prove: Some(file), proof, target: args, .. } => {
+            let listed = super::proof_file::save_map(api, args.group, &map, proof, &file).await?;
             let mut report = list(&map, &listed);
             report.value["file"] = json!(file);
             report

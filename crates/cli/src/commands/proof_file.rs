@@ -2,33 +2,39 @@
 
 use std::path::Path;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use quorate_client::answers::Received;
 use quorate_client::answers::error::Cause;
-use quorate_client::answers::kv::Listed;
+use quorate_client::answers::kv::{Listed, ProvedValue};
 use quorate_client::answers::ledger::ServedProof;
 use quorate_client::calls::ledger::{Claimed, ProofRequest};
 use quorate_client::{Api, ApiError};
-use quorate_ledger::anchor::Anchor;
 use quorate_ledger::proofs::proof::{Claim, Proof};
 use quorate_ledger::state::entry::Opened;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::trx::write_json;
+use crate::args::ProofFlags;
 use crate::error::{CliError, Result};
 use crate::output::print_note;
+
+fn request(claim: Claimed<'_>, ProofFlags { anchor, cosigned }: ProofFlags) -> ProofRequest<'_> {
+    ProofRequest { anchor, checkpoint: cosigned, ..ProofRequest::of(claim) }
+}
 
 /// Writes the proof of a claim. A group or a node without block format 5 gives the file of `older` instead.
 pub async fn save<T: Serialize>(
     api: &Api,
     group: &str,
-    (claim, anchor): (Claimed<'_>, Option<Anchor>),
+    (claim, flags): (Claimed<'_>, ProofFlags),
     path: &Path,
     older: impl AsyncFnOnce() -> Result<T>,
 ) -> Result<()> {
-    let file = match api.prove(group, &ProofRequest { anchor, ..ProofRequest::of(claim) }).await {
+    let file = match api.prove(group, &request(claim, flags)).await {
         Ok(Received::<ServedProof> { json, .. }) => json,
-        Err(error) if is_older(&error) => json!(older().await?),
+        Err(error) if is_older(&error) && !flags.cosigned => json!(older().await?),
         Err(error) => return Err(error.into()),
     };
     write(path, &file)
@@ -39,15 +45,14 @@ pub async fn save_map(
     api: &Api,
     group: Option<String>,
     map: &str,
-    anchor: Option<Anchor>,
+    flags: ProofFlags,
     path: &Path,
 ) -> Result<Listed> {
     let group = group.ok_or_else(|| {
         CliError::usage("only a poa or bft group proves a whole map")
             .hint("name one with --group ID")
     })?;
-    let served =
-        api.prove(&group, &ProofRequest { anchor, ..ProofRequest::of(Claimed::Map(map)) }).await?;
+    let served = api.prove(&group, &request(Claimed::Map(map), flags)).await?;
     let entries = entries(&served.file.proof.decode("proof")?, map).ok_or_else(|| {
         CliError::failed("the node's proof is not one of this whole map")
             .hint("ask another node with --api URL")
@@ -58,6 +63,37 @@ pub async fn save_map(
         path.display()
     ));
     Ok(Listed { entries, ..Listed::default() })
+}
+
+/// A proof of format 5 for a key, with the value in it. It does not check who has signed.
+pub async fn value(
+    api: &Api,
+    group: Option<String>,
+    (map, key): (&str, &str),
+    flags: ProofFlags,
+) -> Result<ProvedValue> {
+    let group = group.ok_or_else(|| {
+        CliError::usage("only a poa or bft group has cosignatures").hint("name one with --group ID")
+    })?;
+    let served = api.prove(&group, &request(Claimed::Value(map, key.as_bytes()), flags)).await?;
+    let Proof { basis, claim } = served.file.proof.decode("proof")?;
+    let opened = || {
+        let Claim::Values { part, .. } = &claim else { return None };
+        let checked = part.check(&basis.block().state_root()?).ok()?;
+        Some(
+            checked
+                .get(map, key.as_bytes())
+                .ok()?
+                .map_or(Opened::Deleted, |found| found.opened.clone()),
+        )
+    };
+    let opened = opened().ok_or_else(|| {
+        CliError::failed("the node's proof is not one of this key")
+            .hint("ask another node with --api URL")
+    })?;
+    let value =
+        if let Opened::Value(value) = &opened { Some(STANDARD.encode(value)) } else { None };
+    Ok(ProvedValue { value, unreadable: matches!(opened, Opened::Closed), proof: served.json })
 }
 
 fn entries(proof: &Proof, map: &str) -> Option<Vec<(Vec<u8>, Option<Vec<u8>>)>> {

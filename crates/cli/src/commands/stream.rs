@@ -5,6 +5,7 @@ use quorate_client::stream::data::{BlockEnd, Gap, Origin, Post, Write};
 use quorate_client::stream::{self, Event, EventKind, FollowError, Follower};
 use quorate_client::{Api, KvApi};
 use quorate_ledger::ccf::TxId;
+use quorate_ledger::seed::Seed;
 use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -17,10 +18,11 @@ use crate::output::{one_line, print_line, print_note};
 
 /// The selection that the flags name, with a verified seed.
 pub(super) fn selected(flags: Selection) -> Result<stream::Selection> {
-    let Selection { map, prefix, kinds, once, seed } = flags;
+    let Selection { map, prefix, kinds, once, seed, anchor: given, allow_takeover } = flags;
     let kinds = kinds.iter().map(|name| EventKind::named(name)).collect();
     let seed = seed.as_deref().map(anchor).transpose()?;
-    Ok(stream::Selection { kinds, map, prefix, once, seed, without_state: false })
+    let seed = seed.map(|seed| Seed { anchor: given.or(seed.anchor), ..seed });
+    Ok(stream::Selection { kinds, map, prefix, once, seed, allow_takeover, without_state: false })
 }
 
 /// `quorate stream`.
@@ -32,7 +34,15 @@ pub async fn run(api: &Api, args: StreamArgs, format: Format) -> Result<()> {
 /// `quorate para stream`.
 pub async fn chain(api: &Api, args: ParaStream, format: Format) -> Result<()> {
     let ParaStream { group, chain, from, map, prefix, kinds, once } = args;
-    let selection = selected(Selection { map, prefix, kinds, once, seed: None })?;
+    let selection = selected(Selection {
+        map,
+        prefix,
+        kinds,
+        once,
+        seed: None,
+        anchor: None,
+        allow_takeover: false,
+    })?;
     let follower = Follower::new(api, &group, from, &selection).await?.of_chain(&chain);
     each(follower, |event| print(event, format, None)).await
 }

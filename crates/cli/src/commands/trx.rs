@@ -7,7 +7,6 @@ use quorate_client::answers::kv::{TransactionStatus, TxStatus};
 use quorate_client::answers::quorum::{AcceptedTrx, Outcome, ShownTrx};
 use quorate_client::calls::ledger::Claimed;
 use quorate_client::{Api, ApiError, KvApi};
-use quorate_ledger::anchor::Anchor;
 use quorate_ledger::proofs::ReceiptFile;
 use quorate_ledger::proto::TrxType;
 use quorate_ledger::result::TrxResult;
@@ -19,7 +18,7 @@ use serde_json::{Value, json};
 use super::block::{first_block, views_file};
 use super::idempotency::Key;
 use super::proof_file;
-use crate::args::{DEFAULT_API, Format, TrxCommand, TrxListArgs};
+use crate::args::{DEFAULT_API, Format, ProofFlags, TrxCommand, TrxListArgs};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, inline, one_line, spinner, table, utc};
 use crate::wait::{Polled, look, until};
@@ -33,11 +32,11 @@ pub async fn run(api: &Api, command: TrxCommand, format: Format) -> Result<Repor
             let key = Key::new(idempotency_key.as_deref())?;
             post(api, &group, &data, &key, wait.then(|| Duration::from_secs(timeout))).await
         }
-        TrxCommand::Get { group, trx, receipt, anchor, wait, timeout } => {
+        TrxCommand::Get { group, trx, receipt, proof, wait, timeout } => {
             if wait {
                 ordered(api, &group, &trx, Duration::from_secs(timeout)).await?;
             }
-            get(api, &group, &trx, receipt.as_deref(), anchor).await
+            get(api, &group, &trx, receipt.as_deref(), proof).await
         }
         TrxCommand::List(args) => list(api, &args, format).await,
     }
@@ -202,7 +201,7 @@ async fn get(
     group: &str,
     trx: &str,
     receipt: Option<&Path>,
-    anchor: Option<Anchor>,
+    proof: ProofFlags,
 ) -> Result<Report> {
     let Some(found) = look_up(api, group, trx).await.map_err(|error| not_shown(error, trx))? else {
         let message = format!("trx {trx} is not in a block of group {group}");
@@ -220,7 +219,7 @@ async fn get(
     };
     if let Some(path) = receipt {
         let older = async || receipt_file(api, group, trx).await;
-        proof_file::save(api, group, (Claimed::Trx(trx), anchor), path, older).await?;
+        proof_file::save(api, group, (Claimed::Trx(trx), proof), path, older).await?;
     }
     // Only posts have a content. It is encrypted in the trx itself.
     let decrypted = match api.post_at(group, trx).await {

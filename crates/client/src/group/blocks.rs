@@ -48,7 +48,8 @@ impl Group {
         }
         if self.blocks.has_history.is_none() {
             // A node of an earlier release does not know the path.
-            let format = self.api.anchor(&self.id.to_string()).await.ok().and_then(|its| its.format);
+            let format =
+                self.api.anchor(&self.id.to_string()).await.ok().and_then(|its| its.format);
             self.blocks.has_history = Some(format >= Some(Format::WITH_HISTORY.0));
         }
         self.blocks.has_history == Some(true)
@@ -62,12 +63,16 @@ impl Group {
         if self.blocks.chain.as_ref().is_none_or(|(_, known)| !enough(known)) {
             let chain = self.ask::<Views>("views").await?.encoded.decode("encoded")?;
             let found = match (self.trail.trust().views(&chain), self.trail.anchor()) {
-                (Err(ProofError::BeforeAnchor(..)), Some(anchor)) => return Err(Error::Stale(anchor.head.0)),
+                (Err(ProofError::BeforeAnchor(..)), Some(anchor)) => {
+                    return Err(Error::Stale(anchor.head.0));
+                }
                 (found, _) => found?,
             };
             let has_view = |anchor: &Anchor| {
                 let view = found.all.iter().find(|view| view.number == anchor.view);
-                view.is_some_and(|view| KnownView::from(view.clone()).digest() == anchor.view_digest)
+                view.is_some_and(|view| {
+                    KnownView::from(view.clone()).digest() == anchor.view_digest
+                })
             };
             require(self.trail.earlier().iter().all(has_view), OTHER_HISTORY)?;
             let known = self.blocks.chain.as_ref();
@@ -88,10 +93,14 @@ impl Group {
     ) -> Result<(Position, Standing), Error> {
         let (_, views) = self.views(|views| views.of(header).is_some()).await?;
         verify(views)?;
-        let (standing, ends_view) = (views.standing(header, certificate)?, views.end_with(header, last));
+        let (standing, ends_view) =
+            (views.standing(header, certificate)?, views.end_with(header, last));
         let next = views.all.iter().rfind(|view| view.parent == (header.id, header.hash()));
         let in_force = next.or(views.of(header).filter(|_| !ends_view));
-        let found = Position { anchor: in_force.map(|view| anchor_of(header, view)), ..Position::of(header) };
+        let found = Position {
+            anchor: in_force.map(|view| anchor_of(header, view)),
+            ..Position::of(header)
+        };
         let is_late = |end: Position| found.view <= end.view && found.block > end.block;
         require(!self.blocks.end.is_some_and(is_late), "the block's view has ended before it")?;
         if ends_view && self.blocks.end.is_none_or(|end| end.block < found.block) {
@@ -101,7 +110,12 @@ impl Group {
     }
 
     /// Compares a certified block with what the client has seen, and moves the anchor to it.
-    pub(super) async fn accept_block(&mut self, found: Position, previous: Digest, standing: &Standing) -> Result<(), Error> {
+    pub(super) async fn accept_block(
+        &mut self,
+        found: Position,
+        previous: Digest,
+        standing: &Standing,
+    ) -> Result<(), Error> {
         self.note(found, Some(previous)).await?;
         if let Some(anchor) = found.anchor {
             self.trail.advance(anchor, standing);
@@ -124,10 +138,13 @@ impl Group {
             let block = answer.block.decode("block")?;
             let certificate = answer.certificate.decode("certificate")?;
             if !block.header.format().has_history() {
-                let found = self.certified((&block.header, &certificate, block.trxs.last()), |views| {
-                    let verified = block.verify_among(&certificate, &views.all);
-                    verified.map(drop).map_err(|error| ProofError::Block(block.header.id, error))
-                });
+                let found =
+                    self.certified((&block.header, &certificate, block.trxs.last()), |views| {
+                        let verified = block.verify_among(&certificate, &views.all);
+                        verified
+                            .map(drop)
+                            .map_err(|error| ProofError::Block(block.header.id, error))
+                    });
                 return Ok(Some(found.await?.0));
             }
             self.blocks.has_history = Some(true);

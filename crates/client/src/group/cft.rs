@@ -165,8 +165,10 @@ impl Group {
         }
         let (transaction, position) = frame.decode()?;
         let root = frame.edge().iter().fold(position.hash, |right, left| parent(left, &right));
-        let (head, service) = (TxId { view: position.view, seqno: position.block + 1 }, &self.cft.certificate);
-        let anchor = service.as_ref().and_then(|pem| Anchor::of_service(self.id, pem, head, root).ok());
+        let (head, service) =
+            (TxId { view: position.view, seqno: position.block + 1 }, &self.cft.certificate);
+        let anchor =
+            service.as_ref().and_then(|pem| Anchor::of_service(self.id, pem, head, root).ok());
         Ok((transaction, Position { anchor, ..position }))
     }
 
@@ -298,7 +300,12 @@ impl Group {
         let (transaction, position, standing) = self.accept(&frame).await?;
         let row = transaction.writes.get(IDEMPOTENCY, key.as_bytes()).flatten();
         require(row.is_some_and(|row| row.ends_with(&request_digest(writes).0)), OTHER_REQUEST)?;
-        Ok(Committed { transaction_id: transaction.id.to_string(), sender: None, position, standing })
+        Ok(Committed {
+            transaction_id: transaction.id.to_string(),
+            sender: None,
+            position,
+            standing,
+        })
     }
 }
 

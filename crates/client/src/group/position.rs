@@ -46,7 +46,8 @@ impl Position {
     pub(super) fn is(self, given: Self) -> bool {
         let hashes = [Some(self.hash), self.anchor.map(|anchor| anchor.head_hash)];
         let is_anchor = given.anchor.is_some_and(|anchor| given == anchor.into());
-        self == given || (is_anchor && self.block == given.block && hashes.contains(&Some(given.hash)))
+        self == given
+            || (is_anchor && self.block == given.block && hashes.contains(&Some(given.hash)))
     }
 
     /// Whether one ledger can have both positions. `previous` is the hash of the block before this one.

@@ -167,7 +167,8 @@ impl Trail {
         loop {
             let (anchor, checkpoint) = (self.anchor(), self.trust.witnesses.is_some());
             let floor = anchor.map_or(0, |anchor| anchor.head.0);
-            let request = ProofRequest { claim, anchor, links: Some(MAX_LINKS_AT_ONCE), nonce, checkpoint };
+            let request =
+                ProofRequest { claim, anchor, links: Some(MAX_LINKS_AT_ONCE), nonce, checkpoint };
             let served = api.prove(&self.group.to_string(), &request).await;
             let served = served.map_err(|error| refusal(error, floor))?.answer;
             let trust = match served.more {
@@ -179,10 +180,16 @@ impl Trail {
                 return Err(Error::Stale(floor));
             }
             let is_tied = proved.standing.level != Level::Signed;
-            require(is_tied, "the proof does not show that the node's history passes through the anchor")?;
+            require(
+                is_tied,
+                "the proof does not show that the node's history passes through the anchor",
+            )?;
             // Each step moves the anchor by a block that producers have signed, so the steps end.
             let must_move = served.more || proved.header.id.0 > floor;
-            require(proved.anchor.is_some() || !must_move, "the proof does not lead to a later anchor")?;
+            require(
+                proved.anchor.is_some() || !must_move,
+                "the proof does not lead to a later anchor",
+            )?;
             let file = self.follow(&proved, served.file)?;
             if !served.more {
                 return Ok((proved, file));
@@ -199,11 +206,17 @@ impl Trail {
         if let Some(anchor) = proved.anchor {
             self.advance(anchor, &proved.standing);
         }
-        let is_present = |view: &Summary| self.anchor().is_some_and(|it| it.view_digest == view.digest());
+        let is_present =
+            |view: &Summary| self.anchor().is_some_and(|it| it.view_digest == view.digest());
         self.view = proved.view.clone().filter(is_present).or(self.view.take());
         let earlier = match basis {
-            Basis::Certified { start, links, header, certificate, earlier, .. } if proved.anchor.is_some() => {
-                let way = self.way.take().filter(|way| way.links.len() + links.len() <= MAX_LINKS_AT_ONCE);
+            Basis::Certified { start, links, header, certificate, earlier, .. }
+                if proved.anchor.is_some() =>
+            {
+                let way = self
+                    .way
+                    .take()
+                    .filter(|way| way.links.len() + links.len() <= MAX_LINKS_AT_ONCE);
                 let Some(mut way) = way else {
                     self.way = Some(Way { start, links, header, certificate });
                     return Ok(file);

@@ -34,9 +34,15 @@ const PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(
 impl Group {
     /// Posts a JSON object to a `poa` or `bft` group that is not private, and returns when a receipt proves exactly
     /// this post. Errors and `idempotency_key` are as for [`Self::batch`].
-    pub async fn post(&mut self, content: &Value, idempotency_key: Option<&str>) -> Result<Committed, Error> {
+    pub async fn post(
+        &mut self,
+        content: &Value,
+        idempotency_key: Option<&str>,
+    ) -> Result<Committed, Error> {
         if self.is_service || self.seed()?.encryption == Encryption::Private {
-            return Err(Error::Unverifiable("this client posts only to poa and bft groups that are not private"));
+            return Err(Error::Unverifiable(
+                "this client posts only to poa and bft groups that are not private",
+            ));
         }
         let key = key_or_random(idempotency_key);
         let id = self.prepare(&key, false).await?;
@@ -47,16 +53,27 @@ impl Group {
             self.api.call(Method::POST, &path, body.into(), &[("idempotency-key", &key)]).await?;
         }
         let (item, committed) = self.final_item(id, PATIENCE).await?;
-        let posted = item.plaintext.as_deref().and_then(|text| serde_json::from_slice::<Value>(text).ok());
-        require(item.trx.trx_type() == Some(TrxType::Post) && posted.as_ref() == Some(content), OTHER_REQUEST)?;
+        let posted =
+            item.plaintext.as_deref().and_then(|text| serde_json::from_slice::<Value>(text).ok());
+        require(
+            item.trx.trx_type() == Some(TrxType::Post) && posted.as_ref() == Some(content),
+            OTHER_REQUEST,
+        )?;
         outcome(item.result, false, committed)
     }
 
-    pub(super) async fn write_trx(&mut self, writes: &[Write], key: &str) -> Result<Committed, Error> {
+    pub(super) async fn write_trx(
+        &mut self,
+        writes: &[Write],
+        key: &str,
+    ) -> Result<Committed, Error> {
         let has_condition = writes.iter().any(|write| write.expected.is_some());
-        let (id, cipher) = (self.prepare(key, has_condition).await?, self.seed()?.cipher_key.clone());
+        let (id, cipher) =
+            (self.prepare(key, has_condition).await?, self.seed()?.cipher_key.clone());
         let patience = if let Some(signer) = &self.signer {
-            let batch = MapWriteBatch { entries: writes.iter().flat_map(|write| write.entries(&cipher)).collect() };
+            let batch = MapWriteBatch {
+                entries: writes.iter().flat_map(|write| write.entries(&cipher)).collect(),
+            };
             self.send_signed(signer, TrxType::MapWrite, id, &batch.encode_to_vec()).await?;
             PATIENCE
         } else {
@@ -78,17 +95,27 @@ impl Group {
             !has_condition || views.all.last().is_some_and(|view| view.format > Format::FIRST)
         };
         if !self.has_history().await && !shows_result(&self.views(shows_result).await?.1) {
-            return Err(Error::Unverifiable("blocks of format 1 do not prove whether a condition has held"));
+            return Err(Error::Unverifiable(
+                "blocks of format 1 do not prove whether a condition has held",
+            ));
         }
         self.match_seen().await?;
-        let Some(Signer(signer)) = &self.signer else { return Ok(TrxId::of_key(&cipher, key.as_bytes())) };
+        let Some(Signer(signer)) = &self.signer else {
+            return Ok(TrxId::of_key(&cipher, key.as_bytes()));
+        };
         // Two applications may choose the same idempotency key.
         let hasher = Hasher::new("quorate.idempotency.v1").field(cipher.as_bytes());
         let digest = hasher.field(key.as_bytes()).field(signer.public().as_bytes()).finish();
         Ok(TrxId::from_random(std::array::from_fn(|place| digest.0[place])))
     }
 
-    async fn send_signed(&self, Signer(key): &Signer, kind: TrxType, id: TrxId, payload: &[u8]) -> Result<(), Error> {
+    async fn send_signed(
+        &self,
+        Signer(key): &Signer,
+        kind: TrxType,
+        id: TrxId,
+        payload: &[u8],
+    ) -> Result<(), Error> {
         let data = encrypt_payload(&self.seed()?.cipher_key, &mut rand::rng(), payload);
         let trx = trx::build(key, self.id, kind, data, id, now_ns(), 0);
         let body = json!({
@@ -100,7 +127,9 @@ impl Group {
             "sender_pubkey": trx.sender_pubkey,
             "sender_sign": STANDARD.encode(&trx.sender_sign),
         });
-        let Err(refusal) = self.api.post::<Value>(&format!("/api/v1/node/{}/trx", self.id), &body).await else {
+        let Err(refusal) =
+            self.api.post::<Value>(&format!("/api/v1/node/{}/trx", self.id), &body).await
+        else {
             return Ok(());
         };
         // A node refuses other bytes under an id that it has, and a repetition has other bytes.
@@ -110,7 +139,11 @@ impl Group {
     }
 
     /// The trx with this id, when a block has it. If the client has a signer, that must be its sender.
-    async fn final_item(&mut self, id: TrxId, patience: Duration) -> Result<(ProvedItem, Committed), Error> {
+    async fn final_item(
+        &mut self,
+        id: TrxId,
+        patience: Duration,
+    ) -> Result<(ProvedItem, Committed), Error> {
         let (deadline, mut pause) = (Instant::now() + patience, PAUSES[0]);
         let (item, committed) = loop {
             match self.item(id).await {
@@ -124,7 +157,8 @@ impl Group {
             pause = PAUSES[1].min(2 * pause);
         };
         require(item.trx.trx_id == committed.transaction_id, OTHER_REQUEST)?;
-        let is_own = self.signer.as_ref().is_none_or(|signer| item.trx.sender_pubkey == signer.key());
+        let is_own =
+            self.signer.as_ref().is_none_or(|signer| item.trx.sender_pubkey == signer.key());
         require(is_own, "another key than the application's has signed the transaction")?;
         Ok((item, committed))
     }
@@ -136,10 +170,12 @@ impl Group {
             let receipt = receipt.encoded.decode("encoded")?;
             if !receipt.header.format().has_history() {
                 let verify = |views: &VerifiedViews| Ok(receipt.verify_among(&views.all)?);
-                let (position, standing) = self.certified((&receipt.header, &receipt.certificate, None), verify).await?;
+                let (position, standing) =
+                    self.certified((&receipt.header, &receipt.certificate, None), verify).await?;
                 self.accept_block(position, receipt.header.previous, &standing).await?;
                 let item = ProvedItem::of_receipt(&receipt, Some(&self.seed()?.cipher_key));
-                let (sender, standing) = (Some(item.trx.sender_pubkey.clone()), self.trail.inherit(standing));
+                let (sender, standing) =
+                    (Some(item.trx.sender_pubkey.clone()), self.trail.inherit(standing));
                 return Ok((item, Committed { transaction_id, sender, position, standing }));
             }
             self.blocks.has_history = Some(true);
@@ -147,7 +183,8 @@ impl Group {
         let (ProvedClaim { block, facts, standing, .. }, _) =
             self.trail.prove(&self.api, Claimed::Trx(&transaction_id), None).await?;
         let Facts::Item(item) = facts else { return Err(Error::False(OTHER_REQUEST)) };
-        let (sender, position) = (Some(item.trx.sender_pubkey.clone()), self.note_proved(&block).await?);
+        let (sender, position) =
+            (Some(item.trx.sender_pubkey.clone()), self.note_proved(&block).await?);
         Ok((*item, Committed { transaction_id, sender, position, standing }))
     }
 }
@@ -157,7 +194,11 @@ fn is_unknown(error: &ApiError) -> bool {
     matches!(error, ApiError::Refused { code, .. } if code == "not_found") && !error.is_pruned()
 }
 
-fn outcome(result: Option<TrxResult>, has_condition: bool, committed: Committed) -> Result<Committed, Error> {
+fn outcome(
+    result: Option<TrxResult>,
+    has_condition: bool,
+    committed: Committed,
+) -> Result<Committed, Error> {
     match result {
         None if has_condition => Err(Error::False("the receipt has no result")),
         None | Some(TrxResult::Done) => Ok(committed),
@@ -173,9 +214,19 @@ impl Write {
             true => sealed::seal(cipher, map, key, plain),
             false => plain.clone(),
         };
-        let entry = |op: MapWriteOp, value, expected| MapWrite { map: map.clone(), key: key.clone(), op: op as i32, value, expected };
+        let entry = |op: MapWriteOp, value, expected| MapWrite {
+            map: map.clone(),
+            key: key.clone(),
+            op: op as i32,
+            value,
+            expected,
+        };
         let set = match (value.as_ref().map(seal), expected) {
-            (value, Some(expected)) => Some(entry(MapWriteOp::CompareAndSet, value.unwrap_or_default(), expected.as_ref().map(seal))),
+            (value, Some(expected)) => Some(entry(
+                MapWriteOp::CompareAndSet,
+                value.unwrap_or_default(),
+                expected.as_ref().map(seal),
+            )),
             (value, None) => value.map(|value| entry(MapWriteOp::Put, value, None)),
         };
         set.into_iter().chain(value.is_none().then(|| entry(MapWriteOp::Delete, Vec::new(), None)))
@@ -184,11 +235,16 @@ impl Write {
 
 /// Whether a trx has exactly these writes and conditions.
 fn asks_for(item: &ProvedItem, writes: &[Write], cipher: &SymmetricKey) -> bool {
-    let payload = item.plaintext.as_ref().filter(|_| item.trx.trx_type() == Some(TrxType::MapWrite));
-    let Some(batch) = payload.and_then(|payload| read_map_writes(payload).ok()) else { return false };
+    let payload =
+        item.plaintext.as_ref().filter(|_| item.trx.trx_type() == Some(TrxType::MapWrite));
+    let Some(batch) = payload.and_then(|payload| read_map_writes(payload).ok()) else {
+        return false;
+    };
     let mut found = batch.entries.iter();
     let is_there = |write: &Write| {
-        let open = |stored: &[u8]| sealed::open(cipher, None, &write.map, &write.key, stored).map(Vec::from);
+        let open = |stored: &[u8]| {
+            sealed::open(cipher, None, &write.map, &write.key, stored).map(Vec::from)
+        };
         write.entries(cipher).all(|wanted| {
             found.next().is_some_and(|entry| {
                 (entry.op, &entry.map, &entry.key) == (wanted.op, &wanted.map, &wanted.key)

@@ -76,7 +76,11 @@ impl Group {
     }
 
     /// A value after a block of format 4; `None` if the group has been upgraded.
-    async fn value_before_history(&mut self, map: &str, key: &[u8]) -> Result<Option<Proved>, Error> {
+    async fn value_before_history(
+        &mut self,
+        map: &str,
+        key: &[u8],
+    ) -> Result<Option<Proved>, Error> {
         self.require_readable(map)?;
         let floor = self.floor();
         // With this header an honest node that is behind waits until it has the block.
@@ -92,11 +96,13 @@ impl Group {
             self.blocks.has_history = Some(true);
             return Ok(None);
         }
-        let file = ValueFile::deserialize(file).map_err(|_| Error::False("the answer has no proof"))?;
+        let file =
+            ValueFile::deserialize(file).map_err(|_| Error::False("the answer has no proof"))?;
         let proof = file.proof.decode("proof")?;
         require(proof.map == map && proof.key == key, OTHER_KEY)?;
         let verify = |views: &VerifiedViews| Ok(proof.verify_among(&views.all)?);
-        let (position, standing) = self.certified((&proof.header, &proof.certificate, None), verify).await?;
+        let (position, standing) =
+            self.certified((&proof.header, &proof.certificate, None), verify).await?;
         self.accept_block(position, proof.header.previous, &standing).await?;
         self.require_latest(position)?;
         check_age(self.max_age, Some(standing.time))?;

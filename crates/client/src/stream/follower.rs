@@ -87,9 +87,7 @@ impl<'a> Follower<'a> {
         selection: &Selection,
     ) -> Result<Self> {
         let checks = match &selection.seed {
-            Some(seed) => {
-                Some(BlockVerifier::new(api, group, &from, selection, seed).await?)
-            }
+            Some(seed) => Some(BlockVerifier::new(api, group, &from, selection, seed).await?),
             None => None,
         };
         let kinds = Vec::from_iter(selection.kinds.iter().map(EventKind::name));

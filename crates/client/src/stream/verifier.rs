@@ -264,7 +264,8 @@ impl BlockVerifier {
             self.certify(api, &whole).await?;
         } else if !self.trail.step(header, &whole.certificate) {
             let bytes: usize = self.held.iter().map(|held| held.bytes).sum();
-            let has_room = self.held.len() < MAX_HELD_BLOCKS && bytes + whole.bytes < MAX_HELD_BYTES;
+            let has_room =
+                self.held.len() < MAX_HELD_BLOCKS && bytes + whole.bytes < MAX_HELD_BYTES;
             if has_room && self.trail.anchor().is_some_and(|anchor| header.id < anchor.head) {
                 self.held.push(whole);
                 return Ok(Vec::new());
@@ -285,7 +286,8 @@ impl BlockVerifier {
         if let Some(ended) = self.ended.filter(|ended| header.view <= *ended) {
             return Err(wrong(header.id, format!("view {ended} has ended before it")));
         }
-        certified_among(header, certificate, &views.all).map_err(|error| wrong(header.id, error))?;
+        certified_among(header, certificate, &views.all)
+            .map_err(|error| wrong(header.id, error))?;
         if views.trust.anchor.is_some() {
             views.standing(header, certificate).map_err(|error| wrong(header.id, error))?;
         }
@@ -338,7 +340,9 @@ async fn prove(trail: &mut Trail, api: &Api, header: &BlockHeader) -> Result<()>
 /// Fetches the views, and checks them against the seed and its anchor.
 async fn views_of(api: &Api, trail: &Trail) -> Result<VerifiedViews> {
     let chain = api.views(&trail.group().to_string()).await?.encoded.decode("encoded");
-    chain.and_then(|chain| trail.trust().views(&chain)).map_err(|error| group::Error::Proof(error).into())
+    chain
+        .and_then(|chain| trail.trust().views(&chain))
+        .map_err(|error| group::Error::Proof(error).into())
 }
 
 fn decode<T: Canonical>(key: &str, base64: Option<&str>) -> Result<T> {

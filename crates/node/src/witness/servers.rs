@@ -217,8 +217,11 @@ impl Servers {
             let kept = best.ok_or(NotCosigned::NotYet(block))?;
             let head = kept.head;
             let size = group.read(|ledger| ledger.head()).await?.next().0;
-            if head.size <= size && group.read(move |ledger| Ok(ledger.tree_head(Some(head.size)))).await?? == head {
-                let path = group.read(move |ledger| Ok(ledger.inclusion(block, head.size))).await??;
+            if head.size <= size
+                && group.read(move |ledger| Ok(ledger.tree_head(Some(head.size)))).await?? == head
+            {
+                let path =
+                    group.read(move |ledger| Ok(ledger.inclusion(block, head.size))).await??;
                 return Ok(Cosigned::new(&kept.note, &path));
             }
             // The ledger was cleared or restored since.

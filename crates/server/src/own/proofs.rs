@@ -62,6 +62,7 @@ async fn anchor(
 
 /// `GET /api/v1/group/:gid/proof`
 async fn proof(
+    State(ctx): State<Context>,
     PathGroup(group): PathGroup,
     RawQuery(query): RawQuery,
     params: Params,
@@ -76,9 +77,7 @@ async fn proof(
         links: links.transpose()?,
         ..Question::about(subject.clone())
     };
-    if params.flag("checkpoint", false)? {
-        return Err(ApiError::invalid("this node has no cosigned checkpoint"));
-    }
+    let is_cosigned = params.flag("checkpoint", false)?;
     let answer = match query.text("nonce")? {
         Some(nonce) => prover::prove_fresh(&group, question, nonce_of(&nonce)?).await,
         None => prover::prove(&group, question).await.map(|proven| (proven, None)),
@@ -87,6 +86,10 @@ async fn proof(
         Ok((proven, heads)) => {
             let mut file = ProofFile::new(group.id(), &proven.proof);
             file.heads = heads.as_ref().map(Encoded::new);
+            if is_cosigned && !proven.more {
+                let block = proven.proof.basis.block().id;
+                file.cosigned = ctx.node.witnesses().servers().cosigned(&group, block).await?;
+            }
             Ok(Json(ServedProof { file, more: proven.more }))
         }
         Err(error) => Err(explain(&group, &subject, error).await),

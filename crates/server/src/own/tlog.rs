@@ -104,10 +104,12 @@ async fn checkpoint(
     let size = number("size", 1..=latest)?.unwrap_or(latest);
     let (old, block) = (number("old", 0..=size)?, number("block_id", 0..=size - 1)?);
     let head = tree_head(&group, Some(size)).await?;
-    let (consistency, inclusion) = group.read(move |ledger| {
-        let consistency = old.map(|old| ledger.consistency(old, size)).transpose();
-        Ok((consistency, block.map(|block| ledger.inclusion(BlockId(block), size)).transpose()))
-    }).await?;
+    let (consistency, inclusion) = group
+        .read(move |ledger| {
+            let consistency = old.map(|old| ledger.consistency(old, size)).transpose();
+            Ok((consistency, block.map(|block| ledger.inclusion(BlockId(block), size)).transpose()))
+        })
+        .await?;
     let signer = ctx.node.keystore().log_signer(group.id());
     let encoded = |hashes: Vec<Digest>| hashes.iter().map(|hash| STANDARD.encode(hash)).collect();
     Ok(Json(SignedCheckpoint {
