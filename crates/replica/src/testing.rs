@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorate_consensus::core::{Env, Recovered, Time, Topic};
+use quorate_consensus::core::{Env, Recovered, Time, Topic, Verified};
 use quorate_consensus::evidence::Evidence;
 use quorate_consensus::ordering::Ordering;
 use quorate_crypto::bls::BlsGeneration;
@@ -35,7 +35,7 @@ use crate::blocks::api::{Command, CommandError, GroupConfig, Input, Notice, Outp
 use crate::blocks::query::BlockLedger;
 use crate::blocks::query::search::SearchCriteria;
 use crate::blocks::replica::OpenError;
-use crate::blocks::wire::{Inbound, VerifyContext, verify};
+use crate::blocks::wire::{CommitteeMessage, Inbound, VerifyContext, verify};
 use crate::driver::TurnOutput;
 use crate::limits::SNAPSHOT_BLOCKS;
 
@@ -112,6 +112,8 @@ pub struct Net {
     tickets: u64,
     /// Nodes whose gossip is lost.
     pub muted: BTreeSet<usize>,
+    /// Pairs of sender and receiver between which votes and certified blocks are lost.
+    pub lost_votes: BTreeSet<(usize, usize)>,
     /// The newest block format that the owner allows in a consensus change.
     pub format: Option<Format>,
     /// The last block that the owner leaves blank in an upgrade.
@@ -159,6 +161,7 @@ impl Net {
             tap: None,
             tickets: 0,
             muted: BTreeSet::new(),
+            lost_votes: BTreeSet::new(),
             format: None,
             blanked: 0,
             encryption,
@@ -398,6 +401,16 @@ impl Net {
         if let Ok(mut inbound) = verify(packet, &context) {
             if let (Inbound::Blocks(blocks), Some(status)) = (&mut inbound, behind) {
                 blocks.iter_mut().for_each(|block| block.check(&context, status.head));
+            }
+            match &mut inbound {
+                _ if !self.lost_votes.contains(&(from, to)) => {}
+                Inbound::Blocks(_) => return,
+                Inbound::Committee(frame) => {
+                    let mut rest = frame.get().clone();
+                    rest.payloads.retain(|payload| !matches!(payload, CommitteeMessage::Vote(_)));
+                    *frame = Verified::assume(rest);
+                }
+                _ => {}
             }
             inbound.asked_by(|| Some(self.nodes[from].config.member.public()));
             self.input(to, Input::Inbound(peer(from), inbound));

@@ -15,7 +15,8 @@ fn go_on_without_1(net: &mut Net, producers: Vec<usize>) -> Vec<Certified> {
     net.await_view("the owner has ended the view", |view| view.number == ViewNumber(2));
     let blocks =
         (before.0 + 1..=net.nodes[0].head().0).map(|id| net.nodes[0].ledger().block(BlockId(id)));
-    let blocks: Vec<_> = blocks.map(|block| block.expect("certified")).collect();
+    let mut blocks: Vec<_> = blocks.map(|block| block.expect("certified")).collect();
+    blocks.retain(|block| block.view.number == ViewNumber(1));
     assert!(blocks.iter().all(|block| block.certificate.takeover().is_some()));
     net.order_posts(0, 90..91);
     blocks
@@ -28,6 +29,7 @@ fn last_takeover(block: &Block) -> BlockId {
 /// Brings node 1 back, and checks the whole ledger as an auditor does.
 fn all_agree_again(net: &mut Net) {
     net.cut_links.clear();
+    net.lost_votes.clear();
     net.start(1);
     follows(net, 1);
     net.restart_without_snapshot(1);
@@ -68,7 +70,6 @@ fn a_takeover_is_marked_and_passes_only_a_verifier_that_allows_it() {
 fn the_block_that_the_silent_producer_may_have_certified_stays() {
     let mut net = Net::with_history(Protocol::Poa, 3, 2, 21);
     let (post, voted) = without_vote_of(&mut net, 1);
-    net.cut_links.insert((1, 2));
     net.run_until("it has all votes", |net| net.nodes[1].has(&post));
     net.kill(1);
     net.restart(0);
@@ -86,9 +87,10 @@ fn a_takeover_replaces_a_block_for_which_the_owner_has_not_voted() {
     // Which of the two decides an epoch first is a matter of delays.
     let post = loop {
         number += 1;
+        assert!(number < 50, "the owner always decides first");
         let post = post_all(&mut net, 1, number..number + 1)[0];
         net.run_until("one has voted", |net| net.nodes.iter().any(|node| node.pending().is_some()));
-        if net.nodes[0].pending().is_none() {
+        if net.nodes[0].pending().is_none() && !net.nodes[0].has(&post) {
             break post;
         }
         ordered(&mut net, &[post]);

@@ -5,11 +5,11 @@ use quorate_ledger::certificate::Grounds;
 use super::*;
 use crate::api::Awaited;
 
-/// Runs until the owner has voted for a block with a new post, and then cuts it off from the votes of `silent`.
+/// Runs until the owner has voted for a block with a new post. The votes of `silent` reach nobody.
 pub(super) fn without_vote_of(net: &mut Net, silent: usize) -> (TrxId, Arc<Block>) {
+    net.lost_votes = (0..net.nodes.len()).map(|to| (silent, to)).collect();
     let post = net.post(0, "{}");
     net.run_until("the owner has voted", |net| net.nodes[0].pending().is_some());
-    net.cut_links.insert((silent, 0));
     (post, net.nodes[0].pending().expect("it has voted"))
 }
 
@@ -67,7 +67,7 @@ fn a_missing_vote_is_named_and_comes_again_after_a_restart() {
     for protocol in Protocol::ELIGIBLE {
         let mut net = Net::with_history(protocol, 3, 3, 7);
         let (post, block) = without_vote_of(&mut net, 2);
-        net.cut_links.insert((2, 1));
+        net.lost_votes.insert((1, 2));
         net.run_until("it has voted", |net| net.nodes[2].pending().is_some());
         net.kill(2);
         net.run_for(10_000);
@@ -78,7 +78,7 @@ fn a_missing_vote_is_named_and_comes_again_after_a_restart() {
             (Awaited::Certificate, 3, vec![net.nodes[2].key()])
         );
         net.restart(0);
-        net.cut_links.clear();
+        net.lost_votes.clear();
         net.start(2);
         ordered(&mut net, &[post]);
         assert_eq!(net.nodes[2].ledger().block(block.header.id).expect("certified").block, *block);
@@ -95,7 +95,8 @@ fn a_producer_that_has_lost_its_notes_votes_for_the_block_that_waits_for_it() {
         net.kill(1);
         net.cut.insert(1);
         net.run_for(1_000);
-        (net.cut, net.cut_links) = Default::default();
+        net.cut.clear();
+        net.lost_votes.clear();
         let mut recovered = before.recover();
         recovered.amnesia = true;
         net.nodes[1].journal = before;
