@@ -84,7 +84,7 @@ fn accepted(net: &mut Net, command: Command) -> TrxId {
 
 #[test]
 fn a_stalled_node_shows_the_state_before_the_block_that_its_disk_refuses() {
-    let mut net = Net::with_format(quorate_ledger::format::Format::NEWEST, 1, 1);
+    let mut net = Net::with_format(quorate_ledger::format::Format::WITH_REFUSALS, 1, 1);
     let old = accepted(&mut net, put("old"));
     net.run_until("ordered", |net| net.everywhere(&old));
     let new = accepted(&mut net, put("new"));

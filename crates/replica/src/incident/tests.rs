@@ -126,6 +126,25 @@ fn a_replay_is_identical_through_key_generations_and_both_protocols() {
 }
 
 #[test]
+fn a_replay_is_identical_through_an_upgrade_signed_heads_and_a_takeover() {
+    let mut net = Net::with_committee(2, 2, 2);
+    let sink = TestSink::of(&mut net, 0, 300);
+    net.format = Some(quorate_ledger::format::Format::WITH_HISTORY);
+    let upgrade = net.change(vec![0, 1], 1);
+    net.run_until("upgraded", |net| net.everywhere(&upgrade));
+    order(&mut net, 1, "{}");
+    net.lost_votes.insert((1, 0));
+    net.post(0, "{}");
+    net.run_for(1_000);
+    net.kill(1);
+    net.command(0, crate::blocks::api::Command::FreshHeads([1; 32]));
+    let removal = net.change(vec![0], 1);
+    net.run_until("taken over", |net| net.everywhere(&removal));
+    let result = identical(&sink);
+    assert!(result.run == result.turns && result.memories > 2, "{result:?}");
+}
+
+#[test]
 fn failed_writes_failed_reads_and_the_stamps_of_other_threads_are_replayed() {
     let (mut net, sink) = alone(700);
     net.nodes[0]

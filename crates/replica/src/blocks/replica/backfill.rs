@@ -29,7 +29,7 @@ use crate::api::{Address, PeerRef};
 use crate::blocks::history::{Edge, Tree, WIDTH, edge_tiles, full_tiles};
 use crate::blocks::wire::{self, Packet, Tiles};
 use crate::limits::{
-    FETCH_BYTES, FETCH_TIMEOUT_MS, HISTORY_PAUSE_MS, HISTORY_STEP, MAX_FETCH_TILES,
+    FETCH_BYTES, FETCH_TIMEOUT_MS, HISTORY_PAUSE_MS, HISTORY_STEP, MAX_FETCH_TILES, READ_RETRY_MS,
 };
 
 /// What a node does for its history.
@@ -57,8 +57,8 @@ enum Task {
 enum Stop {
     /// The edge has all blocks up to the head.
     Whole,
-    /// It has done enough for one turn, or the disk cannot be read now.
-    Pause,
+    /// It goes on after so many milliseconds: it has done enough for one turn, or the disk cannot be read now.
+    Pause(u64),
     /// The ledger lacks the next block, or that block names another history.
     Stuck,
 }
@@ -160,10 +160,10 @@ fn compute<J: Journal>(edge: &mut Edge, chain: &Chain, journal: &J, out: &mut Ou
             Some(Default::default())
         } else if chain.origin.is_none_or(|origin| id <= origin.block) {
             // An old block has no digest, and its certificate is much shorter.
-            let Ok(hash) = certified_hash(journal, id) else { return Stop::Pause };
+            let Ok(hash) = certified_hash(journal, id) else { return Stop::Pause(READ_RETRY_MS) };
             hash.map(|hash| (hash, Digest::default()))
         } else {
-            let Ok(block) = journal.block(id) else { return Stop::Pause };
+            let Ok(block) = journal.block(id) else { return Stop::Pause(READ_RETRY_MS) };
             bytes += block.as_ref().map_or(0, |block| block.len());
             let header = block.and_then(|block| Block::peek(&block).ok());
             let header = header.filter(|header| header.history() == Some(edge.root()));
@@ -177,7 +177,7 @@ fn compute<J: Journal>(edge: &mut Edge, chain: &Chain, journal: &J, out: &mut Ou
             break;
         }
     }
-    Stop::Pause
+    Stop::Pause(1)
 }
 
 /// The hash of a block whose certificate the journal has.
@@ -283,7 +283,10 @@ impl<C: Core> Replica<C> {
         let stop = compute(&mut edge, chain, journal, out);
         self.backfill.wake = Some(env.now.after(1));
         match stop {
-            Stop::Pause => Task::Compute(edge),
+            Stop::Pause(ms) => {
+                self.backfill.wake = Some(env.now.after(ms));
+                Task::Compute(edge)
+            }
             Stop::Whole => {
                 let size = edge.size();
                 out.trace(Trace::said("HIS-1", format!("has the history of {size} blocks")));

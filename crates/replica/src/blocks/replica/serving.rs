@@ -139,7 +139,7 @@ impl<C: Core> Replica<C> {
             if let Some((block, certificate)) = journal.block(id)?.zip(journal.certificate(id)?)
                 && let (Ok(header), Ok(certificate)) =
                     (Block::peek(&block), Certificate::from_bytes(&certificate))
-                && header.state_root().is_some()
+                && super::ledger::audit::proves_state(&header, &certificate)
             {
                 states.push(CertifiedCheckpoint { header, certificate, segments });
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::Topic;
 use quorate_crypto::keygen::KeyGeneration;
-use quorate_ledger::block::Block;
+use quorate_ledger::block::{Block, BlockHeader};
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::checkpoint::{CertifiedCheckpoint, Segments, StateError, StateProof};
 use quorate_ledger::codec::Canonical as _;
@@ -31,11 +31,20 @@ pub enum AuditError {
     NoKey,
 }
 
+/// Whether a verifier takes a state from this block. It accepts a takeover only for the block that ends the view.
+pub(in crate::blocks::replica) fn proves_state(
+    header: &BlockHeader,
+    certificate: &Certificate,
+) -> bool {
+    header.state_root().is_some()
+        && (certificate.takeover().is_none() || header.next_view().is_some())
+}
+
 /// A note of the journal: topic, key and bytes.
 pub(super) type Note = (Topic, Vec<u8>, Arc<[u8]>);
 
 /// Checks the encoded `state` after block `id`. `notes` are those of the journal, and `read` returns the encodings of
-/// a block and its certificate. Returns `false` if there is nothing to check it against: the block has no state root,
+/// a block and its certificate. Returns `false` if there is nothing to check it against: the block proves no state,
 /// or the node has to fetch the genesis documents again. `has_key` tells whether `group` has the true cipher key.
 pub fn audit_state<G: KeyGeneration>(
     group: &GroupDescriptor,
@@ -59,7 +68,7 @@ pub fn audit_state<G: KeyGeneration>(
         }
     }
     let (Block { header, .. }, certificate) = certified(id)?;
-    let Some(documents) = documents.filter(|_| header.state_root().is_some()) else {
+    let Some(documents) = documents.filter(|_| proves_state(&header, &certificate)) else {
         return Ok(false);
     };
     let checkpoint = CertifiedCheckpoint { header, certificate, segments: Segments::of(state) };
