@@ -1,0 +1,115 @@
+/** @confio/ics23, unmodified, checks a node's proofs of values after the conversion in docs/reference/clients.md. */
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { createRequire } from "node:module";
+import { after, before, it } from "node:test";
+
+import { endNodes, startNode, waitFor } from "./nodes.js";
+
+const { ics23, verifyMembership } = createRequire(import.meta.url)("@confio/ics23");
+const { SHA256 } = ics23.HashOp;
+const [LEAF, NODE, EMPTY] = ["JMT::LeafNode", "JMT::IntrnalNode", "SPARSE_MERKLE_PLACEHOLDER_HASH__"].map(
+  (text) => Buffer.from(text),
+);
+const SPEC = {
+  leafSpec: { hash: SHA256, prehashKey: SHA256, prehashValue: SHA256, length: 0, prefix: LEAF },
+  innerSpec: {
+    hash: SHA256,
+    childOrder: [0, 1],
+    childSize: 32,
+    minPrefixLength: NODE.length,
+    maxPrefixLength: NODE.length,
+    emptyChild: EMPTY,
+  },
+};
+const MAP = "public:stock";
+const KEYS = Array.from({ length: 12 }, (_, number) => `part ${number}`);
+
+/** The key in the tree: the length of the map's name, the name, the key. */
+const treeKey = (key) => Buffer.concat([Buffer.of(0, 0, 0, MAP.length), Buffer.from(MAP + key)]);
+
+const step = (sibling, isLeft) =>
+  isLeft
+    ? { hash: SHA256, prefix: Buffer.concat([NODE, sibling]), suffix: Buffer.alloc(0) }
+    : { hash: SHA256, prefix: NODE, suffix: sibling };
+
+function reader(base64) {
+  const bytes = Buffer.from(base64, "base64");
+  let at = 0;
+  const raw = (length) => bytes.subarray(at, (at += length));
+  const count = () => raw(4).readUInt32BE();
+  return { raw, count, string: () => raw(count()) };
+}
+
+/** The root, the stored value and the steps of a proof of block format 4. */
+function ofPath(proof, key) {
+  const { raw, count, string } = reader(proof);
+  const root = raw(1 + 165 + 3 * 32).subarray(-64, -32);
+  raw(48);
+  raw(66 * count() + 65);
+  assert.deepEqual([String(string()), String(string()), raw(1)[0]], [MAP, key, 1]);
+  const value = string();
+  const siblings = Array.from({ length: count() }, () => raw(32));
+  const hash = createHash("sha256").update(treeKey(key)).digest();
+  const bit = (depth) => (hash[depth >> 3] >> (7 - (depth & 7))) & 1;
+  return { root, value, path: siblings.map((sibling, at) => step(sibling, bit(siblings.length - 1 - at))) };
+}
+
+/** The same of format 5, for an anchor of the node's head. The stored value is the whole entry. */
+function ofPart(proof) {
+  const { raw, count, string } = reader(proof);
+  assert.deepEqual([...raw(2)], [5, 1]);
+  raw(8 + 32);
+  const root = string().subarray(1 + 256, 1 + 288);
+  raw(32 * count());
+  assert.deepEqual([raw(1)[0], count(), String(string())], [0, 1, MAP]);
+  string();
+  const node = () => {
+    const [tag] = raw(1);
+    if (tag === 0 || tag === 1) return { hash: tag === 0 ? EMPTY : raw(32) };
+    if (tag === 3) return { value: [string(), string(), string(), string()][2], path: [] };
+    assert.equal(tag, 2);
+    const [left, right] = [node(), node()];
+    const [own, other] = left.path ? [left, right] : [right, left];
+    return { ...own, path: [...own.path, step(other.hash, other === left)] };
+  };
+  return { root, ...node() };
+}
+
+let api;
+before(async () => ({ api } = await startNode()));
+after(endNodes);
+
+async function ask(path, body) {
+  const answer = await fetch(
+    `${api}/api/v1/group${path}`,
+    body && { method: "POST", body: JSON.stringify(body) },
+  );
+  assert.ok(answer.ok, await answer.clone().text());
+  return answer.json();
+}
+
+for (const [format, convert] of [
+  [4, ofPath],
+  [5, ofPart],
+]) {
+  it(`verifies values of block format ${format}, and no others`, async () => {
+    const kind = { consensus_type: "bft", encryption_type: "public", block_format: format };
+    const { group_id: id } = await ask("", { group_name: "stock", app_key: "testing", ...kind });
+    const ops = KEYS.map((key) => ({ op: "put", map: MAP, key, value: `stock of ${key}` }));
+    await waitFor("the write", () => ask(`/${id}/app/batch?wait=committed`, { ops }));
+    const anchor = format === 5 ? { anchor: (await ask(`/${id}/anchor`)).anchor } : {};
+    for (const key of KEYS) {
+      const { proof } = await ask(
+        `/${id}/app/kv?${new URLSearchParams({ map: MAP, key, prove: true, ...anchor })}`,
+      );
+      const { root, value, path } = convert(proof.proof, key);
+      assert.equal(String(value.subarray(format === 5 ? 49 : 0)), `stock of ${key}`);
+      const holds = (key, value) =>
+        verifyMembership({ exist: { key, value, leaf: SPEC.leafSpec, path } }, SPEC, root, key, value);
+      assert.ok(holds(treeKey(key), value));
+      assert.ok(!holds(treeKey(key), Buffer.concat([value, Buffer.from("0")])));
+      assert.ok(!holds(treeKey("another"), value));
+    }
+  });
+}
