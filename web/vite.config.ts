@@ -1,4 +1,4 @@
-import { defineConfig, type TestProjectConfiguration } from "vitest/config";
+import { defineConfig, type Plugin, type TestProjectConfiguration } from "vitest/config";
 
 /** The node whose API the page shows while it is developed. */
 const api = process.env["QUORATE_API"] ?? "http://127.0.0.1:8002";
@@ -16,7 +16,18 @@ const project = (name: string): TestProjectConfiguration => ({
   },
 });
 
+/** Browsers load no module and no `crossorigin` resource into a page that was opened from a file. */
+const opensAsFile: Plugin = {
+  name: "opens-as-file",
+  apply: "build",
+  transformIndexHtml: {
+    order: "post",
+    handler: (html) => html.replace('type="module"', "defer").replaceAll(" crossorigin", ""),
+  },
+};
+
 export default defineConfig({
+  plugins: [opensAsFile],
   // The page works under any path: a proxy may serve the node below one.
   base: "./",
   esbuild: { jsx: "automatic", jsxImportSource: "preact", legalComments: "eof" },
@@ -28,6 +39,7 @@ export default defineConfig({
     target: "es2022",
     // Inlined files would need an exception in the Content-Security-Policy.
     assetsInlineLimit: 0,
+    cssCodeSplit: false,
     modulePreload: false,
     reportCompressedSize: false,
     rollupOptions: {
@@ -36,10 +48,11 @@ export default defineConfig({
         entryFileNames: "dashboard.js",
         assetFileNames: "dashboard[extname]",
         inlineDynamicImports: true,
+        format: "iife",
       },
     },
   },
-  worker: { format: "es", rollupOptions: { output: { entryFileNames: "verifier.js" } } },
+  worker: { format: "iife", rollupOptions: { output: { entryFileNames: "verifier.js" } } },
   test: {
     projects: [project("unit"), project("browser")],
     // The networks of browser tests have several processes each, and wait more than they work.

@@ -35,6 +35,11 @@ export interface Group {
   currt_top_block: number;
 }
 
+export interface GroupAnchor {
+  anchor: string;
+  head: number;
+}
+
 export interface Unopened {
   group_id: string;
   group_name: string;

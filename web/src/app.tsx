@@ -32,8 +32,6 @@ function Page({ route, node }: { route: string[]; node: NodeInfo }): JSX.Element
       return <NetworkPage node={node} />;
     case "metrics":
       return <MetricsPage />;
-    case "verify":
-      return <VerifyPage />;
     case "search":
       return <SearchPage text={rest.join("/")} />;
     default:
@@ -72,9 +70,15 @@ function Search(): JSX.Element {
 
 export function App(): JSX.Element {
   const route = useRoute();
-  const { data: node, problem } = useApi<NodeInfo>("api/v1/node", 5000);
-  // From the beginning, so that the plots have something to show when they are opened.
-  useEffect(sample, []);
+  // A page from a file, or from a server that is no node, only checks files.
+  const [isAlone, setAlone] = useState(location.protocol === "file:");
+  const { data: node, problem } = useApi<NodeInfo>(isAlone ? undefined : "api/v1/node", 5000);
+  const lacksApi = !node && (problem?.status === 404 || problem?.code === "page");
+  useEffect(() => setAlone((known) => known || lacksApi), [lacksApi]);
+  const verifies = isAlone || lacksApi || route[0] === "verify";
+  // From the node's first answer on, so that the plots have something to show when they are opened.
+  const answers = node !== undefined;
+  useEffect(() => (answers ? sample() : undefined), [answers]);
   const main = useRef<HTMLElement>(null);
   const first = useRef(true);
   // The page of maps stays when the reader chooses a key, and moves the focus itself.
@@ -96,24 +100,28 @@ export function App(): JSX.Element {
           <img src="./icon.svg" alt="" width="24" height="24" />
           quorate
         </a>
-        <nav aria-label="Pages">
-          {LINKS.map(([path, name]) => (
-            <a
-              key={path}
-              href={`#/${path}`}
-              aria-current={
-                (route[0] ?? "") === path || (path === "" && route[0] === "group") ? "page" : undefined
-              }
-            >
-              {name}
-            </a>
-          ))}
-        </nav>
-        <Search />
-        <TokenButton />
+        {!isAlone && (
+          <>
+            <nav aria-label="Pages">
+              {LINKS.map(([path, name]) => (
+                <a
+                  key={path}
+                  href={`#/${path}`}
+                  aria-current={
+                    (route[0] ?? "") === path || (path === "" && route[0] === "group") ? "page" : undefined
+                  }
+                >
+                  {name}
+                </a>
+              ))}
+            </nav>
+            <Search />
+            <TokenButton />
+          </>
+        )}
       </header>
       <main id="main" tabIndex={-1} ref={main}>
-        {problem && !refused && (
+        {problem && !refused && !verifies && (
           <div class="banner bad" role="alert">
             <p class="strong">{problem.message}</p>
             <p>
@@ -128,15 +136,16 @@ export function App(): JSX.Element {
             <Prose text={node.disk_warning} />
           </p>
         )}
-        {refused && (
+        {verifies && <VerifyPage />}
+        {refused && !verifies && (
           <section class="part">
             <h1>This node asks for a token</h1>
             <Trouble problem={problem} />
             <TokenForm />
           </section>
         )}
-        {node && !refused && <Page route={route} node={node} />}
-        {!node && !problem && <p class="note">Asking the node…</p>}
+        {node && !refused && !verifies && <Page route={route} node={node} />}
+        {!node && !problem && !verifies && <p class="note">Asking the node…</p>}
       </main>
       <footer>
         {node && (

@@ -11,7 +11,7 @@ import { milliseconds, number, plural } from "../format";
 import { useApi, usePoll } from "../use";
 import { readBlock } from "../verify/block";
 import { fromBase64, fromHex, toHex } from "../verify/bytes";
-import { trxReport } from "../verify/content";
+import { contentOf, trxReport } from "../verify/content";
 import { refuse } from "../verify/refused";
 import type { GroupProps } from "./group";
 
@@ -23,7 +23,7 @@ function Contents({ group, id, hash }: { group: Group; id: number; hash: string 
     const { header, trxs, results } = readBlock(fromBase64(block, "the block"));
     if (toHex(header.hash) !== hash) refuse("The node has sent the transactions of another block.");
     const cipher = fromHex(group.cipher_key, "the cipher key");
-    return trxs.map((trx, place) => trxReport(trx, results[place], cipher));
+    return trxs.map((trx, place) => trxReport(trx, results[place], contentOf(trx.type, trx.data, cipher)));
   });
   return data ? <Trxs trxs={data} group={group.group_id} /> : <Asking problem={problem} />;
 }

@@ -34,7 +34,9 @@ export function useViews(
     const stop = new AbortController();
     const look = async (): Promise<Checked> => {
       const { encoded } = await get<{ encoded: string }>(path`api/v1/group/${group}/views`, stop.signal);
-      const report = await verify(new TextEncoder().encode(JSON.stringify({ views: encoded })), "");
+      const report = await verify(new TextEncoder().encode(JSON.stringify({ views: encoded })), "", {
+        allowTakeover: true,
+      });
       requireCovered(report.covered, { group, owner });
       return { report };
     };
@@ -100,6 +102,7 @@ function Entry({
             </>,
           ],
           ["Made by", originText(view)],
+          ["Block format", String(view.format)],
           ["From block", String(view.firstBlock)],
           ["Epoch interval", `${view.intervalMs} ms`],
         ]}

@@ -1,13 +1,13 @@
 /** One group: how it is doing now, and the pages about its posts, maps, blocks, members, changes and protocol. */
 import type { JSX } from "preact";
 
-import type { Group, Status } from "../answers";
-import { path } from "../api";
+import type { Group, GroupAnchor, Status } from "../answers";
+import { get, path } from "../api";
 import { Facts, Foreign, Key, Kind, Part, Trouble, Whole } from "../parts/basics";
 import { LatestBlocks } from "../parts/blocks";
 import { Health, Verdict, votersOf } from "../parts/health";
 import { number } from "../format";
-import { useApi, useTitle } from "../use";
+import { useApi, usePoll, useTitle } from "../use";
 import { BlockPage } from "./block";
 import { ChainsPage } from "./chains";
 import { ChangesPage } from "./changes";
@@ -45,6 +45,11 @@ const TABS = {
 
 function Overview({ group, status }: GroupProps): JSX.Element {
   const service = group.consensus_type === "CFT";
+  // Not with each block, because a text that keeps changing cannot be copied.
+  const from = path`api/v1/group/${group.group_id}/anchor`;
+  const { data: anchor } = usePoll(`${from} ${status.view} ${String(status.ready)}`, 0, (signal) =>
+    get<GroupAnchor>(from, signal),
+  );
   return (
     <>
       <div class="figures">
@@ -85,6 +90,17 @@ function Overview({ group, status }: GroupProps): JSX.Element {
         <Facts
           rows={[
             ["Group id", <Whole key="id" value={group.group_id} />],
+            anchor && [
+              "Anchor",
+              <>
+                <Whole value={anchor.anchor} />
+                <p class="small">
+                  Of {service ? "transaction" : "block"} {number(anchor.head)}. It is public: with it anybody
+                  checks this group's proofs, and it opens nothing.
+                </p>
+              </>,
+            ],
+            status.block_format !== undefined && ["Block format", String(status.block_format)],
             [
               "Owner",
               <Key key="owner" value={group.owner_pubkey} own={group.owner_pubkey === group.user_pubkey} />,

@@ -1,16 +1,19 @@
 /** Checks files that a node gave away, in this browser and without asking any node. */
 import type { JSX } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 
 import { Foreign, Prose } from "../parts/basics";
 import { Proved, Says, Views } from "../parts/report";
 import { useTitle } from "../use";
 import { verify } from "../verify/ask";
-import type { Report } from "../verify/file";
+import type { Given, Report } from "../verify/file";
 import { Refused } from "../verify/refused";
 
 /** As `quorate verify`: a view chain of thousands of changes fits easily. */
 const MAX_FILE = 256 * 1024 * 1024;
+
+/** The pause in typing after which the page checks the file again, in milliseconds. */
+const TYPING_MS = 250;
 
 interface Result {
   name: string;
@@ -21,14 +24,26 @@ interface Result {
   failed?: string;
 }
 
-async function look(file: File, seed: string, progress: (text: string) => void): Promise<Result> {
+/** What the reader has entered. */
+interface Entered {
+  trusted: string;
+  allowTakeover: boolean;
+  witnesses: string;
+}
+
+async function look(
+  file: File,
+  { trusted, allowTakeover, witnesses }: Entered,
+  progress: (text: string) => void,
+): Promise<Result> {
   const { name } = file;
   if (file.size > MAX_FILE) return { name, failed: "the file is larger than 256 MiB" };
   try {
     const bytes = new Uint8Array(await file.arrayBuffer());
+    const given: Given = { allowTakeover, witnesses: witnesses.split(/\s+/).filter((key) => key !== "") };
     return {
       name,
-      report: await verify(bytes, seed, (done, of) => progress(`View ${done} of ${of} holds…`)),
+      report: await verify(bytes, trusted, given, (done, of) => progress(`View ${done} of ${of} holds…`)),
     };
   } catch (error) {
     if (error instanceof Refused) return { name, refused: error.message };
@@ -77,35 +92,36 @@ function Outcome({ result: { name, report, refused, failed } }: { result: Result
 
 export function VerifyPage(): JSX.Element {
   useTitle("Verify");
-  const [seed, setSeed] = useState("");
+  const [entered, setEntered] = useState<Entered>({ trusted: "", allowTakeover: false, witnesses: "" });
   const [file, setFile] = useState<File>();
   const [result, setResult] = useState<Result>();
   const [progress, setProgress] = useState("");
   const [over, setOver] = useState(false);
-  const asked = useRef(0);
-  const check = (wanted: File | undefined, by: string): void => {
-    if (!wanted) return;
-    asked.current += 1;
-    const own = asked.current;
-    setFile(wanted);
+  // A result must not stand beside an anchor or a file with which it was not checked.
+  useLayoutEffect(() => {
     setResult(undefined);
+    if (!file) return undefined;
+    let isCurrent = true;
     setProgress("Checking…");
-    void look(wanted, by, (text) => own === asked.current && setProgress(text)).then((found) => {
-      if (own !== asked.current) return;
+    const check = async (): Promise<void> => {
+      const found = await look(file, entered, (text) => isCurrent && setProgress(text));
+      if (!isCurrent) return;
       setProgress("");
       setResult(found);
-    });
-  };
-  const submitted = (event: Event): void => {
-    event.preventDefault();
-    check(file, seed);
-  };
+    };
+    const timer = setTimeout(() => void check(), TYPING_MS);
+    return () => {
+      isCurrent = false;
+      clearTimeout(timer);
+    };
+  }, [entered, file]);
+  const type = (change: Partial<Entered>): void => setEntered((before) => ({ ...before, ...change }));
   useEffect(() => {
     // A file can be dropped anywhere: beside the field the browser would leave this page and show the file.
     const drag = (event: DragEvent): void => {
       event.preventDefault();
       setOver(event.type === "dragover");
-      if (event.type === "drop") check(event.dataTransfer?.files[0], seed);
+      if (event.type === "drop") setFile(event.dataTransfer?.files[0] ?? file);
     };
     const kinds = ["dragover", "dragleave", "drop"] as const;
     kinds.forEach((kind) => addEventListener(kind, drag));
@@ -115,20 +131,20 @@ export function VerifyPage(): JSX.Element {
     <>
       <h1>Verify</h1>
       <p>
-        Checks a value, a block, a receipt, a view chain or a proof in this browser. No node is asked: what
-        you trust is the seed that the group's owner gave you.
+        Checks the proof of a value, a map, a transaction or a block in this browser. No node is asked. You
+        trust only the group's anchor: a public text that begins with <code>qa1_</code>. Take it from a member
+        that you trust, not from the sender of the file.
       </p>
-      <form class="stack" onSubmit={submitted}>
+      <form class="stack" onSubmit={(event) => event.preventDefault()}>
         <label>
-          Seed of the group (of a cft group: the certificate of its service)
+          Anchor or seed of the group, or the certificate of a cft service
           <textarea
             class="code"
-            rows={4}
+            rows={3}
             spellcheck={false}
-            placeholder="rum://seed?…"
-            value={seed}
-            onInput={(event) => setSeed(event.currentTarget.value)}
-            onChange={(event) => check(file, event.currentTarget.value)}
+            placeholder="qa1_…"
+            value={entered.trusted}
+            onInput={(event) => type({ trusted: event.currentTarget.value })}
           />
         </label>
         <label class={over ? "drop over" : "drop"}>
@@ -136,9 +152,32 @@ export function VerifyPage(): JSX.Element {
           <input
             type="file"
             accept=".json,application/json"
-            onChange={(event) => check(event.currentTarget.files?.[0], seed)}
+            onChange={(event) => setFile(event.currentTarget.files?.[0])}
           />
         </label>
+        <details>
+          <summary>Takeovers and witnesses</summary>
+          <div class="stack">
+            <label class="check">
+              <input
+                type="checkbox"
+                checked={entered.allowTakeover}
+                onChange={(event) => type({ allowTakeover: event.currentTarget.checked })}
+              />
+              Allow takeovers, with which the owners and one producer could forge a file
+            </label>
+            <label>
+              Keys of witnesses that must all have cosigned, one on each line
+              <textarea
+                class="code"
+                rows={2}
+                spellcheck={false}
+                value={entered.witnesses}
+                onInput={(event) => type({ witnesses: event.currentTarget.value })}
+              />
+            </label>
+          </div>
+        </details>
       </form>
       <p role="status">{progress}</p>
       {result && <Outcome result={result} />}

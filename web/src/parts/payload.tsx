@@ -24,7 +24,7 @@ const PAGE = 50;
 export const typeName = (type = 0): string => TRX_TYPES[type] ?? `type ${type}`;
 
 /** The present page of a list, and the buttons that lead to the others. */
-function usePage<T>(all: readonly T[], what: string): [T[], JSX.Element] {
+export function usePage<T>(all: readonly T[], what: string): [T[], JSX.Element] {
   const pages = usePages<number>();
   const end = (pages.from ?? 0) + PAGE;
   return [
@@ -104,9 +104,9 @@ export function WholeContent({ content, group }: { content: Content } & Linked):
     );
   return (
     <p>
-      This post is encrypted to {plural(content.recipients, "key")}; the seed does not open it. A node
-      encrypts a post to its sender, the group's owner, and the users whom the owner has approved at that
-      time. The file does not name the keys.
+      This post is encrypted to {plural(content.recipients, "key")}; neither the seed nor this file opens it.
+      A node encrypts a post to its sender, the group's owner, and the users whom the owner has approved at
+      that time. The file does not name the keys.
     </p>
   );
 }

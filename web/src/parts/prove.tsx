@@ -2,11 +2,13 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 
-import type { Group } from "../answers";
+import type { Group, Status } from "../answers";
 import { get, path, problemOf, type Problem } from "../api";
 import { keyPath, sameValue, type Place } from "../maps";
+import { useApi } from "../use";
 import { verify } from "../verify/ask";
-import { toBase64, utf8ToBytes } from "../verify/bytes";
+import { FORMAT_WITH_HISTORY } from "../verify/block";
+import { fromHex, toBase64, toHex, utf8ToBytes } from "../verify/bytes";
 import type { Value } from "../verify/content";
 import { requireCovered, type Shown } from "../verify/covered";
 import type { Report } from "../verify/file";
@@ -20,7 +22,25 @@ interface Encoded {
   encoded: string;
 }
 
-/** The file that the command line writes for the same thing. */
+/** The proof of block format 5 for somebody with this anchor. Without one it begins at the first view. */
+async function anchored(
+  group: string,
+  what: Exclude<What, "views">,
+  anchor: string,
+): Promise<[name: string, file: object]> {
+  const [name, claim] =
+    "place" in what
+      ? ["value", path`map=${what.place.map}&key_hex=${toHex(what.place.key)}`]
+      : "block" in what
+        ? [`block-${what.block}`, path`block_id=${what.block}`]
+        : [`receipt-${what.trx}`, path`trx_id=${what.trx}`];
+  return [
+    `${name}.json`,
+    await get(path`api/v1/group/${group}/proof?` + claim + (anchor && path`&anchor=${anchor}`)),
+  ];
+}
+
+/** The file that the command line writes for the same thing in the other formats. */
 async function bundle(
   { group_id: group, consensus_type: kind }: Group,
   what: What,
@@ -80,6 +100,12 @@ export function Prove({ group, what, fields }: Props): JSX.Element {
   const [report, setReport] = useState<Report>();
   const [problem, setProblem] = useState<Problem>();
   const service = group.consensus_type === "CFT";
+  const [typed, setTyped] = useState("");
+  const anchor = typed.replace(/\s/g, "");
+  const { data: status } = useApi<Status>(path`api/v1/group/${group.group_id}/status`, 5000);
+  const hasHistory = what !== "views" && (status?.block_format ?? 0) >= FORMAT_WITH_HISTORY;
+  const fetched = (): Promise<[name: string, file: object]> =>
+    hasHistory ? anchored(group.group_id, what, anchor) : bundle(group, what);
   const shown = what !== "views" && "place" in what ? what : undefined;
   const run = (job: () => Promise<void>) => (): void => {
     setBusy(true);
@@ -90,26 +116,37 @@ export function Prove({ group, what, fields }: Props): JSX.Element {
   };
   const check = run(async () => {
     setReport(undefined);
-    const [, file] = await bundle(group, what);
-    const found = await verify(utf8ToBytes(JSON.stringify(file)), service ? await certificateOf(group) : "");
-    requireCovered(found.covered, { ...subjectOf(group, what), ...fields });
+    const [, file] = await fetched();
+    const cipher = group.cipher_key ? fromHex(group.cipher_key, "the cipher key") : undefined;
+    const given = { anchor, cipher, allowTakeover: anchor === "" };
+    const found = await verify(
+      utf8ToBytes(JSON.stringify(file)),
+      service ? await certificateOf(group) : "",
+      given,
+    );
+    // An anchor does not name the owner. A later block's signers prove an earlier block of format 5.
+    const unproved = {
+      ...(anchor && { owner: undefined }),
+      ...(hasHistory && !found.covered.signers && { signers: undefined }),
+    };
+    requireCovered(found.covered, { ...subjectOf(group, what), ...fields, ...unproved });
     setReport(found);
   });
-  const proved = report?.value?.value;
+  const proved = report?.values?.[0]?.value;
   const differs = shown && proved !== undefined && !sameValue(proved, shown.value);
   return (
     <div class="prove">
       <div class="row">
         {what !== "views" && (
-          <button type="button" disabled={busy} onClick={check}>
+          <button type="button" disabled={busy || !status} onClick={check}>
             Check its proof
           </button>
         )}
         <button
           type="button"
           class="quiet"
-          disabled={busy}
-          onClick={run(async () => save(...(await bundle(group, what))))}
+          disabled={busy || !status}
+          onClick={run(async () => save(...(await fetched())))}
         >
           {what === "views" ? "Save the proof of all views" : "Save its proof"}
         </button>
@@ -123,9 +160,32 @@ export function Prove({ group, what, fields }: Props): JSX.Element {
             Save the service certificate
           </button>
         )}
-        {!service && <span class="small">The file contains the group's key.</span>}
+        {!service && status && (
+          <span class="small">
+            {hasHistory ? "The file discloses this and nothing else." : "The file contains the group's key."}
+          </span>
+        )}
         {busy && <span role="status">Working…</span>}
       </div>
+      {what !== "views" && (
+        <details>
+          <summary>With an anchor</summary>
+          <div class="stack">
+            <label>
+              An anchor from another member, or that of the auditor who gets the file
+              <input
+                spellcheck={false}
+                placeholder="qa1_…"
+                value={typed}
+                onInput={(event) => {
+                  setTyped(event.currentTarget.value);
+                  setReport(undefined);
+                }}
+              />
+            </label>
+          </div>
+        </details>
+      )}
       {problem && <Trouble problem={problem} />}
       {differs && (
         <p class="banner warn" role="alert">

@@ -4,8 +4,10 @@ import type { ComponentChildren, JSX } from "preact";
 import type { Report, ViewReport } from "../verify/file";
 import { plural } from "../format";
 import { describeResult } from "../verify/block";
-import { Facts, Foreign, Kind, When, Whole } from "./basics";
-import { Trxs, WholeContent } from "./payload";
+import type { KeyFact } from "../verify/part";
+import { Facts, Foreign, Kind, Table, When, Whole } from "./basics";
+import { Basis } from "./basis";
+import { Trxs, usePage, WholeContent } from "./payload";
 import { KeyName, MapName, WholeValue } from "./value";
 
 const ORIGINS = {
@@ -14,7 +16,10 @@ const ORIGINS = {
   succession: "the committee before it, without the owner",
 } as const;
 
-export const originText = (view: ViewReport): string => ORIGINS[view.origin];
+export const originText = (view: ViewReport): string =>
+  view.takenOverBy.length > 0
+    ? "the owner, who has ended the view before without all of its producers"
+    : ORIGINS[view.origin];
 
 export function Views({ views }: { views: readonly ViewReport[] }): JSX.Element {
   return (
@@ -35,18 +40,39 @@ export function Views({ views }: { views: readonly ViewReport[] }): JSX.Element 
 }
 
 /** What the check went back to, and so what the reader trusts. */
-function anchorText({ owner, anchored }: Report, fromNode: boolean): string {
-  if (owner === "") {
-    return `Checked in this browser, down to the service certificate that ${fromNode ? "this node sent" : "you gave"}. It proves what a node of the service signed, not that others agree.`;
-  }
-  if (fromNode) return "Checked in this browser, down to the signature of the owner that this node names.";
-  return anchored
-    ? "Checked in this browser, down to the seed that you gave."
-    : "Checked in this browser, down to the owner's signature. You gave no seed: check that the group and the owner are those that you expect.";
+function trustText({ trusted }: Report, fromNode: boolean): string {
+  const root = {
+    anchor: fromNode ? "the anchor that you gave" : "the anchor that you gave, alone or in a seed",
+    seed: "the owner's key in the seed that you gave",
+    certificate: `the service certificate that ${fromNode ? "this node sent" : "you gave"}`,
+    nothing: fromNode
+      ? "the signature of the owner that this node names"
+      : "the owner's signature. You gave no anchor and no seed, and anybody can be the owner in a file: check that the group and the owner are those that you expect",
+  };
+  return `Checked in this browser, down to ${root[trusted]}.`;
+}
+
+function Values({ values }: { values: readonly KeyFact[] }): JSX.Element {
+  const [shown, pager] = usePage(values, "keys");
+  return (
+    <div class="proved">
+      <Table
+        caption={plural(values.length, "key")}
+        columns={["Map", "Key", "Value"]}
+        rows={shown.map(({ map, key, value }, place) => ({
+          key: place,
+          cells: [<MapName name={map} />, <KeyName name={key} />, <WholeValue value={value} raw />],
+        }))}
+      />
+      {pager}
+    </div>
+  );
 }
 
 /** The post, writes, transactions or value in a checked file. */
-export function Proved({ report: { kind, trxs, value } }: { report: Report }): JSX.Element | null {
+export function Proved({ report: { kind, trxs, values = [] } }: { report: Report }): JSX.Element | null {
+  const [value, other] = values;
+  if (other) return <Values values={values} />;
   if (value) {
     return (
       <div class="proved">
@@ -71,24 +97,29 @@ export function Proved({ report: { kind, trxs, value } }: { report: Report }): J
 
 interface SaysProps {
   report: Report;
-  /** Whether the page has fetched the file itself. The reader has then given no seed or certificate. */
+  /** Whether the page has fetched the file itself. The reader has then given at most an anchor. */
   fromNode?: boolean;
   children?: ComponentChildren;
 }
 
 export function Says({ report, fromNode = false, children }: SaysProps): JSX.Element {
   const result = report.kind === "receipt" ? report.trxs?.[0]?.result : undefined;
-  // The page shows the value itself, which can be long.
-  const facts = report.facts.filter(([name]) => !report.value || !["Map", "Key", "Value"].includes(name));
+  const { facts, warnings, basis } = report;
   const failed = result && result.status !== "done";
   return (
-    <div class={failed ? "banner warn" : "banner good"}>
+    <div class={failed || warnings.length > 0 ? "banner warn" : "banner good"}>
       <p class="strong" role="status">
         <Foreign>{report.says}</Foreign>
         {failed && ` But ${describeResult(result)}.`}
       </p>
-      <p>{anchorText(report, fromNode)}</p>
+      {warnings.map((warning) => (
+        <p key={warning} class="strong">
+          <Foreign>{warning}</Foreign>
+        </p>
+      ))}
+      <p>{trustText(report, fromNode)}</p>
       {children}
+      {basis && <Basis basis={basis} />}
       <details open={!fromNode}>
         <summary>Details</summary>
         <Facts

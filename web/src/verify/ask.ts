@@ -1,40 +1,59 @@
 /** Asks the worker to check a file. */
-import type { Report } from "./file";
+import type { Given, Report } from "./file";
 import { Refused } from "./refused";
-import type { Question, Told } from "./worker";
+import type { InPage, Question, Told } from "./worker";
+
+const NOT_LOADED = "the checking program of this page did not load; reload the page";
 
 let worker: Worker | undefined;
+let loading: Promise<void> | undefined;
 let last = 0;
+
+function askWorker(question: Question, tell: (told: Told) => void): void {
+  const asked = (worker ??= new Worker(new URL("./worker.ts", import.meta.url), { type: "module" }));
+  const listening = new AbortController();
+  const hear = (told: Told): void => {
+    if (told.id !== question.id) return;
+    if (!("progress" in told)) listening.abort();
+    tell(told);
+  };
+  const broken = (): void => {
+    worker = undefined;
+    hear({ id: question.id, failed: NOT_LOADED });
+  };
+  asked.addEventListener("message", ({ data }: MessageEvent<Told>) => hear(data), listening);
+  asked.addEventListener("error", broken, listening);
+  asked.postMessage(question);
+}
+
+/** A page that was opened from a file may start no worker, so it runs the worker's script itself. */
+function askInPage(question: Question, tell: (told: Told) => void): void {
+  loading ??= new Promise((resolve) => {
+    const end = (): void => resolve();
+    document.head.append(
+      Object.assign(document.createElement("script"), { src: "verifier.js", onload: end, onerror: end }),
+    );
+  });
+  void loading.then(() => {
+    const { quorateAnswer: answer } = globalThis as InPage;
+    if (answer) answer(question, tell);
+    else tell({ id: question.id, failed: NOT_LOADED });
+  });
+}
 
 /** Resolves with what the file says; rejects with [`Refused`] if it does not hold. */
 export function verify(
   bytes: Uint8Array,
-  seed: string,
+  trusted: string,
+  given: Given,
   progress?: (done: number, of: number) => void,
 ): Promise<Report> {
-  worker ??= new Worker(new URL("./worker.ts", import.meta.url), { type: "module" });
-  const asked = worker;
   last += 1;
-  const question: Question = { id: last, bytes, seed };
   return new Promise((resolve, reject) => {
-    const end = (finish: () => void): void => {
-      asked.removeEventListener("message", hear);
-      asked.removeEventListener("error", broken);
-      finish();
-    };
-    const hear = ({ data }: MessageEvent<Told>): void => {
-      if (data.id !== question.id) return;
-      if ("progress" in data) progress?.(...data.progress);
-      else if ("report" in data) end(() => resolve(data.report));
-      else if ("refused" in data) end(() => reject(new Refused(data.refused)));
-      else end(() => reject(new Error(data.failed)));
-    };
-    const broken = (): void => {
-      worker = undefined;
-      end(() => reject(new Error("the checking program of this page did not load; reload the page")));
-    };
-    asked.addEventListener("message", hear);
-    asked.addEventListener("error", broken);
-    asked.postMessage(question);
+    (location.protocol === "file:" ? askInPage : askWorker)({ id: last, bytes, trusted, given }, (told) => {
+      if ("progress" in told) progress?.(...told.progress);
+      else if ("report" in told) resolve(told.report);
+      else reject("refused" in told ? new Refused(told.refused) : new Error(told.failed));
+    });
   });
 }

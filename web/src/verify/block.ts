@@ -1,18 +1,17 @@
-/** Blocks, and the certificates by which a committee agrees to them. */
-import { same, toUuid } from "./bytes";
-import { Reader, VERSION } from "./codec";
-import { quorum } from "./faults";
-import { hashFields, leafHash, merkleRoot } from "./hash";
-import { memberKey, signedBy, viewSigned } from "./keys";
+/** Blocks: their headers, transactions and results. */
+import { concatBytes, same, toUuid } from "./bytes";
+import { Reader, string, u32, VERSION } from "./codec";
+import { hashFields, hashIn, leafHash, mac, merkleRoot, sha256 } from "./hash";
 import type { Trx } from "./proto";
 import REASONS from "./reasons.json";
 import { refuse } from "./refused";
 import { MAX_TRX, readTrx } from "./trx";
-import type { View } from "./view";
 
 const MAX_TRXS = 8192;
 const MAX_CONTENT = 900 * 1024;
-export const MAX_COMMITTEE = 100;
+
+/** The first block format whose headers fix all earlier blocks, and whose proofs need no secret. */
+export const FORMAT_WITH_HISTORY = 5;
 
 export interface Header {
   group: string;
@@ -22,6 +21,7 @@ export interface Header {
   previous: Uint8Array;
   trxRoot: Uint8Array;
   trxCount: number;
+  /** The digest of the write set; in format 5 the root over the write records. */
   writeSet: Uint8Array;
   timestamp: bigint;
   format: number;
@@ -31,10 +31,52 @@ export interface Header {
   nextView?: Uint8Array;
   /** From format 4 on: root of the state after the block. */
   stateRoot?: Uint8Array;
+  /** From format 5 on. */
+  commitments?: Commitments;
   hash: Uint8Array;
 }
 
+/** What a header of format 5 adds. */
+export interface Commitments {
+  /** Root over the hashes of all earlier blocks. */
+  history: Uint8Array;
+  /** SHA-256 of the header. */
+  digest: Uint8Array;
+  items: number;
+  runs: number;
+  writes: number;
+  /** Digest of the owners' record. */
+  owners: Uint8Array;
+}
+
+export type HeaderWithHistory = Header & Required<Header>;
+
+export const blockHash = (id: bigint, history: Uint8Array, digest: Uint8Array): Uint8Array =>
+  hashIn("block", id, history, digest);
+
+export function readHeaderWithHistory(reader: Reader): HeaderWithHistory {
+  const start = reader.position;
+  const hash = (): Uint8Array => reader.raw(32);
+  const [group, id, epoch, view] = [toUuid(reader.raw(16)), reader.u64(), reader.u64(), reader.u64()];
+  const [previous, timestamp, history] = [hash(), reader.i64(), hash()];
+  // The draw.
+  hash();
+  const [trxRoot, trxCount, items] = [hash(), reader.u32(), reader.u32()];
+  const [resultRoot, runs, writeSet, writes] = [hash(), reader.u32(), hash(), reader.u32()];
+  const [stateRoot, nextView, owners] = [hash(), hash(), hash()];
+  // The last change of the view, and the last takeover.
+  reader.raw(16);
+  const digest = sha256(reader.since(start));
+  return {
+    ...{ group, id, epoch, view, previous, timestamp, format: FORMAT_WITH_HISTORY },
+    ...{ trxRoot, trxCount, resultRoot, writeSet, stateRoot, nextView },
+    commitments: { history, digest, items, runs, writes, owners },
+    hash: blockHash(id, history, digest),
+  };
+}
+
 export function readHeader(reader: Reader): Header {
+  if (reader.version === VERSION.history) return readHeaderWithHistory(reader);
   const group = reader.raw(16);
   const [id, epoch, view] = [reader.u64(), reader.u64(), reader.u64()];
   const [previous, trxRoot, trxCount, writeSet] = [
@@ -73,7 +115,11 @@ export function readHeader(reader: Reader): Header {
 }
 
 /** The version that an encoding with this header needs. */
-export const versionOf = (header: Header): number => (header.format === 1 ? VERSION.first : VERSION.formats);
+export const versionOf = (header: Header): number =>
+  header.commitments ? VERSION.history : header.format === 1 ? VERSION.first : VERSION.formats;
+
+/** Milliseconds since 1970. */
+export const timeOf = ({ timestamp }: Header): number => Number(timestamp / 1_000_000n);
 
 /** What became of a trx in a block, as the API writes it. */
 export type TrxResult =
@@ -112,87 +158,80 @@ export interface Block {
   results: TrxResult[];
 }
 
-export function readBlock(bytes: Uint8Array): Block {
-  const reader = Reader.versioned(bytes, "the block", VERSION.formats);
-  const header = readHeader(reader);
+/** Reads the tag of a transaction of format 5. The other tag is that of batches. */
+export function readSingleTag(reader: Reader): void {
+  if (reader.u8() !== 0) reader.wrong("it has a kind of transaction that this release does not know");
+}
+
+/** A single transaction as a leaf of format 5. `content` is the salted hash of its plaintext. */
+export const trxLeaf = (place: number, trx: Uint8Array, content: Uint8Array): Uint8Array =>
+  concatBytes(Uint8Array.of(0), u32(place), string(trx), content);
+
+/** The items from `first` to `last`, which have one result, as a leaf of format 5. */
+export const runLeaf = (salt: Uint8Array, first: number, last: number, result: Uint8Array): Uint8Array =>
+  concatBytes(salt, u32(first), u32(last), result);
+
+type ReadResult = ReturnType<typeof readResult>;
+
+/** What follows a header, with the leaves under its roots. */
+interface Body {
+  encoded: Uint8Array[];
+  leaves: Uint8Array[];
+  results: ReadResult[];
+  resultLeaves: Uint8Array[];
+}
+
+function readPlainBody(reader: Reader, header: Header): Body {
   const encoded = reader.list("trxs", MAX_TRXS, () => reader.string("trx", MAX_TRX));
+  const results = header.resultRoot ? reader.list("results", MAX_TRXS, () => readResult(reader)) : [];
+  return { encoded, leaves: encoded, results, resultLeaves: results.map(({ leaf }) => leaf) };
+}
+
+function readSaltedBody(reader: Reader): Body {
+  reader.string("beacon", 0);
+  const secret = reader.raw(32);
+  const leaves: Uint8Array[] = [];
+  const encoded = reader.list("trxs", MAX_TRXS, () => {
+    readSingleTag(reader);
+    const trx = reader.string("trx", MAX_TRX);
+    leaves.push(trxLeaf(leaves.length, trx, reader.raw(32)));
+    return trx;
+  });
+  const done: ReadResult = { status: "done", leaf: Uint8Array.of(0) };
+  const results = encoded.map((): ReadResult => done);
+  for (let [left, next] = [reader.count("results", encoded.length), 0]; left > 0; left -= 1) {
+    const [place, result] = [reader.u32(), readResult(reader)];
+    if (place < next || place >= encoded.length || result.status === "done") reader.wrong("wrong results");
+    [results[place], next] = [result, place + 1];
+  }
+  const resultLeaves: Uint8Array[] = [];
+  let first = 0;
+  for (const [place, result] of results.entries()) {
+    if (result === done && results[place + 1] === done) continue;
+    resultLeaves.push(runLeaf(mac(secret, "run", u32(first)).subarray(0, 16), first, place, result.leaf));
+    first = place + 1;
+  }
+  return { encoded, leaves, results, resultLeaves };
+}
+
+export function readBlock(bytes: Uint8Array): Block {
+  const reader = Reader.versioned(bytes, "the block", VERSION.history);
+  const header = readHeader(reader);
+  const { encoded, leaves, results, resultLeaves } = header.commitments
+    ? readSaltedBody(reader)
+    : readPlainBody(reader, header);
   if (encoded.reduce((sum, trx) => sum + trx.length, 0) > MAX_CONTENT) reader.wrong("too long");
-  if (encoded.length !== header.trxCount || !same(merkleRoot(encoded.map(leafHash)), header.trxRoot)) {
+  if (encoded.length !== header.trxCount || !same(merkleRoot(leaves.map(leafHash)), header.trxRoot)) {
     refuse("the block's trxs are not those of its header: a trx was changed, added or removed");
   }
-  const results = header.resultRoot ? reader.list("results", MAX_TRXS, () => readResult(reader)) : [];
   if (header.resultRoot) {
-    const root = merkleRoot(results.map(({ leaf }) => leafHash(leaf)));
-    if (results.length !== encoded.length || !same(root, header.resultRoot)) {
+    if (
+      results.length !== encoded.length ||
+      !same(merkleRoot(resultLeaves.map(leafHash)), header.resultRoot)
+    ) {
       refuse("the block's results are not those of its header");
     }
   }
   reader.finish(versionOf(header));
   return { header, trxs: encoded.map(readTrx), results };
-}
-
-export interface Certificate {
-  view: bigint;
-  id: bigint;
-  hash: Uint8Array;
-  signatures: { place: number; signature: Uint8Array }[];
-  producerSign: Uint8Array;
-}
-
-export function readCertificate(reader: Reader): Certificate {
-  const [view, id, hash] = [reader.u64(), reader.u64(), reader.raw(32)];
-  const signatures = reader.list("signatures", MAX_COMMITTEE, () => ({
-    place: reader.u16(),
-    signature: reader.raw(64),
-  }));
-  if (signatures.some(({ place }, at) => at > 0 && place <= (signatures[at - 1]?.place ?? 0))) {
-    reader.wrong("its signers are not in order");
-  }
-  return { view, id, hash, signatures, producerSign: reader.raw(65) };
-}
-
-/** Checks that `2f + 1` producers of a view signed the block with this header. */
-export function certifies(certificate: Certificate, header: Header, view: View): void {
-  const block = `block ${header.id}`;
-  if (certificate.view !== view.number) {
-    refuse(`${block}: the certificate is of view ${certificate.view}, not ${view.number}`);
-  }
-  if (header.group !== view.group || header.view !== view.number || header.id !== certificate.id) {
-    refuse(`${block}: the certificate is of another block`);
-  }
-  if (!same(header.hash, certificate.hash)) {
-    refuse(
-      `${block}: the certificate is of another block: the hash differs, so a field of the header was changed`,
-    );
-  }
-  if (header.format !== view.format) refuse(`${block} has format ${header.format}, its view ${view.format}`);
-  const needed = quorum(view.producers.length);
-  if (certificate.signatures.length < needed) {
-    refuse(`${block}: ${certificate.signatures.length} signatures of ${needed} needed`);
-  }
-  for (const { place, signature } of certificate.signatures) {
-    const producer = view.producers[place];
-    if (!producer) refuse(`${block}: a signer is not in the committee`);
-    else if (!viewSigned(producer.viewKey, "quorate.block-vote.v1", certificate.hash, signature)) {
-      refuse(`${block}: the signature of producer ${producer.member} is wrong`);
-    }
-  }
-  const first = view.producers[certificate.signatures[0]?.place ?? -1];
-  const key = memberKey(first?.member ?? "");
-  if (!key || !signedBy(key, certificate.hash, certificate.producerSign)) {
-    refuse(`${block}: the member signature of its first signer is wrong`);
-  }
-}
-
-/** A view certifies only its own heights. Its first block follows its parent, and its last is the next view's parent. */
-export function withinView(header: Header, view: View, next: View | undefined): void {
-  const after =
-    next &&
-    (header.id > next.parent.id || (header.id === next.parent.id && !same(header.hash, next.parent.hash)));
-  if (header.id <= view.parent.id || after) {
-    refuse(`block ${header.id} lies outside view ${view.number}, whose committee has signed it`);
-  }
-  if (header.id === view.parent.id + 1n && !same(header.previous, view.parent.hash)) {
-    refuse(`block ${header.id} does not follow the block after which view ${view.number} begins`);
-  }
 }

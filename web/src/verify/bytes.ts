@@ -18,13 +18,16 @@ export function fromHex(text: string, what: string): Uint8Array {
 
 /** Strict base64: exactly the text that the bytes encode to. */
 export function fromBase64(text: string, what: string): Uint8Array {
-  let bytes: Uint8Array;
+  let letters: string;
   try {
-    bytes = Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
+    letters = atob(text);
   } catch {
     return refuse(`${what} is not base64`);
   }
-  return toBase64(bytes) === text ? bytes : refuse(`${what} is not base64`);
+  if (btoa(letters) !== text) refuse(`${what} is not base64`);
+  const bytes = new Uint8Array(letters.length);
+  for (let at = 0; at < bytes.length; at += 1) bytes[at] = letters.charCodeAt(at);
+  return bytes;
 }
 
 export function toBase64(bytes: Uint8Array): string {

@@ -3,7 +3,10 @@ import { concatBytes, toText } from "./bytes";
 import { refuse } from "./refused";
 
 /** A value can be written in a later version only if it needs what that version added. */
-export const VERSION = { first: 1, formats: 2, successions: 3 } as const;
+export const VERSION = { first: 1, formats: 2, successions: 3, history: 5 } as const;
+
+/** The limit of what only the length of the whole encoding bounds. */
+export const UNBOUNDED = 2 ** 32;
 
 /** Reads fields one after the other. `what` names the value in messages. */
 export class Reader {
@@ -16,7 +19,7 @@ export class Reader {
     newest: number,
   ) {
     this.version = newest === 0 ? VERSION.first : this.u8();
-    if (this.version < 1 || this.version > Math.max(newest, VERSION.first)) {
+    if (this.version < 1 || this.version === 4 || this.version > Math.max(newest, VERSION.first)) {
       refuse(`${what} is damaged, or newer than this page: encoding version ${this.version}`);
     }
   }
@@ -87,6 +90,12 @@ export class Reader {
 
   text(what: string, most: number): string {
     return toText(this.string(what, most), what);
+  }
+
+  optional<T>(what: string, read: () => T): T | undefined {
+    const tag = this.u8();
+    if (tag > 1) this.wrong(`unknown tag of ${what}`);
+    return tag === 1 ? read() : undefined;
   }
 
   list<T>(what: string, most: number, read: () => T): T[] {

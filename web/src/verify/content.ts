@@ -1,17 +1,17 @@
-/** What a transaction contains, as far as the group's cipher key opens it. */
+/** What a transaction contains, as far as the group's cipher key opens it or a proof discloses it. */
 import type { TrxResult } from "./block";
 import { decodePayload, MAP_WRITES, PARALLEL_WRITES, type Message, type Trx } from "./proto";
-import { Refused } from "./refused";
-import { openValue } from "./sealed";
+import { Refused, refuse } from "./refused";
+import { isEncrypted, isForMembers, openForMembers, openValue } from "./sealed";
 import { openPayload } from "./trx";
 
-const POST = 0;
-const MAP_WRITE = 16;
+export const POST = 0;
+export const MAP_WRITE = 16;
 const PARALLEL = 18;
 const WRITE_ACTION = 0;
 const FORMAT_WITH_WAITING = 4;
-const DELETE = 1;
-const COMPARE_AND_SET = 2;
+export const DELETE = 1;
+export const COMPARE_AND_SET = 2;
 
 /** A value of a map. `null`: the key has none. `"unreadable"`: it is encrypted to other keys. */
 export type Value = Uint8Array | null | "unreadable";
@@ -63,14 +63,6 @@ function storedWrites(batch: Message<typeof MAP_WRITES> | undefined): StoredWrit
   });
 }
 
-function writesOf(payload: Uint8Array, cipher: Uint8Array): Write[] {
-  return storedWrites(decodePayload(MAP_WRITES, payload)).map(({ map, key, value, expected }) => {
-    const open = (stored: Uint8Array | null): Value =>
-      stored && (openValue(cipher, map, key, stored) ?? "unreadable");
-    return { map, key, value: open(value), ...(expected !== undefined && { expected: open(expected) }) };
-  });
-}
-
 /** What a transaction of a certified block writes to the group's maps in that block, if it takes effect. */
 export function immediateWrites(
   { type, data }: Pick<Trx, "type" | "data">,
@@ -78,8 +70,12 @@ export function immediateWrites(
   format: number,
 ): StoredWrite[] {
   const payload = type === MAP_WRITE || type === PARALLEL ? openPayload(cipher, data) : undefined;
-  if (!payload) return [];
-  if (type === MAP_WRITE) return storedWrites(decodePayload(MAP_WRITES, payload));
+  return payload ? writesIn(type, payload, format) : [];
+}
+
+/** As `immediateWrites`, from the transaction's plaintext. */
+export function writesIn(type: number, payload: Uint8Array, format: number): StoredWrite[] {
+  if (type !== PARALLEL) return type === MAP_WRITE ? storedWrites(decodePayload(MAP_WRITES, payload)) : [];
   const { action, parts } = decodePayload(PARALLEL_WRITES, payload);
   // A condition in a parallel chain decides later whether the group's own part is written.
   const waits =
@@ -92,31 +88,49 @@ export function immediateWrites(
     : [];
 }
 
-/** Opens the data of a transaction of this type. Senders choose these bytes, so no bytes are an error. */
-export function contentOf(type: number, data: Uint8Array, cipher: Uint8Array): Content {
-  const payload = openPayload(cipher, data);
-  if (!payload) {
-    const recipients = type === POST ? recipientsOf(data) : undefined;
-    return recipients === undefined
-      ? { kind: "unreadable", size: data.length }
-      : { kind: "private", recipients };
-  }
-  if (type === POST) return { kind: "post", bytes: payload };
+/**
+ * What a transaction's plaintext says. `fileKeys` open its values for members, in their order. Senders choose the
+ * plaintext, so no bytes of it are an error.
+ */
+export function disclosedContent(
+  type: number,
+  payload: Uint8Array,
+  cipher: Uint8Array | undefined,
+  fileKeys: readonly Uint8Array[] = [],
+): Content {
+  if (type === POST && fileKeys.length === 0) return { kind: "post", bytes: payload };
+  let stored: StoredWrite[] | undefined;
   try {
-    if (type === MAP_WRITE) return { kind: "writes", writes: writesOf(payload, cipher) };
+    if (type === MAP_WRITE) stored = storedWrites(decodePayload(MAP_WRITES, payload));
   } catch (error) {
     if (!(error instanceof Refused)) throw error;
   }
-  return { kind: "other", size: payload.length };
+  let used = 0;
+  const writes = stored?.map(({ map, key, value, expected }): Write => {
+    const open = (bytes: Uint8Array | null): Value =>
+      bytes && (openValue(cipher, map, key, bytes) ?? "unreadable");
+    const fileKey = value && isEncrypted(map) && isForMembers(value) ? fileKeys[used++] : undefined;
+    const written =
+      value && fileKey?.length
+        ? (openForMembers(fileKey, map, key, value) ?? refuse("a disclosed key does not open its value"))
+        : open(value);
+    return { map, key, value: written, ...(expected !== undefined && { expected: open(expected) }) };
+  });
+  if (used < fileKeys.length) refuse("a disclosed key opens no value of the transaction");
+  return writes ? { kind: "writes", writes } : { kind: "other", size: payload.length };
 }
 
-export function trxReport(trx: Trx, result: TrxResult | undefined, cipher: Uint8Array): TrxReport {
-  return {
-    id: trx.trxId,
-    type: trx.type,
-    sender: trx.senderPubkey,
-    at: Number(trx.timeStamp / 1_000_000n),
-    result,
-    content: contentOf(trx.type, trx.data, cipher),
-  };
+/** Opens the data of a transaction of this type. */
+export function contentOf(type: number, data: Uint8Array, cipher: Uint8Array | undefined): Content {
+  const payload = cipher && openPayload(cipher, data);
+  if (payload) return disclosedContent(type, payload, cipher);
+  const recipients = type === POST ? recipientsOf(data) : undefined;
+  return recipients === undefined
+    ? { kind: "unreadable", size: data.length }
+    : { kind: "private", recipients };
+}
+
+export function trxReport(trx: Trx, result: TrxResult | undefined, content: Content): TrxReport {
+  const at = Number(trx.timeStamp / 1_000_000n);
+  return { id: trx.trxId, type: trx.type, sender: trx.senderPubkey, at, result, content };
 }

@@ -1,6 +1,7 @@
 /** The fields that the signatures of a file cover. A page compares them with what it shows beside the file's verdict. */
-import type { Certificate, Header, TrxResult } from "./block";
+import type { Header, TrxResult } from "./block";
 import { toBase64, toHex } from "./bytes";
+import type { Votes } from "./certificate";
 import type { Trx } from "./proto";
 import { refuse } from "./refused";
 
@@ -31,13 +32,13 @@ export interface Covered {
 /** What a page shows. It leaves out what it does not know. */
 export type Shown = { [Name in keyof Covered]?: Covered[Name] | undefined };
 
-export const ofBlock = (header: Header, { signatures }: Certificate): Covered => ({
+export const ofBlock = (header: Header, votes?: Votes): Covered => ({
   block: Number(header.id),
   hash: toHex(header.hash),
   epoch: Number(header.epoch),
   view: Number(header.view),
   blockTime: String(header.timestamp),
-  signers: signatures.map(({ place }) => place),
+  ...(votes && { signers: votes.signatures.map(({ place }) => place) }),
 });
 
 export const ofTrx = (trx: Trx, result: TrxResult | undefined): Covered => ({

@@ -48,6 +48,10 @@ export function readEntry(bytes: Uint8Array): Entry {
 
 const join = (right: Uint8Array, left: Uint8Array): Uint8Array => sha256(concatBytes(left, right));
 
+/** The root over all entries up to that of a receipt, which anchors have. */
+export const rootThrough = (leaf: Uint8Array, before: readonly Uint8Array[]): Uint8Array =>
+  before.reduce(join, leaf);
+
 /**
  * The right edge of the ledger's Merkle tree, which ties each entry to all entries before it. The receipt of a
  * signature does not cover its entry, so without this check a write could be hidden by presenting some signature in

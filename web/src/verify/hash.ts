@@ -1,8 +1,9 @@
 /** SHA-256 over several fields in a named domain, and Merkle trees of RFC 6962. */
+import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 
 import { concatBytes, same, utf8ToBytes } from "./bytes";
-import { u64 } from "./codec";
+import { u64, type Reader } from "./codec";
 
 export { sha256 };
 
@@ -15,6 +16,21 @@ export function hashFields(domain: string, fields: readonly (Uint8Array | bigint
   }
   return hash.digest();
 }
+
+/** `H(domain; fields)` of block format 5. */
+export const hashIn = (domain: string, ...fields: (Uint8Array | bigint)[]): Uint8Array =>
+  hashFields(`quorate.${domain}.v5`, fields);
+
+/** `MAC(key, label; parts)` of block format 5. */
+export const mac = (key: Uint8Array, label: string, ...parts: Uint8Array[]): Uint8Array =>
+  hmac(sha256, key, concatBytes(utf8ToBytes(`${label}\0`), ...parts));
+
+export const ZEROS = new Uint8Array(32);
+
+/** The most hashes of a path in an RFC 6962 tree. */
+const MAX_PATH = 64;
+
+export const readPath = (reader: Reader): Uint8Array[] => reader.list("path", MAX_PATH, () => reader.raw(32));
 
 export const leafHash = (leaf: Uint8Array): Uint8Array => sha256(concatBytes(Uint8Array.of(0), leaf));
 const nodeHash = (left: Uint8Array, right: Uint8Array): Uint8Array =>
@@ -46,6 +62,19 @@ export function inTree(
   return reached !== undefined && same(reached, root);
 }
 
+/** For each hash in the path of a leaf, whether it is a left sibling. */
+function sidesOf(index: number, count: number): boolean[] {
+  const sides: boolean[] = [];
+  for (
+    let [at, last] = [index, count - 1];
+    last > 0;
+    [at, last] = [Math.floor(at / 2), Math.floor(last / 2)]
+  ) {
+    if (at !== last || at % 2 === 1) sides.push(at % 2 === 1);
+  }
+  return sides;
+}
+
 /** The root to which a path leads from a leaf; undefined if the path does not fit that place. */
 export function rootFrom(
   leaf: Uint8Array,
@@ -53,18 +82,30 @@ export function rootFrom(
   count: number,
   path: readonly Uint8Array[],
 ): Uint8Array | undefined {
-  if (index >= count) return undefined;
-  let [position, last, hash, used] = [index, count - 1, leafHash(leaf), 0];
-  while (last > 0) {
-    const odd = position % 2 === 1;
-    if (position !== last || odd) {
-      const sibling = path[used];
-      if (!sibling) return undefined;
-      hash = odd ? nodeHash(sibling, hash) : nodeHash(hash, sibling);
-      used += 1;
-    }
-    position = Math.floor(position / 2);
-    last = Math.floor(last / 2);
-  }
-  return used === path.length ? hash : undefined;
+  const sides = sidesOf(index, count);
+  if (index >= count || count > Number.MAX_SAFE_INTEGER || sides.length !== path.length) return undefined;
+  return path.reduce(
+    (hash, other, at) => (sides[at] ? nodeHash(other, hash) : nodeHash(hash, other)),
+    leafHash(leaf),
+  );
+}
+
+/**
+ * The frontier of a size is the roots of its full subtrees, here the smallest first. That of the leaves before one is
+ * the left siblings in its path, which must fit.
+ */
+export function frontierBefore(index: number, count: number, path: readonly Uint8Array[]): Uint8Array[] {
+  const sides = sidesOf(index, count);
+  return path.filter((_, at) => sides[at]);
+}
+
+/** The root of a tree that is not empty. */
+export const rootOfFrontier = (frontier: readonly Uint8Array[]): Uint8Array =>
+  frontier.reduce((right, left) => nodeHash(left, right));
+
+/** The frontier of a tree of this size after one more leaf. */
+export function frontierAfter(frontier: readonly Uint8Array[], size: number, leaf: Uint8Array): Uint8Array[] {
+  let full = 0;
+  for (let rest = size; rest % 2 === 1; rest = (rest - 1) / 2) full += 1;
+  return [rootOfFrontier([leafHash(leaf), ...frontier.slice(0, full)]), ...frontier.slice(full)];
 }

@@ -3,7 +3,8 @@ import { ed25519 } from "@noble/curves/ed25519.js";
 import { secp256k1 } from "@noble/curves/secp256k1.js";
 import { keccak_256 } from "@noble/hashes/sha3.js";
 
-import { concatBytes, fromBase64Url, toHex, utf8ToBytes } from "./bytes";
+import { concatBytes, fromBase64Url, same, toBase64Url, toHex, utf8ToBytes } from "./bytes";
+import type { Reader } from "./codec";
 import { verifyEcdsa, verifyEd25519 } from "./frequent";
 import { Refused } from "./refused";
 
@@ -23,6 +24,12 @@ export function memberKey(text: string): Uint8Array | undefined {
 
 export function isMemberKey(bytes: Uint8Array): boolean {
   return bytes.length === 33 && secp256k1.utils.isValidPublicKey(bytes, true);
+}
+
+/** A member's key, as its text. */
+export function readMember(reader: Reader): string {
+  const bytes = reader.raw(33);
+  return isMemberKey(bytes) ? toBase64Url(bytes) : reader.wrong("it has a key that is none");
 }
 
 /** Whether a member signed a digest. V is ignored; S must lie in the lower half of the order. */
@@ -47,6 +54,12 @@ export function signerOf(digest: Uint8Array, signature: Uint8Array): Uint8Array 
   } catch {
     return undefined;
   }
+}
+
+/** As `signedBy`, and V must be the 0 or 1 that recovers the key. So a signature has one spelling. */
+export function strictlySignedBy(member: string, digest: Uint8Array, signature: Uint8Array): boolean {
+  const [key, signer] = [memberKey(member), signerOf(digest, signature)];
+  return key !== undefined && signer !== undefined && same(key, signer) && (signature[64] ?? 2) <= 1;
 }
 
 /** The Ethereum address of a member's key, in lower case. */

@@ -1,4 +1,5 @@
-/** The seed URL: what an owner hands to those who shall join, and the anchor of trust of every check. */
+/** The seed URL: what an owner hands to those who shall join. */
+import { readAnchor, type Anchor } from "./anchor";
 import { fromBase64Url, fromUuid, same, toBase64Url, toUuid, utf8ToBytes } from "./bytes";
 import { hashFields } from "./hash";
 import { isMemberKey, memberKey, signedBy } from "./keys";
@@ -16,6 +17,8 @@ export interface Seed {
   /** The protocol with which the group began. */
   protocol: Protocol | undefined;
   isPrivate: boolean;
+  /** The anchor of the member that has handed the seed out. No signature covers it. */
+  anchor: Anchor | undefined;
 }
 
 function fieldsOf(text: string): Map<string, string> {
@@ -23,7 +26,7 @@ function fieldsOf(text: string): Map<string, string> {
   for (const pair of text.slice(PREFIX.length).split("&")) {
     const at = pair.indexOf("=");
     const name = at < 0 ? pair : pair.slice(0, at);
-    if (name.length !== 1) continue;
+    if (name.length !== 1 && name !== "anchor") continue;
     if (fields.has(name)) refuse(`seed field ${name} is given twice`);
     try {
       fields.set(name, decodeURIComponent((at < 0 ? "" : pair.slice(at + 1)).replace(/\+/g, " ")));
@@ -63,8 +66,11 @@ export function readSeed(input: string): Seed {
     );
   }
   if (fields.has("x")) checkWhole(field, bytes, genesis);
+  const anchor = fields.has("anchor") ? readAnchor(field("anchor")) : undefined;
+  if (anchor && anchor.group !== genesis.group) refuse("the anchor in the seed is of another group");
   return {
     genesis,
+    anchor,
     groupName: field("a"),
     cipher: bytes("c", 32),
     protocol: protocolOf(Number(field("n"))),
@@ -99,5 +105,5 @@ function checkWhole(
 }
 
 /** Whether a file's genesis block is the seed's. */
-export const isAnchor = (seed: Seed, genesis: Genesis): boolean =>
+export const isOfSeed = (seed: Seed, genesis: Genesis): boolean =>
   same(seed.genesis.hash, genesis.hash) && same(seed.genesis.sign, genesis.sign);

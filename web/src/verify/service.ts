@@ -51,10 +51,19 @@ interface Certificate {
 
 const raw = (value: unknown): Uint8Array => new Uint8Array(AsnConvert.serialize(value));
 
-function parse(pem: string, what: string): Certificate {
-  const wrong = (): never => refuse(`${what} is no certificate with a key on P-256 or P-384`);
+const noCertificate = (what: string): never =>
+  refuse(`${what} is no certificate with a key on P-256 or P-384`);
+
+function derOf(pem: string, what: string): Uint8Array {
   const found = /^\s*-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----\s*$/.exec(pem);
-  const der = fromBase64((found?.[1] ?? wrong()).replace(/\s/g, ""), what);
+  return fromBase64((found?.[1] ?? noCertificate(what)).replace(/\s/g, ""), what);
+}
+
+/** What anchors have of a service certificate. */
+export const fingerprintOf = (pem: string): Uint8Array => sha256(derOf(pem, "the service certificate"));
+
+function parse(pem: string, what: string): Certificate {
+  const [der, wrong] = [derOf(pem, what), (): never => noCertificate(what)];
   try {
     return fromDer(der, wrong);
   } catch {

@@ -1,67 +1,73 @@
 /** Views, and the chain of proofs that leads from the genesis block to each of them. */
-import { concatBytes, fromUuid, same, toBase64Url, toUuid, utf8ToBytes } from "./bytes";
+import { FORMAT_WITH_HISTORY, readHeader, versionOf, type Header } from "./block";
+import { concatBytes, fromBase64Url, fromUuid, same, toUuid, utf8ToBytes } from "./bytes";
 import {
   certifies,
-  MAX_COMMITTEE,
   readCertificate,
-  readHeader,
-  versionOf,
+  readProducers,
   withinView,
   type Certificate,
-  type Header,
-} from "./block";
+  type Committee,
+} from "./certificate";
 import { checkBundle, nextView, RESULTS } from "./change";
-import { Reader, string, u32, u64, VERSION } from "./codec";
-import { hashFields, sha256 } from "./hash";
-import { isMemberKey, memberKey, signedBy, signerOf } from "./keys";
+import { Reader, string, u32, u64, UNBOUNDED, VERSION } from "./codec";
+import { hashFields, hashIn, sha256, ZEROS } from "./hash";
+import { readMember, strictlySignedBy } from "./keys";
 import { BUNDLE, GENESIS, decode, decodePayload, encode, type Bundle, type Trx } from "./proto";
 import { checkReceipt, readReceipt, type Receipt } from "./receipt";
 import { Refused, refuse } from "./refused";
 import { CONSENSUS, isSender, openPayload } from "./trx";
 
 const MAX_BUNDLE = 768 * 1024;
-const MAX_LINKS = 16 * 1024;
 const MAX_KEY_MATERIAL = 64 * 1024;
-const NOTHING = new Uint8Array(32);
 
 const PROTOCOLS = { 0: "poa", 2: "bft", 3: "cft", 4: "para" } as const;
 export type Protocol = (typeof PROTOCOLS)[keyof typeof PROTOCOLS];
 export const protocolOf = (number: number): Protocol | undefined =>
   (PROTOCOLS as Record<number, Protocol | undefined>)[number];
 
-export interface View {
-  group: string;
-  number: bigint;
+export interface View extends Committee {
   protocol: Protocol;
-  format: number;
-  producers: { member: string; viewKey: Uint8Array }[];
   keyMaterial: Uint8Array;
   intervalMs: bigint;
   startEpoch: bigint;
-  /** The block that ended the view before. */
-  parent: { id: bigint; hash: Uint8Array };
   reqId: string;
   nonce: bigint;
   proofTrxId: string;
 }
 
-/** What the block that makes a view says of it: the digest of the view without its parent. */
-function announcement(view: View): Uint8Array {
-  const version = view.format === 1 ? VERSION.first : VERSION.formats;
-  const protocol = Object.entries(PROTOCOLS).find(([, name]) => name === view.protocol)?.[0] ?? "0";
+/** What proofs of format 5 have of a view. */
+export interface Summary extends Committee {
+  protocol: Protocol;
+  /** The digest of the whole view without its parent. */
+  details: Uint8Array;
+}
+
+const NO_PARENT = { id: 0n, hash: ZEROS };
+
+const startOf = ({ group, number, protocol }: View | Summary): Uint8Array => {
+  const [code = "0"] = Object.entries(PROTOCOLS).find(([, name]) => name === protocol) ?? [];
+  return concatBytes(fromUuid(group, "the group id"), u64(number), Uint8Array.of(Number(code)));
+};
+
+const producersOf = ({ producers }: Committee): Uint8Array =>
+  concatBytes(
+    u32(producers.length),
+    ...producers.flatMap(({ member, viewKey }) => [fromBase64Url(member, "a key"), viewKey]),
+  );
+
+function wholeDigest(view: View, parent: Committee["parent"]): Uint8Array {
+  const isFirst = view.format === 1;
   const encoded = concatBytes(
-    Uint8Array.of(version),
-    fromUuid(view.group, "the group id"),
-    u64(view.number),
-    Uint8Array.of(Number(protocol)),
-    version === VERSION.first ? new Uint8Array() : Uint8Array.of(view.format),
-    u32(view.producers.length),
-    ...view.producers.flatMap(({ member, viewKey }) => [memberKey(member) ?? new Uint8Array(), viewKey]),
+    Uint8Array.of(isFirst ? VERSION.first : VERSION.formats),
+    startOf(view),
+    isFirst ? new Uint8Array() : Uint8Array.of(view.format),
+    producersOf(view),
     string(view.keyMaterial),
     u64(view.intervalMs),
     u64(view.startEpoch),
-    u64(0),
-    NOTHING,
+    u64(parent.id),
+    parent.hash,
     string(utf8ToBytes(view.reqId)),
     u64(view.nonce),
     string(utf8ToBytes(view.proofTrxId)),
@@ -69,23 +75,40 @@ function announcement(view: View): Uint8Array {
   return hashFields("quorate.view.v1", [encoded]);
 }
 
-/** A member's key, as its text. */
-export function readMember(reader: Reader): string {
-  const bytes = reader.raw(33);
-  return isMemberKey(bytes) ? toBase64Url(bytes) : reader.wrong("it has a key that is none");
+const detailsOf = (view: View | Summary): Uint8Array =>
+  "details" in view ? view.details : wholeDigest(view, NO_PARENT);
+
+const summaryDigest = (view: View | Summary, { id, hash }: Committee["parent"]): Uint8Array =>
+  hashIn("view", concatBytes(startOf(view), producersOf(view), u64(id), hash, detailsOf(view)));
+
+/** What anchors, charters and signed heads have of a view. */
+export const digestOf = (view: View | Summary): Uint8Array =>
+  "details" in view || view.format >= FORMAT_WITH_HISTORY
+    ? summaryDigest(view, view.parent)
+    : wholeDigest(view, view.parent);
+
+/** Whether a header of format 3 or later names a view as the next. It leaves out the parent, which is that very block. */
+export const announces = ({ nextView, commitments }: Header, view: View | Summary): boolean =>
+  nextView !== undefined && same(nextView, commitments ? summaryDigest(view, NO_PARENT) : detailsOf(view));
+
+export const readProtocol = (reader: Reader): Protocol =>
+  protocolOf(reader.u8()) ?? reader.wrong("unknown protocol");
+
+export function readSummary(reader: Reader): Summary {
+  return {
+    ...{ group: toUuid(reader.raw(16)), number: reader.u64(), protocol: readProtocol(reader) },
+    ...{ format: FORMAT_WITH_HISTORY, producers: readProducers(reader) },
+    ...{ parent: { id: reader.u64(), hash: reader.raw(32) }, details: reader.raw(32) },
+  };
 }
 
-function readView(reader: Reader): View {
-  const [group, number, protocol] = [toUuid(reader.raw(16)), reader.u64(), protocolOf(reader.u8())];
+export function readView(reader: Reader): View {
   return {
-    group,
-    number,
-    protocol: protocol ?? reader.wrong("unknown protocol"),
+    group: toUuid(reader.raw(16)),
+    number: reader.u64(),
+    protocol: readProtocol(reader),
     format: reader.version === VERSION.first ? 1 : reader.u8(),
-    producers: reader.list("producers", MAX_COMMITTEE, () => ({
-      member: readMember(reader),
-      viewKey: reader.raw(32),
-    })),
+    producers: readProducers(reader),
     keyMaterial: reader.string("key material", MAX_KEY_MATERIAL),
     intervalMs: reader.u64(),
     startEpoch: reader.u64(),
@@ -112,15 +135,31 @@ export function genesisOf(group: string, owner: string, timestamp: bigint, sign:
 
 /** Checks that the owner signed the genesis block. */
 export function checkGenesis(genesis: Genesis): void {
-  const owner = memberKey(genesis.owner);
-  const signer = signerOf(genesis.hash, genesis.sign);
-  const holds = owner && signer && same(owner, signer) && signedBy(owner, genesis.hash, genesis.sign);
-  if (!holds || (genesis.sign[64] ?? 2) > 1) refuse("the genesis block is not signed by its owner");
+  const { owner, hash, sign } = genesis;
+  if (!strictlySignedBy(owner, hash, sign)) refuse("the genesis block is not signed by its owner");
 }
 
-type Link =
-  | { kind: "change"; bundle: Bundle; receipt: Receipt }
-  | { kind: "succession"; header: Header; certificate: Certificate; view: View };
+export const readGenesis = (reader: Reader): Genesis =>
+  genesisOf(toUuid(reader.raw(16)), readMember(reader), reader.i64(), reader.raw(65));
+
+export interface ChangeLink {
+  kind: "change";
+  bundle: Bundle;
+  receipt: Receipt;
+}
+
+export interface Succession {
+  kind: "succession";
+  header: Header;
+  certificate: Certificate;
+  view: View;
+}
+
+type Link = ChangeLink | Succession;
+
+/** The last block of the view that a link ends. */
+export const endOf = (link: Link): { header: Header; certificate: Certificate } =>
+  link.kind === "change" ? link.receipt : link;
 
 /** How a view came to be: by the owner's request, or because the committee before chose its successors. */
 export type Origin = Link["kind"] | "genesis";
@@ -132,60 +171,69 @@ export interface Chain {
   links: Link[];
 }
 
-const readBundle = (reader: Reader): Bundle =>
+export const readBundle = (reader: Reader): Bundle =>
   decode(BUNDLE, reader.string("the proof of a change", MAX_BUNDLE), "the proof of a change");
 
+export const readChange = (reader: Reader): ChangeLink => ({
+  kind: "change",
+  bundle: readBundle(reader),
+  receipt: readReceipt(reader),
+});
+
+export const readSuccession = (reader: Reader): Succession => ({
+  kind: "succession",
+  ...{ header: readHeader(reader), certificate: readCertificate(reader), view: readView(reader) },
+});
+
+function readLink(reader: Reader): Link {
+  const kind = reader.version >= VERSION.successions ? reader.u8() : 0;
+  if (kind > 1) reader.wrong("unknown kind of link");
+  return kind === 0 ? readChange(reader) : readSuccession(reader);
+}
+
+const versionOfLink = (link: Link): number =>
+  Math.max(versionOf(endOf(link).header), link.kind === "succession" ? VERSION.successions : VERSION.first);
+
+/** From format 5 on, each link is a byte string with a version of its own. */
+function readWrappedLink(outer: Reader): Link {
+  const reader = Reader.versioned(outer.string("a link", UNBOUNDED), "a link", VERSION.history);
+  const link = readLink(reader);
+  reader.finish(versionOfLink(link));
+  return link;
+}
+
 export function readChain(bytes: Uint8Array): Chain {
-  const reader = Reader.versioned(bytes, "the view chain", VERSION.successions);
-  const group = toUuid(reader.raw(16));
-  const genesis = genesisOf(group, readMember(reader), reader.i64(), reader.raw(65));
-  const bundle = readBundle(reader);
-  const cipher = reader.raw(32);
-  let needed: number = VERSION.first;
-  const need = (header: Header): void => {
-    needed = Math.max(needed, versionOf(header));
-  };
-  const links = reader.list("links", MAX_LINKS, (): Link => {
-    const kind = reader.version >= VERSION.successions ? reader.u8() : 0;
-    if (kind === 0) {
-      const link: Link = { kind: "change", bundle: readBundle(reader), receipt: readReceipt(reader) };
-      need(link.receipt.header);
-      return link;
-    }
-    if (kind !== 1) reader.wrong("unknown kind of link");
-    needed = VERSION.successions;
-    const [header, certificate, view] = [readHeader(reader), readCertificate(reader), readView(reader)];
-    return { kind: "succession", header, certificate, view };
-  });
-  reader.finish(needed);
+  const reader = Reader.versioned(bytes, "the view chain", VERSION.history);
+  const [genesis, bundle, cipher] = [readGenesis(reader), readBundle(reader), reader.raw(32)];
+  const read = reader.version === VERSION.history ? readWrappedLink : readLink;
+  const links = reader.list("links", UNBOUNDED, () => read(reader));
+  reader.finish(links.reduce((needed: number, link) => Math.max(needed, versionOfLink(link)), VERSION.first));
   return { genesis, bundle, cipher, links };
 }
 
-function afterChange(
-  link: Link & { kind: "change" },
-  previous: View,
-  owner: string,
-  cipher: Uint8Array,
-): View {
+/** The view that the owner's link makes, if the link holds. */
+export function viewIn({ receipt, bundle }: ChangeLink, previous: View, owner: string): View {
+  const change = checkBundle(bundle, owner, previous.group);
+  if (change.request.nonce <= previous.nonce) refuse("the change is older than the view before it");
+  return nextView(change, previous, { id: receipt.header.id, hash: receipt.header.hash }, receipt.trx.trxId);
+}
+
+export function afterChange(link: ChangeLink, previous: View, owner: string, cipher: Uint8Array): View {
   const { receipt, bundle } = link;
-  checkReceipt(receipt, previous);
+  checkReceipt(receipt, previous, true);
   if (receipt.trx.type !== CONSENSUS) refuse("the trx is not of type CONSENSUS");
   if (!isSender(receipt.trx, owner)) refuse("the trx is not the owner's");
   const payload =
     openPayload(cipher, receipt.trx.data) ?? refuse("the trx does not open with the group's cipher key");
   if (!same(payload, encode(BUNDLE, bundle))) refuse("the trx carries another proof");
-  const change = checkBundle(bundle, owner, previous.group);
-  if (change.request.nonce <= previous.nonce) refuse("the change is older than the view before it");
-  const parent = { id: receipt.header.id, hash: receipt.header.hash };
-  const next = nextView(change, previous, parent, receipt.trx.trxId);
-  const announced = receipt.header.nextView;
-  if (announced && !same(announced, announcement(next))) refuse("the block announces another view");
+  const next = viewIn(link, previous, owner);
+  if (receipt.header.nextView && !announces(receipt.header, next)) refuse("the block announces another view");
   return next;
 }
 
-function afterSuccession(link: Link & { kind: "succession" }, previous: View): View {
+function afterSuccession(link: Succession, previous: View): View {
   const { header, certificate, view } = link;
-  certifies(certificate, header, previous);
+  certifies(certificate, header, previous, true);
   withinView(header, previous, undefined);
   const follows =
     previous.protocol === "bft" &&
@@ -196,14 +244,13 @@ function afterSuccession(link: Link & { kind: "succession" }, previous: View): V
     view.parent.id === header.id &&
     same(view.parent.hash, header.hash);
   if (!follows) refuse("the committee before cannot have made it");
-  if (!header.nextView || !same(header.nextView, announcement(view)))
-    refuse("the block announces another view");
+  if (!announces(header, view)) refuse("the block announces another view");
   return view;
 }
 
 /** Whether a certified block is the last of its view. Before format 3 only the owner's change among its trxs shows that. */
 export function endsView({ nextView }: Header, trxs: readonly Trx[], cipher: Uint8Array): boolean {
-  if (nextView) return !same(nextView, NOTHING);
+  if (nextView) return !same(nextView, ZEROS);
   return trxs.some(({ type, data }) => {
     const payload = type === CONSENSUS ? openPayload(cipher, data) : undefined;
     return (
@@ -212,9 +259,8 @@ export function endsView({ nextView }: Header, trxs: readonly Trx[], cipher: Uin
   });
 }
 
-/** Checks a chain from its genesis block on. Returns the views in order; `step` is told of each. */
-export function checkChain(chain: Chain, step: (done: number, of: number) => void = () => {}): View[] {
-  const { genesis, bundle, cipher, links } = chain;
+/** Checks the owner's signatures that make view 0. */
+export function firstView(genesis: Genesis, bundle: Bundle): View {
   checkGenesis(genesis);
   const first = checkBundle(bundle, genesis.owner, genesis.group);
   const { request } = first;
@@ -227,7 +273,16 @@ export function checkChain(chain: Chain, step: (done: number, of: number) => voi
   ) {
     refuse("view 0: the genesis proof does not make the owner the only producer");
   }
-  let last = nextView(first, undefined, { id: 0n, hash: genesis.hash }, "");
+  return nextView(first, undefined, { id: 0n, hash: genesis.hash }, "");
+}
+
+/**
+ * Checks a chain from its genesis block on. Returns the views in order; `step` is told of each. It follows takeovers as
+ * a node does, so the caller decides whether it accepts them.
+ */
+export function checkChain(chain: Chain, step: (done: number, of: number) => void = () => {}): View[] {
+  const { genesis, bundle, cipher, links } = chain;
+  let last = firstView(genesis, bundle);
   const views = [last];
   for (const link of links) {
     step(views.length, links.length + 1);

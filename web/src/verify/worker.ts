@@ -1,11 +1,12 @@
 /** Runs the checks beside the page, which stays responsive. */
-import { checkFile, type Report } from "./file";
+import { checkFile, type Given, type Report } from "./file";
 import { Refused } from "./refused";
 
 export interface Question {
   id: number;
   bytes: Uint8Array;
-  seed: string;
+  trusted: string;
+  given: Given;
 }
 
 export type Told =
@@ -14,13 +15,24 @@ export type Told =
   | { id: number; refused: string }
   | { id: number; failed: string };
 
-const tell = (told: Told): void => postMessage(told);
-
-addEventListener("message", ({ data: { id, bytes, seed } }: MessageEvent<Question>) => {
+function answer({ id, bytes, trusted, given }: Question, tell: (told: Told) => void): void {
   try {
-    tell({ id, report: checkFile(bytes, seed, (done, of) => tell({ id, progress: [done, of] })) });
+    tell({ id, report: checkFile(bytes, trusted, given, (done, of) => tell({ id, progress: [done, of] })) });
   } catch (error) {
     if (error instanceof Refused) tell({ id, refused: error.message });
     else tell({ id, failed: error instanceof Error ? error.message : String(error) });
   }
-});
+}
+
+/** What this script leaves in a page that loads it without a worker. */
+export interface InPage {
+  quorateAnswer?: typeof answer;
+}
+
+if (typeof document === "undefined") {
+  addEventListener("message", ({ data }: MessageEvent<Question>) =>
+    answer(data, (told) => postMessage(told)),
+  );
+} else {
+  (globalThis as InPage).quorateAnswer = answer;
+}

@@ -1,21 +1,16 @@
 /** Proof of what a block has written, and of final heights of parallel chains, which are among it. */
-import {
-  certifies,
-  readCertificate,
-  readHeader,
-  versionOf,
-  withinView,
-  type Certificate,
-  type Header,
-} from "./block";
+import { readHeader, versionOf, type Header } from "./block";
 import { compare, concatBytes, same, toText, utf8ToBytes } from "./bytes";
+import { certifies, readCertificate, withinView, type Certificate } from "./certificate";
 import { Reader, u64, VERSION } from "./codec";
 import { hashFields } from "./hash";
+import { readMember } from "./keys";
+import { readRecords } from "./records";
 import { refuse } from "./refused";
-import { readMember, type View } from "./view";
+import { MAX_KEY, MAX_MAP_NAME, MAX_VALUE } from "./tree";
+import type { View } from "./view";
 
 const MAX_WRITES = 65_536;
-const MAX_VALUE = 1024 * 1024;
 const MAX_MEMBERS = 128;
 const FINAL_MAP = "quorate.parallel.final";
 
@@ -32,11 +27,11 @@ export interface Written {
   writes: Write[];
 }
 
-function readWrites(reader: Reader): Write[] {
+function readWrites(reader: Reader, header: Header): Write[] {
   const maps = reader.list("maps", MAX_WRITES, () => {
-    const map = toText(reader.string("map", 128), "the name of a map");
+    const map = toText(reader.string("map", MAX_MAP_NAME), "the name of a map");
     const rows = reader.list("writes", MAX_WRITES, (): Write => {
-      const key = reader.string("key", 1024);
+      const key = reader.string("key", MAX_KEY);
       const kind = reader.u8();
       if (kind > 1) reader.wrong("unknown kind of write");
       return { map, key, value: kind === 1 ? reader.string("value", MAX_VALUE) : undefined };
@@ -48,13 +43,21 @@ function readWrites(reader: Reader): Write[] {
   if (names.some((name, at) => at > 0 && compare(names[at - 1] ?? name, name) >= 0)) {
     reader.wrong("its maps are not in order");
   }
+  checkWrites(maps.flat(), header);
   return maps.flat();
 }
 
+/** Reads what a block has written, and checks that it is what the header names. */
 export function readWritten(bytes: Uint8Array): Written {
-  const reader = Reader.versioned(bytes, "the proof", VERSION.formats);
+  const reader = Reader.versioned(bytes, "the proof", VERSION.history);
   const [header, certificate] = [readHeader(reader), readCertificate(reader)];
-  const writes = readWrites(reader);
+  const writes = header.commitments
+    ? readRecords(reader, header).map(({ map, key, rest, isDeleted }) => ({
+        map,
+        key,
+        value: isDeleted ? undefined : rest,
+      }))
+    : readWrites(reader, header);
   reader.finish(versionOf(header));
   return { header, certificate, writes };
 }
@@ -62,9 +65,8 @@ export function readWritten(bytes: Uint8Array): Written {
 /** Reads a write set alone, as streams have it, and checks that it is that of a header. */
 export function readWriteSet(bytes: Uint8Array, header: Header): Write[] {
   const reader = Reader.versioned(bytes, "the write set", VERSION.first);
-  const writes = readWrites(reader);
+  const writes = readWrites(reader, header);
   reader.finish();
-  checkWrites(writes, header);
   return writes;
 }
 
@@ -79,12 +81,7 @@ function checkWrites(writes: readonly Write[], header: Header): void {
   }
 }
 
-export function checkWritten(
-  { header, certificate, writes }: Written,
-  view: View,
-  next: View | undefined,
-): void {
-  checkWrites(writes, header);
+export function checkWritten({ header, certificate }: Written, view: View, next: View | undefined): void {
   certifies(certificate, header, view);
   withinView(header, view, next);
 }

@@ -3,6 +3,7 @@ import { accessSync, constants } from "node:fs";
 import { createRequire } from "node:module";
 import { basename, delimiter, join } from "node:path";
 import { readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 
 import type { AxeResults } from "axe-core";
 import { chromium, type Browser, type Page } from "playwright-core";
@@ -12,6 +13,9 @@ const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.mi
 
 /** A folder with a build of the page, which then replaces the one in the program. */
 const PAGE_DIR = process.env["PAGE_DIR"];
+
+/** The folder with the built page. */
+export const PAGE = PAGE_DIR ?? fileURLToPath(new URL("../../../crates/server/src/page", import.meta.url));
 
 /** Markup, a change of direction and a long word, and how the page must show the beginning. */
 export const HOSTILE = {
@@ -42,7 +46,7 @@ export interface Look {
   close: () => Promise<void>;
 }
 
-/** Opens the page that a node serves. */
+/** Opens the page that a server has, or a folder. */
 export async function look(
   browser: Browser,
   api: string,
@@ -53,7 +57,7 @@ export async function look(
     colorScheme: options.dark ? "dark" : "light",
     acceptDownloads: true,
   });
-  if (PAGE_DIR) {
+  if (PAGE_DIR && api.startsWith("http")) {
     await context.route(/\/(dashboard|verifier)\.(js|css)$/, (route) =>
       route.fulfill({ path: join(PAGE_DIR, basename(route.request().url())) }),
     );
@@ -73,7 +77,7 @@ export async function look(
       faults.push(`calls ${request.url()}`);
   });
   const open = async (route: string): Promise<void> => {
-    await page.goto(`${api}/#/${route}`);
+    await page.goto(`${api}/${api.startsWith("file:") ? "index.html" : ""}#/${route}`);
     await page.locator("h1").first().waitFor();
   };
   await open("");
@@ -131,7 +135,7 @@ export async function checkSizes(view: Look): Promise<void> {
 /** Gives the verify page a file with its seed or certificate, and returns what the page says of it. */
 export async function checkFile({ page, open }: Look, file: string, trusted: string): Promise<string> {
   await open("verify");
-  await page.getByLabel(/^Seed of the group/).fill(trusted);
+  await page.getByLabel(/^Anchor or seed/).fill(trusted);
   await page.getByLabel(/^Drop a file/).setInputFiles(file);
   return page.getByRole("region", { name: `Result for ${basename(file)}` }).innerText();
 }

@@ -225,7 +225,7 @@ test("files of the page and of the command line hold down to the seed, changed o
     writeFileSync(changed, JSON.stringify({ ...bundle, certificate: certificate.toString("base64") }));
 
     await open("verify");
-    await page.getByLabel(/^Seed of the group/).fill(network.seed);
+    await page.getByLabel(/^Anchor or seed/).fill(network.seed);
     for (const [file, says] of [
       [saved, "Block 2 holds: 1 of 1 producers signed it."],
       [written, `Block ${head} holds: 3 of 4 producers signed it.`],

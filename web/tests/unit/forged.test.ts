@@ -19,7 +19,7 @@ const text = (value: Value | undefined): string | null =>
   value instanceof Uint8Array ? toText(value, "a value") : null;
 
 /** A report under the names of `quorate verify`. */
-function factsOf({ covered, trxs, value, views, facts, says }: Report): object {
+function factsOf({ covered, trxs, values: [value] = [], views, facts, says }: Report): object {
   const shown = new Map(facts);
   const [, agreed, members] = /^(\d+) of (\d+)/.exec(shown.get("Agreed") ?? "") ?? [];
   const [, height, title] = /^Height (\d+) of the parallel chain (\S+)/.exec(says) ?? [];

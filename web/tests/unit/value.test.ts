@@ -16,8 +16,8 @@ const checked = (proof: string, views = vectors.views, seed = vectors.seed): Rep
 test.each(vectors.valid)("$name is proved", ({ proof, map, key, stored, value }) => {
   const report = checked(proof);
   const closed = stored === null ? null : "unreadable";
-  expect(report).toMatchObject({ kind: "value", anchored: true });
-  expect(report.value).toEqual({ map, key: bytes(key), value: value === null ? closed : bytes(value) });
+  expect(report).toMatchObject({ kind: "value", trusted: "seed" });
+  expect(report.values).toEqual([{ map, key: bytes(key), value: value === null ? closed : bytes(value) }]);
   expect(report.says).toContain("nothing about later blocks");
 });
 
@@ -33,8 +33,8 @@ test("a changed or cut proof is refused", () => {
 });
 
 test("views that have held do not vouch for other views or another seed", () => {
-  expect(checked(first, vectors.views, "").anchored).toBe(false);
-  expect(checked(first).anchored).toBe(true);
+  expect(checked(first, vectors.views, "").trusted).toBe("nothing");
+  expect(checked(first).trusted).toBe("seed");
   expect(() => checked(first, vectors.views, seedOf("poa"))).toThrow(/the seed of group/);
   const forged = toBase64(flip(-100)(bytes(vectors.views)));
   for (let times = 0; times < 2; times += 1) expect(() => checked(first, forged)).toThrow(/view chain/);

@@ -19,7 +19,7 @@ describe("files that a node made hold down to the seed", () => {
   ])("%s", (name, says) => {
     const report = check(name);
     expect(report.says).toBe(says);
-    expect(report.anchored).toBe(true);
+    expect(report.trusted).toBe("seed");
   });
 
   test("the view chain alone, with a committee that chose its successors", () => {
@@ -35,7 +35,7 @@ describe("files that a node made hold down to the seed", () => {
   });
 
   test("without a seed the report says so", () => {
-    expect(check("poa/block", fileOf("poa/block"), "").anchored).toBe(false);
+    expect(check("poa/block", fileOf("poa/block"), "").trusted).toBe("nothing");
   });
 
   test("in UTF-16, as Windows writes files", () => {
@@ -167,7 +167,7 @@ describe("seeds", () => {
   });
   test("with a line break, as mail programs make them", () => {
     const seed = seedOf("poa");
-    expect(check("poa/proof", file, `${seed.slice(0, 90)}\n  ${seed.slice(90)}`).anchored).toBe(true);
+    expect(check("poa/proof", file, `${seed.slice(0, 90)}\n  ${seed.slice(90)}`).trusted).toBe("seed");
   });
   test.each([
     ["not a seed", (seed: string) => seed.slice(3), "this is no seed"],

@@ -9,14 +9,14 @@ const check = (checked: Json, trusted = textOf("cft/write.pem")): Report =>
   checkFile(utf8ToBytes(JSON.stringify(checked)), trusted);
 
 test("the proof of a write shows its value, its caller, and its limit", () => {
-  const { value, facts, says } = check(file);
-  expect(value).toEqual({ map: "public:accounts", key: utf8ToBytes("alice"), value: utf8ToBytes("100") });
+  const { values, facts, says } = check(file);
+  expect(values).toEqual([{ map: "public:accounts", key: utf8ToBytes("alice"), value: utf8ToBytes("100") }]);
   expect(facts).toContainEqual(["Caller, as the node states it", "token:billing-of-the-north"]);
   expect(says).toContain("does not show that this is the latest write");
 });
 
 test("the same entry proves a deletion", () => {
-  expect(check({ ...file, key: btoa("bob") }).value?.value).toBeNull();
+  expect(check({ ...file, key: btoa("bob") }).values?.[0]?.value).toBeNull();
 });
 
 test("the receipt alone has the beginning of a long name", () => {

@@ -8,7 +8,7 @@ import { LatestBlocks } from "../../parts/blocks";
 import { rowsOf } from "../../epochs";
 import { number, plural } from "../../format";
 import { useApi, usePoll } from "../../use";
-import { faulty } from "../../verify/faults";
+import { faulty, quorum } from "../../verify/faults";
 import { useViews } from "../changes";
 import type { GroupProps } from "../group";
 import { everybody, Reach } from "../members";
@@ -102,7 +102,7 @@ export function PoaPage({ group, status }: GroupProps): JSX.Element {
             ["Epoch", number(status.epoch ?? 0)],
             ["Time between epochs", `${number(consensus.trx_epoch_interval)} ms`],
             ["May be faulty", `${most} of ${plural(producers.length, "producer")}`],
-            ["Signatures of a block", `${2 * most + 1} at least`],
+            ["Signatures of a block", `${quorum(producers.length, status.block_format ?? 1)} at least`],
           ]}
         />
         <Table

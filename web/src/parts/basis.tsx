@@ -1,0 +1,41 @@
+/** What a check rests on. */
+import type { JSX } from "preact";
+
+import { plural } from "../format";
+import type { Report } from "../verify/file";
+import { Facts, Foreign, Keys, When } from "./basics";
+
+const LEVELS = {
+  fixed: "hashes lead from the anchor to the block, so no party could have forged it",
+  extends: "the signers vouch for a ledger that passes through the anchor",
+  signed: "the signers follow from the anchor's committee; nothing ties their ledger to the anchor's block",
+  owner: "the signers follow from the owner's key",
+} as const;
+
+export function Basis({ basis }: { basis: NonNullable<Report["basis"]> }): JSX.Element {
+  const { level, time, signers, producers, cosigners } = basis;
+  return (
+    <Facts
+      rows={[
+        ["Time of the block", <When at={time} />],
+        [
+          "Level",
+          <>
+            <strong>{level}</strong>: {LEVELS[level]}
+          </>,
+        ],
+        [
+          "Signed by",
+          signers.length === 0 ? (
+            "the check needs no signature"
+          ) : (
+            <>
+              {signers.length} of {plural(producers, "producer")}: <Keys values={signers} own="" />
+            </>
+          ),
+        ],
+        cosigners.length > 0 && ["Cosigned by", <Foreign>{cosigners.join(", ")}</Foreign>],
+      ]}
+    />
+  );
+}

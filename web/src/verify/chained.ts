@@ -1,0 +1,129 @@
+/** Files with a view chain, and what their blocks rest on (docs: "Block format 5", "Files with a view chain"). */
+import { KIND } from "./anchor";
+import type { Header } from "./block";
+import { same } from "./bytes";
+import { withinView, type Votes } from "./certificate";
+import { factIn, itemOf } from "./claim";
+import { bytesIn, type Json } from "./json";
+import type { Proven } from "./proof";
+import { checkReceipt, readWholeReceipt } from "./receipt";
+import { Refused, refuse } from "./refused";
+import {
+  checkAnchoredView,
+  checkBeside,
+  checkEnd,
+  checkGroup,
+  checkSeed,
+  count,
+  fix,
+  standingAt,
+  weaken,
+  type Standing,
+  type Trust,
+} from "./trust";
+import { checkValueProof, readValueProof } from "./value";
+import { checkChain, endOf, readChain, type Chain, type View } from "./view";
+import { checkWritten, readWritten } from "./written";
+
+export type Progress = (done: number, of: number) => void;
+
+/** A view chain that holds. The view with the number `n` stands at place `n`, and the link at that place ends it. */
+export interface Views {
+  chain: Chain;
+  views: View[];
+}
+
+/** A chain that passes through the trusted anchor. */
+export interface Passage extends Views {
+  trust: Trust;
+  /** What each view rests on. */
+  standings: Standing[];
+}
+
+/** Checks a chain from its genesis block on, which must be that of the seed. */
+export function checkViews(bytes: Uint8Array, trust: Trust, progress?: Progress): Views {
+  const chain = readChain(bytes);
+  checkSeed(trust, chain.genesis);
+  checkGroup(trust, chain.genesis.group);
+  if (trust.seed && !same(trust.seed.cipher, chain.cipher))
+    refuse("the view chain has another cipher key than the seed");
+  try {
+    return { chain, views: checkChain(chain, progress) };
+  } catch (error) {
+    if (!(error instanceof Refused)) throw error;
+    return refuse(`the view chain does not hold: ${error.message}`);
+  }
+}
+
+/** Checks that a chain passes through the anchor, and has only takeovers that the caller allows. */
+export function passageOf({ chain, views }: Views, trust: Trust): Passage {
+  const { anchor } = trust;
+  const first = Number(anchor?.view ?? 0);
+  if (anchor) {
+    const why = `the view chain ends before the anchor's view ${first}: it is older than the anchor, or of another history`;
+    checkAnchoredView(anchor, views[first] ?? refuse(why));
+  }
+  let standing = standingAt("owner");
+  const standings = views.map((view, place) => {
+    const own = anchor && place === first ? standingAt("signed") : standing;
+    const end = chain.links[place] && endOf(chain.links[place]);
+    if (end && place >= first) checkEnd(trust, end.header, end.certificate);
+    standing = { ...own };
+    if (end) count(standing, end.header, end.certificate, view);
+    return own;
+  });
+  return { chain, views, trust, standings };
+}
+
+export function viewOf({ views }: Views, { view: number }: Header): { view: View; next: View | undefined } {
+  const view = views[Number(number)] ?? refuse(`the view chain has no view ${number}, which made the block`);
+  return { view, next: views[Number(number) + 1] };
+}
+
+/** What a block rests on. The caller has checked its certificate. */
+export function standingIn(passage: Passage, header: Header, votes: Votes): Standing {
+  const { anchor, seed } = passage.trust;
+  checkBeside(anchor, header);
+  const parent = anchor && passage.views[Number(anchor.view)]?.parent;
+  const isFixed = anchor && parent && [anchor.headHash, parent.hash].some((hash) => same(hash, header.hash));
+  const isFormer = anchor !== undefined && header.view < anchor.view;
+  // Anybody can make up a chain that ends in the anchor's view, so its earlier views name no signers.
+  if (isFixed && isFormer) return standingAt("fixed");
+  if (isFormer && !(seed && anchor.kind === KIND.wholeView)) {
+    refuse(
+      `block ${header.id} is of view ${header.view}, whose keys prove nothing to a later anchor: ask for a proof with this anchor`,
+    );
+  }
+  const standing = { ...standingAt("owner"), ...passage.standings[Number(header.view)] };
+  count(standing, header, votes, viewOf(passage, header).view);
+  if (isFormer) weaken(standing, "former_committee");
+  if (isFixed) fix(standing);
+  return standing;
+}
+
+export function checkValueFile(file: Json, passage: Passage): Proven {
+  const proof = readValueProof(bytesIn(file, "proof"));
+  const { header: block, certificate: votes } = proof;
+  const { view, next } = viewOf(passage, block);
+  checkValueProof(proof, view, next);
+  const entries = [factIn(proof, passage.chain.cipher)];
+  return { block, votes, standing: standingIn(passage, block, votes), claim: { kind: "values", entries } };
+}
+
+export function checkReceiptFile(file: Json, passage: Passage): Proven {
+  const receipt = readWholeReceipt(bytesIn(file, "receipt"));
+  const { header: block, certificate: votes, trx, index, result } = receipt;
+  const { view, next } = viewOf(passage, block);
+  checkReceipt(receipt, view);
+  withinView(block, view, next);
+  const named = file["trx_id"];
+  if (named !== undefined && named !== trx.trxId)
+    refuse(`the receipt is of trx ${trx.trxId}, not ${JSON.stringify(named)}`);
+  if ((file["written"] ?? null) !== null) {
+    const written = readWritten(bytesIn(file, "written"));
+    checkWritten(written, view, next);
+    if (!same(written.header.hash, block.hash)) refuse("the write set is of another block than the receipt");
+  }
+  const claim = itemOf(trx, index, result, passage.chain.cipher);
+  return { block, votes, standing: standingIn(passage, block, votes), claim };
+}

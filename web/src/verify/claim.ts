@@ -1,0 +1,134 @@
+/** What a proof of block format 5 says about its block. */
+import { openAge } from "./age";
+import { readResult, readSingleTag, type Header, type TrxResult } from "./block";
+import { concatBytes, same } from "./bytes";
+import { Reader, UNBOUNDED } from "./codec";
+import { contentOf, disclosedContent, POST, type Content } from "./content";
+import { inTree, readPath, sha256, ZEROS } from "./hash";
+import { factOf, StatePart, type KeyFact } from "./part";
+import type { Trx } from "./proto";
+import { checkIncluded, readRun, readWholeReceipt } from "./receipt";
+import { readName, readRecord, readStateEntry, type Version } from "./records";
+import { refuse } from "./refused";
+import { openValue } from "./sealed";
+import { MAX_MAP_NAME } from "./tree";
+import { MAX_TRX, openPayload, readTrx } from "./trx";
+import { checkValuePath, readValueProof, type ValueProof } from "./value";
+import { readWritten } from "./written";
+
+/** A transaction of the block. */
+export interface Item {
+  kind: "item";
+  trx: Trx;
+  place: number;
+  /** Blocks of format 1 have no results. */
+  result: TrxResult | undefined;
+  /** `undefined`: the reader has no key for it. */
+  plaintext: Uint8Array | undefined;
+  content: Content;
+}
+
+export type Claim =
+  | { kind: "values" | "written"; entries: KeyFact[] }
+  | { kind: "map"; map: string; entries: KeyFact[] }
+  | { kind: "write"; entry: Required<KeyFact>; index: number; replaced: Version; trxId: string | null }
+  | Item
+  | { kind: "block" };
+
+type Cipher = Uint8Array | undefined;
+
+/** A transaction as far as the group's cipher key opens it. */
+export const itemOf = (trx: Trx, place: number, result: TrxResult | undefined, cipher: Cipher): Item => ({
+  ...{ kind: "item", trx, place, result },
+  plaintext: cipher && openPayload(cipher, trx.data),
+  content: contentOf(trx.type, trx.data, cipher),
+});
+
+const opened = (map: string, key: Uint8Array, stored: Uint8Array | undefined, cipher: Cipher): KeyFact => ({
+  ...{ map, key },
+  value: stored ? (openValue(cipher, map, key, stored) ?? "unreadable") : null,
+});
+
+/** What a proof of a value of format 4 says. */
+export const factIn = ({ map, key, end }: ValueProof, cipher: Cipher): KeyFact =>
+  opened(map, key, end.kind === "value" ? end.stored : undefined, cipher);
+
+function checkItem(reader: Reader, header: Header, cipher: Cipher): Item {
+  const [index, leaf, path] = [reader.u32(), reader.string("a transaction", UNBOUNDED), readPath(reader)];
+  const inner = Reader.plain(leaf, "a transaction");
+  readSingleTag(inner);
+  const [place, trx, hash] = [inner.u32(), readTrx(inner.string("trx", MAX_TRX)), inner.raw(32)];
+  inner.finish();
+  // Only a batch has an index, bytes and a path of an item.
+  if (reader.raw(2 + 4 + 4).some((byte) => byte > 0)) reader.wrong("a single transaction has no items");
+  const [run, leafWith, result] = [reader.u32(), readRun(reader, place), readResult(reader)];
+  const proven = { ...result, leaf: leafWith(result.leaf), index: run, path: readPath(reader) };
+  checkIncluded({ trx, leaf, index, path, result: proven }, header);
+  const disclosed = reader.list("disclosed keys", UNBOUNDED, () => reader.string("a key", UNBOUNDED));
+  const [first, second, ...fileKeys] = disclosed;
+  const [own, isAgeFile] = [itemOf(trx, place, result, cipher), trx.type === POST && same(hash, ZEROS)];
+  if (!first || (isAgeFile && !second && first.length === 0)) return own;
+  const plaintext =
+    (isAgeFile
+      ? !second && openAge(trx.data, first)
+      : second && first.length === 16 && same(sha256(concatBytes(first, second)), hash) && second) ||
+    refuse("the disclosed content is not that of the transaction");
+  // The sender has signed the ciphertext, and only the producers the hash of the plaintext.
+  if (own.plaintext && !same(own.plaintext, plaintext))
+    refuse("the disclosed content is not what the sender has signed");
+  return { ...own, plaintext, content: disclosedContent(trx.type, plaintext, cipher, fileKeys) };
+}
+
+function checkWrite(reader: Reader, header: Header, cipher: Cipher): Claim {
+  const [index, recorded, path] = [reader.u32(), readRecord(reader), readPath(reader)];
+  const write = recorded(readStateEntry(reader));
+  if (!inTree(header.writeSet, write.leaf, index, header.commitments?.writes ?? 0, path)) {
+    refuse(`block ${header.id} has written something else`);
+  }
+  return { kind: "write", entry: factOf(write, cipher), index, replaced: write.replaced, trxId: write.trxId };
+}
+
+/** The claims about a block of formats 1 to 4. They have its header again, and a certificate that does not count. */
+function checkOld(tag: number, bytes: Uint8Array, block: Header, cipher: Cipher): Claim {
+  const requireBlock = ({ header }: { header: Header }): void => {
+    if (!same(header.hash, block.hash)) refuse("the claim is about another block than the proof");
+  };
+  if (tag === 4) {
+    const receipt = readWholeReceipt(bytes);
+    requireBlock(receipt);
+    checkIncluded(receipt, block);
+    return itemOf(receipt.trx, receipt.index, receipt.result, cipher);
+  }
+  if (tag === 5) {
+    const proof = readValueProof(bytes);
+    requireBlock(proof);
+    checkValuePath(proof);
+    return { kind: "values", entries: [factIn(proof, cipher)] };
+  }
+  const written = readWritten(bytes);
+  requireBlock(written);
+  return {
+    kind: "written",
+    entries: written.writes.map(({ map, key, value }) => opened(map, key, value, cipher)),
+  };
+}
+
+/** Reads a claim, and checks it against a verified header. The cipher key opens what the proof does not disclose. */
+export function checkClaim(reader: Reader, header: Header, cipher: Cipher): Claim {
+  const tag = reader.u8();
+  if (tag === 7) return { kind: "block" };
+  if (tag > 7) reader.wrong("unknown kind of claim");
+  if (tag < 4 !== (header.commitments !== undefined))
+    refuse(`the claim is not one about a block of format ${header.format}`);
+  if (tag >= 4) return checkOld(tag, reader.string("the claim", UNBOUNDED), header, cipher);
+  if (tag === 2) return checkItem(reader, header, cipher);
+  if (tag === 3) return checkWrite(reader, header, cipher);
+  const readPart = (): StatePart => new StatePart(reader, header.stateRoot ?? ZEROS, cipher);
+  if (tag === 1) {
+    const map = reader.text("the name of the map", MAX_MAP_NAME);
+    return { kind: "map", map, entries: readPart().whole(map) };
+  }
+  const [names, part] = [reader.list("keys", UNBOUNDED, () => readName(reader)), readPart()];
+  if (names.length === 0) reader.wrong("it names no key");
+  return { kind: "values", entries: names.map(({ map, key }) => part.get(map, key)) };
+}

@@ -1,0 +1,98 @@
+/** A part of the state tree of block format 5. It proves values, that keys have none, and that it shows a whole map. */
+import { compare, same, utf8ToBytes } from "./bytes";
+import { Reader } from "./codec";
+import type { Value } from "./content";
+import { openEntry, readStateEntry, type Entry, type Version } from "./records";
+import { refuse } from "./refused";
+import { EMPTY, hashOfKey, hashOfLeaf, hashOfNode, MAX_DEPTH, turnsRight } from "./tree";
+
+/** The system map with the number of keys in each other map. */
+const COUNTS = "quorate.maps";
+
+/** What a proof says of one key. */
+export interface KeyFact {
+  map: string;
+  key: Uint8Array;
+  value: Value;
+  /** Of its entry, which may be a tombstone. Absent if it has none, and before format 5. */
+  version?: Version;
+  /** The value as that entry has it. */
+  stored?: Uint8Array;
+}
+
+/** A subtree. One that the proof shows only by its hash has no other field. */
+interface Subtree {
+  hash: Uint8Array;
+  isEmpty?: true;
+  halves?: [Subtree, Subtree];
+  /** Of a subtree with one leaf. */
+  keyHash?: Uint8Array;
+  fact?: KeyFact;
+}
+
+export const factOf = (entry: Entry, cipher: Uint8Array | undefined): Required<KeyFact> => ({
+  ...{ map: entry.map, key: entry.key, version: entry.version, stored: entry.rest },
+  value: openEntry(entry, cipher),
+});
+
+export class StatePart {
+  readonly #facts: KeyFact[] = [];
+  readonly #top: Subtree;
+
+  /** Reads a part, checks that it has this root, and opens its values. */
+  constructor(reader: Reader, root: Uint8Array, cipher: Uint8Array | undefined) {
+    const shown: [Subtree, Entry][] = [];
+    const way: boolean[] = [];
+    // Each leaf lies where its key leads. So no key is shown twice, not even under the root of a malformed tree.
+    const leaf = (keyHash: Uint8Array, valueHash: Uint8Array): Subtree =>
+      way.every((isRight, depth) => turnsRight(keyHash, depth) === isRight)
+        ? { hash: hashOfLeaf(keyHash, valueHash), keyHash }
+        : refuse("an entry is not where its key leads");
+    const half = (isRight: boolean): Subtree => {
+      if (way.push(isRight) > MAX_DEPTH) reader.wrong("its part of the state is too deep");
+      const subtree = read();
+      way.pop();
+      return subtree;
+    };
+    const read = (): Subtree => {
+      const tag = reader.u8();
+      if (tag === 0) return { hash: EMPTY, isEmpty: true };
+      if (tag === 1) return { hash: reader.raw(32) };
+      if (tag === 2) {
+        const [left, right] = [half(false), half(true)];
+        return { hash: hashOfNode(left.hash, right.hash), halves: [left, right] };
+      }
+      if (tag === 4) return leaf(reader.raw(32), reader.raw(32));
+      if (tag !== 3) reader.wrong("unknown node of the state");
+      const entry = readStateEntry(reader);
+      const subtree = leaf(entry.keyHash, entry.hash);
+      shown.push([subtree, entry]);
+      return subtree;
+    };
+    this.#top = read();
+    if (!same(this.#top.hash, root)) refuse("the state after the block has something else for this key");
+    for (const [subtree, entry] of shown) this.#facts.push((subtree.fact = factOf(entry, cipher)));
+  }
+
+  get(map: string, key: Uint8Array): KeyFact {
+    const wanted = hashOfKey(map, key);
+    let end = this.#top;
+    for (let depth = 0; end.halves; depth += 1) end = end.halves[turnsRight(wanted, depth) ? 1 : 0];
+    if (end.isEmpty || (end.keyHash && !same(end.keyHash, wanted))) return { map, key, value: null };
+    return end.fact ?? refuse("the proof shows neither the value of the key nor that it has none");
+  }
+
+  /** All values of a map, in the order of their keys. */
+  whole(map: string): KeyFact[] {
+    const name = JSON.stringify(map);
+    const { value: counted } = this.get(COUNTS, utf8ToBytes(map));
+    if (map.startsWith("quorate.") || counted === "unreadable") {
+      return refuse(`the map ${name} has no count, so nothing proves it complete`);
+    }
+    const count = counted ? Reader.plain(counted, "the count of a map").u64() : 0n;
+    const facts = this.#facts.filter((fact) => fact.map === map && fact.value !== null);
+    if (BigInt(facts.length) !== count)
+      refuse(`the proof shows ${facts.length} of the ${count} keys of ${name}`);
+    return facts.sort((one, other) => compare(one.key, other.key));
+  }
+}

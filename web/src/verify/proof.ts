@@ -1,0 +1,80 @@
+/** Proofs of block format 5. A basis leads from the verifier's anchor to a block, and a claim says something about it. */
+import { checkBasis, type Ground } from "./basis";
+import type { Header } from "./block";
+import { same } from "./bytes";
+import { MAX_COMMITTEE, readByPlace } from "./certificate";
+import { checkClaim, type Claim } from "./claim";
+import { Reader, VERSION } from "./codec";
+import { quorum } from "./faults";
+import { hashIn, ZEROS } from "./hash";
+import { bytesIn, type Json } from "./json";
+import { viewSigned } from "./keys";
+import { checkCosigned } from "./note";
+import { refuse, TooOld } from "./refused";
+import type { Standing, Trust } from "./trust";
+import { digestOf } from "./view";
+
+export const PROOF_KIND = "quorate.proof.v5";
+
+export interface Proven extends Ground {
+  claim: Claim;
+}
+
+const readerOf = (file: Json, name: string): Reader => {
+  const reader = Reader.versioned(bytesIn(file, name), `the ${name}`, VERSION.history);
+  return reader.version === VERSION.history ? reader : reader.wrong("wrong version");
+};
+
+/** Checks that no later block was certified before the caller chose the nonce. Returns the lowest time of the heads. */
+function checkHeads(reader: Reader, { block, view }: Ground, nonce: Uint8Array): bigint {
+  const read = () => ({ height: reader.u64(), time: reader.i64(), signature: reader.raw(64) });
+  const heads = readByPlace(reader, MAX_COMMITTEE, read);
+  reader.finish(VERSION.history);
+  const continues =
+    block.view === view?.number && block.nextView !== undefined && same(block.nextView, ZEROS);
+  if (!view || !(continues || same(view.parent.hash, block.hash))) {
+    return refuse(`the heads are not of the view in force after block ${block.id}`);
+  }
+  const [needed, digest] = [quorum(view.producers.length, view.format), digestOf(view)];
+  if (heads.length < needed) refuse(`${heads.length} producers have signed their head, of ${needed} needed`);
+  for (const { place, height, time, signature } of heads) {
+    const [key, signed] = [view.producers[place]?.viewKey, hashIn("head", digest, nonce, height, time)];
+    if (!key || !viewSigned(key, "quorate.head.v5", signed, signature)) {
+      refuse("a signed head is not by its producer, or not for this nonce");
+    }
+  }
+  const later = heads.find(({ height }) => height > block.id);
+  if (later)
+    throw new TooOld(
+      `the answer is of block ${block.id}, but a producer has voted for block ${later.height}`,
+    );
+  return heads.map(({ time }) => time).reduce((one, other) => (other < one ? other : one));
+}
+
+/** Checks what a caller demands beside the proof itself: cosignatures and a recent time. */
+export function checkDemands(
+  file: Json,
+  block: Header,
+  standing: Standing,
+  { witnesses, notBefore, nonce }: Trust,
+): void {
+  if (nonce && standing.freshAt === undefined) refuse('the file has no "heads"');
+  if (witnesses) standing.cosigners = checkCosigned(file, block, witnesses);
+  if (standing.freshAt === undefined && notBefore !== undefined && block.timestamp < notBefore) {
+    throw new TooOld(`block ${block.id} is older than the age that you allow`);
+  }
+}
+
+export function checkProof(file: Json, trust: Trust): Proven {
+  if (file["kind"] !== PROOF_KIND) refuse(`the file is not of the kind ${PROOF_KIND}`);
+  const reader = readerOf(file, "proof");
+  const ground = checkBasis(reader, trust);
+  const { block, standing } = ground;
+  const claim = checkClaim(reader, block, trust.seed?.cipher ?? trust.cipher);
+  reader.finish(VERSION.history);
+  if ((file["group_id"] ?? block.group) !== block.group)
+    refuse(`the file names another group than its block, which is of ${block.group}`);
+  if (trust.nonce) standing.freshAt = checkHeads(readerOf(file, "heads"), ground, trust.nonce);
+  checkDemands(file, block, standing, trust);
+  return { ...ground, claim };
+}

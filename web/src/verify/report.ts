@@ -1,0 +1,147 @@
+/** What a file that holds says, for people. */
+import { describeResult, timeOf, type Header } from "./block";
+import { toBase64, toHex } from "./bytes";
+import { ownersOf, type Votes } from "./certificate";
+import type { Passage } from "./chained";
+import type { Claim } from "./claim";
+import { trxReport, type TrxReport } from "./content";
+import { ofBlock, ofTrx, type Covered } from "./covered";
+import type { KeyFact } from "./part";
+import { warningsOf, type Level, type Standing, type Trust } from "./trust";
+import { TRX_TYPES } from "./trx";
+import { endOf, type Origin } from "./view";
+
+/** One view of a checked chain, for people. */
+export interface ViewReport {
+  number: number;
+  origin: Origin;
+  protocol: string;
+  format: number;
+  producers: string[];
+  intervalMs: number;
+  startEpoch: number;
+  /** The first block that it made. */
+  firstBlock: number;
+  /** When the block before it was made, in milliseconds since 1970. */
+  at: number;
+  reqId: string;
+  proofTrxId: string;
+  /** The owners that have ended the view before it without all of its producers. */
+  takenOverBy: string[];
+}
+
+export interface Report {
+  kind: "block" | "receipt" | "chain" | "proof" | "final" | "value" | "service receipt";
+  /** One sentence. */
+  says: string;
+  /** Which single parties could have forged the file. A reader must see them first. */
+  warnings: string[];
+  /** What the check of a block rests on, and the block's time in milliseconds since 1970. */
+  basis?: { level: Level; time: number; signers: string[]; producers: number; cosigners: string[] };
+  facts: [name: string, value: string][];
+  covered: Covered;
+  /** Of a block or a receipt: the transactions that it proves. */
+  trxs?: TrxReport[];
+  /** The values that it proves. */
+  values?: KeyFact[];
+  views: ViewReport[];
+  /** Empty if the file does not prove it. */
+  group: string;
+  owner: string;
+  /** What the reader has given to the check. */
+  trusted: "anchor" | "seed" | "certificate" | "nothing";
+}
+
+/** The part of a report that depends on the kind of file. */
+export type Finding = Pick<Report, "kind" | "says" | "facts" | "covered" | "trxs" | "values">;
+
+export const trustedOf = ({ anchor, seed, certificate }: Trust): Report["trusted"] =>
+  anchor ? "anchor" : seed ? "seed" : certificate === undefined ? "nothing" : "certificate";
+
+/** The views of a chain from the one with this number on. */
+export function viewReports({ chain, views }: Passage, first: number): ViewReport[] {
+  return views.slice(first).map((view) => {
+    const link = chain.links[Number(view.number) - 1];
+    const { header, certificate } = link ? endOf(link) : {};
+    return {
+      number: Number(view.number),
+      origin: link?.kind ?? "genesis",
+      at: Number((header ?? chain.genesis).timestamp / 1_000_000n),
+      protocol: view.protocol,
+      format: view.format,
+      producers: view.producers.map(({ member }) => member),
+      intervalMs: Number(view.intervalMs),
+      startEpoch: Number(view.startEpoch),
+      firstBlock: Number(view.parent.id) + 1,
+      reqId: view.reqId,
+      proofTrxId: view.proofTrxId,
+      takenOverBy: certificate?.takeover ? ownersOf(certificate.takeover) : [],
+    };
+  });
+}
+
+const LATER = "The proof says nothing about later blocks.";
+
+function aboutValues(values: KeyFact[], says: string): Finding {
+  const [only, other] = values;
+  const covered = only && !other ? { map: only.map, key: toBase64(only.key) } : {};
+  return { kind: "value", says, values, covered, facts: [] };
+}
+
+export function findingOf(claim: Claim, { id }: Header): Finding {
+  switch (claim.kind) {
+    case "block":
+      return { kind: "block", says: `Block ${id} is in the group's ledger.`, covered: {}, facts: [] };
+    case "values": {
+      const [only, other] = claim.entries;
+      const has = other ? "keys have these values" : `key has ${only?.value ? "this" : "no"} value`;
+      return aboutValues(claim.entries, `The ${has} after block ${id}. ${LATER}`);
+    }
+    case "map": {
+      const count = claim.entries.length;
+      const has =
+        count === 0 ? "no keys" : `${count === 1 ? "this key" : `these ${count} keys`} and no other`;
+      return aboutValues(
+        claim.entries,
+        `The map ${JSON.stringify(claim.map)} has ${has} after block ${id}. ${LATER}`,
+      );
+    }
+    case "written":
+      return aboutValues(claim.entries, `Block ${id} has written these values and no others. ${LATER}`);
+    case "write": {
+      const { entry, trxId } = claim;
+      const says = `Block ${id} has ${entry.value ? "written this value" : "deleted the key"}. ${LATER}`;
+      return { ...aboutValues([entry], says), facts: trxId ? [["Transaction", trxId]] : [] };
+    }
+    case "item": {
+      const { trx, result, content } = claim;
+      return {
+        kind: "receipt",
+        covered: ofTrx(trx, result),
+        trxs: [trxReport(trx, result, content)],
+        says: `Transaction ${trx.trxId} is in block ${id}.`,
+        facts: [
+          ["Sender", trx.senderPubkey],
+          ["Type", TRX_TYPES[trx.type] ?? String(trx.type)],
+          ["Result", result ? describeResult(result) : "blocks of format 1 do not say what became of it"],
+          ["Time of the sender", new Date(Number(trx.timeStamp / 1_000_000n)).toISOString()],
+        ],
+      };
+    }
+  }
+}
+
+/** Adds what a finding's block rests on. */
+export function withBlock(
+  finding: Finding,
+  { block, votes, standing }: { block: Header; votes?: Votes | undefined; standing: Standing },
+): Finding & Pick<Report, "warnings" | "basis"> {
+  const { level, signers, producers, cosigners } = standing;
+  return {
+    ...finding,
+    warnings: warningsOf(standing),
+    basis: { level, signers, producers, cosigners, time: timeOf(block) },
+    covered: { ...ofBlock(block, votes), ...finding.covered },
+    facts: [...finding.facts, ["Block hash", toHex(block.hash)], ["View", String(block.view)]],
+  };
+}

@@ -1,0 +1,130 @@
+/** Block format 5: a member's dashboard, and an auditor's page that has no node. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+
+import type { Browser } from "playwright-core";
+import { preview } from "vite";
+import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { checkFile, checkPage, checkSizes, launch, look, PAGE } from "./browser";
+import { ask, create, endAll, quorate, startAlone } from "./network";
+
+const folder = mkdtempSync(join(tmpdir(), "quorate-page-files-"));
+let browser: Browser;
+
+beforeAll(async () => {
+  browser = await launch();
+});
+
+afterAll(async () => {
+  await Promise.all([browser.close(), endAll()]);
+  rmSync(folder, { recursive: true });
+});
+
+test("a member saves a proof for an auditor, who checks it in a page without a node", async () => {
+  const node = await startAlone("node");
+  const { group } = await create(node, "--consensus", "bft", "--block-format", "4");
+  const run = (...words: string[]): Promise<string> =>
+    quorate(...words, "--output", "json", "--api", node.api);
+  const post = async (): Promise<string> =>
+    (JSON.parse(await run("trx", "post", group, '{"text":"shipped"}', "--wait")) as { trx_id: string })
+      .trx_id;
+  const old = await post();
+  await run("group", "upgrade", group);
+  await run("kv", "put", "salaries", "chief", "250000", "--group", group);
+  await run("consensus", "change", group, "--wait", "--epoch-interval", "100");
+  const trx = await post();
+
+  const member = await look(browser, node.api);
+  const { page } = member;
+  await member.open(`group/${group}`);
+  const anchor = await page.getByText(/^qa1_/).innerText();
+  const { head } = await ask<{ head: number }>(node.api, `api/v1/group/${group}/anchor`);
+  await checkSizes(member);
+  await run("kv", "put", "orders", "1001", "paid", "--group", group);
+  await member.open(`group/${group}/changes`);
+  await page.getByText("This browser has checked every proof.").waitFor();
+  expect(await page.getByRole("heading", { name: /^View/ }).count()).toBe(3);
+  for (const [route, says, shows] of [
+    [`trx/${old}`, `Transaction ${old} is in block 1.`, "shipped"],
+    [`trx/${trx}`, `Transaction ${trx} is in block ${head}.`, "shipped"],
+    [`block/${head}`, `Block ${head} is in the group's ledger.`, "shipped"],
+    [`block/${head + 1}`, `Block ${head + 1} is in the group's ledger.`, "paid"],
+    ["maps/orders/key/1001", "The key has this value", "paid"],
+  ] as const) {
+    await member.open(`group/${group}/${route}`);
+    await page.getByText(shows).first().waitFor();
+    await page.getByRole("button", { name: "Check its proof" }).click();
+    const banner = await page.locator(".prove .banner, .prove .trouble").innerText();
+    expect(banner.split(/\n+/, 2)).toEqual([
+      expect.stringContaining(says),
+      expect.stringContaining("owner's key alone"),
+    ]);
+  }
+  await page.getByText("With an anchor").click();
+  await page.getByLabel(/^An anchor from another member/).fill(anchor);
+  await page.getByRole("button", { name: "Check its proof" }).click();
+  await page.getByText("extends", { exact: true }).waitFor();
+  await checkPage(member);
+  const [download] = await Promise.all([
+    page.waitForEvent("download"),
+    page.getByRole("button", { name: "Save its proof" }).click(),
+  ]);
+  const [value, map] = [join(folder, "value.json"), join(folder, "map.json")];
+  await download.saveAs(value);
+  await run("kv", "put", "orders", "1002", "open", "--group", group);
+  writeFileSync(
+    map,
+    JSON.stringify(await ask(node.api, `api/v1/group/${group}/proof?map=orders&anchor=${anchor}`)),
+  );
+  await Promise.all([member.close(), node.stop()]);
+
+  const auditor = await look(browser, pathToFileURL(PAGE).href);
+  const said = await checkFile(auditor, value, anchor);
+  expect(said).toMatch(
+    /one producer[^]*orders[^]*1001[^]*paid[^]*Time of the block[^]*extends[^]*1 of 1 producer/,
+  );
+  expect(await checkFile(auditor, map, anchor)).toMatch(/these 2 keys and no other[^]*paid[^]*open/);
+  await checkSizes(auditor);
+  const file = JSON.parse(readFileSync(value, "utf8")) as { proof: string };
+  const forged = join(folder, "forged.json");
+  writeFileSync(
+    forged,
+    JSON.stringify({ ...file, proof: btoa(atob(file.proof).replaceAll("1001", "1002")) }),
+  );
+  expect(await checkFile(auditor, forged, anchor)).toContain("This file does not hold.");
+  await auditor.close();
+});
+
+test("on a static server the page checks files, and names a takeover and a check by one producer of several", async () => {
+  type Case = {
+    file: object;
+    anchor: string | null;
+    facts: { takeovers?: object[]; rests_on?: string[] } | null;
+  };
+  const { cases } = JSON.parse(
+    readFileSync(new URL("../../../vectors/proofs-5.json", import.meta.url), "utf8"),
+  ) as { cases: Case[] };
+  const taken = cases.find(
+    ({ anchor, facts }) => anchor && facts?.takeovers?.length && facts.rests_on?.includes("one_of_several"),
+  );
+  const path = join(folder, "taken.json");
+  writeFileSync(path, JSON.stringify(taken?.file));
+  const server = await preview({
+    configFile: false,
+    appType: "mpa",
+    build: { outDir: PAGE },
+    preview: { host: "127.0.0.1", port: 0 },
+  });
+  const view = await look(browser, server.resolvedUrls?.local[0]?.slice(0, -1) ?? "");
+  expect(await view.page.getByRole("heading", { level: 1 }).innerText()).toBe("Verify");
+  expect(await checkFile(view, path, taken?.anchor ?? "")).toMatch(/does not hold[^]*allow takeovers/);
+  await view.page.getByText("Takeovers and witnesses").click();
+  await view.page.getByLabel(/^Allow takeovers/).check();
+  await view.page.getByText(/^Owners have ended view/).waitFor();
+  await view.page.getByText(/one producer of several/).waitFor();
+  await checkPage(view);
+  await Promise.all([view.close(), server.close()]);
+});

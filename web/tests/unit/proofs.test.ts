@@ -1,0 +1,126 @@
+/** The proofs of block format 5 and the cosigned checkpoints that all verifiers share. */
+import { readFileSync } from "node:fs";
+
+import { expect, test } from "vitest";
+
+import { anchorText } from "../../src/verify/anchor";
+import { fromHex, toBase64, toHex, utf8ToBytes } from "../../src/verify/bytes";
+import type { Claim } from "../../src/verify/claim";
+import { checkFile, prove, proveInService } from "../../src/verify/file";
+import { checkCosigned, readPolicy } from "../../src/verify/note";
+import type { KeyFact } from "../../src/verify/part";
+import type { Version } from "../../src/verify/records";
+import { Refused } from "../../src/verify/refused";
+import { readTrust, type Trust } from "../../src/verify/trust";
+import { isServiceWrite } from "../../src/verify/write";
+import type { Json } from "./files";
+
+const casesOf = (name: string): unknown =>
+  (JSON.parse(readFileSync(new URL(`../../../vectors/${name}.json`, import.meta.url), "utf8")) as Json)[
+    "cases"
+  ];
+
+interface Case {
+  name: string;
+  file: Json;
+  anchor: string | null;
+  seed: string | null;
+  allow_takeover: boolean;
+  nonce?: string;
+  max_age?: number;
+  now?: string;
+  facts: (Json & { rests_on?: string[]; takeovers?: object[] }) | null;
+}
+
+const trustOf = ({
+  seed,
+  anchor,
+  allow_takeover: allowTakeover,
+  nonce,
+  max_age: age,
+  now = "0",
+}: Case): Trust => ({
+  ...readTrust(seed ?? "", anchor ?? ""),
+  allowTakeover,
+  nonce: nonce ? fromHex(nonce, "the nonce") : undefined,
+  notBefore: age === undefined ? undefined : BigInt(now) - BigInt(age) * 1_000_000_000n,
+});
+
+const pair = (version: Version | undefined): number[] | null =>
+  version ? [version.block, version.place] : null;
+
+const entryOf = ({ map, key, value, version }: KeyFact): Json => ({
+  ...{ map, key: toBase64(key), version: pair(version) },
+  state: value === null ? "absent" : value === "unreadable" ? "closed" : "plain",
+  value: value instanceof Uint8Array ? toBase64(value) : null,
+});
+
+function claimed(claim: Claim): Json {
+  if (claim.kind === "block") return {};
+  if (claim.kind === "write") {
+    const item = claim.trxId ?? "00000000-0000-0000-0000-000000000000";
+    return { entries: [entryOf(claim.entry)], replaced: pair(claim.replaced), item_id: item };
+  }
+  if (claim.kind !== "item")
+    return { entries: claim.entries.map(entryOf), ...("map" in claim && { map: claim.map }) };
+  const { trx, result, plaintext } = claim;
+  const status =
+    result &&
+    Object.fromEntries(Object.entries(result).filter(([name]) => !["leaf", "index", "path"].includes(name)));
+  return {
+    trx_id: trx.trxId,
+    sender: trx.senderPubkey,
+    result: status ?? null,
+    content: plaintext ? toBase64(plaintext) : null,
+  };
+}
+
+function factsOf(one: Case): Json {
+  if (isServiceWrite(one.file)) {
+    const { write } = proveInService(one.file, trustOf(one));
+    return { level: "signed", claim: "write", entries: write && [entryOf(write)] };
+  }
+  const { block, standing, anchor, claim } = prove(one.file, trustOf(one));
+  const { level, signers, producers, restsOn, takeovers, freshAt } = standing;
+  return {
+    ...{ level, signers, producers, rests_on: restsOn, anchor: anchor ? anchorText(anchor) : null },
+    ...{ group_id: block.group, block_id: Number(block.id), block_hash: toHex(block.hash) },
+    time: String(freshAt ?? block.timestamp),
+    takeovers: takeovers.map(({ view, block, owners }) => ({ view, block_id: block, owners })),
+    ...{ claim: claim.kind, ...claimed(claim) },
+  };
+}
+
+const CASES = casesOf("proofs-5") as Case[];
+
+test.each(CASES)("$name", (one) => {
+  if (one.facts) expect(factsOf(one)).toEqual(one.facts);
+  else expect(() => factsOf(one)).toThrow(Refused);
+});
+
+test("the page names each single party that could have forged a file", () => {
+  const weak = CASES.filter(({ facts }) => facts?.rests_on?.length || facts?.takeovers?.length);
+  expect(weak.length).toBeGreaterThan(3);
+  for (const { name, file, seed, anchor, facts } of weak) {
+    const given = { anchor: anchor ?? "", allowTakeover: true };
+    const { warnings } = checkFile(utf8ToBytes(JSON.stringify(file)), seed ?? "", given);
+    expect(warnings, name).toHaveLength((facts?.rests_on?.length ?? 0) + (facts?.takeovers?.length ?? 0));
+  }
+});
+
+interface Cosigned extends Json {
+  name: string;
+  group_id: string;
+  block_id: number;
+  block_hash: string;
+  witnesses: string[];
+  min_cosignatures: number;
+  cosigners: string[] | null;
+}
+
+test.each(casesOf("cosignatures") as Cosigned[])("cosignatures: $name", (one) => {
+  const block = { group: one.group_id, id: BigInt(one.block_id), hash: fromHex(one.block_hash, "the hash") };
+  const policy = readPolicy(one.witnesses, one.min_cosignatures) ?? expect.unreachable();
+  if (one.cosigners) expect(checkCosigned(one, block, policy)).toEqual(one.cosigners);
+  else expect(() => checkCosigned(one, block, policy)).toThrow(Refused);
+});
