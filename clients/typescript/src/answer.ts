@@ -1,8 +1,8 @@
 /** Reads the JSON of a node that may lie. */
 import { fromBase64, same, utf8ToBytes } from "#verify/bytes";
-import { Refused } from "#verify/refused";
+import { Refused, TooOld } from "#verify/refused";
 
-import { VerificationFailed } from "./errors.js";
+import { InvalidInput, StaleAnswer, VerificationFailed } from "./errors.js";
 
 export function ensure(holds: unknown, otherwise: string): asserts holds {
   if (!holds) throw new VerificationFailed(otherwise);
@@ -13,7 +13,17 @@ export function verifying<T>(check: () => T): T {
   try {
     return check();
   } catch (error) {
+    if (error instanceof TooOld) throw new StaleAnswer(error.message);
     throw error instanceof Refused ? new VerificationFailed(error.message) : error;
+  }
+}
+
+/** Reads a text of the application, and turns the verifier's refusal into this package's error. */
+export function understanding<T>(read: () => T, hint: string): T {
+  try {
+    return read();
+  } catch (error) {
+    throw error instanceof Refused ? new InvalidInput(error.message, hint) : error;
   }
 }
 

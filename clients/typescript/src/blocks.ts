@@ -1,133 +1,227 @@
-/** Verified answers of `poa` and `bft` groups. */
-import { certifies, readBlock, readCertificate, withinView, type Block, type Header } from "#verify/block";
-import { same, toHex, toUuid, utf8ToBytes } from "#verify/bytes";
+/** Verified answers of `poa` and `bft` groups. The view chain proves them in formats 1 to 4, and the anchor in format 5. */
+import { KIND, namesSummary, type Anchor } from "#verify/anchor";
+import { FORMAT_WITH_HISTORY, readBlock, readHeader, type Block, type Header } from "#verify/block";
+import { fromBase64Url, same, toHex, toUuid, utf8ToBytes } from "#verify/bytes";
+import { certifies, readWholeCertificate } from "#verify/certificate";
+import { itemOf, type Item } from "#verify/claim";
 import { Reader, VERSION } from "#verify/codec";
-import { contentOf, type Value as Opened } from "#verify/content";
+import { POST, type Value as Opened } from "#verify/content";
 import { hashFields } from "#verify/hash";
+import { PROOF_KIND } from "#verify/proof";
 import type { Trx } from "#verify/proto";
 import { checkReceipt, readWholeReceipt } from "#verify/receipt";
+import { readWholeRecords } from "#verify/records";
 import { isEncrypted, openValue } from "#verify/sealed";
-import { isAnchor } from "#verify/seed";
+import type { Trust } from "#verify/trust";
 import { checkTrx, openPayload } from "#verify/trx";
 import { checkValueProof, readValueProof } from "#verify/value";
-import { checkChain, endsView, readChain, type View } from "#verify/view";
+import { endsView } from "#verify/view";
 import { readWriteSet } from "#verify/written";
 
 import { ensure, equal, verifying, type Answer } from "./answer.js";
-import { except, Shared, type Call } from "./call.js";
-import { leadingTo, versionsIn } from "./changes.js";
-import { NodeError, NotFinal, StaleAnswer } from "./errors.js";
-import type { Headers } from "./http.js";
-import {
-  Ledger,
-  nameOf,
-  UPGRADE,
-  type AskedWrite,
-  type Claim,
-  type Frame,
-  type Step,
-  type Verifier,
-} from "./ledger.js";
-import { placed, type Position } from "./position.js";
-import type { KeyValue, Post, Receipt, Value } from "./types.js";
+import { basisOf, verified, type Verified } from "./basis.js";
+import { except, type Call } from "./call.js";
+import { ViewChain, type Certified } from "./chain.js";
+import { changesOfSet } from "./changes.js";
+import { NotFinal, StaleAnswer, Unverifiable } from "./errors.js";
+import type { Headers, Http, Query } from "./http.js";
+import { Ledger, nameOf, UPGRADE, type AskedWrite, type Frame, type Step, type Verifier } from "./ledger.js";
+import { placed, positionAt, textOf, type Position } from "./position.js";
+import { Prover, type Proved } from "./prover.js";
+import { changesIn, factIn, itemOf as provedItem, keyValueOf } from "./records.js";
+import { spelledOut } from "./signed.js";
+import type { GroupOptions, KeyValue, Post, Receipt, Value } from "./types.js";
 
-export const POST = 0;
 export const FORMAT_WITH_ROOT = 4;
+export const UPGRADE_TO_HISTORY = "let the owner run `quorate group upgrade GROUP`, which gives block format 5";
 
-const timeOf = (header: Header): Date => new Date(Number(header.timestamp / 1_000_000n));
+/** A final transaction. */
+export interface Final {
+  receipt: Receipt;
+  item: Item;
+  block: Verified;
+  /** Whether its block has format 5, whose proofs disclose what the node can decrypt. */
+  discloses: boolean;
+}
 
 const isSameValue = (one: Opened | undefined, other: Opened | undefined): boolean =>
   one instanceof Uint8Array && other instanceof Uint8Array ? same(one, other) : one === other;
 
-const isSameView = (one: View, other: View): boolean =>
-  same(one.parent.hash, other.parent.hash) && same(one.keyMaterial, other.keyMaterial);
+const headerIn = (frame: Answer): Header =>
+  verifying(() => readHeader(Reader.versioned(frame.bytes("block"), "the block", VERSION.history)));
+
+export const receiptOf = ({ trx, result }: Item, { at, time, basis }: Verified, proof: Receipt["proof"]): Receipt => ({
+  ...{ trxId: trx.trxId, ...placed(at), time, sender: trx.senderPubkey, status: result?.status ?? null },
+  ...{ proof, basis, verified: true },
+});
+
+export const postOf = ({ trx, plaintext }: Pick<Item, "trx" | "plaintext">, block: Verified, event?: number): Post => ({
+  ...{ kind: "post", trxId: trx.trxId, sender: trx.senderPubkey, data: plaintext ?? null },
+  ...{ ...placed(block.at, event), time: block.time, basis: block.basis, verified: true },
+});
+
+export const valueIn = (fact: KeyValue, { at, time, basis, file }: Proved): Value => ({
+  ...{ ...fact, ...placed(at) },
+  ...{ time, basis, proof: file },
+});
 
 export class BlockLedger extends Ledger {
   readonly idPattern = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
   readonly linksBlocks = true;
   readonly keepsKeysMs = Infinity;
-  #views: View[] = [];
-  #chain: string | undefined;
-  readonly #fetching = new Shared();
-  readonly #lastBlocks = new Map<number, number>();
+  readonly prover: Prover;
+  readonly #chain: ViewChain;
 
-  async anchor(call: Call): Promise<void> {
-    const answer = await call.get(`${this.path}/views`).catch(except(403));
-    const hint = "verification needs a member's token: `quorate token create ... --member KEY`";
-    if (!answer) throw new NodeError("the token may not read the group's view chain", hint, 403, "forbidden");
-    if (answer.text("encoded") === this.#chain) return;
-    const chain = verifying(() => readChain(answer.bytes("encoded")));
-    ensure(isAnchor(this.seed, chain.genesis), "the view chain belongs to another group");
-    ensure(same(chain.cipher, this.seed.cipher), "the view chain has another cipher key than the seed");
-    const views = verifying(() => checkChain(chain));
-    ensure(
-      views.every((view, at) => isSameView(view, this.#views[at] ?? view)),
-      "the view chain contradicts an earlier one",
-    );
-    if (views.length >= this.#views.length) [this.#views, this.#chain] = [views, answer.text("encoded")];
+  constructor(http: Http, given: Trust, options: GroupOptions) {
+    super(http, given, options);
+    const pins = [...this.anchors.map(positionAt), this.seen].filter(({ block }) => block > 0);
+    this.prover = new Prover(this.path, this.trust, pins, options.maxAge);
+    this.#chain = new ViewChain(this.path, this.trust, this.anchors);
+    this.#catchUp();
+    this.isSeenConfirmed = this.seen.block === 0;
   }
 
-  /** Runs `check`, which checks the header's certificate, with the view that made the block. */
-  async #certify(call: Call, header: Header, trxs: Trx[], check: (view: View) => void): Promise<Position> {
-    const at = { view: Number(header.view), block: Number(header.id), hash: toHex(header.hash) };
-    // A chain that ends before a view that the client has seen would let a former committee certify any height.
-    const newest = this.seen.view;
-    const lacksViews = (): boolean => Math.max(at.view, newest) >= this.#views.length;
-    await this.#fetching.fetch(call, lacksViews, () => this.anchor(call));
-    if (newest >= this.#views.length)
-      throw new StaleAnswer(`the view chain lacks view ${newest}, which was verified before`);
-    const [view, next] = this.#views.slice(at.view, at.view + 2);
-    ensure(view, `the view chain has no view ${at.view}, which made the block`);
-    verifying(() => {
-      check(view);
-      withinView(header, view, next);
-    });
-    ensure(
-      at.block <= (this.#lastBlocks.get(at.view) ?? at.block),
-      `view ${at.view} has ended before block ${at.block}`,
+  /** Moves `seen` to the anchor. */
+  #catchUp(): void {
+    const { anchor } = this.prover;
+    if (!anchor || this.seen.anchor === anchor || anchor.head < this.seen.block) return;
+    // Another hash at the same number must stay, so that a comparison finds it.
+    if (anchor.head > this.seen.block || toHex(anchor.headHash) === this.seen.hash) this.seen = positionAt(anchor);
+  }
+
+  override get newest(): Position {
+    this.#catchUp();
+    return this.seen;
+  }
+
+  /** Whether the client checks all answers from its anchor, as it does from format 5 on. */
+  get hasHistory(): boolean {
+    return !this.seed || namesSummary(this.prover.anchor);
+  }
+
+  override get fixedUpTo(): number {
+    const { anchor } = this.prover;
+    return namesSummary(anchor) ? Number(anchor.head) : 0;
+  }
+
+  /** A proof about the latest block; `undefined` if the node says that the group has no block of format 5. */
+  async latest(call: Call, claim: Query): Promise<Proved | undefined> {
+    const asking = this.prover.latest(call, claim, this.newest.block);
+    // Nodes of earlier releases lack the path.
+    const proved = await asking.catch(
+      namesSummary(this.prover.anchor) ? except("old_format") : except("old_format", "no_such_path", 403),
     );
-    if (verifying(() => endsView(header, trxs, this.seed.cipher))) this.#lastBlocks.set(at.view, at.block);
-    return this.note(call, at, toHex(header.previous));
+    if (proved ?? this.seed) return proved;
+    throw new Unverifiable("an anchor alone reads only groups that have a block of format 5", UPGRADE_TO_HISTORY);
+  }
+
+  /** Finds out whether the group has been upgraded to format 5. */
+  async learnFormat(call: Call): Promise<void> {
+    if (!this.hasHistory) await this.prover.ask(call, {}).catch(except("old_format", "no_such_path", 403));
+  }
+
+  async anchor(call: Call): Promise<void> {
+    if (!this.hasHistory) await this.#chain.fetch(call);
+    const isUpgraded = (this.#chain.views.at(-1)?.format ?? 0) >= FORMAT_WITH_HISTORY;
+    if (this.fixedUpTo > 0 || (isUpgraded && !this.hasHistory)) await this.prover.ask(call, {});
+  }
+
+  override async beforeWrite(call: Call): Promise<void> {
+    // The prover compares `seen` with the ledger.
+    if (this.hasHistory) this.isSeenConfirmed = true;
+    await super.beforeWrite(call);
+  }
+
+  async pass(call: Call, anchor: Anchor): Promise<void> {
+    if (this.hasHistory || namesSummary(anchor)) await this.prover.pass(call, anchor);
+    else await this.#chain.require(call, Number(anchor.view), anchor);
+  }
+
+  /** Verifies a block of formats 1 to 4 by the view chain. */
+  async #certify(call: Call, certified: Certified): Promise<Verified> {
+    const { header } = certified;
+    ensure(!this.trust.witnesses, "blocks before format 5 have no cosigned checkpoints, which you demand");
+    const newest = Math.max(this.newest.view, Number(this.prover.anchor?.view ?? 0));
+    const { anchor, standing } = await this.#chain.certify(call, certified, newest);
+    const at = { view: Number(header.view), block: Number(header.id), hash: toHex(header.hash), anchor };
+    await this.note(call, at, toHex(header.previous));
+    // A call that overlaps may have crossed the upgrade.
+    if (this.prover.anchor?.kind !== KIND.history) this.prover.move(anchor, standing);
+    return verified(header, at, basisOf(standing, this.trust.anchor));
   }
 
   #file(kind: string, parts: Record<string, string>): Record<string, unknown> {
-    return { kind, group_id: this.seed.genesis.group, ...parts, views: this.#chain };
+    return { kind, group_id: this.id, ...parts, views: this.#chain.encoded };
+  }
+
+  get #cipher(): Uint8Array {
+    return this.requireSeed("streams and writes").cipher;
+  }
+
+  /** Whether only nodes can decrypt the posts and encrypted maps. Proofs of format 5 disclose their keys. */
+  get hidesContent(): boolean {
+    return this.seed?.isPrivate === true && !this.hasHistory;
+  }
+
+  hiddenPosts(): void {
+    this.unverifiable(
+      "only nodes can decrypt this post of a private group, so its content has no proof",
+      UPGRADE_TO_HISTORY,
+    );
   }
 
   isHidden(map: string): boolean {
-    return this.seed.isPrivate && isEncrypted(map);
+    return this.hidesContent && isEncrypted(map);
   }
 
-  /** Decrypts a proved value. If only nodes can, it takes what the node has `said`. */
+  override async requireOpenMap(call: Call, map: string): Promise<void> {
+    if (this.isHidden(map)) await this.learnFormat(call);
+    await super.requireOpenMap(call, map);
+  }
+
+  /** Decrypts a proved value of formats 1 to 4. If only nodes can, it takes what the node has `said`. */
   #open(map: string, key: Uint8Array, stored: Uint8Array | undefined, said: Uint8Array | null): KeyValue {
-    const opened = stored ? openValue(this.seed.cipher, map, key, stored) : null;
-    const verified = opened !== undefined || !this.isHidden(map);
+    const opened = stored ? openValue(this.#cipher, map, key, stored) : null;
+    const verified = opened !== undefined || !this.seed?.isPrivate;
     const value = verified ? (opened ?? null) : said;
     return { map, key, value, unreadable: stored !== undefined && !value, verified };
   }
 
-  /** A digest as a UUID of version 4. */
+  /** A digest as a UUID of version 4. Applications with keys of their own cannot take each other's ids. */
   idOf(idempotencyKey: string): string {
-    const digest = hashFields("quorate.idempotency.v1", [this.seed.cipher, utf8ToBytes(idempotencyKey)]).subarray(
-      0,
-      16,
-    );
-    return toUuid(digest.map((byte, at) => (at === 6 ? (byte & 0x0f) | 0x40 : at === 8 ? (byte & 0x3f) | 0x80 : byte)));
+    const sender = this.options.signer ? [fromBase64Url(this.options.signer.key, "the key")] : [];
+    const digest = hashFields("quorate.idempotency.v1", [this.#cipher, utf8ToBytes(idempotencyKey), ...sender]);
+    const marked = digest.map((byte, at) => (at === 6 ? (byte & 0x0f) | 0x40 : at === 8 ? (byte & 0x3f) | 0x80 : byte));
+    return toUuid(marked.subarray(0, 16));
   }
 
   session(): Headers {
-    return this.seen.block > 0 ? { "x-quorate-session": String(this.seen.block) } : {};
+    return this.newest.block > 0 ? { "x-quorate-session": String(this.seen.block) } : {};
   }
 
   async value(call: Call, map: string, key: Uint8Array): Promise<Value> {
-    const floor = this.seen.block;
+    return this.hasHistory ? this.#anchoredValue(call, map, key) : this.#chainedValue(call, map, key);
+  }
+
+  async #anchoredValue(call: Call, map: string, key: Uint8Array): Promise<Value> {
+    const proved = await this.latest(call, { map, key });
+    ensure(!proved || proved.claim.kind === "values", "the proof is of another key");
+    if (proved) return valueIn(keyValueOf(factIn(proved, map, key)), proved);
+    this.unverifiable("the node has no block that proves values", "write something first");
+    return this.claimedValue(call, map, key);
+  }
+
+  async #chainedValue(call: Call, map: string, key: Uint8Array): Promise<Value> {
+    const [floor, { anchor }] = [this.newest.block, this.prover];
+    const known = { views: String(this.#chain.views.length), ...(anchor && { anchor: textOf(anchor) }) };
     const ask = (more = {}): Promise<Answer> =>
-      call.get(`${this.path}/app/kv`, { map, key, prove: "true", ...more }, this.session());
+      call.get(`${this.path}/app/kv`, { map, key, prove: "true", ...known, ...more }, this.session());
     let answer = await ask().catch(except(409));
     if (!answer) {
       // The node says that its last block has no root of the state.
-      await this.anchor(call);
-      const rooted = this.#views.find((view) => view.format >= FORMAT_WITH_ROOT);
+      await this.#chain.fetch(call);
+      const rooted = this.#chain.views.find((view) => view.format >= FORMAT_WITH_ROOT);
+      if (this.#chain.views.at(-1)?.format === FORMAT_WITH_HISTORY) return this.#anchoredValue(call, map, key);
       ensure(!rooted || floor <= rooted.parent.id, "the node withholds a proof that the group's blocks allow");
       // A linearizable read orders an empty block, which then has a root.
       answer = rooted && (await ask({ consistency: "linearizable" }).catch(except(403, 409)));
@@ -138,137 +232,190 @@ export class BlockLedger extends Ledger {
       }
     }
     const [file, said] = [answer.object("proof"), answer.bytesOrNull("value")];
+    if (file.json["kind"] === PROOF_KIND) return this.#anchoredValue(call, map, key);
     const proof = verifying(() => readValueProof(file.bytes("proof")));
+    const { header, certificate } = proof;
     ensure(proof.map === map && same(proof.key, key), "the proof is of another key");
-    const at = await this.#certify(call, proof.header, [], (view) => checkValueProof(proof, view, undefined));
+    if (file.has("views") && header.view >= this.#chain.views.length) this.#chain.take(file.text("views"));
+    const { at, time, basis } = await this.#certify(call, {
+      ...{ header, certificate, endsView: endsView(header, [], this.#cipher) },
+      check: (view) => checkValueProof(proof, view, undefined),
+    });
     if (at.block < floor)
       throw new StaleAnswer(`the value is of block ${at.block}, but block ${floor} was verified before`);
+    this.requireRecent(time);
     const found = this.#open(map, key, proof.end.kind === "value" ? proof.end.stored : undefined, said);
     ensure(equal(found.value, said), "the value differs from its proof");
     if (!found.verified) this.hiddenMap();
-    return { ...found, ...placed(at), proof: this.#file("quorate.value.v1", { proof: file.text("proof") }) };
+    const saved = this.#file("quorate.value.v1", { proof: file.text("proof") });
+    return { ...found, ...placed(at), time, basis: found.verified ? basis : null, proof: saved };
   }
 
-  async final(call: Call, trxId: string): Promise<{ receipt: Receipt & { time: Date }; trx: Trx }> {
+  async final(call: Call, trxId: string): Promise<Final> {
     let misses = 0;
-    const answer = await call.poll(async () => {
-      const found = await call.get(`${this.path}/receipt/${trxId}`).catch(except("not_found"));
+    const final = await call.poll(async () => {
+      const found = await this.#receipt(call, trxId).catch(except("not_found"));
       if (!found && (misses += 1) === 1) await this.requireNotPruned(call, trxId);
       return found;
     });
-    if (!answer) throw new NotFinal(trxId);
+    if (!final) throw new NotFinal(trxId);
+    return final;
+  }
+
+  async #receipt(call: Call, trxId: string): Promise<Final> {
+    const answer = this.hasHistory ? undefined : await call.get(`${this.path}/receipt/${trxId}`);
+    if (!answer || answer.bytes("encoded")[0] === VERSION.history) {
+      const proved = await provedItem(this.prover, call, trxId);
+      return {
+        receipt: receiptOf(proved.claim, proved, proved.file),
+        item: proved.claim,
+        block: proved,
+        discloses: proved.block.commitments !== undefined,
+      };
+    }
     const found = verifying(() => readWholeReceipt(answer.bytes("encoded")));
-    const { trx, header, result } = found;
+    const { trx, header, certificate, index, result } = found;
     ensure(trx.trxId === trxId, "the receipt is of another transaction");
-    const at = await this.#certify(call, header, [trx], (view) => checkReceipt(found, view));
-    const proof = this.#file("quorate.receipt.v1", { trx_id: trxId, receipt: answer.text("encoded") });
-    const [time, sender, status] = [timeOf(header), trx.senderPubkey, result?.status ?? null];
-    return { receipt: { trxId, ...placed(at), time, sender, status, proof, verified: true }, trx };
+    // Before format 3 only the last transaction of a block shows whether it ends the view.
+    const shows = header.nextView !== undefined || index === header.trxCount - 1;
+    const block = await this.#certify(call, {
+      ...{ header, certificate, endsView: shows ? verifying(() => endsView(header, [trx], this.#cipher)) : undefined },
+      check: (view) => checkReceipt(found, view),
+    });
+    const item = itemOf(trx, index, result, this.#cipher);
+    const file = this.#file("quorate.receipt.v1", { trx_id: trxId, receipt: answer.text("encoded") });
+    return { receipt: receiptOf(item, block, file), item, block, discloses: false };
+  }
+
+  /** Refuses a transaction in which another key has signed what the application has sent. */
+  requireOwn({ senderPubkey }: Trx): void {
+    const { signer } = this.options;
+    ensure(!signer || senderPubkey === signer.key, "the transaction has another sender than the application's key");
   }
 
   async confirm(call: Call, trxId: string, writes: AskedWrite[]): Promise<Receipt> {
-    const { receipt, trx } = await this.final(call, trxId);
-    // The ledger has no conditional delete: it compares and empties the key, and then deletes it.
-    const asked = writes.flatMap((write) =>
-      write.expected === undefined || write.value
-        ? [write]
-        : [
-            { ...write, value: new Uint8Array() },
-            { ...write, expected: undefined },
-          ],
-    );
-    const content = contentOf(trx.type, trx.data, this.seed.cipher);
-    const found = content.kind === "writes" ? content.writes : [];
+    const { receipt, item } = await this.final(call, trxId);
+    this.requireOwn(item.trx);
+    const [asked, found] = [spelledOut(writes), item.content.kind === "writes" ? item.content.writes : []];
     const fits = (write: AskedWrite, at: number): boolean => {
       const other = found[at];
-      const has = (part: "value" | "expected"): boolean =>
-        write[part] && this.isHidden(write.map) ? Boolean(other?.[part]) : isSameValue(write[part], other?.[part]);
+      const isClosed = (part: "value" | "expected"): boolean =>
+        Boolean(write[part]) && other?.[part] === "unreadable" && this.seed?.isPrivate === true;
+      const has = (part: "value" | "expected"): boolean => isClosed(part) || isSameValue(write[part], other?.[part]);
       return other !== undefined && nameOf(write) === nameOf(other) && has("value") && has("expected");
     };
     ensure(
       asked.length === found.length && asked.every(fits),
       "the transaction has other writes than the client has sent",
     );
+    if (found.some(({ value, expected }) => value === "unreadable" || expected === "unreadable")) {
+      this.hiddenMap();
+      return { ...receipt, verified: false, basis: null };
+    }
     if (receipt.status || writes.every((write) => write.expected === undefined)) return receipt;
     this.noResults();
     const status = (await this.claimedStatus(call, trxId)) === "Committed" ? "done" : "condition_failed";
-    return { ...receipt, status, verified: false };
+    return { ...receipt, status, verified: false, basis: null };
   }
 
   async provesConditions(call: Call): Promise<boolean> {
-    const hasResults = (): boolean => this.#views.at(-1)?.format !== 1;
-    if (!hasResults()) await this.anchor(call);
+    const hasResults = (): boolean => this.hasHistory || this.#chain.views.at(-1)?.format !== 1;
+    if (!hasResults()) await this.#chain.fetch(call);
     if (!hasResults()) this.noResults();
     return hasResults();
   }
 
-  /** A verified transaction as a post. That of a private group has no content. */
-  post(trx: Trx, { block, position, time }: Pick<Post, "block" | "position" | "time">): Post {
-    const verified = !this.seed.isPrivate;
-    const data = verified ? (openPayload(this.seed.cipher, trx.data) ?? null) : null;
-    return { kind: "post", trxId: trx.trxId, sender: trx.senderPubkey, data, block, position, time, verified };
+  /** A transaction as a post. That of a private group is verified only if a proof has disclosed its key. */
+  post(item: Pick<Item, "trx" | "plaintext">, block: Verified, event?: number): Post {
+    const isClosed = this.seed?.isPrivate === true && !item.plaintext;
+    return { ...postOf(item, block, event), ...(isClosed && { verified: false, basis: null }) };
   }
 
-  async #block(call: Call, answer: Answer): Promise<Block & { at: Position }> {
+  /** Verifies a block in full. `proved` has the further blocks that one proof has shown, by their hashes. */
+  async #block(
+    call: Call,
+    answer: Answer,
+    later: readonly Frame[],
+    proved: Map<string, Verified>,
+  ): Promise<Block & Verified> {
     const block = verifying(() => readBlock(answer.bytes("block")));
-    const at = await this.#certify(call, block.header, block.trxs, (view) => {
-      const reader = Reader.versioned(answer.bytes("certificate"), "the certificate", VERSION.first);
-      certifies(readCertificate(reader), block.header, view);
-      reader.finish();
-    });
-    return { ...block, at };
+    const { header, trxs } = block;
+    const certificate = verifying(() => readWholeCertificate(answer.bytes("certificate")));
+    if (!this.hasHistory && !header.commitments) {
+      const check: Certified["check"] = (view) => certifies(certificate, header, view);
+      const ends = verifying(() => endsView(header, trxs, this.#cipher));
+      return { ...block, ...(await this.#certify(call, { header, certificate, check, endsView: ends })) };
+    }
+    const known = proved.get(toHex(header.hash)) ?? this.prover.follows(header, certificate);
+    if (known) return { ...block, ...known };
+    // The proof of a later block also holds for those that it names by `previous`.
+    const run = [header];
+    let last = header;
+    for (const next of later.map((frame) => headerIn(frame.block))) {
+      if (next.id !== last.id + 1n || !same(next.previous, last.hash)) break;
+      run.push((last = next));
+    }
+    const { at, basis, block: shown } = await this.prover.ask(call, { block_id: String(last.id) });
+    ensure(same(shown.hash, last.hash), `block ${last.id} is of another history than the client's anchor`);
+    const place = (one: Header): Verified =>
+      verified(one, { ...at, view: Number(one.view), block: Number(one.id), hash: toHex(one.hash) }, basis);
+    proved.clear();
+    for (const one of run) proved.set(toHex(one.hash), place(one));
+    return { ...block, ...place(header) };
   }
 
-  protected hashOf(block: Answer): Uint8Array {
-    return verifying(() => readBlock(block.bytes("block"))).header.hash;
+  protected placeOf(block: Answer): Position {
+    const { view, id, hash } = headerIn(block);
+    return { view: Number(view), block: Number(id), hash: toHex(hash) };
   }
 
   async head(call: Call): Promise<Position> {
     const head = await this.claimedHead(call);
-    return head > 0 ? (await this.#block(call, await call.get(`${this.path}/certified/${head}`))).at : this.genesis;
+    if (head === 0 && this.options.maxAge === undefined) return this.newest.block === 0 ? this.seen : this.genesis;
+    const answer = this.hasHistory || head === 0 ? undefined : await call.get(`${this.path}/certified/${head}`);
+    if (answer && !headerIn(answer).commitments) {
+      const { at, time } = await this.#block(call, answer, [], new Map());
+      this.requireRecent(time);
+      return at;
+    }
+    const proved = await this.latest(call, {});
+    if (!proved) this.requireRecent(null);
+    return proved?.at ?? this.newest;
   }
 
   verifier(overwritten: boolean): Verifier {
-    return (call, frame) => this.#step(call, frame, overwritten);
-  }
-
-  async #step(call: Call, frame: Frame, overwritten: boolean): Promise<Step> {
-    const block = await this.#block(call, frame.block);
-    const { header, trxs, at } = block;
-    const time = timeOf(header);
-    for (const trx of trxs) verifying(() => checkTrx(trx, header.group));
-    const posts = trxs.filter(({ type }) => type === POST);
-    const events: Step["events"] = posts.map((trx, index) => this.post(trx, { ...placed(at, index + 1), time }));
-    const writes = frame.block.bytesOrNull("writes");
-    const rows = writes ? verifying(() => readWriteSet(writes, header)) : [];
-    const versions = verifying(() => versionsIn(block, this.seed.cipher));
-    const said = new Map<string, Claim[]>();
-    for (const claim of frame.claims) {
-      const claims = said.get(nameOf(claim)) ?? [];
-      claims.push(claim);
-      said.set(nameOf(claim), claims);
-    }
-    for (const [index, row] of rows.entries()) {
-      const all = leadingTo(row.value ?? null, versions.get(nameOf(row))).slice(overwritten ? 0 : -1);
-      const claims = said.get(nameOf(row)) ?? [];
-      const lastClaim = claims.pop();
-      const claimOf = new Map(claims.map((claim) => [claim.trxId, claim]));
-      for (const [place, { value, trx, mayHaveFailed }] of all.entries()) {
-        const before = all.length - 1 - place;
-        const claim = before > 0 && trx ? claimOf.get(trx.trxId) : lastClaim;
-        if (mayHaveFailed && this.options.allowUnverified && !claim) continue;
-        const found = this.#open(row.map, row.key, value ?? undefined, claim?.value ?? null);
-        events.push({
-          kind: "change",
-          ...found,
-          verified: found.verified && !mayHaveFailed,
-          trxId: trx?.trxId ?? null,
-          sender: trx?.senderPubkey ?? null,
-          ...placed(at, posts.length + index + 1, before),
-          time,
-        });
+    const [cipher, proved] = [this.#cipher, new Map<string, Verified>()];
+    return async (call, frame, later = []) => {
+      const block = await this.#block(call, frame.block, later, proved);
+      const { header, trxs, at } = block;
+      for (const trx of trxs) verifying(() => checkTrx(trx, header.group));
+      // Format 5 numbers the events by the places of the items.
+      const events: Step["events"] = [];
+      for (const [place, trx] of trxs.entries()) {
+        if (trx.type !== POST) continue;
+        const plaintext = this.seed?.isPrivate ? undefined : openPayload(cipher, trx.data);
+        events.push(this.post({ trx, plaintext }, block, (header.commitments ? place : events.length) + 1));
       }
-    }
-    return { at, events, previous: toHex(header.previous), lacksWrites: !writes };
+      const writes = frame.block.bytesOrNull("writes");
+      const step = { at, previous: toHex(header.previous), lacksWrites: !writes };
+      if (!writes) return { ...step, events };
+      const changes = header.commitments
+        ? changesIn(
+            block,
+            verifying(() => readWholeRecords(writes, header)),
+            block,
+            { cipher, overwritten },
+          )
+        : changesOfSet(
+            block,
+            verifying(() => readWriteSet(writes, header)),
+            {
+              ...{ cipher, overwritten, posts: events.length, claims: frame.claims },
+              isLenient: this.options.allowUnverified === true,
+              open: (map, key, stored, said) => this.#open(map, key, stored, said),
+            },
+          );
+      return { ...step, events: [...events, ...changes] };
+    };
   }
 }

@@ -1,8 +1,9 @@
 /** The connection to one node. */
-import { Refused } from "#verify/refused";
-import { readSeed, type Seed } from "#verify/seed";
+import { KIND } from "#verify/anchor";
+import { readSeed } from "#verify/seed";
 
 import { ensure, verifying } from "./answer.js";
+import { givenTrust } from "./basis.js";
 import { BlockLedger, FORMAT_WITH_ROOT } from "./blocks.js";
 import { Call, except } from "./call.js";
 import { InvalidInput } from "./errors.js";
@@ -12,13 +13,8 @@ import type { Ledger } from "./ledger.js";
 import { ServiceLedger } from "./service.js";
 import type { ClientOptions, CreateOptions, GroupOptions } from "./types.js";
 
-function givenSeed(url: string | undefined): Seed {
-  try {
-    return readSeed(url ?? "");
-  } catch (error) {
-    if (!(error instanceof Refused)) throw error;
-    throw new InvalidInput(error.message, "pass the whole URL that `quorate group seed GROUP` prints");
-  }
+function requireNoSigner({ signer }: GroupOptions): void {
+  if (signer) throw new InvalidInput("a cft group takes no signed writes", "pass no signer, or use a poa or bft group");
 }
 
 /** Talks to the API of one node. */
@@ -29,38 +25,44 @@ export class Client {
     this.#http = new Http(url, options);
   }
 
-  /** Opens a group that the node has, without a request. Take the seed from a source that you trust. */
-  group(seed: string, options: GroupOptions = {}): Group {
-    return new Group(this.#ledger(givenSeed(seed), options), seed);
+  /** Opens a group that the node has, without a request. Take the seed or anchor from a source that you trust. */
+  group(seedOrAnchor: string, options: GroupOptions = {}): Group {
+    return new Group(this.#ledger(seedOrAnchor, options), seedOrAnchor);
   }
 
   /** Creates a group that the node owns, with a block format that proves values. Store its `seed`. */
   async createGroup(name: string, options: CreateOptions = {}): Promise<Group> {
     const { protocol = "bft", private: isPrivate = false, appKey = "quorate" } = options;
+    if (protocol === "cft") requireNoSigner(options);
     const call = new Call(this.#http);
     const answer = await call.post("/api/v1/group", {
       group_name: name,
       consensus_type: protocol,
       encryption_type: isPrivate ? "private" : "public",
       app_key: appKey,
-      block_format: protocol === "cft" ? undefined : FORMAT_WITH_ROOT,
+      block_format: protocol === "cft" ? options.blockFormat : (options.blockFormat ?? FORMAT_WITH_ROOT),
     });
     const seed = verifying(() => readSeed(answer.text("seed")));
     ensure(
       seed.groupName === name && seed.protocol === protocol && seed.isPrivate === isPrivate,
       "the seed is of another group",
     );
-    const ledger = this.#ledger(seed, options);
+    const ledger = this.#ledger(answer.text("seed"), options);
     await ledger.anchor(call);
     return new Group(ledger, answer.text("seed"));
   }
 
   /** Lets the node join a group, unless it has. A `cft` group answers only after `quorate member add`. */
   async joinGroup(seed: string, options: GroupOptions = {}): Promise<Group> {
-    const ledger = this.#ledger(givenSeed(seed), options);
+    const ledger = this.#ledger(seed, options);
+    ledger.requireSeed("joining");
     const call = new Call(this.#http);
     await call.post("/api/v2/group/join", { seed: seed.replace(/\s/g, "") }).catch(except("already_joined"));
-    if (ledger instanceof BlockLedger) await ledger.anchor(call);
+    if (ledger instanceof BlockLedger) {
+      if (!ledger.hasHistory) await ledger.anchor(call);
+      // Every answer from before the seed's anchor would be stale. A long ledger takes longer than this call waits.
+      await call.poll(async () => (await ledger.claimedHead(call)) >= ledger.newest.block || undefined);
+    }
     return new Group(ledger, seed);
   }
 
@@ -69,7 +71,10 @@ export class Client {
     this.#http.close();
   }
 
-  #ledger(seed: Seed, options: GroupOptions): Ledger {
-    return new (seed.protocol === "cft" ? ServiceLedger : BlockLedger)(this.#http, seed, options);
+  #ledger(seedOrAnchor: string, options: GroupOptions): Ledger {
+    const trust = givenTrust(seedOrAnchor, options);
+    const isService = trust.seed ? trust.seed.protocol === "cft" : trust.anchor?.kind === KIND.service;
+    if (isService) requireNoSigner(options);
+    return new (isService ? ServiceLedger : BlockLedger)(this.#http, trust, options);
   }
 }

@@ -54,17 +54,17 @@ export class NodeError extends QuorateError {
   }
 }
 
-/** An answer contradicts its proof, the question, the seed or an earlier answer. */
+/** An answer contradicts its proof, the question, the seed, the anchor or an earlier answer. */
 export class VerificationFailed extends QuorateError {
   constructor(
     message: string,
-    hint = "do not trust this node: check that the seed is the group's, and ask another node",
+    hint = "do not trust this node: check that the seed or anchor is the group's, and ask another node",
   ) {
     super(message, hint);
   }
 }
 
-/** An answer is older than one that the client has verified before. */
+/** An answer is older than one that the client has verified before, or than `maxAge` allows. */
 export class StaleAnswer extends VerificationFailed {
   constructor(message: string) {
     super(message, "the node is behind or hides newer data: ask again later, or ask another node");

@@ -4,8 +4,8 @@ import { same } from "#verify/bytes";
 import { ensure } from "./answer.js";
 import { Call, mayPass } from "./call.js";
 import { MissingHistory, NodeError, StaleAnswer, Unreachable } from "./errors.js";
-import type { Ledger, Step } from "./ledger.js";
-import { isAfter, parsePosition } from "./position.js";
+import type { Frame, Ledger, Step } from "./ledger.js";
+import { isAfter, isSameBlock, parsePosition } from "./position.js";
 import type { Change, FollowOptions, HistoryOptions } from "./types.js";
 
 /** The pause before the client opens a lost stream again, in milliseconds. */
@@ -15,6 +15,32 @@ const SILENCE_MS = 30_000;
 /** Milliseconds after which an open live stream counts as restored. A quiet one has its first heartbeat much later. */
 const RESTORED_MS = 1000;
 
+/** The most blocks, and characters of their events, that a stream reads before it verifies them by one proof. */
+const [MAX_AHEAD, MAX_AHEAD_SIZE] = [256, 16 * 2 ** 20];
+
+/** Each frame with those that follow it. It reads ahead while `wanted` more frames are known to exist. */
+async function* withLater(
+  frames: AsyncIterable<Frame | null>,
+  wanted: () => number,
+): AsyncGenerator<[Frame | null, Frame[]]> {
+  const waiting: Frame[] = [];
+  function* release(): Generator<[Frame, Frame[]]> {
+    for (let frame = waiting.shift(); frame; frame = waiting.shift()) yield [frame, waiting];
+  }
+  try {
+    for await (const frame of frames) {
+      if (frame) waiting.push(frame);
+      const size = waiting.reduce((sum, { size }) => sum + size, 0);
+      if (!frame || waiting.length >= Math.min(wanted(), MAX_AHEAD) || size >= MAX_AHEAD_SIZE) yield* release();
+      if (!frame) yield [null, []];
+    }
+  } catch (error) {
+    yield* release();
+    throw error;
+  }
+  yield* release();
+}
+
 export function requireWrites({ lacksWrites, at }: Step): void {
   if (lacksWrites) throw new MissingHistory(`the node does not know what block ${at.block} has written`);
 }
@@ -22,11 +48,12 @@ export function requireWrites({ lacksWrites, at }: Step): void {
 /** Every block after a position, once and in order. The first may be the rest of the position's own block. */
 export async function* steps(ledger: Ledger, options: FollowOptions): AsyncGenerator<Step> {
   const { live = true, overwritten = false, signal } = options;
-  let after = options.after === undefined ? ledger.genesis : parsePosition(options.after);
-  ensure(after.block > 0 || after.hash === ledger.genesis.hash, "the position is of another group");
+  let after = options.after === undefined ? ledger.genesis : parsePosition(options.after, ledger.id);
+  let unpassed = after.anchor;
+  ensure(ledger.isOfGroup(after), "the position is of another group");
   // Its deadline counts from the last sign that the stream moves.
   const call = new Call(ledger.http, { signal });
-  const goal = live ? 0 : Math.max(await ledger.claimedHead(call), ledger.seen.block, after.block);
+  const goal = live ? 0 : Math.max(await ledger.claimedHead(call), ledger.newest.block, after.block);
   const silenceMs = Math.max(SILENCE_MS, ledger.http.timeoutMs);
   let reached = 0;
   for (;;) {
@@ -42,16 +69,24 @@ export async function* steps(ledger: Ledger, options: FollowOptions): AsyncGener
       return reading;
     };
     try {
-      for await (const frame of ledger.frames(call, { first: number, live, overwritten, opened })) {
+      const frames = ledger.frames(call, { first: number, live, overwritten, opened });
+      for await (const [frame, later] of withLater(frames, () => ledger.fixedUpTo - number + 1)) {
         if (frame) {
-          const step = await verify(live ? call.lasting(ledger.http.timeoutMs) : call, frame);
+          const checking = live ? call.lasting(ledger.http.timeoutMs) : call;
+          if (unpassed) await ledger.pass(checking, unpassed);
+          unpassed = undefined;
+          const step = await verify(checking, frame, later);
           const { at, previous = after.hash } = step;
           ensure(at.block === number, `the stream has block ${at.block} where block ${number} belongs`);
-          const fits = (at.block === after.block ? at.hash : previous) === after.hash;
-          ensure(fits && at.view >= after.view, `block ${at.block} is of another history than the position`);
+          const fits =
+            at.block === after.block ? isSameBlock(at, after) : previous === after.hash && at.view >= after.view;
+          ensure(fits, `block ${at.block} is of another history than the position`);
           if (at.block > after.block) yield step;
           else if (after.event !== undefined) {
-            yield { ...step, events: step.events.filter(({ position }) => isAfter(parsePosition(position), after)) };
+            yield {
+              ...step,
+              events: step.events.filter(({ position }) => isAfter(parsePosition(position, ledger.id), after)),
+            };
           }
           if (!step.isSignature) after = at;
           number += 1;
@@ -74,15 +109,16 @@ export async function* steps(ledger: Ledger, options: FollowOptions): AsyncGener
   }
 }
 
-/** The writes to one key. The node only names their blocks, and the client computes the writes from these. */
+/** The writes to one key in the blocks before `end`. The node only names their blocks, and the client computes the writes from these. */
 export async function* changesOf(
   ledger: Ledger,
   map: string,
   key: Uint8Array,
   { newestFirst = false, signal }: HistoryOptions,
+  end = Infinity,
 ): AsyncGenerator<Change> {
   const call = new Call(ledger.http, { signal });
-  const [query, floor] = [{ map, key, order: newestFirst ? "newest" : "oldest" }, ledger.seen.block];
+  const [query, floor] = [{ map, key, order: newestFirst ? "newest" : "oldest" }, ledger.newest.block];
   let last = newestFirst ? Infinity : 0;
   for (let from = {}; ;) {
     const page = await call.get(`${ledger.path}/app/history`, { ...query, ...from }, ledger.session());
@@ -97,7 +133,7 @@ export async function* changesOf(
     };
     if (!newestFirst) requireAll();
     for (const block of page.list("changes").map((change) => change.number("block"))) {
-      if (block === last) continue;
+      if (block === last || block >= end) continue;
       ensure(newestFirst ? block < last : block > last, "the history has a block out of place");
       last = block;
       const verify = ledger.verifier(true);

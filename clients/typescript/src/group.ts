@@ -1,18 +1,20 @@
 /** The operations on one group. */
-import { compare, same, utf8ToBytes } from "#verify/bytes";
+import { utf8ToBytes } from "#verify/bytes";
+import { POST } from "#verify/content";
 
 import { ensure } from "./answer.js";
-import { BlockLedger, POST } from "./blocks.js";
+import { BlockLedger } from "./blocks.js";
 import { Call } from "./call.js";
 import { InvalidInput, StaleAnswer } from "./errors.js";
-import { changesOf, requireWrites, steps } from "./follow.js";
-import type { Query } from "./http.js";
+import { requireWrites, steps } from "./follow.js";
 import type { AskedWrite, Ledger, Step } from "./ledger.js";
-import { placed } from "./position.js";
+import { placed, textOf } from "./position.js";
+import { entriesOf, exportedProof, historyOf, startsWith } from "./reads.js";
 import type {
   Bytes,
   Change,
   Condition,
+  EntriesOptions,
   FollowOptions,
   HistoryOptions,
   PendingPost,
@@ -20,6 +22,7 @@ import type {
   Progress,
   ProgressOptions,
   Receipt,
+  Subject,
   Value,
   Write,
   WriteOptions,
@@ -36,8 +39,6 @@ function bytesOf(data: unknown): Uint8Array {
   if (data instanceof Uint8Array) return new Uint8Array(data);
   throw new InvalidInput(`a key or value is of type ${typeof data}`, "pass a string or a Uint8Array");
 }
-
-const startsWith = (key: Uint8Array, prefix: Uint8Array): boolean => same(key.subarray(0, prefix.length), prefix);
 
 /** Refuses a member that looks like a condition or an idempotency key and is none here: the write would go out without it. */
 function understood<T extends object>(given: T, ...known: (keyof T)[]): T {
@@ -78,27 +79,29 @@ function jsonOf(content: object): string {
  */
 export class Group {
   readonly id: string;
+  /** Empty if an anchor alone has opened the group. */
   readonly name: string;
-  /** The seed URL. It contains the group's cipher key. */
+  /** The seed URL, which contains the group's cipher key. Empty if an anchor alone has opened the group. */
   readonly seed: string;
   readonly #ledger: Ledger;
 
   /** @internal */
   constructor(ledger: Ledger, seed: string) {
-    this.id = ledger.seed.genesis.group;
-    this.name = ledger.seed.groupName;
-    this.seed = seed;
+    this.id = ledger.id;
+    this.name = ledger.seed?.groupName ?? "";
+    this.seed = ledger.seed ? seed : "";
     this.#ledger = ledger;
   }
 
-  /** The position of the newest verified block. Pass it to `Client.group` after a restart. */
+  /** The anchor of the newest verified block, or a position while the client has none. Pass it to `Client.group` after a restart. */
   get seen(): string {
-    return placed(this.#ledger.seen).position;
+    const { newest } = this.#ledger;
+    return newest.anchor ? textOf(newest.anchor) : placed(newest).position;
   }
 
   /** The position of the node's last block, after which `follow` gives only what is new. */
   async head(): Promise<string> {
-    const floor = this.#ledger.seen.block;
+    const floor = this.#ledger.newest.block;
     const { block, position } = placed(await this.#ledger.head(new Call(this.#ledger.http)));
     if (block < floor)
       throw new StaleAnswer(`the ledger ends with block ${block}, but block ${floor} was verified before`);
@@ -108,25 +111,22 @@ export class Group {
   /** Posts a JSON object and waits until it is final. Throws `NotFinal` after the client's timeout. */
   async post(content: object, options: WriteOptions = {}): Promise<Receipt> {
     const call = this.#persistent();
-    return (await submit(this.#forPosts(), call, jsonOf(content), keyIn(options))).confirm(call);
+    return (await submit(await this.#forPosts(call), call, jsonOf(content), keyIn(options))).confirm(call);
   }
 
   /** Posts a JSON object without waiting for its block. */
   async submit(content: object, options: WriteOptions = {}): Promise<PendingPost> {
-    const { confirm, ...identity } = await submit(
-      this.#forPosts(),
-      this.#persistent(),
-      jsonOf(content),
-      keyIn(options),
-    );
+    const call = this.#persistent();
+    const { confirm, ...identity } = await submit(await this.#forPosts(call), call, jsonOf(content), keyIn(options));
     return { ...identity, wait: async (timeoutMs) => confirm(this.#waiting(timeoutMs)) };
   }
 
   /** Reads a final post. Its position is the end of its block. Throws `NotFinal` if no block of the node has it yet. */
   async getPost(trxId: string): Promise<Post> {
-    const [ledger, call] = [this.#forPosts(), this.#waiting(0)];
-    const { receipt, trx } = await naming({ trxId: this.#givenId(trxId) }, () => ledger.final(call, trxId));
-    if (trx.type === POST) return this.#revealed(call, ledger.post(trx, receipt));
+    const call = this.#waiting(0);
+    const ledger = await this.#forPosts(call);
+    const { item, block } = await naming({ trxId: this.#givenId(trxId) }, () => ledger.final(call, trxId));
+    if (item.trx.type === POST) return this.#revealed(call, ledger.post(item, block));
     throw new InvalidInput(`transaction ${trxId} is not a post`, "wait() gives the receipt of any transaction");
   }
 
@@ -141,31 +141,30 @@ export class Group {
     return this.#ledger.value(new Call(this.#ledger.http), map, bytesOf(key));
   }
 
-  /** The keys of a map in order, each read as by `get`. The node could omit keys; `watch` cannot miss any. */
-  async *entries(map: string, prefix: Bytes = ""): AsyncGenerator<Value, void> {
-    const [ledger, call, start] = [this.#ledger, new Call(this.#ledger.http), bytesOf(prefix)];
-    const query: Query = { map, prefix: start, value_bytes: "1" };
-    let last: Uint8Array | undefined;
-    for (;;) {
-      const page = await call.get(`${ledger.path}/app/kv`, query, ledger.session());
-      const keys = page.list("entries").map((entry) => entry.bytes("key"));
-      for (const key of keys) {
-        ensure(startsWith(key, start) && (!last || compare(last, key) < 0), "the list has a key out of place");
-        last = key;
-        const found = await ledger.value(call, map, bytesOf(key));
-        if (!found.value && !found.unreadable) continue;
-        yield found;
-        call.renew();
-      }
-      if (!page.has("next") || keys.length === 0) return;
-      query["from"] = page.text("next");
-    }
+  /**
+   * The keys of a map in order. In block format 5 one proof shows them all at one block, and that none is missing.
+   * Elsewhere the client reads each as by `get`, and the node could omit keys.
+   */
+  async *entries(map: string, prefix: Bytes = "", options: EntriesOptions = {}): AsyncGenerator<Value, void> {
+    yield* entriesOf(this.#ledger, map, bytesOf(prefix), options);
   }
 
-  /** The writes to a key, oldest first, each verified by its block. The node could omit blocks; `watch` cannot miss any. */
+  /** The writes to a key, oldest first. In block format 5 none can be missing. Elsewhere the node could omit blocks. */
   async *history(map: string, key: Bytes, options: HistoryOptions = {}): AsyncGenerator<Change, void> {
-    if (this.#ledger.isHidden(map)) this.#ledger.hiddenMap();
-    for await (const change of changesOf(this.#ledger, map, bytesOf(key), options)) yield this.#ledger.admitted(change);
+    await this.#ledger.requireOpenMap(new Call(this.#ledger.http, { signal: options.signal }), map);
+    for await (const change of historyOf(this.#ledger, map, bytesOf(key), options)) yield this.#ledger.admitted(change);
+  }
+
+  /**
+   * A proof file for somebody who has this anchor. Without one the file begins at the first view, and holds for every
+   * anchor up to its own view. It needs block format 5, and contains no secret but the subject.
+   */
+  async exportProof(subject: Subject, options: { anchor?: string | undefined } = {}): Promise<Record<string, unknown>> {
+    const claim =
+      "trxId" in subject
+        ? { trx_id: this.#givenId(subject.trxId) }
+        : { map: subject.map, ...(subject.key !== undefined && { key: bytesOf(subject.key) }) };
+    return exportedProof(this.#ledger, claim, options.anchor);
   }
 
   /** Writes one key, as `write` does. */
@@ -207,7 +206,7 @@ export class Group {
   posts(options: FollowOptions & ProgressOptions): AsyncGenerator<Post | Progress, void>;
   posts(options?: FollowOptions): AsyncGenerator<Post, void>;
   async *posts(options: FollowOptions = {}): AsyncGenerator<Post, void> {
-    this.#forPosts();
+    await this.#forPosts(new Call(this.#ledger.http, { signal: options.signal }));
     yield* this.#events(options, ({ events }) => events.filter((event) => event.kind === "post"));
   }
 
@@ -218,7 +217,7 @@ export class Group {
   ): AsyncGenerator<Change | Progress, void>;
   watch(map: string, options?: FollowOptions & { prefix?: Bytes }): AsyncGenerator<Change, void>;
   async *watch(map: string, options: FollowOptions & { prefix?: Bytes } = {}): AsyncGenerator<Change, void> {
-    if (this.#ledger.isHidden(map)) this.#ledger.hiddenMap();
+    await this.#ledger.requireOpenMap(new Call(this.#ledger.http, { signal: options.signal }), map);
     const prefix = bytesOf(options.prefix ?? "");
     yield* this.#events(options, (step) => {
       requireWrites(step);
@@ -257,20 +256,26 @@ export class Group {
     return this.#persistent().lasting(Math.max(timeoutMs, Math.min(MIN_WAIT_MS, this.#ledger.http.timeoutMs)));
   }
 
-  #forPosts(): BlockLedger {
+  async #forPosts(call: Call): Promise<BlockLedger> {
     const ledger = this.#ledger;
     if (!(ledger instanceof BlockLedger)) {
       throw new InvalidInput("a cft group has no posts", "write to a map, or use a poa or bft group");
     }
-    if (ledger.seed.isPrivate) {
-      ledger.unverifiable("only nodes can decrypt the posts of a private group, so their content has no proof");
-    }
+    if (ledger.hidesContent) await ledger.learnFormat(call);
+    if (ledger.hidesContent) ledger.hiddenPosts();
     return ledger;
   }
 
-  /** Gives a post of a private group the content that the node has decrypted. */
+  /** Gives a post of a private group its content: by a proof in format 5, and before as the node has decrypted it. */
   async #revealed(call: Call, post: Post): Promise<Post> {
     if (post.verified) return post;
+    const ledger = await this.#forPosts(call);
+    if (ledger.hasHistory) {
+      const { item, block, discloses } = await ledger.final(call, post.trxId);
+      ensure(block.at.block === post.block, "the node shows another post");
+      if (discloses) return { ...post, data: item.plaintext ?? null, basis: block.basis, verified: true };
+      ledger.hiddenPosts();
+    }
     const query = { start_trx: post.trxId, include_start_trx: "true", num: "1" };
     const found = (await call.get(`/app/api/v1/group/${this.id}/content`, query)).object("0");
     ensure(found.text("TrxId") === post.trxId, "the node shows another post");

@@ -1,7 +1,9 @@
-/** A client for quorate that verifies a node's answers down to the group's seed. */
+/** A client for quorate that verifies a node's answers down to the group's anchor or seed. */
 export { Client } from "./client.js";
 export * from "./errors.js";
 export type { Group } from "./group.js";
+export { checkProof } from "./offline.js";
+export { Signer } from "./signer.js";
 export type * from "./types.js";
 
 /** A key, value or post as text. Bytes that are not UTF-8 become U+FFFD. */

@@ -1,12 +1,16 @@
 /** What the client knows of one group, and what it needs of each kind of group. */
+import type { Anchor } from "#verify/anchor";
 import { toHex } from "#verify/bytes";
+import { isEncrypted } from "#verify/sealed";
 import type { Seed } from "#verify/seed";
+import type { Trust } from "#verify/trust";
 
 import { Answer, ensure } from "./answer.js";
+import { earliest } from "./basis.js";
 import { except, Shared, type Call } from "./call.js";
-import { MissingHistory, NodeError, Unreachable, Unverifiable } from "./errors.js";
+import { InvalidInput, MissingHistory, NodeError, StaleAnswer, Unreachable, Unverifiable } from "./errors.js";
 import { MAX_ANSWER, type Headers, type Http } from "./http.js";
-import { parsePosition, type Position } from "./position.js";
+import { isSameBlock, parsePosition, type Position } from "./position.js";
 import type { Change, GroupOptions, Post, Receipt, Value } from "./types.js";
 
 export const UPGRADE = "let the owner run `quorate group upgrade GROUP`";
@@ -16,6 +20,8 @@ export interface Frame {
   block: Answer;
   /** The events `write`, as the node has decrypted them. */
   claims: Claim[];
+  /** Characters of its events. */
+  size: number;
 }
 
 /** Which frames a caller wants. */
@@ -39,7 +45,8 @@ export interface Step {
   lacksWrites?: boolean;
 }
 
-export type Verifier = (call: Call, frame: Frame) => Promise<Step>;
+/** `later` are the frames that the node has sent behind this one, as far as the client has read them. */
+export type Verifier = (call: Call, frame: Frame, later?: readonly Frame[]) => Promise<Step>;
 
 export interface Row {
   map: string;
@@ -68,7 +75,13 @@ export abstract class Ledger {
   abstract readonly linksBlocks: boolean;
   /** Milliseconds for which the group remembers an idempotency key. */
   abstract readonly keepsKeysMs: number;
+  readonly id: string;
   readonly path: string;
+  readonly seed: Seed | undefined;
+  /** The seed, the latest of the `anchors`, and the application's demands. */
+  readonly trust: Trust;
+  /** All that the application has given, by the seed and by options. */
+  protected readonly anchors: Anchor[];
   readonly genesis: Position;
   seen: Position;
   /** Whether the client knows that the node's ledger has `seen`. After a restart or a recovery it does not. */
@@ -79,18 +92,52 @@ export abstract class Ledger {
 
   constructor(
     readonly http: Http,
-    readonly seed: Seed,
-    protected readonly options: GroupOptions,
+    given: Trust,
+    readonly options: GroupOptions,
   ) {
-    this.path = `/api/v1/group/${seed.genesis.group}`;
-    this.genesis = { view: 0, block: 0, hash: toHex(seed.genesis.hash) };
-    this.seen = options.seen ? parsePosition(options.seen) : this.genesis;
+    const { seed, anchor } = given;
+    [this.seed, this.id] = [seed, seed?.genesis.group ?? anchor?.group ?? ""];
+    this.path = `/api/v1/group/${this.id}`;
+    this.genesis = { view: 0, block: 0, hash: seed ? toHex(seed.genesis.hash) : "" };
+    this.seen = options.seen ? parsePosition(options.seen, this.id) : this.genesis;
     this.isSeenConfirmed = this.seen.block === 0;
-    ensure(this.seen.block > 0 || this.seen.hash === this.genesis.hash, "`seen` is of another group");
+    ensure(this.isOfGroup(this.seen), "`seen` is of another group");
+    const anchors = [seed?.anchor, anchor, this.seen.anchor].filter((one) => one !== undefined);
+    this.anchors = anchors.sort((one, other) => Number(one.head - other.head));
+    this.trust = { ...given, anchor: anchors.at(-1) };
   }
 
-  /** Fetches and checks the chain from the seed to the keys that sign the ledger now. */
+  /** `parsePosition` compares the group of a position with an anchor. */
+  isOfGroup({ block, hash, anchor }: Position): boolean {
+    return block > 0 || anchor !== undefined || hash === this.genesis.hash;
+  }
+
+  /** The seed, for what an anchor alone does not allow. */
+  requireSeed(what: string): Seed {
+    if (this.seed) return this.seed;
+    throw new InvalidInput(`an anchor alone does not allow ${what}`, "open the group with its seed");
+  }
+
+  /** Throws unless an answer of this time is as recent as the application demands. */
+  protected requireRecent(time: Date | null): void {
+    if (BigInt(Number(time)) * 1_000_000n >= (earliest(this.options.maxAge) ?? 0n)) return;
+    throw new StaleAnswer("the answer is older than maxAge, and only block format 5 proves that no later one exists");
+  }
+
+  /** The newest verified block. */
+  get newest(): Position {
+    return this.seen;
+  }
+
+  /** The last block that the client knows to exist. A stream may read up to there before it verifies. */
+  get fixedUpTo(): number {
+    return 0;
+  }
+
+  /** Fetches and checks the way from the seed or anchor to the keys that sign the ledger now. */
   abstract anchor(call: Call): Promise<void>;
+  /** Checks that the node's ledger also passes through the anchor of a position. */
+  abstract pass(call: Call, anchor: Anchor): Promise<void>;
   /** Whether nodes encrypt this map with a key that the seed lacks. */
   abstract isHidden(map: string): boolean;
   /** The id of the transaction with an idempotency key, if it follows from the key. */
@@ -108,18 +155,18 @@ export abstract class Ledger {
   abstract head(call: Call): Promise<Position>;
   /** A function that verifies the frames of one stream in order. */
   abstract verifier(overwritten: boolean): Verifier;
-  /** The hash of the block in a frame, whatever has signed it. */
-  protected abstract hashOf(block: Answer): Uint8Array;
+  /** The place of the block in a frame, whatever has signed it. `undefined` if nothing can be compared. */
+  protected abstract placeOf(block: Answer): Position | undefined;
 
   /** Compares a verified block with the newest one so far, and keeps the newer. */
   protected async note(call: Call, found: Position, previous?: string): Promise<Position> {
     const isLinked = (): boolean => found.block === this.seen.block + 1 && previous !== undefined;
     if (found.block > this.seen.block && !isLinked()) await this.#confirmSeen(call);
-    const { block, view, hash } = this.seen;
+    const { block, view, hash, anchor } = this.seen;
     const forks =
-      (found.block === block && found.hash !== hash) ||
+      (found.block === block && !isSameBlock(found, this.seen)) ||
       (isLinked() && previous !== hash) ||
-      (found.block > block ? found.view < view : found.view > view);
+      (found.block > block ? found.view < view : found.view > Math.max(view, Number(anchor?.view ?? 0)));
     ensure(!forks, anotherHistory(found.block, block));
     if (found.block >= block) [this.seen, this.isSeenConfirmed] = [found, true];
     return found;
@@ -128,12 +175,14 @@ export abstract class Ledger {
   /** Finds a node whose ledger has forked before `seen`. A node that lacks that block passes. */
   async #confirmSeen(call: Call): Promise<void> {
     const confirm = async (): Promise<void> => {
-      const { block, hash } = this.seen;
+      const { seen } = this;
+      const { block } = seen;
       try {
         const frame = await call
           .read(() => this.#first(call, { first: block, live: false }))
           .catch(except("not_found"));
-        ensure(!frame || toHex(this.hashOf(frame.block)) === hash, anotherHistory(block, block));
+        const found = frame && this.placeOf(frame.block);
+        ensure(!found || isSameBlock(found, seen), anotherHistory(block, block));
         if (frame) this.isSeenConfirmed = true;
       } catch (error) {
         if (!(error instanceof MissingHistory)) throw error;
@@ -144,6 +193,7 @@ export abstract class Ledger {
 
   /** A client that could not verify a write fails here, before it sends it. */
   async beforeWrite(call: Call): Promise<void> {
+    this.requireSeed("writes");
     const anchor = async (): Promise<void> => {
       await this.anchor(call);
       this.#isAnchored = true;
@@ -157,6 +207,12 @@ export abstract class Ledger {
     if (!this.options.allowUnverified) throw new Unverifiable(why, remedy);
   }
 
+  /** Returns only if the client can verify the values of this map, or the caller accepts answers without proof. */
+  requireOpenMap(_call: Call, map: string): Promise<void> {
+    if (this.isHidden(map)) this.hiddenMap();
+    return Promise.resolve();
+  }
+
   hiddenMap(): void {
     this.unverifiable("only nodes can decrypt this map, so its values have no proof", "use a map named public:...");
   }
@@ -168,7 +224,7 @@ export abstract class Ledger {
   /** Returns a change only if it is verified, or if the caller accepts answers without proof. */
   admitted(change: Change): Change {
     if (change.verified) return change;
-    if (this.isHidden(change.map)) this.hiddenMap();
+    if (this.isHidden(change.map) || (this.seed?.isPrivate && isEncrypted(change.map))) this.hiddenMap();
     else this.noResults();
     return change;
   }
@@ -201,7 +257,7 @@ export abstract class Ledger {
     const read = call.raw(`${this.path}/app/kv`, { map, key }, this.session()).catch(except("ResourceNotFound"));
     const found = await read.then((value) => ({ value }), except("Unreadable"));
     if (found && !found.value) await this.requireGroup(call);
-    return { map, key, value: found?.value ?? null, unreadable: !found, verified: false };
+    return { map, key, value: found?.value ?? null, unreadable: !found, verified: false, basis: null };
   }
 
   async #first(call: Call, options: FrameOptions): Promise<Frame | null> {
@@ -230,7 +286,7 @@ export abstract class Ledger {
     for await (const [name, text] of events) {
       const data = Answer.parse(text);
       if (name === "block") {
-        yield { block: data, claims };
+        yield { block: data, claims, size: size + text.length };
         [claims, size] = [[], 0];
       } else if (name === "heartbeat") {
         yield null;

@@ -1,18 +1,31 @@
 /** Verified answers of `cft` groups. */
+import { KIND, type Anchor } from "#verify/anchor";
 import { concatBytes, same, toHex, utf8ToBytes } from "#verify/bytes";
 import { string, u32 } from "#verify/codec";
-import { Frontier, readEntry, type Entry } from "#verify/entry";
+import { Frontier, readEntry, rootThrough, type Entry } from "#verify/entry";
+import { ONE_NODE } from "#verify/file";
 import { sha256 } from "#verify/hash";
-import { checkServiceReceipt, handsOver, isFounded, pathOf, type ServiceReceipt } from "#verify/service";
+import { namesService } from "#verify/lineage";
+import {
+  checkServiceReceipt,
+  fingerprintOf,
+  handsOver,
+  isFounded,
+  pathOf,
+  type Path,
+  type ServiceReceipt,
+} from "#verify/service";
+import { standingAt } from "#verify/trust";
 import { readStamp } from "#verify/write";
 
 import { Answer, ensure, equal, verifying } from "./answer.js";
+import { basisOf } from "./basis.js";
 import { except, Shared, type Call } from "./call.js";
 import { NodeError, NotFinal, Rejected, StaleAnswer, Unreachable, VerificationFailed } from "./errors.js";
 import type { Headers, Query } from "./http.js";
 import { Ledger, nameOf, type AskedWrite, type Verifier } from "./ledger.js";
-import { placed, type Position } from "./position.js";
-import type { Change, Receipt, Value } from "./types.js";
+import { isSameBlock, placed, type Position } from "./position.js";
+import type { Basis, Change, Receipt, Value } from "./types.js";
 
 /** Keys whose latest write the client remembers. */
 const MAX_KEYS = 10_000;
@@ -53,21 +66,48 @@ export class ServiceLedger extends Ledger {
   #knownFrom = this.seen.block + 1;
   readonly #lookingBack = new Shared();
 
-  async anchor(call: Call): Promise<void> {
-    const known = this.#certificate;
-    const ask = async (): Promise<string> => (await call.get(`${this.path}/node/network`)).text("service_certificate");
-    const present = await ask();
-    if (present.replace(/\s/g, "") === this.#certificate?.replace(/\s/g, "")) return;
+  async #present(call: Call): Promise<string> {
+    return (await call.get(`${this.path}/node/network`)).text("service_certificate");
+  }
+
+  /** The test for the certificate that the anchor, or else the owner, vouches for. */
+  async #firstTest(call: Call): Promise<(pem: string) => boolean> {
+    const { anchor } = this.trust;
+    if (anchor) return (pem) => verifying(() => namesService(anchor, pem));
     const statement = await call.raw(`${this.path}/app/kv/public:quorate.genesis/owner_signature`);
-    const isFirst = (pem: string): boolean => verifying(() => isFounded(this.seed.genesis.owner, pem, statement));
+    return (pem) => verifying(() => isFounded(this.seed?.genesis.owner ?? "", pem, statement));
+  }
+
+  /** The service's certificate, if handovers lead to it from the known or the first one. */
+  async #reach(
+    call: Call,
+    present: string,
+    known: string | undefined,
+    isFirst: (pem: string) => boolean,
+  ): Promise<string> {
     const trusted = !known && isFirst(present) ? present : await this.#afterRecoveries(call, known, isFirst);
     // A recovery may have replaced `present` meanwhile.
-    if (trusted !== present && trusted !== (await ask())) {
-      throw new VerificationFailed(
-        "no chain of signatures leads from the seed to the service's certificate",
-        "ask a node with the whole ledger; after a recovery without the old key, get the certificate from the operator and pass it as serviceCertificate",
-      );
-    }
+    if (trusted === present || trusted === (await this.#present(call))) return trusted;
+    throw new VerificationFailed(
+      "no chain of signatures leads from the seed or anchor to the service's certificate",
+      "ask a node with the whole ledger; after a recovery without the old key, get a new anchor or the certificate from the operator and pass it as anchor or serviceCertificate",
+    );
+  }
+
+  async pass(call: Call, anchor: Anchor): Promise<void> {
+    if (this.options.serviceCertificate) return;
+    const isFirst = (pem: string): boolean => verifying(() => namesService(anchor, pem));
+    if (this.#certificate && isFirst(this.#certificate)) return;
+    const present = await this.#present(call);
+    const reached = await this.#reach(call, present, undefined, isFirst);
+    await this.anchor(call);
+    ensure(reached === this.#certificate, "the position is of another service");
+  }
+
+  async anchor(call: Call): Promise<void> {
+    const [known, present] = [this.#certificate, await this.#present(call)];
+    if (present.replace(/\s/g, "") === this.#certificate?.replace(/\s/g, "")) return;
+    const trusted = await this.#reach(call, present, known, await this.#firstTest(call));
     // Another call may have moved on meanwhile.
     if (this.#certificate !== known) return;
     this.#certificate = trusted;
@@ -111,13 +151,30 @@ export class ServiceLedger extends Ledger {
       await this.anchor(call);
       receipt = verifying(check);
     }
-    const at = { view: entry.view, block: entry.seqno, hash: toHex(entry.leaf) };
+    ensure(!this.trust.witnesses, "a cft group has no cosigned checkpoints, which you demand");
+    const at = this.#place(entry, receipt);
     if (receipt.leaf) {
       ensure(same(receipt.leaf, entry.leaf), "the receipt is of another entry");
       await this.note(call, at);
       for (const row of entry.rows) this.#remember(nameOf(row), entry.seqno);
     }
     return { entry, receipt, at };
+  }
+
+  /** An entry's position. Its anchor has the root over all entries up to it, which a signature's receipt does not show. */
+  #place({ view, seqno, leaf }: Entry, path: Path): Position {
+    const anchor = path.leaf && {
+      ...{ kind: KIND.service, group: this.id, view: BigInt(view), head: BigInt(seqno + 1) },
+      viewDigest: this.#certificate ? verifying(() => fingerprintOf(this.#certificate ?? "")) : new Uint8Array(32),
+      headHash: rootThrough(leaf, path.before),
+    };
+    return { view, block: seqno, hash: toHex(leaf), anchor };
+  }
+
+  #basis({ node }: ServiceReceipt): Basis {
+    const { anchor } = this.trust;
+    const basis = basisOf(standingAt(anchor || this.options.serviceCertificate ? "signed" : "owner"), anchor);
+    return { ...basis, signers: [node], warnings: [...basis.warnings, ONE_NODE] };
   }
 
   #remember(name: string, seqno: number): void {
@@ -135,7 +192,7 @@ export class ServiceLedger extends Ledger {
    * `seen`: its path contains the hashes of all entries before it.
    */
   async #lookBack(call: Call, proved: number): Promise<void> {
-    const { block: last, hash } = this.#start;
+    const { block: last } = this.#start;
     const first = Math.max(proved, last - LOOK_BACK);
     const readFrom = async (from: number): Promise<void> => {
       const [frontier, latest] = [new Frontier(), new Map<string, number>()];
@@ -151,7 +208,7 @@ export class ServiceLedger extends Ledger {
         for (const row of entry.rows) latest.set(nameOf(row), seqno);
         if (seqno === last) {
           const { at, receipt } = await this.#check(call, frame.block);
-          ensure(receipt.leaf && at.hash === hash, `entry ${last} is of another history than \`seen\``);
+          ensure(receipt.leaf && isSameBlock(at, this.#start), `entry ${last} is of another history than \`seen\``);
           for (const [name, written] of latest) this.#remember(name, written);
           this.#knownFrom = from;
           return;
@@ -171,8 +228,9 @@ export class ServiceLedger extends Ledger {
     await this.#lookingBack.fetch(call, () => proved < last && first < this.#knownFrom, learn);
   }
 
-  protected hashOf(block: Answer): Uint8Array {
-    return verifying(() => readEntry(block.bytes("entry"))).leaf;
+  protected placeOf(block: Answer): Position | undefined {
+    const place = verifying(() => this.#place(readEntry(block.bytes("entry")), pathOf(block.object("receipt").json)));
+    return this.seen.hash || place.anchor ? place : undefined;
   }
 
   idOf(): undefined {
@@ -209,8 +267,7 @@ export class ServiceLedger extends Ledger {
     const file = answer.object("proof");
     const { entry, receipt, at } = await this.#check(call, file);
     const row = entry.rows.find((row) => nameOf(row) === name);
-    const isNamed =
-      file.text("group_id") === this.seed.genesis.group && file.text("map") === map && same(file.bytes("key"), key);
+    const isNamed = file.text("group_id") === this.id && file.text("map") === map && same(file.bytes("key"), key);
     ensure(receipt.leaf && row && isNamed, "the proof is of another key");
     await this.#lookBack(call, at.block);
     // A write that this run has verified during the request does not count, because the answer may be older than it.
@@ -220,7 +277,9 @@ export class ServiceLedger extends Ledger {
       throw new StaleAnswer(`the value is of entry ${at.block}, but entry ${later} has written the key later`);
     ensure(equal(row.value, answer.bytesOrNull("value")), "the value differs from its proof");
     const proof = { ...file.json, kind: "quorate.write.v1" };
-    return { ...row, ...placed(at), proof, unreadable: false, verified: true };
+    const { time } = origin(receipt);
+    this.requireRecent(time);
+    return { ...row, ...placed(at), time, basis: this.#basis(receipt), proof, unreadable: false, verified: true };
   }
 
   async final(call: Call, trxId: string): Promise<{ receipt: Receipt; entry: Entry }> {
@@ -236,7 +295,8 @@ export class ServiceLedger extends Ledger {
     const { entry, receipt, at } = await this.#check(call, frame.block);
     ensure(receipt.transaction === trxId, "the receipt is of another transaction, or of a signature");
     const { json } = frame.block.object("receipt");
-    return { receipt: { ...origin(receipt), ...placed(at), status: "done", proof: json, verified: true }, entry };
+    const found = { ...origin(receipt), ...placed(at), basis: this.#basis(receipt) };
+    return { receipt: { ...found, status: "done", proof: json, verified: true }, entry };
   }
 
   async confirm(call: Call, trxId: string, writes: AskedWrite[], idempotencyKey: string): Promise<Receipt> {
@@ -263,8 +323,11 @@ export class ServiceLedger extends Ledger {
     const head = await this.claimedHead(call);
     for (let seqno = head; seqno > Math.max(0, head - MAX_SIGNATURES); seqno -= 1) {
       const { receipt, at } = await this.#check(call, (await this.frame(call, seqno)).block);
-      if (receipt.leaf) return at;
+      if (!receipt.leaf) continue;
+      this.requireRecent(origin(receipt).time);
+      return at;
     }
+    this.requireRecent(null);
     return head < this.seen.block ? this.genesis : this.seen;
   }
 
@@ -286,6 +349,7 @@ export class ServiceLedger extends Ledger {
         ...placed(at, index + 1),
         unreadable: false,
         verified: !this.isHidden(map),
+        basis: this.isHidden(map) ? null : this.#basis(receipt),
       }));
       return { at, events, hasHiddenWrites: entry.hasPrivatePart };
     };

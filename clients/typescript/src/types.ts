@@ -3,6 +3,7 @@
  * to store and to pass as `after`. `verified` is false where a part is just the node's word: with `allowUnverified`, and
  * for a post through a node that ignores idempotency keys.
  */
+import type { Signer } from "./signer.js";
 
 /** A key or value. Texts are written as UTF-8. */
 export type Bytes = string | Uint8Array;
@@ -13,22 +14,94 @@ export interface ClientOptions {
   timeoutMs?: number;
 }
 
-export interface GroupOptions {
+/** What a verifier demands. */
+export interface TrustOptions {
+  /** An anchor beside the seed. */
+  anchor?: string | undefined;
+  /** Seconds. `get`, `entries`, `history` and `head` accept no older answer. */
+  maxAge?: number | undefined;
+  /** Accepts a view that its owners have ended without all of its producers. They and one producer can then forge. */
+  allowTakeover?: boolean | undefined;
+  /** Verifier keys of outside witnesses, which must have cosigned each block. */
+  witnesses?: readonly string[] | undefined;
+  /** How many of them. Default: all. */
+  minCosignatures?: number | undefined;
+}
+
+export interface CheckOptions extends TrustOptions {
+  /** A certificate in PEM to trust for a `cft` group. */
+  serviceCertificate?: string;
+}
+
+export interface GroupOptions extends CheckOptions {
   /** `Group.seen` of an earlier run. */
   seen?: string | undefined;
   /** Accepts answers for which no proof exists. All others are still verified. */
   allowUnverified?: boolean;
-  /** A certificate in PEM to trust for a `cft` group, in place of the seed. */
-  serviceCertificate?: string;
+  /** Signs posts and writes, in place of the node. */
+  signer?: Signer | undefined;
 }
 
-export interface CreateOptions {
+export interface CreateOptions extends Omit<GroupOptions, "anchor" | "seen" | "serviceCertificate"> {
   /** Default: `bft`. */
   protocol?: "poa" | "bft" | "cft";
   private?: boolean;
   /** A label by which applications find their groups, 4 to 20 characters. */
   appKey?: string;
-  allowUnverified?: boolean;
+  /** Of a `poa` or `bft` group. Default: 4. Proofs of format 5 need no secret. */
+  blockFormat?: number;
+}
+
+export interface EntriesOptions {
+  /**
+   * `true`: one proof must show that no key is missing. `false`: read key by key. Default: `true` in block format 5, and
+   * `false` elsewhere.
+   */
+  complete?: boolean | undefined;
+}
+
+/** A value, a whole map, or a transaction. */
+export type Subject = { map: string; key?: Bytes } | { trxId: string };
+
+/** What a verified result rests on. */
+export interface Basis {
+  /**
+   * `fixed`: hashes lead from the anchor to the block. `extends`: producers have signed a ledger that passes through
+   * the anchor. `signed`: producers of the anchor's view or a later one have signed. `owner`: no anchor vouches for them.
+   */
+  level: "fixed" | "extends" | "signed" | "owner";
+  /** Keys of producers, or the id of a `cft` node. Empty if the check has needed no signature. */
+  signers: string[];
+  /** The size of their committee; `null` without signers, and in a `cft` group. */
+  producers: number | null;
+  /** Says which single parties could have forged the result. */
+  warnings: string[];
+  /** Owners that have ended a view without all of its producers. */
+  takeoverBy: string[];
+  /** Names of the witnesses that have cosigned. */
+  cosigners: string[];
+  /** When the producers have confirmed that no later block exists, if `maxAge` has made the client ask. */
+  freshAt: Date | null;
+  /** The anchor from which the check has begun. The result's `proof` holds for it. */
+  anchor: string | null;
+}
+
+/** What a proof file shows. Only the members of its kind of claim are filled. */
+export interface Proved {
+  groupId: string;
+  block: number;
+  /** In hexadecimal. */
+  blockHash: string;
+  time: Date | null;
+  basis: Basis;
+  /** A later anchor that passes through the given one. */
+  anchor: string | null;
+  values: Value[];
+  /** The map of which `values` has all keys. */
+  wholeMap: string | null;
+  receipt: Receipt | null;
+  post: Post | null;
+  changes: Change[];
 }
 
 export interface Condition {
@@ -78,12 +151,14 @@ export interface Receipt {
   position: string;
   /** The block's time; `null` if a `cft` entry does not record one. */
   time: Date | null;
-  /** The member that has signed it; `null` in a `cft` group. */
+  /** The member or application that has signed it; `null` in a `cft` group. */
   sender: string | null;
   /** `null` in block format 1, which records no results. */
   status: "done" | "condition_failed" | "refused" | null;
-  /** As JSON, a file for `quorate verify receipt`. In a `poa` or `bft` group it contains the group's cipher key. */
+  /** As JSON, a file for `checkProof`. In block formats 1 to 4 it contains the group's cipher key. */
   proof: Record<string, unknown>;
+  /** `null` if the result is not verified. */
+  basis: Basis | null;
   verified: boolean;
   /** The key of the request; absent in the result of `wait`. Not enumerable: it is no part of the transaction. */
   readonly idempotencyKey?: string | undefined;
@@ -112,8 +187,12 @@ export interface KeyValue {
 export interface Value extends KeyValue {
   block?: number;
   position?: string;
-  /** As JSON, a file for `quorate verify value`. In a `poa` or `bft` group it contains the group's cipher key. */
+  /** The time of that block. */
+  time?: Date | null;
+  /** As JSON, a file for `checkProof`. In block format 4 it contains the group's cipher key. */
   proof?: Record<string, unknown>;
+  /** `null` if the result is not verified. */
+  basis: Basis | null;
 }
 
 /** A post in a block. */
@@ -127,6 +206,8 @@ export interface Post {
   /** The block's time. */
   time: Date;
   position: string;
+  /** `null` if the result is not verified. */
+  basis: Basis | null;
   verified: boolean;
 }
 
@@ -139,6 +220,8 @@ export interface Change extends KeyValue {
   block: number;
   time: Date | null;
   position: string;
+  /** `null` if the result is not verified. */
+  basis: Basis | null;
 }
 
 /** A verified block without a matching event. Store its `position`, so that a restart need not read that block again. */

@@ -1,8 +1,10 @@
 /** Sends writes and posts, each exactly once, and accepts only the receipt of the caller's own request. */
 import { toBase64, toHex, utf8ToBytes } from "#verify/bytes";
+import { MAP_WRITE, POST } from "#verify/content";
+import { isEncrypted } from "#verify/sealed";
 
 import { Answer, ensure, equal } from "./answer.js";
-import { POST, type BlockLedger } from "./blocks.js";
+import { BlockLedger } from "./blocks.js";
 import { Call, mayPass, Shared } from "./call.js";
 import {
   ConditionFailed,
@@ -17,6 +19,9 @@ import {
 } from "./errors.js";
 import { wasNotSent, type Http } from "./http.js";
 import type { AskedWrite, Ledger } from "./ledger.js";
+import { randomBytes } from "./random.js";
+import { payloadOf, signedTrx } from "./signed.js";
+import type { Signer } from "./signer.js";
 import type { Receipt } from "./types.js";
 
 /** The longest time for which a request lets the node wait for the block, in milliseconds. Proxies allow that. */
@@ -47,11 +52,7 @@ async function keyOf(given: string | undefined): Promise<string> {
     if (typeof given === "string" && /^[!-~]{1,64}$/.test(given)) return given;
     throw new InvalidInput("the idempotency key is not valid", "use 1 to 64 visible ASCII characters");
   }
-  // Node.js 18 has no global `crypto`. The name in a variable keeps bundlers for browsers from looking for the module.
-  const module = "node:crypto";
-  const source =
-    (globalThis.crypto as Crypto | undefined) ?? ((await import(module)) as { webcrypto: Crypto }).webcrypto;
-  return toHex(source.getRandomValues(new Uint8Array(16)));
+  return toHex(await randomBytes(16));
 }
 
 /** The key is not enumerable, so that all receipts of one transaction compare as equal. */
@@ -84,18 +85,58 @@ const operation = ({ map, key, value, expected }: AskedWrite): object => ({
 const isUndone = (error: unknown): boolean =>
   error instanceof NodeError ? error.code === "TransactionInvalid" : error instanceof Rejected && error.isUndone;
 
+/** Hands a transaction with the application's own signature to the node. A repetition has the same id, so it counts once. */
+async function sendSigned(
+  ledger: BlockLedger,
+  call: Call,
+  signer: Signer,
+  content: { trxId: string; type: number; payload: Uint8Array },
+): Promise<void> {
+  const trx = await signedTrx(ledger.requireSeed("writes"), signer, content);
+  await call.repeat(() => call.post(`/api/v1/node/${ledger.id}/trx`, trx), mayPass);
+}
+
+const privateSigner = (what: string): InvalidInput =>
+  new InvalidInput(
+    `in a private group only a node can encrypt ${what}`,
+    "sign writes to public: maps, or open the group without a signer",
+  );
+
+function outcome(receipt: Receipt, key: string): Receipt {
+  if (receipt.status === "condition_failed") throw new ConditionFailed(receipt.verified);
+  if (receipt.status === "refused") {
+    const hint = "the group's rules do not allow this write: ask the group's owner";
+    throw new Rejected(`block ${receipt.block} refuses transaction ${receipt.trxId}`, hint, true);
+  }
+  return keyed(receipt, key);
+}
+
 /** Does all writes or none, and waits until that is final. */
 export async function write(ledger: Ledger, asked: AskedWrite[], givenKey: string | undefined): Promise<Receipt> {
   const call = new Call(ledger.http, { persistent: true });
   const key = await keyOf(givenKey);
+  const [{ cipher, isPrivate }, { signer }] = [ledger.requireSeed("writes"), ledger.options];
   const ownId = ledger.idOf(key);
   const identity = { trxId: ownId ?? "", idempotencyKey: key };
   return naming(identity, async () => {
+    const closed = asked.filter(({ map }) => isPrivate && isEncrypted(map));
+    if (signer && closed.length > 0) throw privateSigner("the values of this map");
+    for (const { map } of asked) await ledger.requireOpenMap(call, map);
     const hides = asked.some(({ map }) => ledger.isHidden(map));
-    if (hides) ledger.hiddenMap();
+    if (closed.some(({ expected }) => expected)) {
+      ledger.unverifiable("no proof shows which value a node has compared in an encrypted map of a private group");
+    }
     await ledger.beforeWrite(call);
     const hasConditions = asked.some(({ expected }) => expected !== undefined);
-    const byReceipt = !hides && hasConditions && (await ledger.provesConditions(call));
+    const byReceipt = !hides && closed.length === 0 && hasConditions && (await ledger.provesConditions(call));
+    if (signer && ownId && ledger instanceof BlockLedger) {
+      await sendSigned(ledger, call, signer, {
+        trxId: ownId,
+        type: MAP_WRITE,
+        payload: payloadOf(asked, cipher, ledger.hasHistory),
+      });
+      return outcome(await accepted(ownId, ledger.confirm(call, ownId, asked)), key);
+    }
     // After this time the group may have forgotten the key, and would execute a repetition again.
     const sending = call.lasting(Math.min(call.left, ledger.keepsKeysMs));
     const body = JSON.stringify({ ops: asked.map(operation), encoding: "base64" });
@@ -118,13 +159,7 @@ export async function write(ledger: Ledger, asked: AskedWrite[], givenKey: strin
       return accepted(trxId, ledger.confirm(call, trxId, asked, key));
     };
     const receipt = await sending.repeat(attempt, (error) => mayPass(error) || (!ownId && isUndone(error)));
-    const verified = receipt.verified && !hides;
-    if (receipt.status === "condition_failed") throw new ConditionFailed(verified);
-    if (receipt.status === "refused") {
-      const hint = "the group's rules do not allow this write: ask the group's owner";
-      throw new Rejected(`block ${receipt.block} refuses transaction ${receipt.trxId}`, hint, true);
-    }
-    return keyed({ ...receipt, verified }, key);
+    return outcome(hides ? { ...receipt, verified: false, basis: null } : receipt, key);
   });
 }
 
@@ -183,9 +218,11 @@ export async function submit(ledger: BlockLedger, call: Call, json: string, give
   const key = await keyOf(givenKey);
   const [ownId, keys] = [ledger.idOf(key), PostKeys.of(ledger.http)];
   const identity: Identity = { trxId: ownId, idempotencyKey: key };
-  const floor = ledger.seen.block;
+  const [floor, { signer }] = [ledger.newest.block, ledger.options];
   await naming(identity, async () => {
+    if (signer && ledger.seed?.isPrivate) throw privateSigner("posts");
     await ledger.beforeWrite(call);
+    if (signer) return sendSigned(ledger, call, signer, { trxId: ownId, type: POST, payload: utf8ToBytes(json) });
     let isInDoubt = false;
     const attempt = async (): Promise<void> => {
       const obeys = await keys.areObeyed(call, isInDoubt);
@@ -211,16 +248,18 @@ export async function submit(ledger: BlockLedger, call: Call, json: string, give
   });
   const confirm = (call: Call): Promise<Receipt> =>
     naming(identity, async () => {
-      const { receipt, trx } = await accepted(identity.trxId, ledger.final(call, identity.trxId));
-      const { data, verified } = ledger.post(trx, receipt);
-      const isSame = trx.type === POST && (!verified || equal(data, utf8ToBytes(json)));
+      const { receipt, item, block } = await accepted(identity.trxId, ledger.final(call, identity.trxId));
+      const { data, verified } = ledger.post(item, block);
+      ledger.requireOwn(item.trx);
+      if (!verified) ledger.hiddenPosts();
+      const isSame = item.trx.type === POST && (!verified || equal(data, utf8ToBytes(json)));
       ensure(isSame, "the transaction has other content than the client has sent");
       // Under an id that the node has chosen, the receipt could be that of an equal post of another caller.
       const isOwn = identity.trxId === ownId;
       if (!isOwn && receipt.block <= floor) {
         throw new StaleAnswer(`the receipt is of block ${receipt.block}, which was final before the request`);
       }
-      return keyed({ ...receipt, verified: verified && isOwn }, identity.idempotencyKey);
+      return keyed(verified && isOwn ? receipt : { ...receipt, verified: false, basis: null }, identity.idempotencyKey);
     });
   return { ...identity, confirm };
 }

@@ -20,7 +20,7 @@ forEach(["bft", "cft"], "lies about a value", async (group, protocol) => {
     forge: /something else for this key|of another entry/,
     "key=decoy": /of another key/,
     "map=public:decoy": /of another key/,
-    [`group=${twin.id}`]: /another group|no chain of signatures/,
+    [`group=${twin.id}`]: /the seed of group|no chain of signatures/,
     bare: /no valid "proof"/,
     garbage: /not JSON/,
   })) {
@@ -78,7 +78,7 @@ forEach(["bft", "cft"], "lies in a stream", async (group, protocol) => {
     await rejects(all(lying(lie, group).watch(M, ONCE), got), error);
     deepEqual(values(got), written.slice(0, delivered), lie);
   }
-  const elsewhere = group.seen.replace(/@.*/, `@${"0".repeat(64)}`);
+  const elsewhere = (await group.head()).replace(/@.*/, `@${"0".repeat(64)}`);
   await group.put(M, "k", "later");
   await rejects(all(group.follow({ after: elsewhere, live: false })), failed(/another history/));
   await rejects(all(node.group(group.seed, { seen: elsewhere }).follow(ONCE)), failed(/another history/));

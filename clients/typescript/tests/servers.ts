@@ -9,11 +9,12 @@ export const setting = (name: string): string => process.env[name] ?? assert.fai
 export const [node, otherNode] = [new Client(setting("TEST_NODE")), new Client(setting("TEST_OTHER_NODE"))];
 export const M = "public:m";
 export const ONCE = { live: false };
+export const WITH_HISTORY = { blockFormat: 5 };
 export const LENIENT = { allowUnverified: true };
 
 /** Runs the program against the first node, and returns its JSON. */
 export function command(...words: string[]): Record<string, unknown> {
-  const env = { QUORATE_API: setting("TEST_NODE") };
+  const env = { QUORATE_API: setting("TEST_NODE"), QUORATE_KEYSTORE_PASSWORD: "correct-horse" };
   const output = execFileSync(setting("QUORATE_BIN"), ["--output", "json", ...words], { env, encoding: "utf8" });
   return JSON.parse(output) as Record<string, unknown>;
 }
@@ -38,3 +39,15 @@ export async function all<T>(items: AsyncIterable<T>, into: T[] = []): Promise<T
 }
 
 export const values = (items: KeyValue[]): (string | null)[] => items.map(({ value }) => text(value));
+
+/** Asks the first node, by a path below /api/v1. */
+export async function ask<T = Record<string, unknown>>(path: string, body?: object): Promise<T> {
+  const answer = await fetch(
+    `${setting("TEST_NODE")}/api/v1/${path}`,
+    body && { method: "POST", body: JSON.stringify(body) },
+  );
+  if (!answer.ok) throw new Error(await answer.text());
+  return (await answer.json()) as T;
+}
+
+export const anchorOf = async ({ id }: Group): Promise<string> => String((await ask(`group/${id}/anchor`))["anchor"]);

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { createInterface } from "node:readline";
 import { buffer } from "node:stream/consumers";
 
-import { setting } from "./servers.js";
+import { command, setting } from "./servers.js";
 
 /** Starts a server that does not keep the test's process alive, and returns its URL. */
 export async function serve(listener: RequestListener): Promise<string> {
@@ -51,6 +51,13 @@ export const proxy = (handler: Handler, node = setting("TEST_NODE")): Promise<st
     answer().catch(() => outgoing.destroy());
   });
 
+/** A proxy that notes the paths of requests. `proofs` counts those for proofs since its last call. */
+export async function counting(): Promise<{ url: string; asked: string[]; proofs: () => number }> {
+  const asked: string[] = [];
+  const url = await proxy(({ path }, pass) => (asked.push(path), pass()));
+  return { url, asked, proofs: () => asked.splice(0).filter((path) => path.includes("/proof")).length };
+}
+
 export const json = (body: unknown, status = 200, headers = {}): Response =>
   new Response(JSON.stringify(body), { status, headers });
 
@@ -59,14 +66,17 @@ export const refusal = (status: number, code: string, more = {}, headers = {}): 
 
 export interface OwnNode {
   url: string;
+  /** Runs the program against this node. */
+  run: (...words: string[]) => Record<string, unknown>;
   /** Kills the node, runs these commands on its data, and starts it at the same address. */
   restart: (...commands: string[]) => Promise<void>;
 }
 
-/** Runs a test with a node that belongs to no network. */
-export async function withOwnNode(run: (node: OwnNode) => Promise<void>): Promise<void> {
+/** Runs a test with a node that belongs to no network. One that starts from a backup also reaches no former peer. */
+export async function withOwnNode(run: (node: OwnNode) => Promise<void>, backup?: string): Promise<void> {
   const [program, dir] = [setting("QUORATE_BIN"), mkdtempSync(`${tmpdir()}/quorate-client-`)];
-  const env = { QUORATE_KEYSTORE_PASSWORD: "correct-horse" };
+  const env = { QUORATE_KEYSTORE_PASSWORD: "correct-horse", ...(backup && { QUORATE_NETWORK_NAME: "apart" }) };
+  if (backup) execFileSync(program, ["restore", backup, "--data-dir", dir], { env, stdio: "ignore" });
   const start = async (address: string) => {
     const words = `node run --output json --exit-with-parent --keystore-cost 4 --listen /ip4/127.0.0.1/tcp/0`;
     const child = spawn(program, [...words.split(" "), "--api-listen", address, "--data-dir", dir], {
@@ -86,7 +96,7 @@ export async function withOwnNode(run: (node: OwnNode) => Promise<void>): Promis
     running = await start(new URL(running.url).host);
   };
   try {
-    await run({ url: running.url, restart });
+    await run({ url: running.url, restart, run: (...words) => command(...words, "--api", running.url) });
   } finally {
     await running.kill();
     rmSync(dir, { recursive: true });

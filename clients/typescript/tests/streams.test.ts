@@ -4,18 +4,13 @@ import { test } from "node:test";
 
 import { Client, MissingHistory, StaleAnswer, text, Unverifiable, type Change, type Group } from "quorate";
 
-import { all, command, forEach, LENIENT, M, node, ONCE, setting, values } from "./servers.js";
+import { all, ask as askNode, command, forEach, LENIENT, M, node, ONCE, values } from "./servers.js";
 import { json, proxy, refusal, withOwnNode } from "./stand-ins.js";
 
 const EVERY = { live: false, overwritten: true };
 const EIGHT = "1 2 3 4 5 6 7 8".split(" ");
 
-async function ask<T>({ id }: Group, path: string, body?: object): Promise<T> {
-  const init = body && { method: "POST", body: JSON.stringify(body) };
-  const answer = await fetch(`${setting("TEST_NODE")}/api/v1/group/${id}/${path}`, init);
-  if (!answer.ok) throw new Error(await answer.text());
-  return (await answer.json()) as T;
-}
+const ask = <T>({ id }: Group, path: string, body?: object): Promise<T> => askNode<T>(`group/${id}/${path}`, body);
 
 /** Compares changes of the key `k` with the history that the node has noted while it has executed the blocks. */
 async function compareWithNode(group: Group, map: string, found: Change[]): Promise<void> {
@@ -47,7 +42,7 @@ forEach(["poa", "cft"], "every write to a key is in its history and in a watch",
     deepEqual(await all(group.follow({ ...EVERY, after })), rest);
     deepEqual(
       await all(group.watch(map, { ...ONCE, after })),
-      rest.filter(({ position }) => !position.includes("-")),
+      rest.filter(({ position }) => !/-.*@/.test(position)),
     );
   }
 });
@@ -161,8 +156,8 @@ forEach(["bft"], "a bare 409 proves no absence", async (group) => {
 });
 
 forEach(["bft", "cft"], "`seen` of another history stops reads and writes", async (group) => {
-  await group.put(M, "k", "v");
-  const seen = group.seen.replace(/@.*/, `@${"0".repeat(64)}`);
+  const { position } = await group.put(M, "k", "v");
+  const seen = position.replace(/@.*/, `@${"0".repeat(64)}`);
   for (const value of "ab") await group.put(M, "k", value);
   await rejects(node.group(group.seed, { seen }).get(M, "k"), /another history/);
   await rejects(node.group(group.seed, { seen }).put(M, "k", "refused"), /another history/);

@@ -1,0 +1,53 @@
+/** What an application trusts, and what its results then rest on. */
+import type { Anchor } from "#verify/anchor";
+import { timeOf, type Header } from "#verify/block";
+import { readPolicy } from "#verify/note";
+import { readTrust, warningsOf, type Standing, type Trust } from "#verify/trust";
+
+import { understanding } from "./answer.js";
+import { InvalidInput } from "./errors.js";
+import { textOf, type Position } from "./position.js";
+import type { Basis, TrustOptions } from "./types.js";
+
+/** A verified block. */
+export interface Verified {
+  at: Position;
+  time: Date;
+  basis: Basis;
+}
+
+const dateOf = (nanoseconds: bigint): Date => new Date(Number(nanoseconds / 1_000_000n));
+
+/** `anchor` is the one from which the check has begun. */
+export const basisOf = (standing: Standing, anchor: Anchor | undefined): Basis => ({
+  level: standing.level,
+  signers: standing.signers,
+  producers: standing.producers || null,
+  warnings: warningsOf(standing),
+  takeoverBy: [...new Set(standing.takeovers.flatMap(({ owners }) => owners))],
+  cosigners: standing.cosigners,
+  freshAt: standing.freshAt === undefined ? null : dateOf(standing.freshAt),
+  anchor: anchor ? textOf(anchor) : null,
+});
+
+export const verified = (header: Header, at: Position, basis: Basis): Verified => ({
+  at,
+  basis,
+  time: new Date(timeOf(header)),
+});
+
+/** The earliest time that an answer may have now, in nanoseconds since 1970. */
+export const earliest = (maxAge: number | undefined): bigint | undefined =>
+  maxAge === undefined ? undefined : BigInt(Math.ceil(Math.max(0, Date.now() - 1000 * maxAge))) * 1_000_000n;
+
+/** Reads a seed or an anchor, and the options that say what else a check demands. */
+export function givenTrust(text: string | undefined, options: TrustOptions): Trust {
+  const { anchor, maxAge, allowTakeover, witnesses, minCosignatures } = options;
+  const hint = "pass the whole text that `quorate group seed GROUP` or `quorate group anchor GROUP` prints";
+  const trust = understanding(() => readTrust(text ?? "", anchor), hint);
+  if (!trust.seed && !trust.anchor) throw new InvalidInput("this is neither a seed nor an anchor", hint);
+  if (anchor?.trim() === "") throw new InvalidInput("the anchor is empty", hint);
+  if (maxAge !== undefined && !(maxAge >= 0)) throw new InvalidInput("maxAge is not valid", "pass seconds");
+  const policy = understanding(() => readPolicy(witnesses, minCosignatures), "pass the verifier keys of witnesses");
+  return { ...trust, allowTakeover, witnesses: policy };
+}

@@ -1,0 +1,65 @@
+/** Checks a proof file without a node. */
+import { toHex } from "#verify/bytes";
+import { POST } from "#verify/content";
+import { ONE_NODE, prove, proveInService } from "#verify/file";
+import { isObject, readJson } from "#verify/json";
+import { isServiceReceipt } from "#verify/service";
+import { standingAt, type Trust } from "#verify/trust";
+import { isServiceWrite } from "#verify/write";
+
+import { ensure, verifying } from "./answer.js";
+import { basisOf, earliest, givenTrust, verified } from "./basis.js";
+import { postOf, receiptOf } from "./blocks.js";
+import { placed, textOf } from "./position.js";
+import { changeIn, keyValueOf } from "./records.js";
+import type { CheckOptions, Proved } from "./types.js";
+
+type Json = Record<string, unknown>;
+
+function ofService(proof: Json, trust: Trust, groupId: string): Proved {
+  const { transaction, node, stamp, write, leaf } = verifying(() => proveInService(proof, trust));
+  const basis = { ...basisOf(standingAt("signed"), trust.anchor), signers: [node], warnings: [ONE_NODE] };
+  const [view = 0, block = 0] = transaction.split(".").map(Number);
+  const [blockHash, time] = [toHex(leaf ?? new Uint8Array()), stamp ? new Date(stamp.time) : null];
+  const common = { ...placed({ view, block, hash: blockHash }), time, basis };
+  const origin = { trxId: transaction, sender: null };
+  return {
+    ...{ groupId, block, blockHash, time, basis, anchor: null, values: [], wholeMap: null, post: null },
+    receipt: { ...origin, ...common, status: "done", proof, verified: true },
+    changes: write ? [{ kind: "change", ...keyValueOf(write), ...origin, ...common }] : [],
+  };
+}
+
+/**
+ * Checks the proof of a value, a map, a write, a transaction or a block against an anchor or a seed. `file` is its JSON,
+ * parsed or not. Compare the result with what you have asked for: a genuine file can be about something else.
+ */
+export function checkProof(file: object | string, seedOrAnchor: string, options: CheckOptions = {}): Proved {
+  const given = givenTrust(seedOrAnchor, options);
+  const trust = { ...given, certificate: options.serviceCertificate, notBefore: earliest(options.maxAge) };
+  const proof = typeof file === "string" || file instanceof Uint8Array ? verifying(() => readJson(file)) : file;
+  ensure(isObject(proof), "the file is not one JSON object");
+  const groupId = trust.seed?.genesis.group ?? trust.anchor?.group ?? "";
+  if (isServiceWrite(proof) || isServiceReceipt(proof)) return ofService(proof, trust, groupId);
+  const proven = verifying(() => prove(proof, trust));
+  const { block: header, claim, anchor } = proven;
+  const [block, blockHash] = [Number(header.id), toHex(header.hash)];
+  const at = { view: Number(header.view), block, hash: blockHash, anchor: anchor ?? trust.anchor };
+  const found = verified(header, at, basisOf(proven.standing, trust.anchor));
+  const common = { ...placed(at), time: found.time, basis: found.basis };
+  const change = changeIn({ ...proven, ...found });
+  const facts = "entries" in claim ? claim.entries.map(keyValueOf) : [];
+  const isWritten = claim.kind === "written";
+  return {
+    ...{ groupId, block, blockHash, time: found.time, basis: found.basis, anchor: anchor ? textOf(anchor) : null },
+    values: isWritten ? [] : facts.map((fact) => ({ ...fact, ...common, proof })),
+    wholeMap: claim.kind === "map" ? claim.map : null,
+    receipt: claim.kind === "item" ? receiptOf(claim, found, proof) : null,
+    post: claim.kind === "item" && claim.trx.type === POST ? postOf(claim, found) : null,
+    changes: change
+      ? [change]
+      : isWritten
+        ? facts.map((fact) => ({ kind: "change", ...fact, trxId: null, sender: null, ...common }))
+        : [],
+  };
+}

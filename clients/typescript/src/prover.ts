@@ -1,0 +1,240 @@
+/** Asks for proofs of block format 5, and keeps the anchor. That moves only to histories that pass through it. */
+import { KIND, namesSummary, type Anchor } from "#verify/anchor";
+import type { Header } from "#verify/block";
+import { same, toHex } from "#verify/bytes";
+import { certifies, withinView, type Certificate } from "#verify/certificate";
+import { frontierAfter, rootOfFrontier, ZEROS } from "#verify/hash";
+import type { KnownView } from "#verify/links";
+import { checkProof, type Proven } from "#verify/proof";
+import { anchorAt, count, standingAt, weaken, type Standing, type Trust } from "#verify/trust";
+
+import { ensure, verifying, type Answer } from "./answer.js";
+import { basisOf, earliest, verified, type Verified } from "./basis.js";
+import type { Call } from "./call.js";
+import { MissingHistory, NodeError, StaleAnswer, VerificationFailed } from "./errors.js";
+import type { Query } from "./http.js";
+import { positionAt, textOf, type Position } from "./position.js";
+import { randomBytes } from "./random.js";
+
+/** Links in one answer. With four producers that is about 1 MB. */
+const LINKS = "1024";
+/** Former heads whose hashes the client remembers, so that calls that overlap rarely need a further request. */
+const MAX_HEADS = 256;
+
+export type Proved = Proven & Verified & { file: Record<string, unknown> };
+
+/** One answer of the node, checked from the anchor `from`. */
+interface Checked {
+  from: Anchor | undefined;
+  proven: Proven;
+  answer: Answer;
+}
+
+type Pin = Pick<Position, "block" | "hash">;
+
+const anotherHistory = (block: number): string =>
+  `the node has another history than block ${block}, which the client trusts`;
+
+export class Prover {
+  #anchor: Anchor | undefined;
+  /** The view in force after the anchor's head, and the frontier of that head's `history`, as far as proofs have told them. */
+  #view: KnownView | undefined;
+  #frontier: Uint8Array[] | undefined;
+  readonly #heads = new Map<number, string>();
+  /** What the anchor rests on, beyond the blocks up to `#given` that the application has vouched for. */
+  #inherited = standingAt("fixed");
+  #given: bigint;
+
+  /** `pins` are blocks that the application trusts beside the anchor. The ledger must have them, too. */
+  constructor(
+    private readonly path: string,
+    private readonly trust: Trust,
+    private pins: Pin[],
+    private readonly maxAge: number | undefined,
+  ) {
+    [this.#anchor, this.#given] = [trust.anchor, trust.anchor?.head ?? 0n];
+  }
+
+  get anchor(): Anchor | undefined {
+    return this.#anchor;
+  }
+
+  /** Takes an anchor that passes through the present one, unless it is no later. */
+  move(anchor: Anchor, standing: Standing, { view, frontier }: Pick<Proven, "view" | "frontier"> = {}): void {
+    if (this.#anchor && this.#anchor.head >= anchor.head) return;
+    if (this.#anchor?.kind === KIND.history) this.#heads.set(Number(this.#anchor.head), toHex(this.#anchor.headHash));
+    for (const oldest of this.#heads.keys()) {
+      if (this.#heads.size <= MAX_HEADS) break;
+      this.#heads.delete(oldest);
+    }
+    [this.#anchor, this.#view, this.#frontier] = [anchor, view, frontier];
+    this.#inherited = this.#withInherited(standing);
+  }
+
+  #withInherited(standing: Standing): Standing {
+    const { level, restsOn, takeovers } = this.#inherited;
+    const own = standing.takeovers.filter(({ view }) => takeovers.every((known) => known.view !== view));
+    const joined = { ...standing, takeovers: [...takeovers, ...own], ...(level === "owner" && { level }) };
+    for (const weakness of restsOn) weaken(joined, weakness);
+    return joined;
+  }
+
+  #verified(header: Header, standing: Standing, from: Anchor | undefined): Verified {
+    const at = { view: Number(header.view), block: Number(header.id), hash: toHex(header.hash), anchor: this.#anchor };
+    const isGiven = header.id <= this.#given && standing.level === "fixed";
+    return verified(header, at, basisOf(isGiven ? standing : this.#withInherited(standing), from));
+  }
+
+  #hashAt(block: number): string | undefined {
+    const anchor = this.#anchor;
+    return anchor && Number(anchor.head) === block ? toHex(anchor.headHash) : this.#heads.get(block);
+  }
+
+  /** The node's answer. The anchor that the client has sent decides what the node's refusal means. */
+  async fetch(call: Call, from: Anchor | undefined, query: Query): Promise<Answer> {
+    try {
+      return await call.get(`${this.path}/proof`, { ...query, ...(from && { anchor: textOf(from) }) });
+    } catch (error) {
+      const [code, head] = [error instanceof NodeError && error.code, Number(from?.head)];
+      if (code === "other_history") throw new VerificationFailed(anotherHistory(head));
+      if (code === "behind") throw new StaleAnswer(`the node lacks block ${head}, which was verified before`);
+      if (code === "not_fresh") throw new StaleAnswer("too few producers confirm that the node has the latest block");
+      ensure(
+        code !== "old_format" || from?.kind !== KIND.history,
+        "the node withholds a proof that the group's blocks allow",
+      );
+      throw error;
+    }
+  }
+
+  async #check(call: Call, from: Anchor | undefined, query: Query, nonce?: Uint8Array): Promise<Checked> {
+    const answer = await this.fetch(call, from, { ...query, links: LINKS, ...(nonce && { nonce: toHex(nonce) }) });
+    const isStep = answer.has("more");
+    const demands = {
+      witnesses: !isStep && query["checkpoint"] ? this.trust.witnesses : undefined,
+      nonce: isStep ? undefined : nonce,
+    };
+    const proven = verifying(() => checkProof(answer.json, { ...this.trust, ...demands, anchor: from }));
+    ensure(
+      proven.standing.level !== "signed",
+      "the proof does not show that its history passes through the client's anchor",
+    );
+    const isLater = isStep || proven.block.id > (from?.head ?? 0n);
+    ensure(proven.anchor ?? !isLater, "the proof lacks the view that follows its block");
+    return { from, proven, answer };
+  }
+
+  /** Moves to the anchor of an answer. `false`: another call has moved the anchor meanwhile. */
+  #adopt({ from, proven }: Checked): boolean {
+    if (from !== this.#anchor) return false;
+    if (proven.anchor) this.move(proven.anchor, proven.standing, proven);
+    return true;
+  }
+
+  /** Checks that the anchor's history has a block, and moves the anchor at least that far. */
+  async #contain(call: Call, { block, hash }: Pin): Promise<void> {
+    for (;;) {
+      const known = this.#hashAt(block);
+      ensure((known ?? hash) === hash, anotherHistory(block));
+      if (known) return;
+      const checked = await this.#check(call, this.#anchor, { block_id: String(block) });
+      const isStep = checked.answer.has("more");
+      ensure(isStep || toHex(checked.proven.block.hash) === hash, anotherHistory(block));
+      const isKept = this.#adopt(checked) || checked.proven.standing.level === "fixed";
+      if (isKept && !isStep) return;
+    }
+  }
+
+  /** Whether a block is compared. One that the node has removed counts as such, and one that it has not reached does not. */
+  async #compare(comparing: Promise<void>, block: number): Promise<boolean> {
+    try {
+      await comparing;
+      return true;
+    } catch (error) {
+      if (error instanceof MissingHistory) return true;
+      if (error instanceof NodeError && error.code === "not_found") return block <= (this.#anchor?.head ?? 0);
+      throw error;
+    }
+  }
+
+  async #settle(call: Call): Promise<void> {
+    for (const pin of this.pins) {
+      if (await this.#compare(this.#contain(call, pin), pin.block))
+        this.pins = this.pins.filter((other) => other !== pin);
+    }
+  }
+
+  /** Trusts one more anchor. The later of the two must have the head of the other, and only the later vouches for views. */
+  async pass(call: Call, other: Anchor): Promise<void> {
+    await this.#settle(call);
+    for (let own = this.#anchor; !own || own.head < other.head; own = this.#anchor) {
+      if (own && own.head > 0n) await this.#compare(this.#requireIn(call, other, positionAt(own)), 0);
+      if (own !== this.#anchor) continue;
+      [this.#inherited, this.#given] = [standingAt("fixed"), other.head];
+      this.move(other, this.#inherited);
+      return;
+    }
+    if (other.head > 0n) await this.#compare(this.#contain(call, positionAt(other)), 0);
+  }
+
+  async #requireIn(call: Call, later: Anchor, { block, hash }: Pin): Promise<void> {
+    for (let from: Anchor | undefined = later; ;) {
+      const { proven, answer }: Checked = await this.#check(call, from, { block_id: String(block) });
+      from = proven.anchor;
+      if (answer.has("more")) continue;
+      ensure(toHex(proven.block.hash) === hash, anotherHistory(block));
+      return;
+    }
+  }
+
+  /** The proof of one claim, in as many steps as the node needs. */
+  async ask(call: Call, claim: Query, nonce?: Uint8Array): Promise<Proved> {
+    await this.#settle(call);
+    for (const query = { ...claim, ...(this.trust.witnesses && { checkpoint: "true" }) }; ;) {
+      const checked = await this.#check(call, this.#anchor, query, nonce);
+      const { from, proven, answer } = checked;
+      const isAdopted = this.#adopt(checked);
+      if (answer.has("more")) continue;
+      const { block, standing } = proven;
+      if (!isAdopted && standing.level !== "fixed")
+        await this.#contain(call, { block: Number(block.id), hash: toHex(block.hash) });
+      const file = Object.fromEntries(
+        Object.entries(answer.json).filter(([name]) => name !== "heads" && name !== "more"),
+      );
+      return { ...proven, ...this.#verified(block, standing, from), file };
+    }
+  }
+
+  /** A proof about the latest block. It is not before `floor`, and as recent as the application demands. */
+  async latest(call: Call, claim: Query, floor: number): Promise<Proved> {
+    const notBefore = earliest(this.maxAge);
+    // With an age of 0 no clock has a say.
+    let proved = this.maxAge === 0 ? undefined : await this.ask(call, claim);
+    if (!proved || proved.block.timestamp < (notBefore ?? 0n))
+      proved = await this.ask(call, claim, await randomBytes(32));
+    if (proved.at.block >= floor) return proved;
+    throw new StaleAnswer(`the answer is of block ${proved.at.block}, but block ${floor} was verified before`);
+  }
+
+  /** Verifies a block without a request, if it is the anchor's head, or follows it in its view. */
+  follows(header: Header, certificate: Certificate): Verified | undefined {
+    const [from, view, before] = [this.#anchor, this.#view, this.#frontier];
+    if (!namesSummary(from) || this.pins.length > 0 || this.trust.witnesses) return undefined;
+    if (same(header.hash, from.headHash)) return this.#verified(header, standingAt("fixed"), from);
+    const isNext =
+      header.id === from.head + 1n && header.view === view?.number && same(header.nextView ?? ZEROS, ZEROS);
+    if (!isNext || !before || certificate.takeover) return undefined;
+    const [standing, frontier] = [standingAt("extends"), frontierAfter(before, Number(from.head), from.headHash)];
+    verifying(() => {
+      certifies(certificate, header, view);
+      withinView(header, view, undefined);
+    });
+    // `previous` alone would let the committee put other blocks into the header's history.
+    const continues =
+      same(header.previous, from.headHash) && same(header.commitments?.history ?? ZEROS, rootOfFrontier(frontier));
+    ensure(continues, anotherHistory(Number(from.head)));
+    count(standing, header, certificate, view);
+    this.move(anchorAt(header, view), standing, { view, frontier });
+    return this.#verified(header, standing, from);
+  }
+}

@@ -1,0 +1,114 @@
+/** The changes of block format 5, whose blocks record each write with the version that it replaces. */
+import type { Block } from "#verify/block";
+import { same, utf8ToBytes } from "#verify/bytes";
+import type { Item } from "#verify/claim";
+import { writesIn, type StoredWrite } from "#verify/content";
+import { factOf, type KeyFact } from "#verify/part";
+import type { Recorded, Version } from "#verify/records";
+import { isEncrypted, isForMembers, openValue } from "#verify/sealed";
+import { openPayload } from "#verify/trx";
+
+import { ensure, equal, verifying } from "./answer.js";
+import type { Verified } from "./basis.js";
+import type { Call } from "./call.js";
+import { nameOf } from "./ledger.js";
+import { placed } from "./position.js";
+import type { Proved, Prover } from "./prover.js";
+import type { Change, KeyValue } from "./types.js";
+
+type Cipher = Uint8Array | undefined;
+
+export const keyValueOf = ({ map, key, value }: KeyFact): KeyValue => ({
+  ...{ map, key, value: value === "unreadable" ? null : value },
+  ...{ unreadable: value === "unreadable", verified: true },
+});
+
+/** The last write to each key of a transaction that has taken effect, by `nameOf`. */
+function writesOf({ trx, result, plaintext }: Pick<Item, "trx" | "result" | "plaintext">): Map<string, StoredWrite> {
+  const writes = plaintext && result?.status === "done" ? verifying(() => writesIn(trx.type, plaintext, 5)) : [];
+  return new Map(writes.map((write) => [nameOf(write), write]));
+}
+
+/** Producers write the records, so a record alone would let them name any sender. The signed transaction must agree. */
+function isWrittenBy(write: StoredWrite | undefined, { map, key, value, stored }: KeyFact, cipher: Cipher): boolean {
+  if (!write?.value) return write !== undefined && value === null;
+  if (isEncrypted(map) && isForMembers(write.value) && stored && same(write.value, stored)) return true;
+  return value !== "unreadable" && equal(openValue(cipher, map, key, write.value) ?? write.value, value);
+}
+
+/** The records of a block follow its items in the numbering of events. */
+const eventOf = ({ commitments }: Block["header"], record: number): number => (commitments?.items ?? 0) + record + 1;
+
+/** The changes of a verified block: all of them, or the last of each key. */
+export function changesIn(
+  { header, trxs, results }: Block,
+  records: readonly Recorded[],
+  { at, time, basis }: Verified,
+  { cipher, overwritten }: { cipher: Uint8Array; overwritten: boolean },
+): Change[] {
+  const last = new Map(records.map((record) => [nameOf(record), record]));
+  const opened = new Map<number, Map<string, StoredWrite>>();
+  return records.flatMap((record, index): Change[] => {
+    if (!overwritten && last.get(nameOf(record)) !== record) return [];
+    const [fact, { place }] = [verifying(() => factOf(record, cipher)), record.version];
+    const trx = trxs[place]?.trxId === record.trxId ? trxs[place] : undefined;
+    if (trx && !opened.has(place)) {
+      opened.set(place, writesOf({ trx, result: results[place], plaintext: openPayload(cipher, trx.data) }));
+    }
+    const isSigned = trx && isWrittenBy(opened.get(place)?.get(nameOf(record)), fact, cipher);
+    const author = { trxId: record.trxId, sender: isSigned ? trx.senderPubkey : null };
+    return [{ kind: "change", ...keyValueOf(fact), ...author, ...placed(at, eventOf(header, index)), time, basis }];
+  });
+}
+
+/** The change that the proof of a write shows. Only the proof of its transaction can name the sender. */
+export function changeIn({ claim, block, at, time, basis }: Omit<Proved, "file">): Change | undefined {
+  if (claim.kind !== "write") return undefined;
+  const position = placed(at, eventOf(block, claim.index));
+  return { kind: "change", ...keyValueOf(claim.entry), trxId: claim.trxId, sender: null, ...position, time, basis };
+}
+
+/** What a proof says of the one key that the client has asked for. */
+export function factIn({ claim }: Proved, map: string, key: Uint8Array): KeyFact {
+  const [fact, other] = claim.kind === "values" ? claim.entries : claim.kind === "write" ? [claim.entry] : [];
+  ensure(fact && !other && fact.map === map && same(fact.key, key), "the proof is of another key");
+  return fact;
+}
+
+export async function itemOf(prover: Prover, call: Call, trxId: string): Promise<Proved & { claim: Item }> {
+  const { claim, ...proved } = await prover.ask(call, { trx_id: trxId });
+  ensure(claim.kind === "item" && claim.trx.trxId === trxId, "the receipt is of another transaction");
+  return { ...proved, claim };
+}
+
+/** The first block of format 5, which has written the charter. */
+export async function firstBlock(prover: Prover, call: Call): Promise<number> {
+  const [map, key] = ["quorate.group", utf8ToBytes("charter")];
+  const { version } = factIn(await prover.ask(call, { map, key }), map, key);
+  ensure(version, "the state has no charter");
+  return version.block;
+}
+
+/** The writes to a key from one version back, newest first. Each names the one before, so none can be missing. */
+export async function* writesBefore(
+  prover: Prover,
+  call: Call,
+  { map, key, version: newest }: KeyFact,
+  cipher: Cipher,
+): AsyncGenerator<Change, Version | undefined> {
+  let version = newest;
+  while (version && version.block > 0) {
+    const { block, place }: Version = version;
+    const proved = await prover.ask(call, { map, key, version: `${block}.${place}` });
+    const [{ claim }, fact, change] = [proved, factIn(proved, map, key), changeIn(proved)];
+    const isAsked = proved.at.block === block && fact.version?.block === block && fact.version.place === place;
+    ensure(claim.kind === "write" && change && isAsked, "the proof is of another write");
+    version = claim.replaced;
+    ensure(version.block < block || (version.block === block && version.place < place), "a write replaces a later one");
+    const item = change.trxId === null ? undefined : (await itemOf(prover, call, change.trxId)).claim;
+    const isSigned = item && isWrittenBy(writesOf(item).get(nameOf(fact)), fact, cipher);
+    yield { ...change, sender: isSigned ? item.trx.senderPubkey : null };
+    call.renew();
+  }
+  return version;
+}
