@@ -54,7 +54,7 @@ pub use self::stream::{HistoryArgs, Selection, StreamArgs, WatchArgs};
 pub use self::token::{
     CreateTokenArgs, ResumeTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace,
 };
-pub use self::verify::{VerifyArgs, VerifyCommand, WrittenArgs};
+pub use self::verify::{TrustArgs, VerifyArgs, VerifyCommand, WrittenArgs};
 pub use self::witness::{VerifyHistoryArgs, WitnessCommand, WitnessPair};
 pub use self::writers::{RuleArgs, WritersCommand};
 

@@ -125,6 +125,22 @@ impl From<ProofError> for CliError {
                 "if the operator says that the old key was lost, check by --service-cert FILE with the \
                  new certificate, which you have from them",
             ),
+            ProofError::NeedsAnchor => usage.hint("give the anchor for which the file was made with --anchor"),
+            ProofError::NeedsSeed => usage.hint("give the group's seed with --seed"),
+            ProofError::AnchorKind => usage.hint("`quorate group anchor GROUP` prints the anchor of the file's group"),
+            ProofError::NoLineage => usage.hint(
+                "add --service-cert FILE, or write a JSON receipt with `quorate tx receipt ID --out FILE --with-certificate`",
+            ),
+            ProofError::BeforeAnchor(..) | ProofError::EarlierView(..) => failed.hint(
+                "have the file written again, or give an anchor of its time; a seed without its `&anchor=...` trusts the owner alone",
+            ),
+            ProofError::AfterAnchor(..) | ProofError::OtherHead(..) => {
+                failed.hint("have the file written again with your anchor as --anchor, or with none")
+            }
+            ProofError::Takeover(_) => {
+                failed.hint("get a later anchor from a producer that you trust, or accept that with --allow-takeover")
+            }
+            ProofError::TooOld { .. } => failed.hint("have the file written again after the group's next write"),
             _ => failed,
         }
     }

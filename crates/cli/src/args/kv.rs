@@ -217,6 +217,9 @@ pub enum TxCommand {
         /// Add what the transaction has written, for `verify receipt --map`.
         #[arg(long, conflicts_with = "cose")]
         with_writes: bool,
+        /// Add the service's certificate, so that `verify receipt --anchor` needs no other file.
+        #[arg(long, conflicts_with = "cose")]
+        with_certificate: bool,
         /// Also write the service certificate that verifies the receipt.
         #[arg(long, value_name = "FILE")]
         service_cert: Option<PathBuf>,

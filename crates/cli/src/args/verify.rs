@@ -15,22 +15,23 @@ pub enum VerifyCommand {
     Proof(VerifyArgs),
     /// Check a receipt written by `trx get --receipt` or `tx receipt`.
     Receipt {
-        /// The file and the trust anchor.
+        /// The file, and what to trust.
         #[command(flatten)]
         args: VerifyArgs,
-        /// Certificate of the service (PEM): the trust anchor of a cft receipt.
+        /// Certificate of the service (PEM), which checks a cft receipt.
         #[arg(long, value_name = "FILE")]
         service_cert: Option<PathBuf>,
         /// What the transaction must have written.
         #[command(flatten)]
         written: WrittenArgs,
     },
-    /// Check that a key has a value, or has none: a file written by `kv get --prove`.
+    /// Check that a key has a value, or has none: a file written by `kv get --prove`. It also checks a
+    /// whole map, or one write.
     Value {
-        /// The file and the trust anchor.
+        /// The file, and what to trust.
         #[command(flatten)]
         args: VerifyArgs,
-        /// Certificate of the service (PEM): the trust anchor for a cft group.
+        /// Certificate of the service (PEM), which checks the file of a cft group.
         #[arg(long, value_name = "FILE", conflicts_with = "seed")]
         service_cert: Option<PathBuf>,
         /// What the file must prove.
@@ -43,16 +44,16 @@ pub enum VerifyCommand {
         /// files that it lacks (like the node's service.ledger.read_only_directories).
         #[arg(required = true, value_name = "DIR")]
         dirs: Vec<PathBuf>,
-        /// Seed URL of the group: the trust anchor.
-        #[arg(long, value_name = "URL")]
-        seed: Option<String>,
+        /// What to trust.
+        #[command(flatten)]
+        trust: TrustArgs,
         /// Certificate that the service must have at the end of the ledger (PEM).
         #[arg(long, value_name = "FILE")]
         service_cert: Option<PathBuf>,
     },
     /// Check that a height of a parallel chain is final: a file written by `para proof --out`.
     Final {
-        /// The file and the trust anchor.
+        /// The file, and what to trust.
         #[command(flatten)]
         args: VerifyArgs,
         /// Certificate of the service (PEM), if the main group is of kind cft.
@@ -60,24 +61,31 @@ pub enum VerifyCommand {
         service_cert: Option<PathBuf>,
     },
     /// Check a whole state: a file written by `group checkpoint`, or `GROUP/states/*.proof` of an archive.
-    State {
-        /// The file.
-        file: PathBuf,
-        /// Seed URL of the group: the trust anchor.
-        #[arg(long, value_name = "URL")]
-        seed: String,
-    },
+    State(VerifyArgs),
     /// Check a view chain: the whole history of committees.
     Chain(VerifyArgs),
     /// Check a group's ledger against the records that a witness has of it.
     History(VerifyHistoryArgs),
+    /// Check that two anchors of a group are of one history.
+    Anchors {
+        /// An anchor, or a file with it.
+        one: String,
+        /// The other anchor.
+        other: String,
+        /// Proof of the earlier anchor's head, written by `block get --bundle` for the later anchor.
+        #[arg(long, value_name = "FILE")]
+        proof: Option<PathBuf>,
+    },
     /// Check a proof that a group has two histories, written by `witness fork` or `verify history`.
     Fork {
         /// The file.
         file: PathBuf,
-        /// Seed URL of the group: the trust anchor.
-        #[arg(long, value_name = "URL")]
-        seed: String,
+        /// What to trust.
+        #[command(flatten)]
+        trust: TrustArgs,
+        /// Accept blocks that the owners have certified in place of a producer.
+        #[arg(long)]
+        allow_takeover: bool,
         /// Certificate of a cft group (PEM), if a recovery has cut it off from its seed.
         #[arg(long, value_name = "FILE")]
         service_cert: Option<PathBuf>,
@@ -87,25 +95,43 @@ pub enum VerifyCommand {
 /// The key and value that a file is to prove.
 #[derive(Args, Clone, Debug, Default)]
 pub struct WrittenArgs {
-    /// The expected map.
-    #[arg(long, requires = "key")]
+    /// The expected map. Without --key, the file must prove the whole map.
+    #[arg(long)]
     pub map: Option<String>,
     /// The expected key.
     #[arg(long, requires = "map")]
     pub key: Option<String>,
     /// The expected value. Without it, the command prints the value. Write binary data as
     /// `base64:...`, also in --key.
-    #[arg(long, requires = "map")]
+    #[arg(long, requires = "key")]
     pub value: Option<String>,
 }
 
+/// What a verifier has from another source than the file.
+#[derive(Args, Clone, Debug, Default)]
+pub struct TrustArgs {
+    /// Anchor of the group, or a file with it. `group anchor` prints one. It opens nothing.
+    #[arg(long, value_name = "ANCHOR")]
+    pub anchor: Option<String>,
+    /// Seed URL of the group. Its key opens contents, and its anchor counts unless --anchor is given.
+    /// With neither flag, a command prints the file's own genesis for you to compare.
+    #[arg(long, value_name = "URL")]
+    pub seed: Option<String>,
+}
+
 /// Flags of `verify`.
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, Debug, Default)]
 pub struct VerifyArgs {
     /// The file.
     pub file: PathBuf,
-    /// Seed URL of the group: the trust anchor. Without it, the command prints the file's own
-    /// genesis for you to compare.
-    #[arg(long, value_name = "URL")]
-    pub seed: Option<String>,
+    /// What to trust.
+    #[command(flatten)]
+    pub trust: TrustArgs,
+    /// Refuse the file if its block is older than this, by this machine's clock.
+    #[arg(long, value_name = "SECONDS")]
+    pub max_age: Option<u64>,
+    /// Accept that the owners have ended a view of two or three producers since the anchor. They and
+    /// one producer can then forge a file.
+    #[arg(long)]
+    pub allow_takeover: bool,
 }

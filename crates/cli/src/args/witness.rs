@@ -80,12 +80,15 @@ fn milliseconds(text: &str) -> Result<u64, &'static str> {
 /// `quorate verify history`.
 #[derive(Args, Clone, Debug)]
 pub struct VerifyHistoryArgs {
-    /// Seed URL of the witnessed group, or a file with it: the trust anchor. With the group's id, the
+    /// Seed URL of the witnessed group, or a file with it. With the group's id, the
     /// command takes the seed from the data directory.
     pub group: String,
     /// The same for the group that has the records.
     #[arg(long, value_name = "OTHER")]
     pub witness: String,
+    /// Anchor through which the witnessed group's ledger must pass. Default: that of its seed.
+    #[arg(long, value_name = "ANCHOR")]
+    pub anchor: Option<String>,
     /// Where the group's ledger is: a node's data directory, its directory of the group, or an archive.
     #[arg(long, value_name = "DIR")]
     pub dir: PathBuf,

@@ -3,11 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use quorate_crypto::hash::sha256;
+use quorate_ledger::anchor::Anchor;
 use quorate_ledger::ccf::Transaction;
 use quorate_ledger::ccf::files::ChunkName;
 use quorate_ledger::ccf::maps::{SERVICE_INFO, SINGLE, ServiceInfo, read_row};
 use quorate_ledger::ccf::snapshot::{self, Snapshot};
-use quorate_ledger::proofs::{LedgerCheck, LedgerSummary, Trust};
+use quorate_ledger::proofs::{LedgerCheck, LedgerSummary, Reliance, Trust};
 use serde_json::{Value, json};
 
 use crate::error::{CliError, Result};
@@ -24,19 +25,25 @@ const MAX_CHUNK: u64 = u32::MAX as u64;
 /// directory of a group.
 ///
 /// # Errors
-/// If the ledger is invalid, or does not match the certificate or the seed.
+/// If the ledger is invalid, or does not match the anchor, the certificate or the seed.
 pub fn ledger(dirs: &[PathBuf], trust: &Trust) -> Result<Report> {
-    let ledger = read_ledger(dirs)?;
+    let ledger = visit_ledger(dirs, trust.anchor.as_ref(), |_, _| {})?;
     ledger.check(trust)?;
-    let anchored = trust.service.is_some() || trust.group.is_some();
-    let value = to_json(&ledger, anchored);
-    let rest = if anchored {
-        ""
-    } else {
-        "\n  neither --seed nor --service-cert was given: compare the certificate with what you know"
+    let (anchor, has_certificate) = (trust.anchor.as_ref(), trust.service.is_some());
+    let by_owner = trust.group.is_some() && anchor.is_none() && !has_certificate;
+    let mut value = to_json(&ledger, by_owner || anchor.is_some() || has_certificate);
+    value["rests_on"] = Value::from_iter(by_owner.then_some(Reliance::Owner.name()));
+    value["has_anchor_head"] = json!(anchor.map(|anchor| ledger.covers(anchor)));
+    let basis = match anchor {
+        Some(anchor) if ledger.covers(anchor) => format!("they pass through the anchor's entry {}", anchor.head),
+        Some(anchor) => {
+            format!("warning: they are of the anchor's service, but do not include its entry {}", anchor.head)
+        }
+        None if has_certificate => "they are of the service with the given certificate".to_owned(),
+        None if by_owner => format!("warning: {}", Reliance::Owner),
+        None => "warning: no anchor, seed or certificate was given: compare the certificate with what you know".to_owned(),
     };
-    let human = format!("{}{rest}", text(&ledger));
-    Ok(Report::new(value, human))
+    Ok(Report::new(value, text(&ledger).replacen('\n', &format!("\n  {basis}\n"), 1)))
 }
 
 fn to_json(ledger: &LedgerSummary, anchored: bool) -> Value {
@@ -99,12 +106,14 @@ fn text(ledger: &LedgerSummary) -> String {
 
 /// Reads and validates every entry of a ledger whose files may be spread over `dirs`.
 pub fn read_ledger<P: AsRef<Path>>(dirs: &[P]) -> Result<LedgerSummary> {
-    visit_ledger(dirs, |_, _| {})
+    visit_ledger(dirs, None, |_, _| {})
 }
 
-/// As [`read_ledger`], and shows `visit` each valid entry with its public writes.
-pub(super) fn visit_ledger<P: AsRef<Path>>(
+/// As [`read_ledger`], and shows `visit` each valid entry with its public writes. The summary can then be
+/// checked against `anchor`.
+pub fn visit_ledger<P: AsRef<Path>>(
     dirs: &[P],
+    anchor: Option<&Anchor>,
     mut visit: impl FnMut(&[u8], &Transaction),
 ) -> Result<LedgerSummary> {
     let mut names = Vec::new();
@@ -133,6 +142,7 @@ pub(super) fn visit_ledger<P: AsRef<Path>>(
     let snapshot = if base > 0 { Some(snapshot_at(dirs, base)?) } else { None };
     let mut check = LedgerCheck::new(snapshot.as_ref())
         .map_err(|error| CliError::failed(format!("the snapshot at {base}: {error}")))?;
+    anchor.into_iter().for_each(|anchor| check.look_for(anchor));
     for (name, path) in names {
         let length = std::fs::metadata(&path).map_err(|e| CliError::file("read", &path, &e))?.len();
         if length > MAX_CHUNK {

@@ -8,13 +8,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::Api;
 use quorate_client::answers::own::{StateSegment, StoredState};
-use quorate_crypto::bls::BlsGeneration;
 use quorate_ledger::checkpoint::{StateError, StateProof};
 use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::proofs::{ProofError, Trust};
 use serde_json::json;
 
-use super::verify::in_block;
+use super::verify::Footing;
 use crate::error::{CliError, Result};
 use crate::output::{Report, progress};
 
@@ -47,7 +46,7 @@ pub async fn download(api: &Api, group: &str, out: &Path) -> Result<Report> {
     bar.finish_and_clear();
     let (size, out) = (segments.size(), out.display().to_string());
     let human = format!(
-        "wrote the state after block {block} ({size} bytes); check it with\n  quorate verify state {out} --seed SEED"
+        "wrote the state after block {block} ({size} bytes); check it with\n  quorate verify state {out} --anchor ANCHOR"
     );
     Ok(Report::new(
         json!({ "group_id": group, "block_id": block, "size": size, "file": out }),
@@ -81,11 +80,17 @@ fn read_proof(file: &File, path: &Path) -> Result<StateProof> {
 }
 
 /// Checks the state in a file, or in the parts beside the proof in an archive.
-pub fn verify(path: &Path, seed: &Seed) -> Result<Report> {
+pub fn verify(path: &Path, trust: &Trust) -> Result<Report> {
     let failed = |error: StateError| CliError::failed(error.to_string());
     let file = open(path)?;
-    let checkpoint =
-        read_proof(&file, path)?.verify::<BlsGeneration>(&seed.group).map_err(failed)?;
+    let StateProof { checkpoint, genesis, links } = read_proof(&file, path)?;
+    let views = trust.views_without_key(&genesis, &links).map_err(|error| match error {
+        ProofError::OtherGroup(..) => failed(StateError::Group),
+        other => other.into(),
+    })?;
+    checkpoint.verify_among(&views.all).map_err(failed)?;
+    let (header, certificate) = (&checkpoint.header, &checkpoint.certificate);
+    let standing = views.standing(header, certificate)?;
     let (size, mut bytes) = (checkpoint.segments.size(), Vec::new());
     // One more byte shows a file that is too long.
     read(&file, path, size + 1, &mut bytes)?;
@@ -98,15 +103,11 @@ pub fn verify(path: &Path, seed: &Seed) -> Result<Report> {
         }
     }
     let entries = checkpoint.decode(&bytes).map_err(failed)?.entries();
-    let (header, signatures) = (&checkpoint.header, checkpoint.certificate.signatures.len());
-    let value = json!({
-        "kind": "state",
-        "state_root": header.state_root(),
-        "entries": entries,
-    });
+    let value = json!({ "kind": "state", "state_root": header.state_root(), "entries": entries });
     let human = format!(
-        "this is the state of group {} after block {}\n  {entries} keys; {signatures} producers of view {} signed its root",
-        header.group, header.id, header.view,
+        "this is the state of group {} after block {}\n  {entries} keys",
+        header.group, header.id
     );
-    Ok(Report::new(in_block(header, &checkpoint.certificate, value), human))
+    Ok(Footing::of_views(&views, (header, certificate), &standing)
+        .finish(Report::new(value, human)))
 }

@@ -9,12 +9,14 @@ use quorate_client::answers::own::{
     ChainTrxResult, ChainValue, FinalHeight, ParallelChains,
 };
 use quorate_client::answers::quorum::AcceptedTrx;
+use quorate_client::calls::ledger::Claimed;
 use quorate_client::{Api, ApiError, KvApi};
+use quorate_ledger::parallel::{FINAL_MAP, key};
 use quorate_ledger::proofs::{CftFinalFile, FinalFile};
 use serde_json::{Value, json};
 
 use super::block::views_file;
-use super::trx::write_json;
+use super::proof_file;
 use crate::args::{Format, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember};
 use crate::error::{CliError, Result};
 use crate::output::{Report, or_blank, table};
@@ -74,16 +76,10 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
         }
         ParaCommand::Proof { group, chain, height, out } => {
             let (file, settled) = proof(api, &group, &chain, height).await?;
-            write_json(&out, &file)?;
-            if super::proof_file::has_key(&file) {
-                crate::output::print_note(&format!(
-                    "warning: {} contains the group's key, so whoever gets it can join the group, read and write",
-                    out.display()
-                ));
-            }
+            proof_file::write(&out, &file)?;
             let human = format!(
-                "height {height} of {chain} is final since block {} of the group; `quorate verify final {} --seed \
-                 URL` proves it to others",
+                "height {height} of {chain} is final since block {} of the group; `quorate verify final {} --anchor \
+                 ANCHOR` proves it to others",
                 settled.block_id,
                 out.display()
             );
@@ -168,6 +164,7 @@ pub async fn proof(
     height: u64,
 ) -> Result<(Value, FinalHeight)> {
     let settled: FinalHeight = api.get(&format!("{}/{chain}/final/{height}", path(group))).await?;
+    let record = chain.parse().map(|title| key(&title, &height.to_be_bytes())).unwrap_or_default();
     let (title, height) = (chain.to_owned(), Some(height));
     if let Some(id) = &settled.transaction_id {
         let kv = KvApi::new(api.clone(), Some(group));
@@ -175,13 +172,22 @@ pub async fn proof(
             CliError::failed("the node is still loading the receipt").hint("try again in a moment")
         })?;
         let entry = super::stream::entry(api, Some(group), id).await?.as_str().map(str::to_owned);
-        let (group_id, lineage) = (Some(group.to_owned()), None);
+        let (group_id, lineage) = (Some(group.to_owned()), Some(super::tx::lineage(&kv).await?));
         let file = CftFinalFile { group_id, title, height, receipt, entry, lineage };
         return Ok((json!(file), settled));
     }
-    let written = api.written(group, settled.block_id).await?.encoded;
-    let chain = views_file(api, group).await?;
-    Ok((json!(FinalFile { chain, title, height, written }), settled))
+    let older = async || {
+        let written = api.written(group, settled.block_id).await?.encoded;
+        Ok(FinalFile { chain: views_file(api, group).await?, title, height, written })
+    };
+    let file = proof_file::fetch(
+        api,
+        group,
+        (Claimed::Value(FINAL_MAP, &record), Default::default()),
+        older,
+    )
+    .await?;
+    Ok((file, settled))
 }
 
 fn path(group: &str) -> String {

@@ -32,12 +32,21 @@ pub async fn save<T: Serialize>(
     path: &Path,
     older: impl AsyncFnOnce() -> Result<T>,
 ) -> Result<()> {
-    let file = match api.prove(group, &request(claim, flags)).await {
+    write(path, &fetch(api, group, (claim, flags), older).await?)
+}
+
+/// The file that [`save`] writes.
+pub async fn fetch<T: Serialize>(
+    api: &Api,
+    group: &str,
+    (claim, flags): (Claimed<'_>, ProofFlags),
+    older: impl AsyncFnOnce() -> Result<T>,
+) -> Result<Value> {
+    Ok(match api.prove(group, &request(claim, flags)).await {
         Ok(Received::<ServedProof> { json, .. }) => json,
         Err(error) if is_older(&error) && !flags.cosigned => json!(older().await?),
         Err(error) => return Err(error.into()),
-    };
-    write(path, &file)
+    })
 }
 
 /// Writes the proof of a whole map, and returns the entries in it. It does not check who has signed.

@@ -45,7 +45,7 @@ pub fn anchor(url: &str) -> Result<Seed> {
 
 /// As [`anchor`], for the checks of proof files.
 pub fn trust(url: &str) -> Result<Trust> {
-    Ok(Trust::group(anchor(url)?.group))
+    Ok(Trust::seed(&anchor(url)?))
 }
 
 /// The URL of a seed: the argument itself, the content of a file of that name, or standard input for `-`. White

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_client::answers::kv::{TransactionStatus, TxStatus};
 use quorate_client::{Api, ApiError, KvApi};
+use quorate_ledger::cft::root::Lineage;
 use quorate_ledger::proofs::CftReceiptFile;
 use serde_json::{Value, json};
 
@@ -24,11 +25,28 @@ pub async fn run(api: &Api, command: TxCommand) -> Result<Report> {
             let kv = KvApi::new(api.clone(), target.group.as_deref());
             status(&kv, &id, wait.then(|| Duration::from_secs(timeout))).await
         }
-        TxCommand::Receipt { id, out, cose, with_writes, service_cert, target } => {
-            let entry = super::stream::entry(api, target.group.as_deref(), &id);
+        TxCommand::Receipt {
+            id,
+            out,
+            cose,
+            with_writes,
+            with_certificate,
+            service_cert,
+            target,
+        } => {
             let kv = KvApi::new(api.clone(), target.group.as_deref());
-            let entry = with_writes.then_some(entry);
-            receipt(&kv, &id, &out, cose, service_cert.as_deref(), entry).await
+            let additions = async {
+                let mut fields = Vec::new();
+                if with_writes {
+                    let entry = super::stream::entry(api, target.group.as_deref(), &id).await?;
+                    fields.push((CftReceiptFile::ENTRY, entry));
+                }
+                if with_certificate {
+                    fields.push((CftReceiptFile::LINEAGE, json!(lineage(&kv).await?)));
+                }
+                Ok(fields)
+            };
+            receipt(&kv, &id, &out, cose, service_cert.as_deref(), additions).await
         }
     }
 }
@@ -93,7 +111,7 @@ async fn receipt(
     out: &Path,
     cose: bool,
     certificate: Option<&Path>,
-    entry: Option<impl Future<Output = Result<Value>>>,
+    additions: impl Future<Output = Result<Vec<(&'static str, Value)>>>,
 ) -> Result<Report> {
     let bar = spinner("waiting for the receipt");
     let what = format!("the receipt of transaction {id}");
@@ -121,8 +139,8 @@ async fn receipt(
     });
     match found? {
         FetchedReceipt::Json(mut receipt) => {
-            if let Some(entry) = entry {
-                receipt[CftReceiptFile::ENTRY] = entry.await?;
+            for (name, field) in additions.await? {
+                receipt[name] = field;
             }
             write_json(out, &receipt)?;
         }
@@ -140,6 +158,11 @@ async fn receipt(
         out.display()
     );
     Ok(Report::new(value, human))
+}
+
+/// The present certificate of a service, as a file carries it. An anchor since the last recovery vouches for it.
+pub(super) async fn lineage(kv: &KvApi) -> Result<Lineage> {
+    Ok(Lineage::new(&[], vec![kv.network().await?.service_certificate], &[]))
 }
 
 /// Writes the present certificate of a service to a file.

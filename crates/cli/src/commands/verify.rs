@@ -2,33 +2,36 @@
 //!
 //! A report has only what a signature covers. Its list `unproved` names the fields for which that does not hold.
 
+mod anchors;
 mod contents;
+mod footing;
 mod fork;
 mod history;
 mod receipt;
 #[cfg(test)]
 mod tests;
+mod trust;
 mod value;
 
 use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use pem::{EncodeConfig, LineEnding};
-use quorate_ledger::block::BlockHeader;
-use quorate_ledger::certificate::Certificate;
 use quorate_ledger::change::Answers;
+use quorate_ledger::proofs::proof::{Facts, ProvedClaim};
 use quorate_ledger::proofs::{
-    BlockFile, CftFinalFile, ChangeFile, FinalFile, FinalHeight, ProvedBlock, ProvedChange, Trust,
-    VerifiedViews, ViewsFile,
+    BlockFile, CftFinalFile, ChangeFile, FinalFile, FinalHeight, ProofFile, ProvedBlock,
+    ProvedChange, ProvedFinal, ProvedItem, Reliance, Trust, ViewsFile,
 };
 use quorate_ledger::view::View;
 use quorate_node::config::text;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use self::contents::Contents;
-use super::{cft_ledger, seed};
+use self::contents::describe;
+pub(super) use self::footing::Footing;
+use self::footing::Origin;
+use super::cft_ledger;
 use crate::args::{VerifyArgs, VerifyCommand};
 use crate::error::{CliError, Result};
 use crate::output::{self, Report};
@@ -38,59 +41,54 @@ const MAX_FILE: u64 = 256 * 1024 * 1024;
 
 /// Runs the command.
 pub async fn run(command: VerifyCommand) -> Result<Report> {
-    match command {
-        VerifyCommand::Block(args) => block(&by_seed(&args, None)?, read(&args.file)?),
-        VerifyCommand::Proof(args) => proof(&by_seed(&args, None)?, read(&args.file)?),
-        VerifyCommand::Chain(args) => chain(&by_seed(&args, None)?, read(&args.file)?),
+    let of_blocks = |args| trust::of_blocks(args, None);
+    match &command {
+        VerifyCommand::Block(args) => block(&of_blocks(args)?, read(&args.file)?),
+        VerifyCommand::Proof(args) => proof(&of_blocks(args)?, read(&args.file)?),
+        VerifyCommand::Chain(args) => chain(&of_blocks(args)?, read(&args.file)?),
         VerifyCommand::Receipt { args, service_cert, written } => {
-            receipt::run(&args, service_cert.as_deref(), &written)
+            receipt::run(args, service_cert.as_deref(), written)
         }
         VerifyCommand::Value { args, service_cert, written } => {
-            value::run(&args, service_cert.as_deref(), &written)
+            value::run(args, service_cert.as_deref(), written)
         }
-        VerifyCommand::History(args) => history::run(&args).await,
-        VerifyCommand::Fork { file, seed, service_cert } => {
-            fork::run(&file, seed::trust(&seed)?, service_cert.as_deref())
+        VerifyCommand::History(args) => history::run(args).await,
+        VerifyCommand::Anchors { one, other, proof } => {
+            anchors::run([one, other], proof.as_deref())
         }
-        VerifyCommand::State { file, seed } => {
-            super::checkpoint::verify(&file, &seed::anchor(&seed)?)
+        VerifyCommand::Fork { file, trust, allow_takeover, service_cert } => {
+            fork::run(file, (trust, *allow_takeover), service_cert.as_deref())
         }
-        VerifyCommand::Final { args, service_cert } => settled(&args, service_cert.as_deref()),
-        VerifyCommand::Ledger { dirs, seed, service_cert } => {
-            let group = seed.as_deref().map(seed::anchor).transpose()?.map(|seed| seed.group);
-            let service = service_cert.as_deref().map(certificate_of).transpose()?;
-            cft_ledger::ledger(&dirs, &Trust { group, service, ..Trust::NOTHING })
+        VerifyCommand::State(args) => {
+            trust::require_some(&args.trust)?;
+            super::checkpoint::verify(&args.file, &of_blocks(args)?)
+        }
+        VerifyCommand::Final { args, service_cert } => settled(args, service_cert.as_deref()),
+        VerifyCommand::Ledger { dirs, trust, service_cert } => {
+            cft_ledger::ledger(dirs, &trust::trusted(trust, service_cert.as_deref())?)
         }
     }
 }
 
-/// What the flags trust for a file of a `poa` or `bft` group.
-fn by_seed(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Trust> {
-    refuse_certificate(certificate)?;
-    args.seed.as_deref().map_or(Ok(Trust::NOTHING), seed::trust)
-}
-
-/// What the flags trust for a file of a `cft` group, which has nothing that leads to a seed.
-/// `missing` is the error if they name no certificate.
-fn by_certificate(
-    args: &VerifyArgs,
-    certificate: Option<&Path>,
-    missing: CliError,
-) -> Result<Trust> {
-    if args.seed.is_some() {
-        return Err(CliError::usage("--seed does not apply: the file is of a cft group").hint(
-            "check it with --service-cert FILE alone; `quorate tx receipt ID --service-cert FILE` writes the certificate",
-        ));
+/// Checks a proof of block format 5; `None` if the file is of another kind.
+fn claim_of(file: &Value, trust: &Trust) -> Result<Option<ProvedClaim>> {
+    if file["kind"] != ProofFile::KIND {
+        return Ok(None);
     }
-    Ok(Trust::service(certificate_of(certificate.ok_or(missing)?)?))
+    Ok(Some(typed::<ProofFile>(file.clone())?.check(trust)?))
 }
 
-/// Refuses a service certificate for a `poa` or `bft` group.
-fn refuse_certificate(certificate: Option<&Path>) -> Result<()> {
-    let Some(path) = certificate else { return Ok(()) };
-    let message =
-        format!("the service certificate {} does not apply: this is no cft group", path.display());
-    Err(CliError::usage(message).hint("a poa or bft group is checked with its seed alone"))
+/// The error for a valid proof that another command shows.
+fn other_claim(facts: &Facts) -> CliError {
+    let (what, command) = match facts {
+        Facts::Item(_) => ("a trx", "receipt"),
+        Facts::Block => ("only a block", "block"),
+        Facts::Values(_) | Facts::Map { .. } | Facts::Write { .. } | Facts::Written(_) => {
+            ("values of keys", "value")
+        }
+    };
+    CliError::usage(format!("the file proves {what}"))
+        .hint(format!("check it with `quorate verify {command}`"))
 }
 
 fn bytes_of(path: &Path) -> Result<Vec<u8>> {
@@ -99,28 +97,6 @@ fn bytes_of(path: &Path) -> Result<Vec<u8>> {
         return Err(CliError::usage(format!("{} is larger than 256 MiB", path.display())));
     }
     std::fs::read(path).map_err(|e| CliError::file("read", path, &e))
-}
-
-/// Reads a certificate and normalises its PEM to the form in proofs. It drops surrounding text and
-/// restores the line ends, which mail programs and editors change.
-fn certificate_of(path: &Path) -> Result<String> {
-    let wrong = |what: &str| {
-        CliError::usage(format!("{} {what}", path.display())).hint(
-            "give the service's certificate alone, in PEM: `quorate tx receipt ID --service-cert FILE` \
-             writes it",
-        )
-    };
-    let text = text::read(path).map_err(|e| CliError::file("read", path, &e))?;
-    let blocks = pem::parse_many(&text).map_err(|e| wrong(&format!("is damaged: {e}")))?;
-    let mut certificates = blocks.iter().filter(|block| block.tag() == "CERTIFICATE");
-    match (certificates.next(), certificates.next()) {
-        (Some(one), None) => {
-            let form = EncodeConfig::new().set_line_ending(LineEnding::LF);
-            Ok(pem::encode_config(one, form))
-        }
-        (None, _) => Err(wrong("has no certificate in PEM")),
-        _ => Err(wrong("has several certificates")),
-    }
 }
 
 fn read(path: &Path) -> Result<Value> {
@@ -158,101 +134,113 @@ fn name_of(bytes: &[u8]) -> String {
 }
 
 fn block(trust: &Trust, file: Value) -> Result<Report> {
-    let ProvedBlock { views, block, certificate } = typed::<BlockFile>(file)?.check(trust)?;
-    let header = &block.header;
-    let (number, producers) = (header.view, producers(&views, header));
-    let (contents, time) = (Contents(&views), output::utc(header.timestamp));
-    let described = block.trxs.iter().enumerate().map(|(place, trx)| {
-        let (value, lines) = contents.describe(trx, block.results.get(place).copied());
+    let report = |footing: &Footing<'_>, trxs: &str, transactions: Value| {
+        let block = footing.block;
+        let value =
+            json!({ "kind": "block", "trxs": block.trx_count, "transactions": transactions });
+        let (id, group, hash, count) =
+            (block.id, block.group, block.hash(), output::count(block.trx_count.into(), "trx"));
+        footing.finish(Report::new(
+            value,
+            format!("block {id} of group {group} holds\n  hash {hash}\n  {count}, {trxs}"),
+        ))
+    };
+    if let Some(proved) = claim_of(&file, trust)? {
+        return Ok(report(
+            &Footing::of_claim(trust, &proved),
+            "of which this command shows none",
+            Value::Null,
+        ));
+    }
+    let ProvedBlock { views, block, certificate, standing } =
+        typed::<BlockFile>(file)?.check(trust)?;
+    let footing = Footing::of_views(&views, (&block.header, &certificate), &standing);
+    let described = (0..).zip(&block.trxs).map(|(place, trx)| {
+        let result = block.results.get(place as usize).copied();
+        let item = ProvedItem::open(&block.header, (place, trx), result, Some(&views.cipher_key));
+        let (value, lines) = describe(&item, footing.origin.genesis());
         (value, format!("\n\ntrx {} of {}\n{lines}", trx.trx_id, trx.sender_pubkey))
     });
     let (transactions, lines): (Vec<Value>, String) = described.unzip();
-    let value = json!({
-        "kind": "block",
-        "block_time": time,
-        "transactions": transactions,
-        "producers": producers,
-        "trxs": block.trxs.len(),
-        "anchor": shown(&views),
-    });
-    let human = format!(
-        "block {} of group {} holds\n  hash {}\n  the block's time is {time}\n  {} of {producers} producers of view {number} signed it\n  \
-         {}, each signed by its sender\n{}{lines}",
-        header.id,
-        header.group,
-        block.hash(),
-        certificate.signatures.len(),
-        output::count(block.trxs.len() as u64, "trx"),
-        anchored(&views),
-    );
-    Ok(Report::new(in_block(header, &certificate, value), human))
+    let mut report = report(&footing, "each signed by its sender", transactions.into());
+    report.human += &lines;
+    Ok(report)
 }
 
 fn settled(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Report> {
+    let report = |FinalHeight { title, height, record }: &FinalHeight,
+                  group: &str,
+                  recorder: String| {
+        let (hash, agreed, members) =
+            (record.outcome.hash, record.agreed.len(), record.members.len());
+        let value = json!({
+            "ok": true,
+            "kind": "final",
+            "title": title.as_str(),
+            "height": height,
+            "hash": hash,
+            "agreed": agreed,
+            "members": members,
+        });
+        let human = format!(
+            "height {height} of the parallel chain {title}{group} is final\n  hash {hash}\n  {agreed} of {members} \
+             members agreed; {recorder} records it"
+        );
+        Report::new(value, human)
+    };
+    let in_block = |footing: Footing<'_>, height: &FinalHeight| {
+        let (group, id) = (footing.block.group, footing.block.id);
+        Ok(footing.finish(report(height, &format!(" of group {group}"), format!("block {id}"))))
+    };
     let file = read(&args.file)?;
-    let (found, mut value, group, recorded) = if file.get("entry").is_some() {
-        let missing =
-            CliError::usage("the file is checked by the certificate of the main group's service")
-                .hint("give it with --service-cert FILE");
-        let (trust, file) =
-            (by_certificate(args, certificate, missing)?, typed::<CftFinalFile>(file)?);
+    if file.get("entry").is_some() {
+        let trust = trust::of_service(args, certificate, "quorate tx receipt ID")?;
+        let file = typed::<CftFinalFile>(file)?;
         let (found, entry) = file.check(&trust)?;
         let id = entry.proven.id.map(|id| id.to_string()).unwrap_or_default();
-        let value =
-            json!({ "group_id": file.group_id, "transaction_id": id, "unproved": ["group_id"] });
-        (found, value, String::new(), format!("transaction {id} of the service records it"))
-    } else {
-        let trust = by_seed(args, certificate)?;
-        let quorate_ledger::proofs::ProvedFinal { height: found, written, views, .. } =
-            typed::<FinalFile>(file)?.check(&trust)?;
-        let BlockHeader { group, id, .. } = written.header;
-        let (signed, from) = (written.certificate.signatures.len(), anchored(&views));
-        let recorded = format!("{signed} producers signed block {id}, which records it\n{from}");
-        let value = json!({ "group_id": group, "block_id": id, "anchor": shown(&views) });
-        (found, value, format!(" of group {group}"), recorded)
-    };
-    let FinalHeight { title, height, record } = found;
-    let (hash, agreed, members) = (record.outcome.hash, record.agreed.len(), record.members.len());
-    (value["ok"], value["kind"]) = (json!(true), json!("final"));
-    (value["title"], value["height"]) = (json!(title.as_str()), json!(height));
-    (value["hash"], value["agreed"], value["members"]) =
-        (json!(hash), json!(agreed), json!(members));
-    let human = format!(
-        "height {height} of the parallel chain {title}{group} is final\n  hash {hash}\n  {agreed} of {members} \
-         members agreed; {recorded}"
-    );
-    Ok(Report::new(value, human))
+        let mut report = report(&found, "", format!("transaction {id} of the service"));
+        let unproved: &[&str] = if trust.anchor.is_some() { &[] } else { &["group_id"] };
+        (report.value["group_id"], report.value["unproved"]) =
+            (json!(file.group_id), json!(unproved));
+        report.value["transaction_id"] = json!(id);
+        return Ok(report);
+    }
+    let trust = trust::of_blocks(args, certificate)?;
+    if let Some(proved) = claim_of(&file, &trust)? {
+        return in_block(
+            Footing::of_claim(&trust, &proved),
+            &FinalHeight::of_facts(&proved.facts)?,
+        );
+    }
+    let ProvedFinal { height, written, views, standing } =
+        typed::<FinalFile>(file)?.check(&trust)?;
+    in_block(Footing::of_views(&views, (&written.header, &written.certificate), &standing), &height)
 }
 
 fn chain(trust: &Trust, file: Value) -> Result<Report> {
     let views = typed::<ViewsFile>(file)?.check(trust)?;
-    let list: Vec<Value> = views.all.iter().map(view_json).collect();
-    let value = json!({
-        "ok": true,
-        "kind": "chain",
-        "group_id": views.genesis.group,
-        "views": list,
-        "anchor": shown(&views),
-    });
-    let lines: Vec<String> = views
-        .all
-        .iter()
-        .map(|v| {
-            let (number, count, first) = (v.number, v.producers.len(), v.parent.0.next());
-            format!(
-                "  view {number}: {}, {count} producers from block {first}, blocks of format {}",
-                v.protocol.name(),
-                v.format
-            )
-        })
-        .collect();
-    let human = format!(
-        "{} views hold\n{}\n  the file does not show whether its last view has ended\n{}",
-        views.all.len(),
-        lines.join("\n"),
-        anchored(&views),
-    );
-    Ok(Report::new(value, human))
+    let standing = views.standing_of_last()?;
+    // The seed's owner vouches for the views before the anchor's. Without it nobody does.
+    let anchored = trust.anchor.map(|anchor| anchor.view).filter(|view| view.0 > 0);
+    let first = anchored.filter(|_| trust.group.is_none()).unwrap_or_default();
+    let shown = Vec::from_iter(views.all.iter().filter(|view| view.number >= first));
+    let mut human = format!("{} views hold", shown.len());
+    for view in &shown {
+        let (number, count, first) = (view.number, view.producers.len(), view.parent.0.next());
+        let (protocol, format) = (view.protocol.name(), view.format);
+        human += &format!(
+            "\n  view {number}: {protocol}, {count} producers from block {first}, blocks of format {format}"
+        );
+    }
+    if let Some(view) = anchored {
+        let earlier =
+            if trust.group.is_some() { "rest on the owner's key alone" } else { "are not proved" };
+        human += &format!("\n  the views before the anchor's view {view} {earlier}");
+    }
+    human += "\n  the file does not show whether its last view has ended";
+    let list = Value::from_iter(shown.into_iter().map(view_json));
+    let value = json!({ "kind": "chain", "group_id": views.genesis.group, "views": list });
+    Ok(Origin::of(&views).finish(&standing, Report::new(value, human)))
 }
 
 fn view_json(view: &View) -> Value {
@@ -286,10 +274,12 @@ fn proof(trust: &Trust, file: Value) -> Result<Report> {
         "answered": responders,
         "key_material": has_key_material,
         "anchored": trust.group.is_some(),
+        "rests_on": [Reliance::Owner.name()],
         "unproved": ["result"],
     });
     let human = format!(
-        "proof {} (nonce {}) holds\n  requested by {}\n  {} producers listed, {} participants \
+        "proof {} (nonce {}) holds\n  warning: this check rests on the owner's key alone, and no anchor changes that\n  \
+         requested by {}\n  {} producers listed, {} participants \
          answered and signed{}\n  not proved: the file says that the change has ended with {}; \
          `quorate verify chain` proves which changes have made a view{}",
         request.req_id,
@@ -304,33 +294,4 @@ fn proof(trust: &Trust, file: Value) -> Result<Report> {
     Ok(Report::new(value, human))
 }
 
-/// A JSON report with the fields that name its certified block.
-pub(super) fn in_block(
-    header: &BlockHeader,
-    certificate: &Certificate,
-    mut report: Value,
-) -> Value {
-    report["ok"] = json!(true);
-    report["group_id"] = json!(header.group);
-    report["block_id"] = json!(header.id);
-    report["block_hash"] = json!(header.hash());
-    report["view"] = json!(header.view);
-    report["signatures"] = json!(certificate.signatures.len());
-    report
-}
-
-/// The size of the committee that has certified a header.
-fn producers(views: &VerifiedViews, header: &BlockHeader) -> usize {
-    views.of(header).map_or(0, |view| view.producers.len())
-}
-
 const UNANCHORED: &str = "\n  no seed was given: compare owner and group with what you know";
-
-fn shown(VerifiedViews { genesis, trust, .. }: &VerifiedViews) -> Value {
-    json!({ "owner": genesis.owner, "genesis_hash": genesis.hash(), "seed_given": trust.group.is_some() })
-}
-
-fn anchored(VerifiedViews { genesis, trust, .. }: &VerifiedViews) -> String {
-    let rest = if trust.group.is_some() { "" } else { UNANCHORED };
-    format!("  from genesis {} of owner {}{rest}", genesis.hash(), genesis.owner)
-}

@@ -224,7 +224,8 @@ async fn ledgers(cluster: &Cluster, group: &CftGroup) -> Result<((), String)> {
     let (last, root) = until("equal ledgers on all nodes", LIMIT, || async {
         let mut first: Option<(String, String)> = None;
         for node in &group.nodes {
-            let ledger = match cft_ledger::read_ledger(&[dir_of(cluster, &node.name, &group.id)]) {
+            let dirs = [dir_of(cluster, &node.name, &group.id)];
+            let ledger = match cft_ledger::visit_ledger(&dirs, trust.anchor.as_ref(), |_, _| {}) {
                 Ok(ledger) => ledger,
                 Err(error) => return Polled::NotYet(format!("{}: {error}", node.name)),
             };

@@ -162,7 +162,7 @@ async fn restart(cluster: &mut Cluster, group: &Group) -> Result<(u64, String)> 
 
 async fn prove(group: &Group, height: u64) -> Result<((), String)> {
     let (file, _) = para::proof(&group.member("p2").api, &group.id, CHAIN, height).await?;
-    let (found, ..) = verify::typed::<FinalFile>(file)?.check(&seed::trust(&group.seed)?)?;
+    let found = verify::typed::<FinalFile>(file)?.check(&seed::trust(&group.seed)?)?.height;
     let (agreed, members) = (found.record.agreed.len(), found.record.members.len());
     Ok(((), format!("height {height} holds offline: {agreed} of {members} members agreed")))
 }

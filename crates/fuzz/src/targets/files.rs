@@ -4,7 +4,7 @@ use std::sync::{Arc, LazyLock};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use quorate_cli::args::{VerifyArgs, VerifyCommand, WrittenArgs};
+use quorate_cli::args::{TrustArgs, VerifyArgs, VerifyCommand, WrittenArgs};
 use quorate_cli::commands::verify;
 use quorate_crypto::mac::MacKey;
 use quorate_ledger::ccf::files::{self, ChunkName};
@@ -206,9 +206,14 @@ fn proof_file(input: &[u8]) {
     write(&file, bytes);
     write(&certificate, trusted);
     let is_seed = trusted.starts_with("rum:");
-    let args = VerifyArgs { file, seed: is_seed.then(|| trusted.trim().to_owned()) };
+    let args = seeded(file, is_seed.then_some(trusted.as_str()));
     let written = WrittenArgs { map: None, key: None, value: None };
     run_verify(command(args, (!is_seed).then_some(certificate), written));
+}
+
+fn seeded(file: std::path::PathBuf, seed: Option<&str>) -> VerifyArgs {
+    let trust = TrustArgs { seed: seed.map(|seed| seed.trim().to_owned()), ..TrustArgs::default() };
+    VerifyArgs { file, trust, ..VerifyArgs::default() }
 }
 
 /// Runs `quorate verify`, which may accept or refuse its file.
@@ -226,10 +231,10 @@ fn ledger_file(input: &[u8]) {
     write(&file, contents);
     run_verify(VerifyCommand::Ledger {
         dirs: vec![dir.path().to_owned()],
-        seed: None,
+        trust: TrustArgs::default(),
         service_cert: None,
     });
-    run_verify(VerifyCommand::State { file, seed: CHECKS[0].1.trim().to_owned() });
+    run_verify(VerifyCommand::State(seeded(file, Some(&CHECKS[0].1))));
 }
 
 pub fn verify_seeds() -> Vec<Vec<u8>> {

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::proof::{Facts, KeyFact};
 use super::{Encoded, ProofError, ProvedEntry, Standing, Trust, VerifiedViews, ViewsFile};
 use crate::ccf::entry::PUBLIC;
 use crate::cft::root::Lineage;
@@ -23,6 +24,21 @@ pub struct FinalHeight {
 }
 
 impl FinalHeight {
+    /// The height whose record a proof of block format 5 shows as its only key.
+    pub fn of_facts(facts: &Facts) -> Result<Self, ProofError> {
+        let read = |fact: &KeyFact| {
+            let (title, height) = fact.key.split_last_chunk()?;
+            let title = std::str::from_utf8(title.strip_suffix(&[0])?).ok()?.parse().ok()?;
+            let record = Final::from_bytes(fact.content.plain()?).ok()?;
+            Some(Self { title, height: u64::from_be_bytes(*height), record })
+        };
+        let found = match facts.keys() {
+            [fact] if fact.map == FINAL_MAP => read(fact),
+            _ => None,
+        };
+        found.ok_or_else(|| ProofError::NotFinal("it does not show the record of one".to_owned()))
+    }
+
     fn find(
         writes: &WriteSet,
         map: &str,

@@ -103,7 +103,11 @@ impl Finding {
         Self::of_heads(heads, None, &group.genesis, views)
     }
 
-    fn of_heads(
+    /// As [`Self::of_blocks`], with the `path` of [`Fork::of_heads`].
+    ///
+    /// # Errors
+    /// [`ForkError::NoConflict`], [`ForkError::Head`].
+    pub fn of_heads(
         [one, other]: &[BlockInfo; 2],
         path: Option<&PrefixPath>,
         genesis: &GenesisBlock,

@@ -78,7 +78,7 @@ impl Trust {
     }
 
     /// Refuses a file whose signatures are of another group than the anchor or the seed.
-    pub(super) fn check_group(&self, signed: GroupId) -> Result<(), ProofError> {
+    pub fn check_group(&self, signed: GroupId) -> Result<(), ProofError> {
         let anchored = self.anchor.map(|anchor| ("anchor", anchor.group));
         let seeded = self.group.as_ref().map(|group| ("seed", group.id));
         match anchored.into_iter().chain(seeded).find(|(_, trusted)| *trusted != signed) {
@@ -131,7 +131,7 @@ impl Trust {
     }
 
     /// Refuses a header that the anchor's head contradicts.
-    pub(super) fn check_header(&self, header: &BlockHeader) -> Result<(), ProofError> {
+    pub fn check_header(&self, header: &BlockHeader) -> Result<(), ProofError> {
         let Some(anchor) = &self.anchor else { return Ok(()) };
         let named = match header.id.0.checked_sub(anchor.head.0) {
             Some(0) => header.hash(),

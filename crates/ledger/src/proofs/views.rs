@@ -94,7 +94,7 @@ impl Trust {
 
 impl Anchor {
     /// Refuses another view in the place of the anchor's.
-    pub(super) fn check_view(&self, view: &KnownView) -> Result<(), ProofError> {
+    pub fn check_view(&self, view: &KnownView) -> Result<(), ProofError> {
         let is_ignored = mutated(Mutant::AnchorViewIgnored);
         let named = (view.group(), view.number(), view.digest());
         if named == (self.group, self.view, self.view_digest) || is_ignored {

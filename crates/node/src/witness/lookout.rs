@@ -9,7 +9,8 @@ use std::time::Duration;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::BlockInfo;
 use quorate_ledger::ccf::Tree;
-use quorate_ledger::cft::root::SignedRoot;
+use quorate_ledger::cft::root::{PrefixPath, SignedRoot};
+use quorate_ledger::history::Subtrees as _;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::proofs::{Finding, Fork};
 use quorate_ledger::witness::{Head, signers};
@@ -263,12 +264,22 @@ impl Lookout {
         if id > head {
             return Ok(Verdict::Ahead);
         }
-        let heads = [theirs.clone(), group.read(move |ledger| ledger.header(id)).await?];
-        let (finding, forks) = (Finding::of_blocks(&heads, descriptor, &views), &self.forks);
+        let own = group.read(move |ledger| {
+            ledger.header(id).map(|own| (own, None)).or_else(|missing| {
+                // The head's history still has the hash of a pruned block.
+                let (head, history) = (ledger.head()?, ledger.history()?);
+                let found = history.and_then(|tree| tree.leaf(id).zip(tree.path(id.0, head.0)));
+                let (leaf, siblings) = found.ok_or(missing)?;
+                Ok((ledger.header(head)?, Some(PrefixPath { leaf, siblings })))
+            })
+        });
+        let ((own, path), forks) = (own.await?, &self.forks);
+        let heads = [theirs.clone(), own];
+        let finding = Finding::of_heads(&heads, path.as_ref(), &descriptor.genesis, &views);
         if finding.is_ok_and(|finding| forks.wants(group.id(), &finding)) {
             let chain = group.read(|ledger| ledger.view_chain()).await?;
             if let Ok(fork) =
-                Fork::of_blocks(heads, descriptor, &views, (&chain.genesis, &chain.links))
+                Fork::of_heads(heads, path, descriptor, &views, (&chain.genesis, &chain.links))
             {
                 forks.add(&fork);
             }

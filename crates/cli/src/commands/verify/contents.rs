@@ -1,17 +1,19 @@
-//! Shows what a verified trx holds. Everything here comes from bytes that its sender has signed.
+//! Shows what a verified trx holds. Its sender has signed all of it, but only the producers a plaintext that a proof
+//! discloses without the group's key.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use quorate_crypto::recipient::recipient_count;
 use quorate_ledger::codec::decode_message;
-use quorate_ledger::proofs::VerifiedViews;
+use quorate_ledger::genesis::GenesisBlock;
+use quorate_ledger::proofs::ProvedItem;
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AnnounceType, AppConfigItem, AppConfigType, ChainConfigItem,
     ChainConfigType, ChangeConsensusResultBundle, CommitteeAction, CommitteeItem, MapWrite,
     MapWriteOp, ParallelAction, ParallelItem, Trx, TrxType, UpdGroupUserItem, WritersItem,
 };
 use quorate_ledger::result::TrxResult;
-use quorate_ledger::{sealed, trx};
+use quorate_ledger::trx;
 use serde_json::{Value, json};
 
 use super::name_of;
@@ -38,128 +40,124 @@ fn became(kind: Option<TrxType>, result: Option<TrxResult>) -> String {
     }
 }
 
-/// Decrypts and describes the trxs of one group.
-pub struct Contents<'a>(pub &'a VerifiedViews);
-
-impl Contents<'_> {
-    /// A trx as a JSON object, and as indented lines for the terminal.
-    pub fn describe(&self, trx: &Trx, result: Option<TrxResult>) -> (Value, String) {
-        let kind = trx.trx_type();
-        let (name, time) = (kind.map_or("UNKNOWN", |kind| kind.as_str_name()), utc(trx.time_stamp));
-        let mut value = json!({
-            "trx_id": trx.trx_id,
-            "type": name,
-            "sender": trx.sender_pubkey,
-            "sender_time": time,
-            "result": result,
-        });
-        let mut lines = vec![format!("{name}, sent at {time} by its sender's clock")];
-        match (trx::decrypt_payload(&self.0.cipher_key, &trx.data), kind) {
-            (Ok(post), Some(TrxType::Post)) => {
-                // A string keeps the numbers and escapes that a JSON value would change.
-                value["content"] = json!(std::str::from_utf8(&post).ok());
-                value["content_base64"] = json!(STANDARD.encode(&post));
-                // Both forms take one line, so a post cannot imitate the lines of the report.
-                lines.push(match quorate_ledger::post::json(&post) {
-                    Some(json) => format!("content: {}", one_line(json.get())),
-                    None => format!("content: {:?}", name_of(&post)),
-                });
-            }
-            (Ok(payload), kind) => {
-                let item = kind.and_then(|kind| self.item(kind, &payload));
-                value["payload"] = item.unwrap_or_else(|| json!(name_of(&payload)));
-                lines.push(format!("payload: {}", one_line(&value["payload"].to_string())));
-            }
-            (Err(_), _) => {
-                value["unreadable"] = json!(true);
-                if let Some(keys) = recipient_count(&trx.data) {
-                    value["recipients"] = json!(keys);
-                    lines.extend(self.readers(trx, keys));
-                } else {
-                    lines.push(
-                        "the group's key does not open it: give the owner's seed with --seed"
-                            .to_owned(),
-                    );
-                }
+/// A trx as a JSON object, and as indented lines for the terminal. `genesis` names the owner, if something vouches for it.
+pub fn describe(proved: &ProvedItem, genesis: Option<&GenesisBlock>) -> (Value, String) {
+    let (trx, result) = (&proved.trx, proved.result);
+    let kind = trx.trx_type();
+    let (name, time) = (kind.map_or("UNKNOWN", |kind| kind.as_str_name()), utc(trx.time_stamp));
+    let mut value = json!({
+        "trx_id": trx.trx_id,
+        "type": name,
+        "sender": trx.sender_pubkey,
+        "sender_time": time,
+        "result": result,
+    });
+    let mut lines = vec![format!("{name}, sent at {time} by its sender's clock")];
+    match (proved.plaintext.as_deref(), kind) {
+        (Some(post), Some(TrxType::Post)) => {
+            // A string keeps the numbers and escapes that a JSON value would change.
+            value["content"] = json!(std::str::from_utf8(post).ok());
+            value["content_base64"] = json!(STANDARD.encode(post));
+            // Both forms take one line, so a post cannot imitate the lines of the report.
+            lines.push(match quorate_ledger::post::json(post) {
+                Some(json) => format!("content: {}", one_line(json.get())),
+                None => format!("content: {:?}", name_of(post)),
+            });
+        }
+        (Some(payload), kind) => {
+            let item = kind.and_then(|kind| item(proved, kind, payload));
+            value["payload"] = item.unwrap_or_else(|| json!(name_of(payload)));
+            lines.push(format!("payload: {}", one_line(&value["payload"].to_string())));
+        }
+        (None, _) => {
+            value["unreadable"] = json!(true);
+            if let Some(keys) = recipient_count(&trx.data) {
+                value["recipients"] = json!(keys);
+                lines.extend(readers(trx, keys, genesis));
+            } else {
+                lines.push(
+                    "the file does not open it: give the owner's seed with --seed".to_owned(),
+                );
             }
         }
-        lines.push(became(kind, result));
-        (value, format!("  {}", lines.join("\n  ")))
     }
+    lines.push(became(kind, result));
+    (value, format!("  {}", lines.join("\n  ")))
+}
 
-    /// Who could read a private post that is encrypted to this many keys.
-    fn readers(&self, trx: &Trx, keys: usize) -> [String; 3] {
-        let by_owner = trx.sender().is_some_and(|sender| sender.is(&self.0.genesis.owner));
-        let (sender, known) = if by_owner { ("", 1) } else { (", the sender", 2) };
-        [
-            format!("the content is private; keys that open it: {keys}"),
-            format!(
-                "readers: the owner {}{sender}, and the other users who were approved then ({})",
-                self.0.genesis.owner,
-                keys.saturating_sub(known)
-            ),
-            "nodes encrypt to these readers; the post itself proves only their number".to_owned(),
-        ]
+/// Who could read a private post that is encrypted to this many keys.
+fn readers(trx: &Trx, keys: usize, genesis: Option<&GenesisBlock>) -> Vec<String> {
+    let first = format!("the content is private; keys that open it: {keys}");
+    let Some(GenesisBlock { owner, .. }) = genesis else { return vec![first] };
+    let by_owner = trx.sender().is_some_and(|sender| sender.is(owner));
+    let (sender, known) = if by_owner { ("", 1) } else { (", the sender", 2) };
+    vec![
+        first,
+        format!(
+            "readers: the owner {owner}{sender}, and the other users who were approved then ({})",
+            keys.saturating_sub(known)
+        ),
+        "nodes encrypt to these readers; the post itself proves only their number".to_owned(),
+    ]
+}
+
+/// The decoded payload of a trx that is no post.
+fn item(proved: &ProvedItem, kind: TrxType, payload: &[u8]) -> Option<Value> {
+    macro_rules! decoded {
+        ($message:ty, $($field:literal: $choices:ty),+) => {{
+            let mut item = json!(decode_message::<$message>("item", payload, payload.len()).ok()?);
+            $(name(&mut item[$field], <$choices>::as_str_name);)+
+            item
+        }};
     }
-
-    /// The decoded payload of a trx that is no post.
-    fn item(&self, kind: TrxType, payload: &[u8]) -> Option<Value> {
-        macro_rules! decoded {
-            ($message:ty, $($field:literal: $choices:ty),+) => {{
-                let mut item = json!(decode_message::<$message>("item", payload, payload.len()).ok()?);
-                $(name(&mut item[$field], <$choices>::as_str_name);)+
-                item
-            }};
+    Some(match kind {
+        TrxType::MapWrite => trx::read_map_writes(payload)
+            .ok()?
+            .entries
+            .iter()
+            .map(|write| map_write(proved, write))
+            .collect(),
+        TrxType::Consensus => {
+            let bundle = ChangeConsensusResultBundle::read(payload).ok()?;
+            let (result, req) = (bundle.result().as_str_name(), bundle.req?);
+            json!({ "result": result, "nonce": req.nonce, "producers": req.producer_pubkey_list })
         }
-        Some(match kind {
-            TrxType::MapWrite => trx::read_map_writes(payload)
-                .ok()?
-                .entries
-                .iter()
-                .map(|write| self.write(write))
-                .collect(),
-            TrxType::Consensus => {
-                let bundle = ChangeConsensusResultBundle::read(payload).ok()?;
-                let (result, req) = (bundle.result().as_str_name(), bundle.req?);
-                json!({ "result": result, "nonce": req.nonce, "producers": req.producer_pubkey_list })
-            }
-            TrxType::Announce => {
-                let mut item = decoded!(AnnounceItem, "Action": ActionType);
-                let mut content = item["Content"].take();
-                name(&mut content["Type"], AnnounceType::as_str_name);
-                content["Action"] = item["Action"].take();
-                content
-            }
-            TrxType::User => decoded!(UpdGroupUserItem, "Action": ActionType),
-            TrxType::ChainConfig => decoded!(ChainConfigItem, "Type": ChainConfigType),
-            TrxType::AppConfig => {
-                decoded!(AppConfigItem, "Action": ActionType, "Type": AppConfigType)
-            }
-            TrxType::Committee => decoded!(CommitteeItem, "Action": CommitteeAction),
-            TrxType::Parallel => decoded!(ParallelItem, "Action": ParallelAction),
-            TrxType::Writers => {
-                let rule: WritersItem = decode_message("item", payload, payload.len()).ok()?;
-                json!({
-                    "map": rule.map,
-                    "prefix": rule.prefix,
-                    "writers": Value::from_iter(rule.writers.iter().map(|key| URL_SAFE_NO_PAD.encode(key))),
-                    "everyone": rule.everyone,
-                    "remove": rule.remove,
-                })
-            }
-            TrxType::Post | TrxType::ReqBlock | TrxType::ReqBlockResp => return None,
-        })
-    }
-
-    fn write(&self, write: &MapWrite) -> Value {
-        let mut shown =
-            json!({ "op": write.op().as_str_name(), "map": write.map, "key": name_of(&write.key) });
-        if write.op() != MapWriteOp::Delete {
-            match sealed::open(&self.0.cipher_key, None, &write.map, &write.key, &write.value) {
-                Some(value) => shown["value"] = json!(name_of(&value)),
-                None => shown["unreadable"] = json!(true),
-            }
+        TrxType::Announce => {
+            let mut item = decoded!(AnnounceItem, "Action": ActionType);
+            let mut content = item["Content"].take();
+            name(&mut content["Type"], AnnounceType::as_str_name);
+            content["Action"] = item["Action"].take();
+            content
         }
-        shown
+        TrxType::User => decoded!(UpdGroupUserItem, "Action": ActionType),
+        TrxType::ChainConfig => decoded!(ChainConfigItem, "Type": ChainConfigType),
+        TrxType::AppConfig => {
+            decoded!(AppConfigItem, "Action": ActionType, "Type": AppConfigType)
+        }
+        TrxType::Committee => decoded!(CommitteeItem, "Action": CommitteeAction),
+        TrxType::Parallel => decoded!(ParallelItem, "Action": ParallelAction),
+        TrxType::Writers => {
+            let rule: WritersItem = decode_message("item", payload, payload.len()).ok()?;
+            json!({
+                "map": rule.map,
+                "prefix": rule.prefix,
+                "writers": Value::from_iter(rule.writers.iter().map(|key| URL_SAFE_NO_PAD.encode(key))),
+                "everyone": rule.everyone,
+                "remove": rule.remove,
+            })
+        }
+        TrxType::Post | TrxType::ReqBlock | TrxType::ReqBlockResp => return None,
+    })
+}
+
+fn map_write(proved: &ProvedItem, write: &MapWrite) -> Value {
+    let mut shown =
+        json!({ "op": write.op().as_str_name(), "map": write.map, "key": name_of(&write.key) });
+    if write.op() != MapWriteOp::Delete {
+        match proved.value(&write.map, &write.key, &write.value).plain() {
+            Some(value) => shown["value"] = json!(name_of(value)),
+            None => shown["unreadable"] = json!(true),
+        }
     }
+    shown
 }

@@ -7,12 +7,20 @@ use quorate_ledger::proofs::{Fork, ForkError, Side, Trust};
 use quorate_node::config::text;
 use serde_json::json;
 
-use super::{bytes_of, certificate_of, refuse_certificate};
+use super::bytes_of;
+use super::footing::Origin;
+use super::trust::{refuse_certificate, require_some, trusted};
+use crate::args::TrustArgs;
 use crate::error::{CliError, Result};
 use crate::output::Report;
 
 /// Checks a file. Success means that the fork is proved.
-pub(super) fn run(file: &Path, mut trust: Trust, certificate: Option<&Path>) -> Result<Report> {
+pub(super) fn run(
+    file: &Path,
+    (args, allow_takeover): (&TrustArgs, bool),
+    certificate: Option<&Path>,
+) -> Result<Report> {
+    require_some(args)?;
     let text = text::decode(&bytes_of(file)?).map_err(|e| CliError::file("read", file, &e))?;
     let fork = Fork::read(text.as_bytes()).map_err(|error| {
         CliError::usage(error.to_string())
@@ -21,18 +29,23 @@ pub(super) fn run(file: &Path, mut trust: Trust, certificate: Option<&Path>) -> 
     if !fork.is_of_service() {
         refuse_certificate(certificate)?;
     }
-    trust.service = certificate.map(certificate_of).transpose()?;
-    fork.check(&trust).map_err(|error| {
+    let trust = Trust { allow_takeover, ..trusted(args, certificate)? };
+    let standing = fork.check(&trust).map_err(|error| {
         let failed = CliError::failed(format!("the file proves no fork: {error}"));
         match error {
             ForkError::Root(RootError::Lineage) => failed
                 .hint("if the service was recovered, give the certificate that you have from its operator with --service-cert FILE"),
+            ForkError::Anchor(cause) => CliError { message: failed.message, ..cause.into() },
             _ => failed,
         }
     })?;
     let value =
         json!({ "ok": true, "kind": "fork", "group_id": fork.group_id, "finding": fork.finding });
-    Ok(Report::new(value, format!("the proof holds: {}", describe(&fork))))
+    let report = Report::new(value, format!("the proof holds: {}", describe(&fork)));
+    Ok(match (&trust.service, &trust.anchor) {
+        (Some(_), None) => report,
+        _ => Origin::new(&trust, None).finish(&standing, report),
+    })
 }
 
 /// What a verified proof shows.

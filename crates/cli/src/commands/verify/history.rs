@@ -18,8 +18,9 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use self::ledger::{Claim, Ledger, Verdict};
-use self::source::Source;
+use self::source::{Passage, Source};
 use super::fork::describe;
+use super::trust::anchor_of;
 use crate::args::VerifyHistoryArgs;
 use crate::error::{CliError, Result};
 use crate::output::{self, Report};
@@ -102,13 +103,13 @@ impl Comparison {
     }
 
     /// Verifies the witness's ledger, and compares each of its records about `group`.
-    async fn of(group: &Source, ledger: &Ledger<'_>, witness: &Source) -> Result<Self> {
+    async fn of(group: &Source, ledger: &Ledger<'_>, witness: &Source) -> Result<(Self, Passage)> {
         let mut found = Self::default();
         let read =
             |bytes: &[u8]| Record::read(bytes).filter(|record| record.group_id == group.group.id);
         if witness.is_service() {
             let mut unsigned = Vec::new();
-            witness.entries(|_, transaction| {
+            let (_, passage) = witness.entries(|_, transaction| {
                 let since =
                     || Stamp::read(&transaction.claims, None).map(|stamp| utc(stamp.time_ms));
                 let rows = transaction.writes.iter().filter(|(map, ..)| *map == RECORDS);
@@ -120,7 +121,7 @@ impl Comparison {
                     }
                 }
             })?;
-            return Ok(found);
+            return Ok((found, passage));
         }
         let blocks = witness.blocks(|block, _| {
             let since = output::utc(block.header.timestamp);
@@ -131,8 +132,8 @@ impl Comparison {
                 found.add(ledger, record, Some(&since), block.header.id.0);
             }
         });
-        blocks.await?;
-        Ok(found)
+        let (_, passage) = blocks.await?;
+        Ok((found, passage))
     }
 
     /// Lines about the heads that were not compared.
@@ -159,7 +160,8 @@ impl Comparison {
 /// If a ledger does not verify, the group's ledger lacks a recorded head, or no record can be compared.
 pub(super) async fn run(args: &VerifyHistoryArgs) -> Result<Report> {
     let password = args.password_file.as_deref();
-    let group = Source::find(&args.group, &args.dir, args.service_cert.as_deref(), password)?;
+    let mut group = Source::find(&args.group, &args.dir, args.service_cert.as_deref(), password)?;
+    group.anchor = args.anchor.as_deref().map(anchor_of).transpose()?.or(group.anchor);
     let witness_dir = args.witness_dir.as_ref().unwrap_or(&args.dir);
     let witness =
         Source::find(&args.witness, witness_dir, args.witness_service_cert.as_deref(), password)?;
@@ -168,7 +170,7 @@ pub(super) async fn run(args: &VerifyHistoryArgs) -> Result<Report> {
         return Err(CliError::usage("the witness must be another group, and not a private one"));
     }
     let ledger = Ledger::read(&group).await?;
-    let found = Comparison::of(&group, &ledger, &witness).await?;
+    let (found, witness_passage) = Comparison::of(&group, &ledger, &witness).await?;
     let anchored = group.anchored && witness.anchored;
     let mut value = json!({
         "ok": false,
@@ -189,6 +191,14 @@ pub(super) async fn run(args: &VerifyHistoryArgs) -> Result<Report> {
         let fork = if may_prove { ledger.disprove(&claims).await? } else { None };
         return Err(broken(&found, &ledger, fork, (unit, args.out.clone()), value));
     }
+    let passes = [ledger.passage.clone()?, witness_passage?];
+    if args.anchor.is_some() && !passes[0] {
+        return Err(CliError::failed(format!(
+            "the ledger ends at {unit} {}, and does not reach the anchor",
+            ledger.last
+        ))
+        .hint("take a newer copy, or an earlier anchor"));
+    }
     let (Some(first), Some(last)) = (found.fixed.first(), found.fixed.last()) else {
         let message = format!(
             "group {witness_id} has no record that fixes group {id}{}",
@@ -200,6 +210,14 @@ pub(super) async fn run(args: &VerifyHistoryArgs) -> Result<Report> {
             .with(value));
     };
     let mut human = format!("the history of group {id} agrees with its witness {witness_id}");
+    let by_owner = [&group, &witness].into_iter().zip(passes).filter(|(_, passes)| !passes);
+    let by_owner = Vec::from_iter(by_owner.map(|(source, _)| source.group.id));
+    for id in &by_owner {
+        human += &format!(
+            "\n  warning: no anchor vouches for the ledger of group {id}, so it rests on the owner's key alone"
+        );
+    }
+    value["without_anchor"] = json!(by_owner);
     for head in [first, last].into_iter().take(found.fixed.len()) {
         human += &format!("\n  fixed up to {unit} {} since {}", head.height, head.since());
     }

@@ -3,20 +3,20 @@
 use std::path::Path;
 
 use quorate_ledger::ccf::entry::PUBLIC;
-use quorate_ledger::proofs::{CftReceiptFile, Content, ProvedEntry, ProvedTrx, ReceiptFile};
+use quorate_ledger::proofs::proof::Facts;
+use quorate_ledger::proofs::{CftReceiptFile, Content, ProvedEntry, ProvedItem, ReceiptFile};
 use quorate_ledger::receipt::NoWrites;
 use quorate_node::config::text;
 use serde_json::json;
 
-use super::contents::Contents;
+use super::contents::describe;
+use super::footing::Footing;
 use super::value::{got, show};
-use super::{
-    anchored, by_certificate, by_seed, bytes_named, bytes_of, in_block, name_of, read, shown, typed,
-};
+use super::{bytes_named, bytes_of, claim_of, name_of, other_claim, read, trust, typed};
 use crate::args::{VerifyArgs, WrittenArgs};
 use crate::commands::stream::date;
 use crate::error::{CliError, Result};
-use crate::output::{self, Report};
+use crate::output::Report;
 
 /// Checks a receipt of any kind of group.
 pub(super) fn run(
@@ -24,22 +24,25 @@ pub(super) fn run(
     certificate: Option<&Path>,
     claim: &WrittenArgs,
 ) -> Result<Report> {
+    if claim.map.is_some() && claim.key.is_none() {
+        return Err(CliError::usage("--map needs --key: a receipt proves writes to single keys"));
+    }
     let mut bytes = bytes_of(&args.file)?;
     // A JSON receipt may need transcoding. A COSE receipt is binary and stays unchanged.
     if let Ok(text) = text::decode(&bytes) {
         bytes = text.into_bytes();
     }
     let Some(file) = CftReceiptFile::read(&bytes) else {
-        let (file, trust) = (read(&args.file)?, by_seed(args, certificate)?);
+        let (file, trust) = (read(&args.file)?, trust::of_blocks(args, certificate)?);
+        if let Some(proved) = claim_of(&file, &trust)? {
+            let Facts::Item(item) = &proved.facts else { return Err(other_claim(&proved.facts)) };
+            return of_item(&Footing::of_claim(&trust, &proved), item, claim);
+        }
         let trx = typed::<ReceiptFile>(file)?.check(&trust)?;
-        return proves(trx_report(&trx), claim, |map, key| {
-            trx.written(map, key).map_err(no_writes)
-        });
+        let block = (&trx.receipt.header, &trx.receipt.certificate);
+        return of_item(&Footing::of_views(&trx.views, block, &trx.standing), &trx.item(), claim);
     };
-    let missing = CliError::usage("a receipt of a cft group is checked by the service certificate").hint(
-        "give it with --service-cert FILE; `quorate tx receipt ID --service-cert FILE` writes it",
-    );
-    let entry = file.check(&by_certificate(args, certificate, missing)?)?;
+    let entry = file.check(&trust::of_service(args, certificate, "quorate tx receipt ID")?)?;
     proves(entry_report(&entry), claim, |map, key| {
         if matches!(file, CftReceiptFile::Cose(_)) {
             return Err(CliError::usage("a COSE receipt does not say what was written")
@@ -72,6 +75,7 @@ pub(super) fn entry_report(entry: &ProvedEntry) -> Report {
         "write_set_digest": proven.write_set.map(hex::encode),
         "claims_digest": hex::encode(proven.claims),
         "root": root,
+        "level": "signed",
         "node_id": node,
         "time": stamp.as_ref().map(|stamp| date(stamp.time_ns())),
         "sender": stamp.as_ref().map(|stamp| hex::encode(stamp.node)),
@@ -91,38 +95,28 @@ pub(super) fn entry_report(entry: &ProvedEntry) -> Report {
     Report::new(value, human)
 }
 
-fn trx_report(ProvedTrx { views, receipt }: &ProvedTrx) -> Report {
-    let header = &receipt.header;
-    let result = receipt.result.as_ref().map(|proven| proven.result);
-    let (transaction, lines) = Contents(views).describe(&receipt.trx, result);
-    let time = output::utc(header.timestamp);
+fn of_item(footing: &Footing<'_>, item: &ProvedItem, claim: &WrittenArgs) -> Result<Report> {
+    let (transaction, lines) = describe(item, footing.origin.genesis());
+    let (id, sender, block) = (&item.trx.trx_id, &item.trx.sender_pubkey, footing.block);
     let value = json!({
         "kind": "receipt",
-        "block_time": time,
         "transaction": transaction,
-        "trx_id": receipt.trx.trx_id,
-        "sender": receipt.trx.sender_pubkey,
-        "result": result,
-        "anchor": shown(views),
+        "trx_id": id,
+        "sender": sender,
+        "result": item.result,
     });
-    let human = format!(
-        "trx {} of {} is in block {} of group {}\n{lines}\n  the block's time is {time}\n  {} of view {} signed the block\n{}",
-        receipt.trx.trx_id,
-        receipt.trx.sender_pubkey,
-        header.id,
-        header.group,
-        output::count(receipt.certificate.signatures.len() as u64, "producer"),
-        header.view,
-        anchored(views),
-    );
-    Report::new(in_block(header, &receipt.certificate, value), human)
+    let human =
+        format!("trx {id} of {sender} is in block {} of group {}\n{lines}", block.id, block.group);
+    proves(footing.finish(Report::new(value, human)), claim, |map, key| {
+        item.written(map, key).map_err(no_writes)
+    })
 }
 
 fn no_writes(why: NoWrites) -> CliError {
     let error = CliError::failed(why.to_string());
     match why {
         NoWrites::Failed(_) | NoWrites::NoMapWrites => error,
-        NoWrites::Unreadable => error.hint("give the owner's seed with --seed"),
+        NoWrites::Unreadable => error.hint("give the group's seed with --seed"),
         NoWrites::Pending(_) => {
             error.hint("`quorate kv get MAP KEY --prove FILE` proves what the key has now")
         }

@@ -6,6 +6,7 @@ use clap::Parser;
 use quorate_ledger::proofs::{CftReceiptFile, ProofError, ValueFile, WriteFile};
 
 use super::*;
+use crate::commands::seed;
 use crate::commands::seed::anchor;
 use crate::error::ErrorKind;
 
@@ -166,7 +167,10 @@ fn every_command_that_reads_one_ledger_has_a_vector() {
     let checks = Vec::from_iter(vectors().into_iter().map(|vector| vector.all["check"].clone()));
     let line = <Line as clap::CommandFactory>::command();
     let names = line.get_subcommands().map(clap::Command::get_name);
-    assert_eq!(Vec::from_iter(names.filter(|name| !checks.contains(&json!(name)))), ["history"]);
+    assert_eq!(
+        Vec::from_iter(names.filter(|name| !checks.contains(&json!(name)))),
+        ["history", "anchors"]
+    );
 }
 
 #[test]
@@ -198,6 +202,79 @@ fn an_anchor_that_does_not_apply_is_refused() {
         let error = vector.run_with(&vector.all["file"], &both, &[]).err();
         assert_eq!(error.map(|error| error.kind), Some(ErrorKind::Usage), "{}", vector.name);
     }
+}
+
+/// Runs `verify COMMAND` on a case of `vectors/proofs-5.json`.
+fn of_case(command: &str, name: &str, flags: &[&str]) -> Result<Report> {
+    let all = read(&folder().join("../proofs-5.json")).expect("the vectors");
+    let case = items(&all["cases"]).iter().find(|case| case["name"] == name).expect("a case");
+    let anchor = case["anchor"].as_str().into_iter().flat_map(|anchor| ["--anchor", anchor]);
+    let vector = Vector { name: name.to_owned(), all: json!({ "check": command }) };
+    vector.run_with(&case["file"], case, &Vec::from_iter(anchor.chain(flags.iter().copied())))
+}
+
+#[test]
+fn a_check_that_one_party_could_have_forged_says_so_in_its_second_line() {
+    for (command, name, warning) in [
+        ("value", "the founder forges for a seed without an anchor", "the owner's key alone"),
+        ("value", "the founder forges for its first anchor", "the only producer of view 0"),
+        ("value", "format 4: an anchor", "one producer of several: 1 of 2"),
+        ("receipt", "format 4: a block of a former view, with the seed", "the owner's key alone"),
+        ("block", "a takeover that is allowed", "one producer of several"),
+    ] {
+        let human = of_case(command, name, &["--allow-takeover"]).expect(name).human;
+        assert!(human.lines().nth(1).is_some_and(|line| line.contains(warning)), "{human}");
+    }
+    let report = of_case("value", "an anchor of the present view", &[]).expect("it holds");
+    assert!(!report.human.contains("warning"), "{}", report.human);
+    let facts = json!({ "level": "extends", "signatures": 3, "producers": 4, "value": "paid" });
+    assert!(has(&report.value, &facts), "{:#}", report.value);
+    for signer in items(&report.value["signers"]) {
+        assert!(report.human.contains(signer.as_str().expect("a key")), "{}", report.human);
+    }
+}
+
+#[test]
+fn a_proof_of_format_5_passes_only_for_what_the_flags_demand() {
+    let (failed, usage) = (Some(ErrorKind::Failed), Some(ErrorKind::Usage));
+    let (map, value) = ("a whole map", "an anchor of the present view");
+    let (writes, lost) = ("private: writes", "a write whose condition has failed");
+    for (command, name, flags, expected) in [
+        ("value", map, "--map orders", None),
+        ("value", map, "--map orders --key 1002 --value shipped", None),
+        ("value", map, "--map orders --key 1003", None),
+        ("value", map, "--map orders --key 1003 --value lost", failed),
+        ("value", map, "--map salaries", failed),
+        ("value", map, "--map salaries --key chief", failed),
+        ("value", value, "--map orders", failed),
+        ("value", value, "--map orders --key 1002", failed),
+        ("value", value, "--max-age 3600", failed),
+        ("value", "a value that stays closed", "--map orders --key 1001 --value paid", failed),
+        ("value", "a write", "--map orders --key 1002 --value shipped", None),
+        ("value", "a post", "", usage),
+        ("value", "a block in the anchor's history", "", usage),
+        ("value", "cft: after a handover", "--map public:seats --key 7 --value taken", None),
+        ("value", "cft: after a handover", "--max-age 3600", failed),
+        ("receipt", value, "", usage),
+        ("receipt", writes, "--map bids --key north --value 48250", None),
+        ("receipt", writes, "--map bids --key south --value 48250", failed),
+        ("receipt", writes, "--map bids", usage),
+        ("receipt", lost, "--map orders --key 1002 --value stolen", failed),
+        ("block", "a takeover that is allowed", "", failed),
+        ("final", value, "", failed),
+    ] {
+        let outcome = of_case(command, name, &Vec::from_iter(flags.split_whitespace()));
+        assert_eq!(outcome.err().map(|error| error.kind), expected, "{command}, {name}: {flags}");
+    }
+}
+
+#[test]
+fn a_seed_given_as_anchor_is_refused_and_not_printed() {
+    let vector = vector("value");
+    let seed = output::text(&vector.all, "seed");
+    let error = vector.run_with(&vector.all["file"], &json!({}), &["--anchor", seed]);
+    let error = error.expect_err("it is no anchor");
+    assert!(error.message.contains("this is a seed") && !error.message.contains("&c="), "{error}");
 }
 
 #[test]
@@ -247,7 +324,7 @@ fn the_library_refuses_a_trust_of_the_other_kind_of_group() {
 #[test]
 fn the_golden_write_of_the_browser_holds() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../web/tests/files/cft");
-    let args = VerifyArgs { file: dir.join("write.json"), seed: None };
+    let args = VerifyArgs { file: dir.join("write.json"), ..VerifyArgs::default() };
     let by = |pem: &str| value::run(&args, Some(&dir.join(pem)), &Default::default());
     let report = by("write.pem").expect("it holds").value;
     assert_eq!([&report["value"], &report["caller"]], ["100", "token:billing-of-the-north"]);

@@ -1,23 +1,22 @@
-//! `quorate verify value`: what a key has after a block, or what a transaction of a `cft` group has written to it.
+//! `quorate verify value`: what keys have after a block, or what was written to them.
 
 use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_ledger::proofs::proof::{Facts, KeyFact};
 use quorate_ledger::proofs::{Content, ProvedValue, ProvedWrite, ValueFile, WriteFile};
-use quorate_ledger::value_proof::ValueProof;
+use quorate_ledger::state::entry::Version;
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
+use super::footing::Footing;
 use super::receipt::entry_report;
-use super::{
-    anchored, by_certificate, by_seed, bytes_named, in_block, name_of, producers, read, shown,
-    typed,
-};
+use super::{bytes_named, claim_of, name_of, other_claim, read, trust, typed};
 use crate::args::{VerifyArgs, WrittenArgs};
 use crate::error::{CliError, Result};
-use crate::output::Report;
+use crate::output::{Report, count};
 
 /// Checks the file, and compares what it proves with `expected`.
 pub(super) fn run(
@@ -26,70 +25,83 @@ pub(super) fn run(
     expected: &WrittenArgs,
 ) -> Result<Report> {
     let file = read(&args.file)?;
-    if !file["receipt"].is_object() {
-        let trust = by_seed(args, certificate)?;
-        return of_state(&typed::<ValueFile>(file)?.check(&trust)?, expected);
+    if file["receipt"].is_object() {
+        let trust = trust::of_service(args, certificate, "quorate kv get MAP KEY --prove FILE")?;
+        return of_service(typed::<WriteFile>(file)?.check(&trust)?, expected);
     }
-    let missing = CliError::usage("a value of a cft group is checked by the service certificate").hint(
-        "give it with --service-cert FILE; `quorate kv get MAP KEY --prove FILE --service-cert FILE` writes it",
-    );
-    let trust = by_certificate(args, certificate, missing)?;
-    of_write(&typed::<WriteFile>(file)?.check(&trust)?, expected)
+    let trust = trust::of_blocks(args, certificate)?;
+    if let Some(proved) = claim_of(&file, &trust)? {
+        return of_block(&Footing::of_claim(&trust, &proved), &proved.facts, expected);
+    }
+    let ProvedValue { views, proof, content, standing } =
+        typed::<ValueFile>(file)?.check(&trust)?;
+    let footing = Footing::of_views(&views, (&proof.header, &proof.certificate), &standing);
+    let facts = Facts::Values(vec![KeyFact::unversioned(&proof.map, &proof.key, content)]);
+    of_block(&footing, &facts, expected)
 }
 
-fn of_state(proved: &ProvedValue, expected: &WrittenArgs) -> Result<Report> {
-    let ProvedValue { views, proof: ValueProof { header, certificate, map, key, .. }, content } =
-        proved;
-    let has = match content {
-        Content::Plain(value) => format!("has the value {:?}", name_of(value)),
-        Content::Unreadable => {
-            "has an encrypted value that the group's key does not open".to_owned()
+fn of_block(footing: &Footing<'_>, facts: &Facts, expected: &WrittenArgs) -> Result<Report> {
+    let (says, place, limit): (Verb, _, _) = match facts {
+        Facts::Values(_) | Facts::Map { .. } => {
+            (has, "after", "the proof says nothing about later blocks")
         }
-        Content::Absent => "has no value".to_owned(),
+        Facts::Write { .. } | Facts::Written(_) => (got, "in", NOT_LATEST),
+        Facts::Item(_) | Facts::Block => return Err(other_claim(facts)),
     };
-    let time = OffsetDateTime::from_unix_timestamp_nanos(header.timestamp.into()).ok();
-    let time = time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default();
-    let value = json!({
-        "unreadable": *content == Content::Unreadable,
-        "time": time,
-        "anchor": shown(views),
-    });
-    let human = format!(
-        "after block {} of group {}, made at {time}\n  \
-         the proof says nothing about later blocks\n  \
-         {} of {} producers of view {} signed the block\n{}",
-        header.id,
-        header.group,
-        certificate.signatures.len(),
-        producers(views, header),
-        header.view,
-        anchored(views),
-    );
-    report(
-        (map, key, content),
-        &has,
-        expected,
-        Report::new(in_block(header, certificate, value), human),
-    )
+    let whole = if let Facts::Map { map, .. } = facts { Some(map.as_str()) } else { None };
+    let Report { mut value, mut human, .. } = keys(facts.keys(), whole, says, expected)?;
+    let block = footing.block;
+    let time = OffsetDateTime::from_unix_timestamp_nanos(block.timestamp.into()).ok();
+    value["time"] = json!(time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default());
+    human += &format!("\n  {place} block {} of group {}", block.id, block.group);
+    if let Facts::Write { replaced, item, .. } = facts {
+        let replaced = (*replaced != Version::NONE).then(|| replaced.to_string());
+        human += &format!(
+            "\n  by trx {item}, in place of version {}",
+            replaced.as_deref().unwrap_or("none")
+        );
+        (value["trx_id"], value["replaced"]) = (json!(item), json!(replaced));
+    }
+    if limit == NOT_LATEST {
+        value["proves_latest"] = json!(false);
+    }
+    Ok(footing.finish(Report::new(value, format!("{human}\n  {limit}"))))
 }
 
-fn of_write(proved: &ProvedWrite, expected: &WrittenArgs) -> Result<Report> {
+const NOT_LATEST: &str = "the proof does not show that this is the latest write to the key";
+
+fn of_service(proved: ProvedWrite, expected: &WrittenArgs) -> Result<Report> {
     let ProvedWrite { entry, map, key, content } = proved;
-    let mut basis = entry_report(entry);
-    basis.value["proves_latest"] = json!(false);
-    basis
-        .human
-        .insert_str(0, "the proof does not show that this is the latest write to the key\n  ");
-    report((map, key, content), &got(content), expected, basis)
+    let written = keys(&[KeyFact::unversioned(&map, &key, content)], None, got, expected)?;
+    let Report { mut value, human, .. } = entry_report(&entry);
+    written
+        .value
+        .as_object()
+        .into_iter()
+        .flatten()
+        .for_each(|(name, field)| value[name] = field.clone());
+    value["proves_latest"] = json!(false);
+    Ok(Report::new(value, format!("{}\n  {NOT_LATEST}\n  {human}", written.human)))
+}
+
+/// Words for a content, whose subject is its key.
+type Verb = fn(&Content) -> String;
+
+const CLOSED: &str = "an encrypted value that neither the file nor the group's key opens";
+
+fn has(content: &Content) -> String {
+    match content {
+        Content::Plain(value) => format!("has the value {:?}", name_of(value)),
+        Content::Unreadable => format!("has {CLOSED}"),
+        Content::Absent => "has no value".to_owned(),
+    }
 }
 
 /// Says what a write has done to its key.
 pub(super) fn got(content: &Content) -> String {
     match content {
         Content::Plain(value) => format!("got the value {:?}", name_of(value)),
-        Content::Unreadable => {
-            "got an encrypted value that the group's key does not open".to_owned()
-        }
+        Content::Unreadable => format!("got {CLOSED}"),
         Content::Absent => "was deleted".to_owned(),
     }
 }
@@ -100,28 +112,65 @@ pub(super) fn show(content: &Content, object: &mut Value) {
     object["value_base64"] = json!(content.plain().map(|value| STANDARD.encode(value)));
 }
 
-/// Puts a proved key and value before the report of their block or transaction, if they are the `expected` ones.
-fn report(
-    (map, key, content): (&str, &[u8], &Content),
-    has: &str,
+/// The quotes escape line breaks, so a key cannot add lines to the report.
+fn sentence(fact: &KeyFact, says: Verb) -> String {
+    format!("key {:?} of map {:?} {}", name_of(&fact.key), fact.map, says(&fact.content))
+}
+
+fn fields(fact: &KeyFact) -> Value {
+    let mut value = json!({
+        "map": fact.map,
+        "key": std::str::from_utf8(&fact.key).ok(),
+        "key_base64": STANDARD.encode(&fact.key),
+        "present": fact.content != Content::Absent,
+        "unreadable": fact.content == Content::Unreadable,
+        "version": fact.version.map(|version| version.to_string()),
+    });
+    show(&fact.content, &mut value);
+    value
+}
+
+/// Reports the key that `expected` names, or else all. `whole` is the map of which these are all keys.
+fn keys(
+    all: &[KeyFact],
+    whole: Option<&str>,
+    says: Verb,
     expected: &WrittenArgs,
-    basis: Report,
 ) -> Result<Report> {
-    // The quotes escape line breaks, so a key cannot add lines to the report.
-    let says = format!("key {:?} of map {map:?} {has}", name_of(key));
+    let number = count(all.len() as u64, "key");
+    let headline = match (all, whole) {
+        (_, Some(map)) => format!("map {map:?} has exactly {number}"),
+        ([only], None) => sentence(only, says),
+        (_, None) => format!("the file shows {number}"),
+    };
+    let other = |what: &str| CliError::failed(format!("the file proves something else: {what}"));
     let bytes = |text: &Option<String>| text.as_deref().map(bytes_named).transpose();
-    if expected.map.as_ref().is_some_and(|wanted| wanted != map)
-        || bytes(&expected.key)?.is_some_and(|wanted| wanted != key)
-        || bytes(&expected.value)?.is_some_and(|wanted| content.plain() != Some(wanted.as_slice()))
+    let one = match (expected.map.as_deref(), bytes(&expected.key)?, all) {
+        (Some(map), Some(key), _) => {
+            let absent =
+                || (whole == Some(map)).then(|| KeyFact::unversioned(map, &key, Content::Absent));
+            let found = all.iter().find(|fact| fact.map == map && fact.key == key).cloned();
+            Some(found.or_else(absent).ok_or_else(|| other(&headline))?)
+        }
+        (Some(map), None, _) if whole != Some(map) => {
+            return Err(
+                other(&headline).hint("--map without --key demands the proof of a whole map")
+            );
+        }
+        (_, _, [only]) if whole.is_none() => Some(only.clone()),
+        _ => None,
+    };
+    let Some(fact) = one else {
+        let lines =
+            String::from_iter(all.iter().map(|fact| format!("\n  {}", sentence(fact, says))));
+        let value = json!({ "kind": "values", "whole_map": whole, "entries": Value::from_iter(all.iter().map(fields)) });
+        return Ok(Report::new(value, headline + &lines));
+    };
+    if bytes(&expected.value)?.is_some_and(|wanted| fact.content.plain() != Some(wanted.as_slice()))
     {
-        return Err(CliError::failed(format!("the file proves something else: {says}")));
+        return Err(other(&sentence(&fact, says)));
     }
-    let mut value = basis.value;
+    let mut value = fields(&fact);
     value["kind"] = json!("value");
-    value["map"] = json!(map);
-    value["key"] = json!(std::str::from_utf8(key).ok());
-    value["key_base64"] = json!(STANDARD.encode(key));
-    value["present"] = json!(*content != Content::Absent);
-    show(content, &mut value);
-    Ok(Report::new(value, format!("{says}\n  {}", basis.human)))
+    Ok(Report::new(value, sentence(&fact, says)))
 }

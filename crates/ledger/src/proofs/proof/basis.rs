@@ -7,6 +7,7 @@ use super::{Basis, Earlier, Start, Tie};
 use crate::anchor::{Anchor, AnchorKind};
 use crate::block::{BlockHeader, block_hash};
 use crate::certificate::{BareCertificate, Takeovers};
+use crate::genesis::GenesisBlock;
 use crate::history::{root_before, root_from};
 use crate::ids::{BlockId, ViewNumber};
 use crate::mutants::{Mutant, mutated};
@@ -41,6 +42,14 @@ impl Basis {
         match self {
             Self::Certified { header, .. }
             | Self::Fixed { earlier: Earlier { header, .. }, .. } => header,
+        }
+    }
+
+    pub(super) fn genesis(&self) -> Option<&GenesisBlock> {
+        match self {
+            Self::Certified { start: Start::Genesis(link), .. } => Some(&link.genesis),
+            Self::Certified { start: Start::Charter(charter, _), .. } => Some(&charter.genesis),
+            Self::Certified { .. } | Self::Fixed { .. } => None,
         }
     }
 

@@ -2,6 +2,7 @@
 
 use crate::anchor::Anchor;
 use crate::block::BlockHeader;
+use crate::genesis::GenesisBlock;
 use crate::ids::TrxId;
 use crate::proofs::{Content, ProvedItem, Standing};
 use crate::state::entry::{Address, Version};
@@ -20,6 +21,8 @@ pub struct ProvedClaim {
     pub view: Option<Summary>,
     /// The anchor of `header`, if the verifier may move to it: it is later than the verifier's, and passes through it.
     pub anchor: Option<Anchor>,
+    /// The genesis block, if the check has started from the founder's key.
+    pub genesis: Option<GenesisBlock>,
     /// What the block has.
     pub facts: Facts,
 }

@@ -82,7 +82,9 @@ impl Proof {
             head: header.id,
             head_hash: header.hash(),
         });
+        let genesis = self.basis.genesis().filter(|_| trust.anchor.is_none()).cloned();
         Ok(ProvedClaim {
+            genesis,
             block: block.clone(),
             header: header.clone(),
             standing,

@@ -14,7 +14,7 @@ use quorate_ledger::proofs::Fork;
 use quorate_ledger::witness::{Head, signers};
 use quorate_replica::blocks::HistoryCheck;
 
-use super::source::Source;
+use super::source::{Passage, Source};
 use crate::error::Result;
 
 /// One head of a record, signed by the witnessed group.
@@ -65,6 +65,7 @@ pub struct Ledger<'a> {
     pub last: u64,
     /// The transactions at which a `cft` group was recovered.
     pub recoveries: Vec<TxId>,
+    pub passage: Passage,
     heads: Heads,
 }
 
@@ -77,12 +78,13 @@ impl<'a> Ledger<'a> {
                 hashes.push(certificate.hash);
                 last = block.header.id.0;
             });
-            let check = Box::new(check.await?);
+            let (check, passage) = check.await?;
+            let check = Box::new(check);
             let (first, heads) = (last + 1 - hashes.len() as u64, Heads::Blocks { check, hashes });
-            return Ok(Self { source, first, last, recoveries: Vec::new(), heads });
+            return Ok(Self { source, first, last, recoveries: Vec::new(), passage, heads });
         }
         let (mut certificates, mut roots) = (BTreeSet::new(), Vec::new());
-        let ledger = source.entries(|_, transaction| {
+        let (ledger, passage) = source.entries(|_, transaction| {
             if let Ok(Some(signature)) = Signature::read(transaction) {
                 roots.push((signature.id, signature.root));
             }
@@ -96,6 +98,7 @@ impl<'a> Ledger<'a> {
             first: ledger.after.seqno + 1,
             last: ledger.signed.seqno,
             recoveries: ledger.recoveries.iter().map(|recovery| recovery.at).collect(),
+            passage,
             heads: Heads::Service { certificates, roots },
         })
     }
@@ -159,14 +162,13 @@ impl<'a> Ledger<'a> {
                 }
             }
         });
-        read.await?;
-        Ok(fork)
+        read.await.map(|_| fork)
     }
 
     fn disprove_roots(&self, claims: &[&Claim]) -> Result<Option<Fork>> {
         let lowest = claims.iter().map(|claim| claim.height()).min().unwrap_or_default();
         let (mut fork, mut tree) = (None, None::<Tree>);
-        self.source.entries(|entry, transaction| {
+        let read = self.source.entries(|entry, transaction| {
             if fork.is_some() {
                 return;
             }
@@ -190,7 +192,7 @@ impl<'a> Ledger<'a> {
             if let (Some(tree), Ok(leaf)) = (&mut tree, leaf_of(entry)) {
                 tree.append(leaf);
             }
-        })?;
-        Ok(fork)
+        });
+        read.map(|_| fork)
     }
 }

@@ -4,12 +4,14 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use quorate_crypto::bls::BlsGeneration;
+use quorate_ledger::anchor::Anchor;
 use quorate_ledger::block::Block;
 use quorate_ledger::ccf::Transaction;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::BlockId;
-use quorate_ledger::proofs::{LedgerSummary, Trust};
+use quorate_ledger::proofs::{LedgerSummary, ProofError, Trust};
+use quorate_ledger::view::View;
 use quorate_node::archive::BlockReader;
 use quorate_node::archive::place::ArchiveStore;
 use quorate_node::data_dir::{StoredGroup, stored_groups};
@@ -21,14 +23,20 @@ use quorate_storage::disk::RealDisk;
 use crate::commands::cft_ledger::visit_ledger;
 use crate::commands::keys;
 use crate::commands::seed::anchor;
-use crate::commands::verify::{certificate_of, refuse_certificate};
+use crate::commands::verify::trust::{certificate_of, refuse_certificate};
 use crate::error::{CliError, Result};
+
+/// Whether a ledger reaches its anchor, or why it contradicts it. That counts last, because a contradiction of the
+/// witness's records gives a proof of the fork.
+pub type Passage = std::result::Result<bool, ProofError>;
 
 /// A copy of a group's ledger.
 pub struct Source {
     pub group: GroupDescriptor,
     /// Whether the caller has given the seed. Otherwise it is from the data directory, like the ledger.
     pub anchored: bool,
+    /// The anchor through which the ledger must pass.
+    pub anchor: Option<Anchor>,
     /// The certificate that a `cft` group must have at the end, PEM. It takes the place of the owner's signature.
     certificate: Option<String>,
     /// The group's own directory.
@@ -48,7 +56,11 @@ impl Source {
         let is_id = name.len() >= 4
             && name.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
             && !Path::new(name).is_file();
-        let group = if is_id { stored_group(name, dir, password)? } else { anchor(name)?.group };
+        let (group, anchor) = if is_id {
+            (stored_group(name, dir, password)?, None)
+        } else {
+            anchor(name).map(|seed| (seed.group, seed.anchor.filter(|_| certificate.is_none())))?
+        };
         if !group.consensus.is_service() {
             refuse_certificate(certificate)?;
         }
@@ -62,7 +74,7 @@ impl Source {
         })?;
         let archive = own.parent().filter(|_| own.join("manifest").is_dir()).map(Path::to_owned);
         let certificate = certificate.map(certificate_of).transpose()?;
-        Ok(Self { group, anchored: !is_id, certificate, dir: own, archive })
+        Ok(Self { group, anchored: !is_id, anchor, certificate, dir: own, archive })
     }
 
     pub const fn is_service(&self) -> bool {
@@ -76,6 +88,29 @@ impl Source {
 
     /// Verifies all blocks of a `poa` or `bft` group, and shows each to `visit`.
     pub async fn blocks(
+        &self,
+        mut visit: impl FnMut(&Block, &Certificate),
+    ) -> Result<(HistoryCheck<BlsGeneration>, Passage)> {
+        let (trust, mut last) = (Trust { anchor: self.anchor, ..Trust::NOTHING }, BlockId(0));
+        let mut agrees = trust.check_group(self.group.id);
+        let read = self.read_blocks(|block, certificate| {
+            if agrees.is_ok() {
+                agrees = trust.check_header(&block.header);
+            }
+            last = block.header.id;
+            visit(block, certificate);
+        });
+        let check = read.await?;
+        let passage = agrees.and_then(|()| {
+            let Some(anchor) = self.anchor else { return Ok(false) };
+            let view = check.views().iter().find(|view| view.number == anchor.view);
+            view.map_or(Ok(()), |view| anchor.check_view(&View::clone(view).into()))?;
+            Ok(view.is_some() && last >= anchor.head)
+        });
+        Ok((check, passage))
+    }
+
+    async fn read_blocks(
         &self,
         mut visit: impl FnMut(&Block, &Certificate),
     ) -> Result<HistoryCheck<BlsGeneration>> {
@@ -121,14 +156,22 @@ impl Source {
 
     /// Verifies all entries of a `cft` group, and shows each to `visit` with its bytes and public writes. No signature
     /// covers those after the last one.
-    pub fn entries(&self, visit: impl FnMut(&[u8], &Transaction)) -> Result<LedgerSummary> {
+    pub fn entries(
+        &self,
+        visit: impl FnMut(&[u8], &Transaction),
+    ) -> Result<(LedgerSummary, Passage)> {
         // An archive keeps the files that are not complete in a directory of their own.
         let dirs = [self.dir.clone(), self.dir.join("newest")];
         let dirs = Vec::from_iter(dirs.into_iter().filter(|dir| dir.is_dir()));
-        let ledger = visit_ledger(&dirs, visit)?;
+        let ledger = visit_ledger(&dirs, self.anchor.as_ref(), visit)?;
         let by_seed = || Trust::group(self.group.clone());
-        ledger.check(&self.certificate.clone().map_or_else(by_seed, Trust::service))?;
-        Ok(ledger)
+        let passage = self.anchor.map_or(Ok(false), |anchor| {
+            ledger.check(&Trust::anchor(anchor)).map(|()| ledger.signed.seqno >= anchor.head.0)
+        });
+        if self.anchor.is_none() || self.certificate.is_some() || passage.is_err() {
+            ledger.check(&self.certificate.clone().map_or_else(by_seed, Trust::service))?;
+        }
+        Ok((ledger, passage))
     }
 }
 

@@ -1,0 +1,43 @@
+//! `quorate verify anchors`: tells whether two anchors are of one history.
+
+use std::path::Path;
+
+use quorate_ledger::proofs::ProofFile;
+use quorate_ledger::proofs::proof::Relation;
+use serde_json::json;
+
+use super::trust::anchor_of;
+use super::{read, typed};
+use crate::error::{CliError, Result};
+use crate::output::Report;
+
+/// Succeeds if the later anchor continues the earlier one.
+pub(super) fn run([one, other]: [&str; 2], file: Option<&Path>) -> Result<Report> {
+    let mut anchors = [anchor_of(one)?, anchor_of(other)?];
+    anchors.sort_by_key(|anchor| anchor.head);
+    let [earlier, later] = anchors;
+    let file = file.map(|path| typed::<ProofFile>(read(path)?)).transpose()?;
+    let proof = file.map(|file| file.proof.decode("proof")).transpose()?;
+    let (group, first, last) = (later.group, earlier.head, later.head);
+    let relation = earlier.compare(&later, proof.as_ref()).map_err(|error| {
+        let (block, anchor) = if first.0 == 0 { (last, earlier) } else { (first, later) };
+        CliError::usage(error.to_string()).hint(format!(
+            "in block format 5, a member writes the file for --proof: `quorate block get {group} {block} --bundle FILE --anchor {anchor}`"
+        ))
+    })?;
+    let holds = relation == Relation::OneHistory;
+    let value = json!({ "ok": holds, "kind": "anchors", "group_id": group, "heads": [first, last], "result": relation });
+    if !holds {
+        let message = format!(
+            "group {group} has two histories: no ledger has both anchors, of blocks {first} and {last}"
+        );
+        let hint = "nothing signs an anchor, so ask who has given you each; `quorate witness fork` has signed evidence";
+        return Err(CliError::failed(message).hint(hint).with(value));
+    }
+    Ok(Report::new(
+        value,
+        format!(
+            "the anchors are of one history: block {last} of group {group} continues block {first}"
+        ),
+    ))
+}

@@ -1,0 +1,157 @@
+//! The part of a report that says how far a block can be believed. It is the same for all files.
+
+use quorate_ledger::anchor::Anchor;
+use quorate_ledger::block::BlockHeader;
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::genesis::GenesisBlock;
+use quorate_ledger::proofs::proof::ProvedClaim;
+use quorate_ledger::proofs::{Level, Standing, Trust, VerifiedViews};
+use serde_json::{Value, json};
+
+use crate::output::{Report, utc};
+
+/// What a check has started from.
+#[derive(Clone, Copy)]
+pub struct Origin<'a> {
+    trust: &'a Trust,
+    /// Absent if the check has started from an anchor alone, which does not vouch for the owner.
+    genesis: Option<&'a GenesisBlock>,
+}
+
+impl<'a> Origin<'a> {
+    /// `own` is the genesis block in the file.
+    pub fn new(trust: &'a Trust, own: Option<&'a GenesisBlock>) -> Self {
+        let seeded = trust.group.as_ref().map(|group| &group.genesis);
+        Self { trust, genesis: seeded.or(own.filter(|_| trust.anchor.is_none())) }
+    }
+
+    pub fn of(views: &'a VerifiedViews) -> Self {
+        Self::new(&views.trust, Some(&views.genesis))
+    }
+
+    pub const fn genesis(&self) -> Option<&'a GenesisBlock> {
+        self.genesis
+    }
+
+    /// Adds the origin and the standing to a report. The warnings follow its first line.
+    pub fn finish(&self, standing: &Standing, report: Report) -> Report {
+        let Report { mut value, human, .. } = report;
+        let mut warnings = Vec::from_iter(standing.rests_on.iter().map(ToString::to_string));
+        warnings.extend(standing.takeovers.iter().map(|taken| {
+            let owners = Vec::from_iter(taken.owners.iter().map(ToString::to_string)).join(", ");
+            let (view, block) = (taken.view, taken.block_id);
+            format!("view {view} was ended at block {block} without all of its producers, by the owners {owners}")
+        }));
+        if self.trust.group.is_none() && self.trust.anchor.is_none() {
+            warnings.push(
+                "no seed was given, and no anchor: compare owner and group with what you know"
+                    .to_owned(),
+            );
+        }
+        value["ok"] = json!(true);
+        value["level"] = json!(standing.level);
+        value["rests_on"] =
+            Value::from_iter(standing.rests_on.iter().map(|reliance| reliance.name()));
+        value["takeovers"] = json!(standing.takeovers);
+        value["anchor"] = json!({
+            "owner": self.genesis.map(|genesis| genesis.owner),
+            "genesis_hash": self.genesis.map(GenesisBlock::hash),
+            "seed_given": self.trust.group.is_some(),
+            "text": self.trust.anchor,
+        });
+        let (first, rest) = human.split_at(human.find('\n').unwrap_or(human.len()));
+        let lines =
+            String::from_iter(warnings.iter().map(|warning| format!("\n  warning: {warning}")));
+        value["warnings"] = json!(warnings);
+        Report::new(value, format!("{first}{lines}{rest}\n  {}", self.level(standing.level)))
+    }
+
+    fn level(&self, level: Level) -> String {
+        let anchor = self.trust.anchor.map(|anchor| (anchor.view, anchor.head));
+        let (view, head) = anchor.unwrap_or_default();
+        let means = match (level, self.genesis) {
+            (Level::Fixed, _) => format!(
+                "hashes lead from the anchor (block {head}) to it, so no party can have forged it"
+            ),
+            (Level::Extends, _) => {
+                format!("the signed ledger passes through the anchor (view {view}, block {head})")
+            }
+            (Level::Signed, _) => {
+                format!(
+                    "the signers follow from the anchor's view {view}; the file is not tied to its block {head}"
+                )
+            }
+            (Level::Owner, Some(genesis)) => {
+                format!("from genesis {} of owner {}", genesis.hash(), genesis.owner)
+            }
+            (Level::Owner, None) => "from the owner's key".to_owned(),
+        };
+        format!("level {}: {means}", level.name())
+    }
+}
+
+/// A verified block.
+pub struct Footing<'a> {
+    pub origin: Origin<'a>,
+    pub block: &'a BlockHeader,
+    /// The block that the signers have certified.
+    certified: &'a BlockHeader,
+    signatures: usize,
+    standing: &'a Standing,
+    next: Option<Anchor>,
+}
+
+impl<'a> Footing<'a> {
+    /// Of a file with a view chain.
+    pub fn of_views(
+        views: &'a VerifiedViews,
+        (block, certificate): (&'a BlockHeader, &Certificate),
+        standing: &'a Standing,
+    ) -> Self {
+        let (origin, signatures) = (Origin::of(views), certificate.signatures.len());
+        Self { origin, block, certified: block, signatures, standing, next: None }
+    }
+
+    /// Of a proof of block format 5.
+    pub fn of_claim(trust: &'a Trust, proved: &'a ProvedClaim) -> Self {
+        let ProvedClaim { block, header, standing, anchor, genesis, .. } = proved;
+        let (origin, signatures) = (Origin::new(trust, genesis.as_ref()), standing.signers.len());
+        Self { origin, block, certified: header, signatures, standing, next: *anchor }
+    }
+
+    /// Adds the block, its time and its signers to a report.
+    pub fn finish(&self, report: Report) -> Report {
+        let Self { block, certified, standing, .. } = *self;
+        let Report { mut value, mut human, .. } = report;
+        let time = utc(block.timestamp);
+        human += &format!("\n  the block's time is {time}");
+        if !standing.signers.is_empty() {
+            let what = match certified.id == block.id {
+                true => "the block".to_owned(),
+                false => format!("block {}, whose history has this block", certified.id),
+            };
+            let (signed, producers, view) =
+                (standing.signers.len(), standing.producers, certified.view);
+            human += &format!("\n  {signed} of {producers} producers of view {view} signed {what}");
+            human.extend(standing.signers.iter().map(|signer| format!("\n    {signer}")));
+        }
+        let fields = json!({
+            "group_id": block.group,
+            "block_id": block.id,
+            "block_hash": block.hash(),
+            "block_time": time,
+            "view": block.view,
+            "certified_block_id": certified.id,
+            "signatures": self.signatures,
+            "signers": standing.signers,
+            "producers": standing.producers,
+            "next_anchor": self.next,
+        });
+        fields
+            .as_object()
+            .into_iter()
+            .flatten()
+            .for_each(|(name, field)| value[name] = field.clone());
+        self.origin.finish(standing, Report::new(value, human))
+    }
+}

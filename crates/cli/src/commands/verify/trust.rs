@@ -1,0 +1,100 @@
+//! Turns the flags of `quorate verify` into what a check trusts and demands.
+
+use std::path::Path;
+
+use pem::{EncodeConfig, LineEnding};
+use quorate_ledger::anchor::Anchor;
+use quorate_ledger::proofs::{MaxAge, Trust};
+use quorate_node::clock::now_ns;
+use quorate_node::config::text;
+
+use crate::args::{TrustArgs, VerifyArgs};
+use crate::commands::seed;
+use crate::error::{CliError, Result};
+
+/// Reads an anchor: the argument itself, or a file with it.
+pub(super) fn anchor_of(argument: &str) -> Result<Anchor> {
+    seed::url_of(argument)?.parse::<Anchor>().map_err(|error| CliError::usage(error.to_string()))
+}
+
+/// What the flags trust. An anchor replaces that of the seed. So does a certificate, which is for a service that a
+/// recovery has cut off from its seed.
+pub(super) fn trusted(args: &TrustArgs, certificate: Option<&Path>) -> Result<Trust> {
+    let seeded = args.seed.as_deref().map_or(Ok(Trust::NOTHING), seed::trust)?;
+    let service = certificate.map(certificate_of).transpose()?;
+    let given = args.anchor.as_deref().map(anchor_of).transpose()?;
+    Ok(Trust { anchor: given.or(seeded.anchor.filter(|_| service.is_none())), service, ..seeded })
+}
+
+/// Refuses a command that names neither a seed nor an anchor.
+pub(super) fn require_some(args: &TrustArgs) -> Result<()> {
+    if args.seed.is_some() || args.anchor.is_some() {
+        return Ok(());
+    }
+    Err(CliError::usage("this file is checked with --anchor or --seed")
+        .hint("any member prints an anchor: `quorate group anchor GROUP`"))
+}
+
+fn demanding(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Trust> {
+    let max_age = args.max_age.map(|seconds| MaxAge { seconds, now_ns: now_ns() });
+    Ok(Trust { max_age, allow_takeover: args.allow_takeover, ..trusted(&args.trust, certificate)? })
+}
+
+/// What the flags trust for a file of a `poa` or `bft` group.
+pub(super) fn of_blocks(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Trust> {
+    refuse_certificate(certificate)?;
+    demanding(args, None)
+}
+
+/// What the flags trust for a file of a `cft` group. Only its anchor makes a seed useful there. `writer` is the
+/// command that writes the service's certificate.
+pub(super) fn of_service(
+    args: &VerifyArgs,
+    certificate: Option<&Path>,
+    writer: &str,
+) -> Result<Trust> {
+    let trust = demanding(args, certificate)?;
+    let hint = format!(
+        "give --anchor ANCHOR or --service-cert FILE; `{writer} --service-cert FILE` writes the certificate"
+    );
+    match (&trust.anchor, &trust.group, &trust.service) {
+        (None, Some(_), _) => {
+            Err(CliError::usage("--seed does not apply: the file is of a cft group").hint(hint))
+        }
+        (None, None, None) => Err(CliError::usage(
+            "a file of a cft group is checked by an anchor or the service certificate",
+        )
+        .hint(hint)),
+        _ => Ok(trust),
+    }
+}
+
+/// Refuses a service certificate for a `poa` or `bft` group.
+pub(super) fn refuse_certificate(certificate: Option<&Path>) -> Result<()> {
+    let Some(path) = certificate else { return Ok(()) };
+    let message =
+        format!("the service certificate {} does not apply: this is no cft group", path.display());
+    Err(CliError::usage(message).hint("a poa or bft group is checked with an anchor or its seed"))
+}
+
+/// Reads a certificate and normalises its PEM to the form in proofs. It drops surrounding text and
+/// restores the line ends, which mail programs and editors change.
+pub(super) fn certificate_of(path: &Path) -> Result<String> {
+    let wrong = |what: &str| {
+        CliError::usage(format!("{} {what}", path.display())).hint(
+            "give the service's certificate alone, in PEM: `quorate tx receipt ID --service-cert FILE` \
+             writes it",
+        )
+    };
+    let text = text::read(path).map_err(|e| CliError::file("read", path, &e))?;
+    let blocks = pem::parse_many(&text).map_err(|e| wrong(&format!("is damaged: {e}")))?;
+    let mut certificates = blocks.iter().filter(|block| block.tag() == "CERTIFICATE");
+    match (certificates.next(), certificates.next()) {
+        (Some(one), None) => {
+            let form = EncodeConfig::new().set_line_ending(LineEnding::LF);
+            Ok(pem::encode_config(one, form))
+        }
+        (None, _) => Err(wrong("has no certificate in PEM")),
+        _ => Err(wrong("has several certificates")),
+    }
+}
