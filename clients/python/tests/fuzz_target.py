@@ -11,14 +11,21 @@ from functools import cache
 from pathlib import Path
 
 from quorate import VerificationFailed
+from quorate._options import demanding, trust_in
+from quorate.verify.anchor import read_anchor
 from quorate.verify.block import Certificate, Header, read_block, read_certificate, read_receipt, read_writes
 from quorate.verify.codec import Reader, binary
+from quorate.verify.cosignatures import cosigners, read_witness
+from quorate.verify.items import read_items, read_records
+from quorate.verify.joint_key import joint_key
 from quorate.verify.maps import open_value, writes_of
+from quorate.verify.proof import KIND, read_proof
+from quorate.verify.proto import Message
 from quorate.verify.seed import read_seed
 from quorate.verify.service import Entry, check_receipt
 from quorate.verify.trx import Trx, decrypt
 from quorate.verify.value import ValueProof
-from quorate.verify.views import Change, certify, read_chain
+from quorate.verify.views import GENESIS, Change, certify, read_chain
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -114,6 +121,71 @@ def endorsement(der):
     check_receipt(json.loads(text("cft/receipt.json")), pem)
 
 
+@cache
+def proof_cases():
+    return [case for case in vectors("proofs-5")["cases"] if case["facts"] and case["file"]["kind"] == KIND][:256]
+
+
+def trust_of(case):
+    trust = trust_in(case["seed"], case["anchor"]) if case["seed"] else trust_in(case["anchor"])
+    return demanding(trust, allow_takeover=case["allow_takeover"])
+
+
+def proof(data):
+    """The first byte selects the anchor and seed of a vector. What holds for its block has its values."""
+    case = proof_cases()[int.from_bytes(data[:1]) % len(proof_cases())]
+    found = read_proof(case["file"] | {"proof": base64.b64encode(data[1:]).decode()}, trust_of(case))
+    assert found.block.group == case["facts"]["group_id"]
+    if found.block.hash.hex() == case["facts"]["block_hash"] and case["facts"]["claim"] in ("values", "map"):
+        true = {(one["map"], binary(one, "key")): one for one in case["facts"]["entries"]}
+        for one in found.claim.values:
+            fact = true.get(one[:2], {"state": "closed"})
+            assert one.is_closed or fact["state"] == "closed" or one.value == (fact["value"] and binary(fact, "value"))
+
+
+def heads(data):
+    case = next(case for case in proof_cases() if "nonce" in case)
+    read_proof(case["file"] | {"heads": base64.b64encode(data).decode()}, trust_of(case), bytes.fromhex(case["nonce"]))
+
+
+def streamed_block(data):
+    is_true = read_items(data, bytes(32))[0].hash == read_items(streamed("block"), b"")[0].hash
+    assert not is_true or data == streamed("block")
+
+
+def streamed_writes(data):
+    header = read_items(streamed("block"), b"")[0]
+    found, true = (read_records(one, header, b"") for one in (data, streamed("writes")))
+    assert all(one == other or one.stored.is_closed for one, other in zip(found, true, strict=True))
+
+
+@cache
+def streamed(field):
+    """A part of an event `block` of format 5."""
+    return binary(json.loads(Path(__file__).with_name("streamed_block.json").read_text()), field)
+
+
+def anchor(data):
+    text = data.decode(errors="replace")
+    assert str(read_anchor(text)) == text.strip()
+
+
+def checkpoint(data):
+    case = vectors("cosignatures")["cases"][0]
+    file, witnesses = case | {"checkpoint": data.decode(errors="replace")}, list(map(read_witness, case["witnesses"]))
+    found = cosigners(file, case["group_id"], case["block_id"], bytes.fromhex(case["block_hash"]), witnesses)
+    assert {one.name for one in found} <= set(case["cosigners"])
+
+
+def dealer_log(data):
+    joint_key.__wrapped__(bytes(32), ((b"\x58" + b"\x66" * 31, data),))
+
+
+def first_dealer_log():
+    reader = Reader(part("bft/block", "views")[1 + GENESIS :], "the view chain")
+    return Message(Message(reader.string(), "").data(3), "").message(16).data(2)
+
+
 def der_of(pem):
     return base64.b64decode("".join(pem.splitlines()[1:-1]))
 
@@ -138,6 +210,13 @@ CASES = [
     (node_certificate, [der_of(json.loads(text("cft/receipt.json"))["cert"])]),
     (endorsement, [der_of(text("cft/service.pem"))]),
     (Entry, [part("cft/write", "entry")]),
+    (proof, [bytes([number]) + binary(case["file"], "proof") for number, case in enumerate(proof_cases())]),
+    (heads, [binary(case["file"], "heads") for case in proof_cases() if "nonce" in case]),
+    (streamed_block, [streamed("block")]),
+    (streamed_writes, [streamed("writes")]),
+    (anchor, [proof_cases()[0]["anchor"].encode()]),
+    (checkpoint, [vectors("cosignatures")["cases"][0]["checkpoint"].encode()]),
+    (dealer_log, [first_dealer_log()]),
 ]
 
 

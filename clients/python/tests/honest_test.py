@@ -11,7 +11,7 @@ import httpx
 
 import quorate
 from quorate import Write
-from servers import LIAR, NODE, OTHER_NODE, Case, M, command, for_each, verify_offline
+from servers import LIAR, NODE, OTHER_NODE, Case, M, command, for_each, verify_offline, without_anchor
 
 
 class Honest(Case):
@@ -46,7 +46,7 @@ class Honest(Case):
         self.assertEqual(failed.exception.verified, self.protocol == "bft")
         self.assertEqual([one.value for one in group.watch(M, live=False)], [b"1", b"2"])
 
-    @for_each("bft", "cft")
+    @for_each("bft", "bft/5", "cft")
     def test_a_live_stream_goes_on_after_lost_connections_while_threads_write(self, group):
         group.put(M, "old", "v")
         with (
@@ -163,6 +163,9 @@ class Honest(Case):
         self.assertEqual(group.get(M, "k").value, b"second")
         group.put(M, "k", "third")
         self.assertEqual([one.value for one in group.watch(M, live=False)], [b"first", b"second", b"third"])
+        for trusted in (without_anchor(group.seed), group.seed.partition("&anchor=")[2], group.seen):
+            found = self.client(OTHER_NODE).group(trusted).get(M, "k")
+            self.assertEqual(quorate.check_proof(found.proof, trusted).values[0].value, b"third")
 
     @for_each("bft")
     def test_a_remote_application_needs_the_token_of_a_member(self, group):

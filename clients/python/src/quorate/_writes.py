@@ -35,6 +35,8 @@ _NODE_WAIT = 10.0
 """Most seconds for which the node holds back its answer to a write, well below the timeouts of proxies."""
 _SHORTEST_WAIT = 1.0
 """Seconds that a `wait` has at least, so that its first request can end."""
+_KNOWN_ID = "trx is on the ledger already", "another trx has this id"
+"""How nodes refuse a signed transaction whose id is in a block, or waits for one. They have no code for that."""
 _SIGNER_IN_PRIVATE = "write to a map named public:..., or open the group without a signer"
 _DESCRIPTION_AGE = 60.0
 """Seconds after which the client asks again whether a node was upgraded."""
@@ -94,6 +96,9 @@ class Request:
     def send(self, path: str, body: object, query: Callable[[], Query], is_safe: Callable[[], bool]) -> Any:
         """Repeats the request until the node decides. `is_safe` must allow that once the node may have the write."""
         http = self.ledger.http
+        # A transaction that the client has signed has its id already, and that path refuses a key.
+        is_signed = isinstance(self.ledger, BlockLedger) and self.ledger.signer
+        headers = {} if is_signed else {"Idempotency-Key": self.key}
         failure: QuorateError | None = None
         is_in_doubt = False
         for _ in http.attempts():
@@ -101,7 +106,7 @@ class Request:
                 failure.hint = "this node ignores the keys of posts: look for the post before you send it again"
                 break
             try:
-                return http.post(path, body, query(), {"Idempotency-Key": self.key})
+                return http.post(path, body, query(), headers)
             except (NodeError, Unreachable) as error:
                 if is_in_doubt:
                     error.message += "; an earlier attempt may have reached the node"
@@ -144,6 +149,9 @@ def _submit_signed(ledger: BlockLedger, request: Request, kind: int, payload: by
     try:
         answer = request.send(f"/api/v1/node/{ledger.trust.group}/trx", body, dict, lambda: True)
     except NodeError as error:
+        if error.status == 400 and error.message.startswith(_KNOWN_ID):
+            # This is a repetition, or another party has taken the id. The receipt tells which.
+            return
         if kind == MAP_WRITE and error.status == 400 and "signature" in error.message:
             error.hint = "nodes before 0.4.0 take only posts that an application has signed: upgrade the node"
         raise

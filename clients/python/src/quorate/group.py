@@ -16,7 +16,6 @@ from .errors import InvalidInput, StaleAnswer, Unverifiable
 from .results import ANY, Anything, Change, Post, Progress, Receipt, Value, Write
 from .verify.codec import binary, member, require
 from .verify.maps import MapWrite
-from .verify.state import COUNTS
 from .verify.trx import POST
 
 _SYSTEM_MAPS = ("quorate.", "public:quorate.", "public:ccf.")
@@ -129,11 +128,11 @@ class Group:
         """
         ledger, map, start = self._ledger, _name(map), _bytes(prefix)
         with ledger.http.call():
-            is_whole = complete is not False and map != COUNTS and ledger.has_proofs()
+            is_whole = complete is not False and not map.startswith("quorate.") and ledger.has_proofs()
             whole = ledger.whole_map(map) if is_whole and isinstance(ledger, BlockLedger) else None
         if whole is None and complete:
             raise Unverifiable(
-                f"only block format 5 proves that a map is complete, and not {COUNTS}",
+                "only block format 5 proves that a map is complete, and no system map",
                 "let the owner run `quorate group upgrade GROUP`, or watch the map from the beginning",
             )
         found = self._entries(map, start) if whole is None else (one for one in whole if one.key.startswith(start))

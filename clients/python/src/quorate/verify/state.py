@@ -14,7 +14,7 @@ _LEAF, _NODE, EMPTY = b"JMT::LeafNode", b"JMT::IntrnalNode", b"SPARSE_MERKLE_PLA
 BITS = 256
 _TOMBSTONE, _PLAIN, _SEALED, _FOR_READERS = range(4)
 _NOTHING, _HASH, _SPLIT, _ENTRY, _OTHER_LEAF = range(5)
-COUNTS = "quorate.maps"
+_COUNTS = "quorate.maps"
 
 
 def key_hash(map: str, key: bytes) -> bytes:
@@ -151,8 +151,8 @@ class StatePart:
 
     def whole(self, map: str) -> list[Stored]:
         """All values of a map, sorted by key."""
-        require(map != COUNTS, f"{COUNTS} has no count of its own, so no proof shows it whole")
-        count = int.from_bytes((self.get(COUNTS, map.encode()).value or b"")[:8])
+        require(not map.startswith("quorate."), "a system map is proved key by key")
+        count = int.from_bytes((self.get(_COUNTS, map.encode()).value or b"")[:8])
         found = [one for one in self._stored.values() if one.map == map and (one.is_closed or one.value is not None)]
         require(len(found) == count, f"the map has {count} keys, but the proof shows {len(found)}")
         return sorted(found, key=lambda one: one.key)

@@ -1,0 +1,79 @@
+"""The only producer of a group of block format 5 signs what no honest node would. It needs no node."""
+
+import base64
+import unittest
+from unittest import mock
+
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+from quorate import Signer, VerificationFailed
+from quorate._block_stream import BlockStream
+from quorate._ledger import Frame
+from quorate._prover import Prover
+from quorate._sent import payload_of, signed_request
+from quorate.verify.block import Header, reader_with_history
+from quorate.verify.codec import binary, uuid_bytes, with_length
+from quorate.verify.hashes import merkle_root, sha256
+from quorate.verify.items import Item
+from quorate.verify.maps import MapWrite
+from quorate.verify.proto import field
+from quorate.verify.state import Stored
+from quorate.verify.trust import Trust
+from quorate.verify.trx import MAP_WRITE, Trx
+from quorate.verify.view import View
+
+GROUP, GENESIS, CIPHER = "cdcdcdcd-cdcd-4dcd-8dcd-cdcdcdcdcdcd", bytes([7] * 32), bytes([9] * 32)
+KEY = Ed25519PrivateKey.generate()
+VIEW = View(GROUP, 0, "bft", 5, [(Signer.generate().key, KEY.public_key().public_bytes_raw())], (0, GENESIS), 0, CIPHER)
+
+
+def encoded(data):
+    return base64.b64encode(data).decode()
+
+
+class Block:
+    """An empty block behind the blocks with these hashes, with its certificate."""
+
+    def __init__(self, before):
+        place = uuid_bytes(GROUP) + len(before).to_bytes(8) + bytes(16) + before[-1] + bytes(8)
+        self.encoded = (place + merkle_root(before)).ljust(368, b"\0")
+        self.header = Header(reader_with_history(b"\5" + self.encoded, "the header"))
+        self.hash = self.header.hash
+        self.votes = b"\0" + (1).to_bytes(4) + bytes(2) + KEY.sign(b"\x15quorate.block-vote.v1" + self.hash)
+
+    def frame(self):
+        named = bytes(8) + self.header.id.to_bytes(8) + self.hash
+        return Frame({"certificate": encoded(b"\5" + named + self.votes + bytes(65))}, [])
+
+    def proof(self, head, digest, *path):
+        """With a tie to the anchor's head."""
+        summary = VIEW._encoded(VIEW.parent) + VIEW.announcement
+        tie = b"\1" + head.to_bytes(8) + digest + len(path).to_bytes(4) + b"".join(path)
+        proof = b"\5\0\0" + summary + with_length(b"") + self.encoded + self.votes + tie + b"\0\7"
+        return {"kind": "quorate.proof.v5", "proof": encoded(proof)}
+
+
+class Producer(unittest.TestCase):
+    def test_a_block_that_follows_the_last_one_but_has_another_past_moves_no_anchor(self):
+        first, http = Block([GENESIS]), mock.Mock()
+        true, forged = Block([GENESIS, first.hash]), Block([bytes(32), first.hash])
+        prover = Prover(http, Trust(GROUP), VIEW.anchor())
+        stream = BlockStream(prover, needs_cosignatures=False)
+        http.get.return_value = first.proof(0, bytes(32))
+        stream.place(first.header, first.frame())
+
+        http.get.return_value = forged.proof(1, first.header.digest, sha256(bytes(33)))
+        self.assertRaisesRegex(VerificationFailed, "another history", stream.place, forged.header, forged.frame())
+        self.assertEqual(prover.anchor.head_hash, first.hash)
+        stream.place(true.header, true.frame())
+        self.assertEqual((prover.anchor.head_hash, http.get.call_count), (true.hash, 2))
+
+    def test_a_write_has_a_sender_only_if_that_has_signed_it(self):
+        writes = [MapWrite("m", b"k", b"v"), MapWrite("m", b"gone", None)]
+        trust = mock.Mock(group=GROUP, cipher=CIPHER)
+        sent = signed_request(Signer.generate(), trust, GROUP, MAP_WRITE, payload_of(writes, CIPHER))
+        trx = Trx(field(2, MAP_WRITE) + field(4, binary(sent, "data")))
+        rows = [(b"k", b"v"), (b"gone", None), (b"k", b"forged"), (b"k", None), (b"gone", b""), (b"other", b"v")]
+        for status, signed in (("done", 2), ("condition_failed", 0)):
+            found = [row for row in rows if Item(trx, status, CIPHER).has_written(Stored("m", *row))]
+            self.assertEqual(found, rows[:signed])
