@@ -308,26 +308,6 @@ mod tests {
     }
 
     #[test]
-    fn an_image_from_before_a_field_was_added_is_loaded() {
-        let earlier = {
-            #[derive(Image)]
-            struct Timer {
-                due: u64,
-            }
-            Saver::of(&Timer { due: 1 }).to_bytes()
-        };
-        #[derive(Image, PartialEq, Debug)]
-        struct Timer {
-            #[added]
-            pause: u64,
-            due: u64,
-        }
-        assert_eq!(Loader::whole(&earlier), Ok(Timer { pause: 0, due: 1 }));
-        let present = Timer { pause: 2, due: 1 };
-        assert_eq!(Loader::whole(&Saver::of(&present).to_bytes()), Ok(present));
-    }
-
-    #[test]
     fn a_type_with_other_fields_refuses_the_image() {
         let earlier = {
             #[derive(Image)]

@@ -10,30 +10,16 @@ use syn::{Data, DeriveInput, Field, Fields, Ident, parse_macro_input, parse_quot
 /// default value when it is loaded.
 ///
 /// A struct with named fields and each variant of an enum begin with a hash of their names. So a
-/// program whose types have other fields refuses the image and names the type. Fields with `#[added]` are the
-/// exception: an image without them loads, too, and they get their default values. That keeps the recordings of
-/// earlier releases usable.
-#[proc_macro_derive(Image, attributes(unsaved, added))]
+/// program whose types have other fields refuses the image and names the type.
+#[proc_macro_derive(Image, attributes(unsaved))]
 pub fn image(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
     let input = parse_macro_input!(input as DeriveInput);
     expand(&input).unwrap_or_else(syn::Error::into_compile_error).into()
 }
 
-fn is_marked(field: &Field, mark: &str) -> bool {
-    field.attrs.iter().any(|attribute| attribute.path().is_ident(mark))
-}
-
 fn is_saved(field: &Field) -> bool {
-    !is_marked(field, "unsaved")
+    !field.attrs.iter().any(|attribute| attribute.path().is_ident("unsaved"))
 }
-
-/// Whether the images of earlier releases have the field.
-fn was_saved(field: &Field) -> bool {
-    is_saved(field) && !is_marked(field, "added")
-}
-
-/// Tells which fields an image has.
-type Selection = fn(&Field) -> bool;
 
 fn mentions(tokens: TokenStream, names: &[&Ident]) -> bool {
     tokens.into_iter().any(|token| match token {
@@ -44,7 +30,7 @@ fn mentions(tokens: TokenStream, names: &[&Ident]) -> bool {
 }
 
 /// FNV-1a of a name and the names of its saved fields, folded to 16 bits.
-fn layout(name: &Ident, fields: &Fields, is_saved: Selection) -> u16 {
+fn layout(name: &Ident, fields: &Fields) -> u16 {
     let mut text = name.to_string();
     for field in fields.iter().filter(|field| is_saved(field)) {
         text.push(' ');
@@ -56,12 +42,7 @@ fn layout(name: &Ident, fields: &Fields, is_saved: Selection) -> u16 {
 }
 
 /// For a struct or a variant: the arm of a `match` that saves it, and the expression that loads it.
-fn shape(
-    path: &TokenStream,
-    fields: &Fields,
-    tag: Option<u16>,
-    is_saved: Selection,
-) -> (TokenStream, TokenStream) {
+fn shape(path: &TokenStream, fields: &Fields, tag: Option<u16>) -> (TokenStream, TokenStream) {
     let image = quote!(::quorate_consensus::image::Image);
     let (mut patterns, mut saves, mut loads) = (Vec::new(), Vec::new(), Vec::new());
     saves.extend(tag.map(|tag| quote!(to.tag(#tag);)));
@@ -100,20 +81,15 @@ fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
                 generics.make_where_clause().predicates.push(parse_quote!(#ty: #module::Image));
             }
         }
-        let (tag, earlier) = (layout(ident, fields, is_saved), layout(ident, fields, was_saved));
-        let has_grown = fields.iter().any(|field| is_marked(field, "added"));
-        if !tags.insert(tag) || (has_grown && !tags.insert(earlier)) {
+        let tag = layout(ident, fields);
+        if !tags.insert(tag) {
             return Err(syn::Error::new_spanned(
                 ident,
                 "another variant has this hash; rename one",
             ));
         }
-        let (save, load) = shape(&path, fields, tagged.then_some(tag), is_saved);
+        let (save, load) = shape(&path, fields, tagged.then_some(tag));
         saves.push(save);
-        if has_grown {
-            let (_, load) = shape(&path, fields, None, was_saved);
-            arms.push(quote!(#earlier => Ok(#load),));
-        }
         if tagged {
             arms.push(quote!(#tag => Ok(#load),));
         } else {

@@ -23,6 +23,7 @@ mod fetched;
 pub(crate) mod genesis;
 mod handover;
 mod heads;
+mod image;
 mod ledger;
 mod mempool;
 mod ordering;
@@ -88,15 +89,15 @@ pub struct Replica<C: Core> {
     pub(crate) pool: Mempool,
     sync: Syncer,
     id_fetch: IdFetch,
-    #[unsaved] // added
+    #[unsaved]
     backfill: Backfill,
-    #[unsaved] // added
+    #[unsaved]
     fresh: FreshHeads,
     /// TKO-1: since when the owner's CONSENSUS trx waits in a view that it can take over.
-    #[unsaved] // added
+    #[unsaved]
     change_waits_since: Option<Time>,
     /// What the seed says against the group's charter.
-    #[unsaved] // added
+    #[unsaved]
     wrong_field: Option<&'static str>,
     changing: Changing<C::Generation>,
     succession: Succession,
@@ -238,14 +239,6 @@ impl<C: Core> Replica<C> {
         self.changing.footprint(into);
         if self.view().is_some_and(|view| view.format.has_history()) {
             self.fresh.footprint(into);
-        }
-    }
-
-    /// Completes a replica that was loaded from an image.
-    pub(crate) fn rebuild_trees(&mut self) {
-        self.ledger.rebuild_tree();
-        if let Some(chain) = self.ledger.chain() {
-            self.ordering.rebuild_tree(chain);
         }
     }
 

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use quorate_consensus::core::{Env, Journal};
 use quorate_consensus::footprint::Footprint;
-use quorate_consensus::image::{ImageError, Loader, Saver};
+use quorate_consensus::image::{ImageError, Saver};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::state::State;
 
@@ -36,7 +36,7 @@ impl<C: Recordable, J: Journal<Error: Display>> Observed for BlockDriver<C, J> {
     }
 
     fn memory(&self) -> Option<Saver> {
-        (!self.is_stalled()).then(|| Saver::of(&self.machine.replica))
+        (!self.is_stalled()).then(|| self.machine.replica.image())
     }
 
     fn position(&self) -> Position {
@@ -116,9 +116,7 @@ impl<C: Recordable, J: Journal<Error: Display>> Observed for BlockDriver<C, J> {
 
 impl<C: Recordable> Replayable for BlockDriver<C, EmptyDisk> {
     fn load(memory: &[u8]) -> Result<Self, ImageError> {
-        let mut replica: Replica<C> = Loader::whole(memory)?;
-        replica.rebuild_trees();
-        Ok(Self::new(Blocks::new(replica), EmptyDisk))
+        Ok(Self::new(Blocks::new(Replica::from_image(memory)?), EmptyDisk))
     }
 
     fn run(&mut self, env: &mut Env, inputs: Self::Inputs) -> TurnOutput {

@@ -33,7 +33,7 @@ use crate::limits::{
 };
 
 /// What a node does for its history.
-#[derive(Default, Image)]
+#[derive(Clone, Default, Image)]
 enum Task {
     /// It has yet to look at what it has.
     #[default]
@@ -64,7 +64,7 @@ enum Stop {
 }
 
 /// How far this node is in getting the history.
-#[derive(Default, Image)]
+#[derive(Clone, Default, Image)]
 pub(super) struct Backfill {
     task: Task,
     /// The edge in the journal, until [`Task::Begin`] has used it.
@@ -193,7 +193,7 @@ fn check_all(size: u64) -> Task {
 
 impl<C: Core> Replica<C> {
     /// The `L` of the history that this node needs, if it needs one.
-    fn needed_history(&self) -> Option<u64> {
+    pub(super) fn needed_history(&self) -> Option<u64> {
         let chain = self.ledger.chain()?;
         let decided = chain.origin.map(|origin| origin.blanked);
         decided.or_else(|| self.changing.upgrade()).or_else(|| self.backfill.blanked(chain))

@@ -26,7 +26,7 @@ use crate::limits::{
 };
 
 /// A caller that waits for heads.
-#[derive(Image)]
+#[derive(Clone, Image)]
 struct Request {
     ticket: Ticket,
     question: HeadQuestion,
@@ -37,7 +37,7 @@ struct Request {
 }
 
 /// The callers that wait for heads, and how many this node has signed lately.
-#[derive(Default, Image)]
+#[derive(Clone, Default, Image)]
 pub(super) struct FreshHeads {
     requests: Vec<Request>,
     /// The second for which `signed` counts.

@@ -113,7 +113,7 @@ pub(super) struct Ordering<C: Core> {
     /// The epochs in the note that was written last: the next epoch, and the core's.
     noted: (Epoch, Epoch),
     /// The epoch in which this member has begun anew in the view in force (AMN-1); 0 if it never has.
-    #[unsaved] // added
+    #[unsaved]
     remembered: Epoch,
 }
 

@@ -1,5 +1,7 @@
 //! What block format 5 adds to a producer's votes: they may all be needed, and callers ask for the last one.
 
+use std::sync::Arc;
+
 use quorate_consensus::core::Core;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::block::BlockHeader;
@@ -57,6 +59,23 @@ impl<C: Core> Ordering<C> {
     /// Notes that the journal may lack this producer's votes of the epochs before `epoch`, in the view in force.
     pub(in crate::blocks::replica) const fn remembers_from(&mut self, epoch: Epoch) {
         self.remembered = epoch;
+    }
+
+    /// What [`Self::remembers_from`] has noted.
+    pub(in crate::blocks::replica) const fn remembered(&self) -> Epoch {
+        self.remembered
+    }
+
+    /// Completes an ordering that was loaded from an image.
+    pub(in crate::blocks::replica) fn load_voting(
+        &mut self,
+        remembered: Epoch,
+        unfiled: Option<Arc<[u8]>>,
+    ) {
+        self.remembered = remembered;
+        if let Some(pending) = &mut self.pending {
+            pending.unfiled = unfiled;
+        }
     }
 
     /// FRS-2: the last block for which this producer has voted, or a later one. `None` if it cannot know.

@@ -1,0 +1,76 @@
+//! The image of a replica, for [recordings](crate::incident).
+//!
+//! What only block format 5 needs is `#[unsaved]` where it lies, and follows the rest as a [`Supplement`]. A group of
+//! an older format has none. So its images have the bytes of the last release, whose recordings replay unchanged.
+
+use std::sync::Arc;
+
+use quorate_consensus::core::{Core, Time};
+use quorate_consensus::image::{Image, ImageError, Loader, Saver};
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::ids::Epoch;
+
+use super::Replica;
+use super::backfill::Backfill;
+use super::heads::FreshHeads;
+use super::ledger::lineage::Origin;
+use crate::blocks::history::Edge;
+
+/// Each field has the name of the one that it saves.
+#[derive(Image)]
+struct Supplement {
+    origin: Option<Origin>,
+    edge: Option<Edge>,
+    certificate: Option<Arc<Certificate>>,
+    remembered: Epoch,
+    unfiled: Option<Arc<[u8]>>,
+    backfill: Backfill,
+    fresh: FreshHeads,
+    change_waits_since: Option<Time>,
+    wrong_field: Option<&'static str>,
+}
+
+impl<C: Core> Replica<C>
+where
+    Self: Image,
+{
+    /// All that a replay needs to go on from here.
+    pub(crate) fn image(&self) -> Saver {
+        let (mut image, chain) = (Saver::of(self), self.ledger.chain());
+        if self.needed_history().is_some() || self.wrong_field.is_some() {
+            let origin = chain.and_then(|chain| chain.origin);
+            let supplement = Supplement {
+                origin,
+                edge: chain.and_then(|chain| chain.edge.clone()),
+                certificate: chain.and_then(|chain| chain.certificate.clone()),
+                // Earlier images of this view may have left it out, and only a view of format 5 reads it.
+                remembered: origin.map_or(Epoch(0), |_| self.ordering.remembered()),
+                unfiled: self.ordering.pending().and_then(|pending| pending.unfiled.clone()),
+                backfill: self.backfill.clone(),
+                fresh: self.fresh.clone(),
+                change_waits_since: self.change_waits_since,
+                wrong_field: self.wrong_field,
+            };
+            supplement.save(&mut image);
+        }
+        image
+    }
+
+    /// Loads an image, and builds the trees of the states, which it leaves out.
+    pub(crate) fn from_image(image: &[u8]) -> Result<Self, ImageError> {
+        let (mut this, rest) = Loader::first::<Self>(image)?;
+        if !rest.is_empty() {
+            let saved: Supplement = Loader::whole(rest)?;
+            this.ledger.load_lineage(saved.origin, saved.edge, saved.certificate);
+            this.ordering.load_voting(saved.remembered, saved.unfiled);
+            (this.backfill, this.fresh) = (saved.backfill, saved.fresh);
+            (this.change_waits_since, this.wrong_field) =
+                (saved.change_waits_since, saved.wrong_field);
+        }
+        this.ledger.rebuild_tree();
+        if let Some(chain) = this.ledger.chain() {
+            this.ordering.rebuild_tree(chain);
+        }
+        Ok(this)
+    }
+}
