@@ -1,20 +1,20 @@
-//! `check_proof SEED FILE`: checks the proof of a value in a `poa` or `bft` group, without a node.
+//! `check_proof ANCHOR FILE`: checks a proof of block format 5, without a node or a secret.
 #![expect(clippy::print_stdout, reason = "it is a program")]
 
-use quorate_ledger::proofs::{ProvedValue, Trust, ValueFile};
-use quorate_ledger::seed::Seed;
+use quorate_ledger::proofs::{ProofFile, Trust};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let arguments = Vec::from_iter(std::env::args().skip(1));
-    let [seed, file] = &arguments[..] else { return Err("give SEED and FILE".into()) };
-    let trust = Trust::group(Seed::parse_verified(seed)?.group);
+    let [anchor, file] = &arguments[..] else { return Err("give ANCHOR and FILE".into()) };
+    let file: ProofFile = serde_json::from_slice(&std::fs::read(file)?)?;
+    let proved = file.check(&Trust::anchor(anchor.parse()?))?;
 
-    let file: ValueFile = serde_json::from_slice(&std::fs::read(file)?)?;
-    let ProvedValue { proof, content, .. } = file.check(&trust)?;
-
-    // The file chooses the key: compare it with the one that you have asked for.
-    let key = String::from_utf8_lossy(&proof.key);
-    let value = content.plain().map(String::from_utf8_lossy);
-    println!("after block {}, {key:?} of {:?} has {value:?}", proof.header.id, proof.map);
+    proved.standing.rests_on.iter().for_each(|reliance| println!("{reliance}"));
+    // The file chooses the keys: compare them with those that you have asked for.
+    for fact in proved.facts.keys() {
+        let key = String::from_utf8_lossy(&fact.key);
+        let value = fact.content.plain().map(String::from_utf8_lossy);
+        println!("after block {}, {key:?} of {:?} has {value:?}", proved.block.id, fact.map);
+    }
     Ok(())
 }

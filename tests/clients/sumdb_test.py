@@ -27,10 +27,10 @@ class Sumdb(unittest.TestCase):
             command = [BINARY, *arguments, "--api", url, "--output", "json"]
             return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
 
-        group = json.loads(quorate("group", "create", "books", "--consensus", "bft"))["group_id"]
+        group = json.loads(quorate("group", "create", "--name", "books", "--consensus", "bft"))["group_id"]
         for number in range(8):
             if number == 3:
-                quorate("group", "upgrade", group, "--wait")
+                quorate("group", "upgrade", group)
             quorate("trx", "post", group, json.dumps({"number": number}), "--wait")
 
         command = ["go", "run", str(ROOT / "tests/clients/go/sumdb.go"), url, group]

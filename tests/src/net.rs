@@ -133,6 +133,26 @@ impl Net {
         node
     }
 
+    /// Stops a node, copies its data directory, and starts it again.
+    pub async fn take_copy(&mut self, node: &str) {
+        self.stop_node(node).await;
+        let dir = self.data_dir(node);
+        crate::command::says(std::process::Command::new("cp").args([
+            "-a",
+            &dir,
+            &format!("{dir}.copy"),
+        ]));
+        self.restart(node).await;
+    }
+
+    /// Stops a node, and replaces its data directory by that copy.
+    pub async fn set_back(&mut self, node: &str) {
+        self.stop_node(node).await;
+        let dir = self.data_dir(node);
+        std::fs::remove_dir_all(&dir).expect("removed");
+        std::fs::rename(format!("{dir}.copy"), dir).expect("renamed");
+    }
+
     /// A group with blocks that the first of these nodes creates and the others join.
     pub async fn group(&self, protocol: &str, name: &str, nodes: &[&str]) -> Group {
         let group = Group::create_of(protocol, self.node(nodes[0]), name).await;

@@ -13,14 +13,17 @@ fn example(name: &str, arguments: &[&str]) -> Option<String> {
 async fn a_client_writes_a_value_whose_proof_holds_without_the_node() {
     let mut cluster = peers(1).await;
     let (node, file) = (cluster.node("p1"), cluster.dir().join("order.json"));
-    let group = Group::create_of("bft", node, "orders").await.expect("a group");
-    let other = Group::create_of("bft", node, "other").await.expect("a group");
+    let group = Group::create_in(Some(5), "bft", node, "orders").await.expect("a group");
+    let other = Group::create_in(Some(5), "bft", node, "other").await.expect("a group");
     let file = file.to_str().expect("a path in UTF-8");
     let said = example("verifying_client", &[node.api().url(), &group.seed, file]);
     assert_eq!(said.as_deref(), Some("final in block 2\norder 1001 is shipped\n"));
-    let said = example("check_proof", &[&group.seed, file]).expect("the proof holds");
+    let anchor = async |group: &Group| {
+        node.api().anchor(&group.id).await.expect("an anchor").anchor.to_string()
+    };
+    let said = example("check_proof", &[&anchor(&group).await, file]).expect("the proof holds");
     assert_eq!(said, "after block 2, \"1001\" of \"public:orders\" has Some(\"shipped\")\n");
-    assert_eq!(example("check_proof", &[&other.seed, file]), None);
+    assert_eq!(example("check_proof", &[&anchor(&other).await, file]), None);
     cluster.stop().await;
 }
 

@@ -1,11 +1,14 @@
 //! The verifying Rust client, with a real node and behind a proxy that changes requests and answers.
 
+mod anchors;
+mod signers;
+
 use std::sync::{Arc, Mutex};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_cli::cluster;
-use quorate_client::group::{Error, Group, Position, Write};
+use quorate_client::group::{Anchor, Error, Group, Options, Position, Signer, Write};
 use quorate_tests::prelude::*;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -18,7 +21,7 @@ enum Lie {
     None,
     /// It gives this answer to each request for the proof of a value.
     Proof(Value),
-    /// It replaces a text in each request by another of the same length.
+    /// It replaces a text in each request by another, in a body by one of the same length.
     Request(String, String),
 }
 
@@ -30,7 +33,7 @@ async fn relay(client: TcpStream, node: String, lie: Lie) -> std::io::Result<()>
     let length = length.map_or(0, |length| length.parse().expect("a number"));
     (&mut client).take(length).read_to_string(&mut request).await?;
     match lie {
-        Lie::Proof(answer) if request.contains("prove=true") => {
+        Lie::Proof(answer) if request.contains("prove=true") || request.contains("/proof?") => {
             return client.write_all(format!("HTTP/1.0 200 OK\r\n\r\n{answer}").as_bytes()).await;
         }
         Lie::Request(from, to) => request = request.replace(&from, &to),
@@ -52,12 +55,17 @@ struct World {
 
 impl World {
     async fn new(protocol: &str) -> Self {
-        let cluster = peers(1).await;
+        Self::of(peers(1).await, protocol, None).await
+    }
+
+    async fn of(cluster: Net, protocol: &str, format: Option<u8>) -> Self {
         let (node, mut groups) = (cluster.node("p1"), Vec::new());
         for name in ["ours", "theirs"] {
             let group = match protocol {
                 "cft" => CftGroup::create(node, name).await.map(|made| (made.id, made.seed)),
-                _ => cluster::Group::create_of(protocol, node, name).await.map(|g| (g.id, g.seed)),
+                _ => cluster::Group::create_in(format, protocol, node, name)
+                    .await
+                    .map(|g| (g.id, g.seed)),
             };
             groups.push(group.expect("a group"));
         }
@@ -75,6 +83,10 @@ impl World {
 
     fn client(&self, group: usize, seen: Option<Position>) -> Group {
         Group::new(self.proxy.clone(), &self.groups[group].1, seen).expect("a seed")
+    }
+
+    fn open(&self, text: &str, options: Options) -> Group {
+        Group::open(self.proxy.clone(), text, options).expect("a seed or an anchor")
     }
 
     fn tell(&self, lie: Lie) {
@@ -101,10 +113,19 @@ fn changed(mut answer: Value) -> Value {
 
 #[test]
 fn values_absences_and_conditions_are_proved() {
-    for (protocol, map) in [("poa", MAP), ("bft", "encrypted"), ("cft", MAP)] {
+    for (protocol, format, map, signer) in [
+        ("poa", None, MAP, None),
+        ("bft", None, "encrypted", None),
+        ("bft", None, "encrypted", Some(Signer::generate())),
+        ("bft", Some(5), "encrypted", None),
+        ("bft", Some(5), "encrypted", Some(Signer::generate())),
+        ("cft", None, MAP, None),
+    ] {
         run(async {
-            let mut world = World::new(protocol).await;
-            let (mut group, key) = (world.client(0, None), b"\xff/ &");
+            let mut world = World::of(peers(1).await, protocol, format).await;
+            let mut group =
+                world.open(&world.groups[0].1, Options { signer, ..Options::default() });
+            let key = b"\xff/ &";
             match group.get(map, key).await {
                 Ok(found) => assert!(protocol != "cft" && found.value.is_none()),
                 Err(error) => assert!(protocol == "cft" && matches!(error, Error::Unverifiable(_))),
@@ -153,8 +174,14 @@ fn no_lie_of_a_proxy_is_believed() {
                 (Lie::Proof(Value::Null), "false"),
             ] {
                 world.tell(lie);
-                // The second client has only the position that an earlier run has stored.
-                for client in [&mut group, &mut world.client(0, Some(seen))] {
+                // The other clients have only what an earlier run has stored: with an anchor, without, or only that.
+                let stored = [
+                    seen,
+                    Position { anchor: None, ..seen },
+                    seen.anchor.expect("an anchor").into(),
+                ];
+                let mut later = stored.map(|seen| world.client(0, seen.to_string().parse().ok()));
+                for client in later.iter_mut().chain([&mut group]) {
                     let found = match client.get(MAP, "1001").await {
                         Ok(found) => {
                             String::from_utf8(found.value.expect("a value")).expect("text")
@@ -193,6 +220,7 @@ async fn a_client_follows_a_recovery_and_only_the_service_that_it_trusts() {
     let mut world = World::new("cft").await;
     let mut group = world.client(0, None);
     group.put(MAP, "1001", "open").await.expect("a write");
+    let before = group.anchor().expect("an anchor");
     world.cluster.stop_node("p1").await;
     let dir = world.cluster.data_dir("p1");
     world.cluster.run(&["recover", "--data-dir", &dir, "--group", &world.groups[0].0, "--yes"]);
@@ -208,6 +236,12 @@ async fn a_client_follows_a_recovery_and_only_the_service_that_it_trusts() {
         let mut client = world.client(0, None);
         client.trust_service(network["service_certificate"].as_str().expect("PEM").to_owned());
         assert_eq!(client.get(MAP, "1001").await.is_ok(), is_ours);
+    }
+    // An anchor from before the recovery leads to the present service, and that of another service does not.
+    let theirs = world.proxy.anchor(&world.groups[1].0).await.expect("an anchor").anchor;
+    for (anchor, is_ours) in [(before, true), (Anchor { group: before.group, ..theirs }, false)] {
+        let found = world.open(&anchor.to_string(), Options::default()).get(MAP, "1001").await;
+        assert_eq!(found.is_ok(), is_ours, "{found:?}");
     }
     world.cluster.stop().await;
 }

@@ -37,24 +37,6 @@ async fn put(api: &Api, group: &str, value: &str) {
     shown(api, &format!("kv put accounts secret-key {value} --group {group}"));
 }
 
-fn copy_of(cluster: &Net, name: &str) -> PathBuf {
-    cluster.dir().join(format!("{name}.copy"))
-}
-
-/// Stops a node, copies its data directory, and starts it again.
-async fn take_copy(cluster: &mut Net, name: &str) {
-    cluster.stop_node(name).await;
-    says(Command::new("cp").args(["-a", &cluster.data_dir(name)]).arg(copy_of(cluster, name)));
-    cluster.restart(name).await;
-}
-
-/// Stops a node, and replaces its data directory by the copy.
-async fn set_back(cluster: &mut Net, name: &str) {
-    cluster.stop_node(name).await;
-    std::fs::remove_dir_all(cluster.data_dir(name)).expect("removed");
-    std::fs::rename(copy_of(cluster, name), cluster.data_dir(name)).expect("renamed");
-}
-
 /// `verify history` with the group's ledger on `p1` and the witness's on `p2`. A proof goes to `fork.json`.
 fn history(cluster: &Net, seed: &str, witness: &str) -> (i32, Value) {
     let (own, other, out) =
@@ -88,7 +70,7 @@ async fn a_witness_shows_that_the_only_producer_has_cut_and_rewritten_its_ledger
     let witness = cluster.group("bft", "notary", &["p2", "p1"]).await;
     let (api, id, seed) = (cluster.api("p1"), &group.id, &group.seed);
     post(&api, id, "common");
-    take_copy(&mut cluster, "p1").await;
+    cluster.take_copy("p1").await;
     assert_eq!(history(&cluster, seed, &witness.seed).1["result"], "unwitnessed");
     shown(&api, &format!("witness add {id} --in {} --every 100ms", witness.id));
     recorded(&api, id).await;
@@ -97,7 +79,7 @@ async fn a_witness_shows_that_the_only_producer_has_cut_and_rewritten_its_ledger
     let (code, report) = history(&cluster, seed, &witness.seed);
     assert_eq!((code, &report["fixed"][1]["height"]), (0, &json!(2)), "{report}");
 
-    set_back(&mut cluster, "p1").await;
+    cluster.set_back("p1").await;
     let (code, report) = history(&cluster, seed, &witness.seed);
     assert_eq!((code, text(&report, "result")), (1, "truncated"), "{report}");
     cluster.restart("p1").await;
@@ -128,7 +110,7 @@ async fn peers_and_witnesses_find_a_second_history_that_lacks_a_view() {
     let witness = CftGroup::create(cluster.node("p2"), "notary").await.expect("a service");
     let (api, follower) = (cluster.api("p1"), cluster.api("p2"));
     let (id, seed) = (&group.id, &group.seed);
-    take_copy(&mut cluster, "p1").await;
+    cluster.take_copy("p1").await;
     shown(&api, &format!("consensus change {id} --producer {} --wait", group.owner().key));
     post(&api, id, "paid");
     let head = group.level().await.expect("both have the blocks");
@@ -137,7 +119,7 @@ async fn peers_and_witnesses_find_a_second_history_that_lacks_a_view() {
     assert_eq!(history(&cluster, seed, &witness.seed).0, 0);
 
     cluster.stop_node("p2").await;
-    set_back(&mut cluster, "p1").await;
+    cluster.set_back("p1").await;
     cluster.restart("p1").await;
     (0..=head).for_each(|_| post(&api, id, "unpaid"));
     let (code, report) = history(&cluster, seed, &witness.seed);
@@ -169,14 +151,14 @@ async fn a_witness_shows_that_a_service_has_given_up_committed_writes() {
     let recover = ["recover", "--data-dir", &cluster.data_dir("p1"), "--group", id, "--yes"];
     cluster.with_password(&recover).succeeded();
     cluster.restart("p1").await;
-    take_copy(&mut cluster, "p1").await;
+    cluster.take_copy("p1").await;
     put(&api, id, "paid").await;
     shown(&api, &format!("witness add {id} --in {} --every 100ms", witness.id));
     let height = recorded(&api, id).await;
     let (code, report) = history(&cluster, seed, &witness.seed);
     assert_eq!((code, &report["fixed"][0]["height"]), (0, &json!(height)), "{report}");
 
-    set_back(&mut cluster, "p1").await;
+    cluster.set_back("p1").await;
     assert_eq!(history(&cluster, seed, &witness.seed).1["result"], "truncated");
     cluster.restart("p1").await;
     for value in ["unpaid", "still-unpaid"] {
@@ -213,7 +195,7 @@ async fn nodes_of_a_service_notice_a_quorum_that_was_set_back() {
     let (apis, id) = (Vec::from_iter(cluster.nodes().iter().map(|node| node.api())), &service.id);
     service.level(&["p1", "p2", "p3"]).await.expect("all have the members");
     for name in ["p1", "p2"] {
-        take_copy(&mut cluster, name).await;
+        cluster.take_copy(name).await;
     }
     put(&apis[2], id, "paid").await;
     service.level(&["p1", "p2", "p3"]).await.expect("all have the write");
@@ -227,7 +209,7 @@ async fn nodes_of_a_service_notice_a_quorum_that_was_set_back() {
     let view = apis[2].own(id, "status").await.expect("a status")["view"].as_u64();
     cluster.stop_node("p3").await;
     for name in ["p1", "p2"] {
-        set_back(&mut cluster, name).await;
+        cluster.set_back(name).await;
     }
     for name in ["p1", "p2"] {
         cluster.restart(name).await;

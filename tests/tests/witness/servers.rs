@@ -4,9 +4,10 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::sync::{Arc, Mutex};
 
 use quorate_cli::output::text;
+use quorate_client::group::{self, Options, WitnessPolicy};
 use quorate_tests::prelude::*;
 
-use super::{judged, metric_shows, post, recorded, set_back, take_copy};
+use super::{judged, metric_shows, post, recorded};
 
 async fn group_of(cluster: &Net) -> Group {
     Group::create_in(Some(5), "bft", cluster.node("p1"), "books").await.expect("a group")
@@ -59,7 +60,7 @@ async fn the_only_producer_cannot_prove_a_second_history_to_a_verifier_that_dema
     assert_eq!(save("&checkpoint=true").await, 503);
     shown(&other, &format!("witness add --log {log}"));
     recorded(&api, id).await;
-    take_copy(&mut cluster, "p1").await;
+    cluster.take_copy("p1").await;
 
     shown(&api, &format!("kv put orders 1001 paid --group {id}"));
     assert_eq!(save("").await, 200);
@@ -70,12 +71,20 @@ async fn the_only_producer_cannot_prove_a_second_history_to_a_verifier_that_dema
     assert_eq!((verify(&both).0, verify(&format!("{both} --min-cosignatures 1")).0), (1, 0));
     shown(&api, &format!("witness add --log {log}"));
     add(&api, id, &own, api.url(), "1h");
-    assert_eq!((save("&checkpoint=true").await, verify(&both).0), (200, 0));
+    shown(&api, &format!("kv get orders 1001 --group {id} --prove {file} --cosigned"));
+    assert_eq!(verify(&both).0, 0);
+    let read = async |key: &str| {
+        let witnesses = WitnessPolicy::new(vec![key.parse().expect("a key")], None).ok();
+        let client =
+            group::Group::open(api.clone(), &anchor, Options { witnesses, ..Options::default() });
+        client.expect("an anchor").get("orders", "1001").await
+    };
+    assert_eq!(read(&outside).await.expect("a value").standing.cosigners.len(), 1);
     let honest: Value =
         serde_json::from_slice(&std::fs::read(&file).expect("a file")).expect("JSON");
 
     // The producer goes back to before the payment, and the witness restarts.
-    set_back(&mut cluster, "p1").await;
+    cluster.set_back("p1").await;
     cluster.kill("p2");
     cluster.restart("p2").await;
     cluster.restart("p1").await;
@@ -87,6 +96,7 @@ async fn the_only_producer_cannot_prove_a_second_history_to_a_verifier_that_dema
     fails(&api, id, "other_history", "another history").await;
     metric_shows(&api, "reason=\"other_history\"} 1").await;
     assert_eq!((save("").await, verify("").0), (200, 0), "without witnesses the forgery passes");
+    assert!(read(&outside).await.is_err());
     let mut forged: Value =
         serde_json::from_slice(&std::fs::read(&file).expect("a file")).expect("JSON");
     for field in ["checkpoint", "inclusion"] {
