@@ -3,8 +3,10 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use quorate_ledger::tlog::VerifierKey;
 
 use super::VerifyHistoryArgs;
+use super::witness::witness_key;
 
 /// `quorate verify`.
 #[derive(Debug, Subcommand)]
@@ -134,4 +136,11 @@ pub struct VerifyArgs {
     /// one producer can then forge a file.
     #[arg(long)]
     pub allow_takeover: bool,
+    /// Verifier key of a witness that must have cosigned the file's block (repeat for several). The command that
+    /// writes the file needs --cosigned.
+    #[arg(long = "witness", value_name = "KEY", value_parser = witness_key)]
+    pub witnesses: Vec<VerifierKey>,
+    /// How many of the witnesses are enough. Choose more than half of them. Default: all.
+    #[arg(long, value_name = "K", requires = "witnesses")]
+    pub min_cosignatures: Option<usize>,
 }

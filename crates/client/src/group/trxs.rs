@@ -30,6 +30,8 @@ use crate::calls::ledger::Claimed;
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The pauses between two looks for it double from the first to the last.
 const PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(500)];
+/// How a node refuses a trx whose id is in a block, or waits for one. These errors have no code of their own.
+const ID_TAKEN: [&str; 2] = ["on the ledger already", "another trx has this id"];
 
 impl Group {
     /// Posts a JSON object to a `poa` or `bft` group that is not private, and returns when a receipt proves exactly
@@ -127,15 +129,15 @@ impl Group {
             "sender_pubkey": trx.sender_pubkey,
             "sender_sign": STANDARD.encode(&trx.sender_sign),
         });
-        let Err(refusal) =
-            self.api.post::<Value>(&format!("/api/v1/node/{}/trx", self.id), &body).await
-        else {
-            return Ok(());
-        };
-        // A node refuses other bytes under an id that it has, and a repetition has other bytes.
-        let is_known = refusal.status().is_some_and(|status| [400, 409].contains(&status))
-            && self.api.get::<Value>(&format!("/api/v1/trx/{}/{id}", self.id)).await.is_ok();
-        if is_known { Ok(()) } else { Err(refusal.into()) }
+        match self.api.post::<Value>(&format!("/api/v1/node/{}/trx", self.id), &body).await {
+            // A repetition has other bytes than the trx that the node has under this id. The receipt decides.
+            Err(ApiError::Refused { message, .. })
+                if ID_TAKEN.iter().any(|text| message.contains(text)) =>
+            {
+                Ok(())
+            }
+            answer => Ok(answer.map(drop)?),
+        }
     }
 
     /// The trx with this id, when a block has it. If the client has a signer, that must be its sender.

@@ -6,6 +6,7 @@ use quorate_ledger::certificate::Certificate;
 use quorate_ledger::genesis::GenesisBlock;
 use quorate_ledger::proofs::proof::ProvedClaim;
 use quorate_ledger::proofs::{Level, Standing, Trust, VerifiedViews};
+use quorate_ledger::tlog::Cosigner;
 use serde_json::{Value, json};
 
 use crate::output::{Report, utc};
@@ -53,6 +54,7 @@ impl<'a> Origin<'a> {
         value["rests_on"] =
             Value::from_iter(standing.rests_on.iter().map(|reliance| reliance.name()));
         value["takeovers"] = json!(standing.takeovers);
+        value["cosigners"] = json!(standing.cosigners);
         value["anchor"] = json!({
             "owner": self.genesis.map(|genesis| genesis.owner),
             "genesis_hash": self.genesis.map(GenesisBlock::hash),
@@ -63,7 +65,14 @@ impl<'a> Origin<'a> {
         let lines =
             String::from_iter(warnings.iter().map(|warning| format!("\n  warning: {warning}")));
         value["warnings"] = json!(warnings);
-        Report::new(value, format!("{first}{lines}{rest}\n  {}", self.level(standing.level)))
+        let cosigners =
+            String::from_iter(standing.cosigners.iter().map(|Cosigner { name, time }| {
+                let time =
+                    utc(i64::try_from(*time).unwrap_or(i64::MAX).saturating_mul(1_000_000_000));
+                format!("\n  witness {name} cosigned a history with the block at {time}")
+            }));
+        let level = self.level(standing.level);
+        Report::new(value, format!("{first}{lines}{rest}{cosigners}\n  {level}"))
     }
 
     fn level(&self, level: Level) -> String {

@@ -5,6 +5,7 @@ use std::path::Path;
 use pem::{EncodeConfig, LineEnding};
 use quorate_ledger::anchor::Anchor;
 use quorate_ledger::proofs::{MaxAge, Trust};
+use quorate_ledger::tlog::WitnessPolicy;
 use quorate_node::clock::now_ns;
 use quorate_node::config::text;
 
@@ -37,7 +38,15 @@ pub(super) fn require_some(args: &TrustArgs) -> Result<()> {
 
 fn demanding(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Trust> {
     let max_age = args.max_age.map(|seconds| MaxAge { seconds, now_ns: now_ns() });
-    Ok(Trust { max_age, allow_takeover: args.allow_takeover, ..trusted(&args.trust, certificate)? })
+    let policy = || WitnessPolicy::new(args.witnesses.clone(), args.min_cosignatures);
+    let witnesses = (!args.witnesses.is_empty()).then(policy).transpose();
+    let witnesses = witnesses.map_err(|error| CliError::usage(error.to_string()))?;
+    Ok(Trust {
+        max_age,
+        witnesses,
+        allow_takeover: args.allow_takeover,
+        ..trusted(&args.trust, certificate)?
+    })
 }
 
 /// What the flags trust for a file of a `poa` or `bft` group.
