@@ -39,7 +39,7 @@ fn decoded<T: Canonical>(bytes: &[u8]) -> Option<T> {
     Some(value)
 }
 
-fn canonical<T: Canonical>(bytes: &[u8]) {
+pub(super) fn canonical<T: Canonical>(bytes: &[u8]) {
     decoded::<T>(bytes);
 }
 
@@ -73,7 +73,7 @@ pub fn values(input: &[u8]) {
 }
 
 /// The quick readers of stored blocks agree with the decoder.
-fn block(bytes: &[u8]) {
+pub(super) fn block(bytes: &[u8]) {
     let (header, ids, posts) = (Block::peek(bytes), stored::trx_ids(bytes), stored::posts(bytes));
     let Some(block) = decoded::<Block>(bytes) else { return };
     assert!(block.body_fits());

@@ -1,5 +1,6 @@
 //! The list of targets.
 
+mod anchored;
 mod archive;
 mod backup;
 mod ccf;
@@ -11,9 +12,11 @@ mod http;
 mod incident;
 mod peer;
 mod proofs;
+mod salted;
 mod service;
 mod store;
 mod text;
+mod tlog;
 mod transactions;
 mod witness;
 
@@ -35,6 +38,9 @@ targets! {
     "transactions": transactions::execute, transactions::seeds;
     "proofs": proofs::proofs, proofs::proof_seeds;
     "views": proofs::views, proofs::view_seeds;
+    "anchored": anchored::check, anchored::seeds;
+    "salted": salted::values, salted::seeds;
+    "tlog": tlog::check, tlog::seeds;
     "service": service::leader, service::seeds;
     "ccf-formats": ccf::formats, ccf::format_seeds;
     "ccf-ledger": ccf::ledger, ccf::ledger_seeds;

@@ -1,8 +1,9 @@
 //! What arrives from other nodes, up to the point where a replica gets it.
 
 use futures::executor::block_on;
+use quorate_consensus::core::TileId;
 use quorate_consensus::ordering::OrderingMessage;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_p2p::frame::{self, Frame, FrameKind};
 use quorate_p2p::presence::{self, Presence};
 use quorate_replica::blocks::wire::{self, Inbound, VerifyContext};
@@ -87,6 +88,15 @@ pub fn packet_seeds() -> Vec<Vec<u8>> {
         Frame { kind, group: GROUP, payload: [1, 2, 3].into() }.encode(&mut stream);
     }
     seeds.push(tagged(2, stream));
+    let (id, tile) = (TileId { level: 0, index: 1 }, super::salted::tile().into());
+    let question = wire::HeadQuestion { view: ViewNumber(0), nonce: [5; 32] };
+    let packets = [
+        wire::encode_fetch_tiles(&GROUP, &[id]),
+        wire::encode_tiles(&GROUP, &[(id, tile)]),
+        wire::encode_fetch_signed_head(&GROUP, &question),
+        wire::encode_signed_head(&GROUP, &question, &super::salted::heads().0[0]),
+    ];
+    seeds.extend(packets.iter().map(|packet| tagged(0, packet.bytes())));
     let _signatures = signatures::stand_in();
     for scene in group::scenes().iter() {
         seeds.extend(scene.forgeable().iter().map(|(_, text)| tagged(0, text)));

@@ -50,7 +50,7 @@ pub fn parse(input: &[u8]) {
 }
 
 /// What a value prints is read as the same value.
-fn printed<T: FromStr + Display + PartialEq + Debug>(text: &str) {
+pub(super) fn printed<T: FromStr + Display + PartialEq + Debug>(text: &str) {
     if let Ok(value) = text.parse::<T>() {
         assert_eq!(value.to_string().parse::<T>().ok(), Some(value));
     }
@@ -67,6 +67,8 @@ fn names(bytes: &[u8]) {
     printed::<Title>(text);
     printed::<Offset>(text);
     printed::<Reduction>(text);
+    printed::<quorate_ledger::anchor::Anchor>(text);
+    printed::<quorate_ledger::state::entry::Version>(text);
     let _ = (text.parse::<Address>(), EncryptKey::from_secret_text(text));
     let _ = tokens::seconds_of(text).map(tokens::text_of);
 }
@@ -151,6 +153,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         reader.public().to_string(),
         reader.to_secret_text().to_string(),
         Digest::default().to_string(),
+        super::anchored::cases()[0]["anchor"].as_str().expect("an anchor").to_owned(),
     ];
     let names = [
         "2.15",

@@ -1,0 +1,106 @@
+//! Proofs of block format 5, checked from the anchors and seeds of `vectors/proofs-5.json`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+
+use quorate_crypto::hash::Digest;
+use quorate_ledger::anchor::Anchor;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::heads::Heads;
+use quorate_ledger::ids::BlockId;
+use quorate_ledger::proofs::proof::{Proof, ProvedClaim, Relation};
+use quorate_ledger::proofs::{Content, Encoded, Level, ProofFile, Trust};
+use quorate_ledger::seed::Seed;
+use serde_json::Value;
+
+use crate::fixtures::golden;
+use crate::input::{join, parts, tagged};
+
+#[derive(Default)]
+struct Golden {
+    trusts: Vec<Trust>,
+    /// The place of each case's trust, and its input.
+    cases: Vec<(usize, Vec<u8>)>,
+    /// The hash of a block in the history of a head.
+    blocks: BTreeMap<(Digest, BlockId), Digest>,
+    /// What a key has in a block, by the key's version if it has one.
+    values: BTreeMap<Place, Content>,
+    /// Two anchors of one history.
+    pair: Vec<Anchor>,
+}
+
+/// A block's hash, a map, a key, and the text of its version.
+type Place = (Digest, String, Vec<u8>, Option<String>);
+
+fn values(proved: &ProvedClaim) -> impl Iterator<Item = (Place, &Content)> {
+    let open = proved.facts.keys().iter().filter(|fact| fact.content != Content::Unreadable);
+    open.map(|fact| {
+        let version = fact.version.map(|version| version.to_string());
+        ((proved.block.hash(), fact.map.clone(), fact.key.clone(), version), &fact.content)
+    })
+}
+
+/// The cases with a file of format 5.
+pub(super) fn cases() -> Vec<Value> {
+    let mut cases =
+        golden::json("vectors/proofs-5.json")["cases"].as_array().cloned().expect("a list");
+    cases.retain(|case| case["file"]["kind"] == ProofFile::KIND);
+    cases
+}
+
+static GOLDEN: LazyLock<Golden> = LazyLock::new(|| {
+    let (mut found, mut places) = (Golden::default(), BTreeMap::new());
+    for case in cases() {
+        let seed = case["seed"].as_str().map(|seed| Seed::parse(seed).expect("a seed"));
+        let seeded = seed.as_ref().map_or(Trust::NOTHING, Trust::seed);
+        let anchor = case["anchor"].as_str().map(|text| text.parse().expect("an anchor"));
+        let trust = Trust { anchor: anchor.or(seeded.anchor), allow_takeover: true, ..seeded };
+        let file: ProofFile = serde_json::from_value(case["file"].clone()).expect("a file");
+        if let (Ok(proved), Some(anchor)) = (file.check(&trust), trust.anchor) {
+            found.values.extend(values(&proved).map(|(place, content)| (place, content.clone())));
+            if proved.standing.level == Level::Fixed {
+                found.blocks.insert((anchor.head_hash, proved.block.id), proved.block.hash());
+            }
+            if case["name"] == "an anchor of the view before" {
+                found.pair = vec![anchor, proved.anchor.expect("a later anchor")];
+            }
+        }
+        let place =
+            *places.entry(format!("{} {}", case["anchor"], case["seed"])).or_insert_with(|| {
+                found.trusts.push(trust);
+                found.trusts.len() - 1
+            });
+        let fields = ["proof", "heads"].map(|name| case["file"].get(name).map(golden::decoded));
+        found.cases.push((place, join(&Vec::from_iter(fields.into_iter().flatten()))));
+    }
+    found
+});
+
+/// The input names a trust, and has a proof and perhaps signed heads. No hash leads from an anchor to another block
+/// than the true one, and none from a block to another value.
+pub fn check(input: &[u8]) {
+    let Some((&place, rest)) = input.split_first() else { return };
+    let (Some(trust), parts) = (GOLDEN.trusts.get(usize::from(place)), parts(rest)) else { return };
+    let Ok(proof) = Proof::from_bytes(parts[0]) else { return };
+    assert_eq!(proof.to_bytes(), parts[0], "a proof has one encoding");
+    assert_ne!(GOLDEN.pair[0].compare(&GOLDEN.pair[1], Some(&proof)), Ok(Relation::Fork));
+    let mut file = ProofFile::new(proof.basis.header().group, &proof);
+    file.heads =
+        parts.get(1).and_then(|heads| Heads::from_bytes(heads).ok()).as_ref().map(Encoded::new);
+    let trust = Trust { nonce: file.heads.as_ref().map(|_| [5; 32]), ..trust.clone() };
+    let Ok(proved) = file.check(&trust) else { return };
+    if let (Level::Fixed, Some(anchor)) = (proved.standing.level, trust.anchor) {
+        let genuine = GOLDEN.blocks.get(&(anchor.head_hash, proved.block.id));
+        assert!(genuine.is_none_or(|hash| *hash == proved.block.hash()), "another block is fixed");
+    }
+    for (place, content) in values(&proved) {
+        let genuine = GOLDEN.values.get(&place);
+        assert!(genuine.is_none_or(|genuine| genuine == content), "a key has another value");
+    }
+}
+
+pub fn seeds() -> Vec<Vec<u8>> {
+    let distinct =
+        BTreeSet::from_iter(GOLDEN.cases.iter().map(|(place, input)| tagged(*place, input)));
+    distinct.into_iter().collect()
+}
