@@ -5,6 +5,7 @@ mod interface;
 mod rights;
 mod terms;
 mod tutorial;
+mod upgrade;
 
 use futures::{SinkExt as _, StreamExt as _};
 use quorate_cli::cluster::GroupNode;
