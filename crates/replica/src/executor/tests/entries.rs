@@ -1,5 +1,6 @@
 //! Blocks of format 5: ENT-1 to ENT-4.
 
+use quorate_consensus::image::{Loader, Saver};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::block::Draft;
 use quorate_ledger::certificate::Owners;
@@ -91,6 +92,9 @@ fn the_first_block_writes_charter_and_owners_once_whatever_protocol_a_seed_names
     let first = world.write_each(&[put("public:m", b"1")]).writes;
     let maps: Vec<_> = first.records().iter().map(|write| write.shown.map.as_str()).collect();
     assert_eq!(maps, ["public:m", GROUP, GROUP, MAPS, MAPS]);
+    // An incident can begin while this block waits for its certificate.
+    assert!(first.converted().is_some());
+    assert_eq!(Loader::whole(&Saver::of(&first).to_bytes()), Ok(first));
     assert_eq!(charter(&world.state), Some(expected));
     assert_eq!(owners(&world.state), Some(Owners::founder(world.owner().public())));
     let second = world.write_each(&[put("public:m", b"2")]).writes;
