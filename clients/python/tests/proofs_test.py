@@ -266,10 +266,11 @@ class Lies(Case):
             request.answer(200, answer | {"proof": first.setdefault("proof", answer["proof"])})
 
         first = {}
-        stale = self.through(with_new_heads, group, timeout=1, max_age=0)
+        stale = self.through(with_new_heads, group, max_age=0)
         self.client(self.server.url).group(group.seed).get(M, "k")
         group.put(M, "k", "newer")
-        self.assertRaises(quorate.StaleAnswer, stale.get, M, "k")
+        with mock.patch("quorate._http.Http.attempts", lambda _: iter([None])):
+            self.assertRaisesRegex(quorate.StaleAnswer, "has voted for", stale.get, M, "k")
 
     @for_each("bft/5")
     def test_in_a_history_or_stream(self, group):

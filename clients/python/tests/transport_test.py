@@ -80,7 +80,9 @@ class Transport(Case):
     @for_each("bft")
     def test_pages_without_end_do_not_keep_a_call(self, group):
         page = {"changes": [], "next": "1:1"}
-        paged = self.through(lambda request: request.answer(200, page), group, timeout=0.3)
+        paged = self.through(
+            lambda request: "/history" in request.path and request.answer(200, page), group, timeout=0.3
+        )
         self.ends(quorate.Unreachable, {"history": lambda: list(paged.history(M, "k"))})
 
     @for_each("bft")

@@ -5,10 +5,11 @@ import threading
 import time
 from dataclasses import replace
 
+from ._deadline import left
 from ._http import Http, Query
 from ._position import Position
 from ._process import PerProcess
-from .errors import MissingHistory, NodeError, QuorateError, StaleAnswer, Unverifiable, VerificationFailed
+from .errors import MissingHistory, NodeError, QuorateError, StaleAnswer, Unreachable, Unverifiable, VerificationFailed
 from .verify.anchor import Anchor, Kind
 from .verify.basis import OWNER, Basis
 from .verify.block import Header
@@ -122,12 +123,18 @@ class Prover:
         proof = self.prove(query, is_present=True)
         if not self._trust.is_too_old(proof.block.time, began):
             return proof
+        failure: QuorateError | None = None
         for _ in self._http.attempts():
             try:
                 return self.prove(query, secrets.token_bytes(32), is_present=True)
             except StaleAnswer as error:
                 # In a busy group a producer may have voted for a block that the node does not have yet.
                 failure = error
+            except Unreachable:
+                # An attempt that the deadline has cut says less than the one before.
+                if left() or not failure:
+                    raise
+        assert failure
         raise failure
 
     def block(self, number: int) -> Proof:
