@@ -162,7 +162,7 @@ export function Prove({ group, what, fields }: Props): JSX.Element {
         )}
         {!service && status && (
           <span class="small">
-            {hasHistory ? "The file discloses this and nothing else." : "The file contains the group's key."}
+            {hasHistory ? "The file opens this item and no other." : "The file contains the group's key."}
           </span>
         )}
         {busy && <span role="status">Working…</span>}

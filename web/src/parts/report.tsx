@@ -40,7 +40,7 @@ export function Views({ views }: { views: readonly ViewReport[] }): JSX.Element 
 }
 
 /** What the check went back to, and so what the reader trusts. */
-function trustText({ trusted }: Report, fromNode: boolean): string {
+function trustText({ trusted, basis }: Report, fromNode: boolean): string {
   const root = {
     anchor: fromNode ? "the anchor that you gave" : "the anchor that you gave, alone or in a seed",
     seed: "the owner's key in the seed that you gave",
@@ -49,7 +49,7 @@ function trustText({ trusted }: Report, fromNode: boolean): string {
       ? "the signature of the owner that this node names"
       : "the owner's signature. You gave no anchor and no seed, and anybody can be the owner in a file: check that the group and the owner are those that you expect",
   };
-  return `Checked in this browser, down to ${root[trusted]}.`;
+  return `Checked in this browser, down to ${root[trusted === "anchor" && basis?.level === "owner" ? "seed" : trusted]}.`;
 }
 
 function Values({ values }: { values: readonly KeyFact[] }): JSX.Element {

@@ -22,7 +22,15 @@ import { serviceOf } from "./lineage";
 import { readPolicy } from "./note";
 import { checkDemands, checkProof, PROOF_KIND, type Proven } from "./proof";
 import { refuse, TooOld } from "./refused";
-import { findingOf, trustedOf, viewReports, withBlock, type Finding, type Report } from "./report";
+import {
+  aboutFinal,
+  findingOf,
+  trustedOf,
+  viewReports,
+  withBlock,
+  type Finding,
+  type Report,
+} from "./report";
 import { checkRequestFile } from "./request";
 import { checkServiceReceipt, isServiceReceipt, type ServiceReceipt } from "./service";
 import { checkGroup, checkSeed, readTrust, standingAt, warningsOf, type Standing, type Trust } from "./trust";
@@ -91,17 +99,8 @@ function checkFinal(file: Json, passage: Passage): Found {
   const [title, height] = [textIn(file, "title"), file["height"]];
   if (typeof height !== "number" || !Number.isSafeInteger(height) || height < 0)
     refuse("the file names no height");
-  const final = finalHeight(written, title, BigInt(height));
-  const finding: Finding = {
-    kind: "final",
-    covered: {},
-    says: `Height ${String(height)} of the parallel chain ${title} is final.`,
-    facts: [
-      ["Hash of the height", toHex(final.hash)],
-      ["Agreed", `${final.agreed.length} of ${final.members.length} members`],
-      ["Recorded in block", String(block.id)],
-    ],
-  };
+  const about = aboutFinal(finalHeight(written, title, BigInt(height)));
+  const finding: Finding = { ...about, facts: [...about.facts, ["Recorded in block", String(block.id)]] };
   return { finding, block, votes, standing: standingIn(passage, block, votes) };
 }
 

@@ -10,6 +10,7 @@ import type { KeyFact } from "./part";
 import { warningsOf, type Level, type Standing, type Trust } from "./trust";
 import { TRX_TYPES } from "./trx";
 import { endOf, type Origin } from "./view";
+import { finalIn, type Final } from "./written";
 
 /** One view of a checked chain, for people. */
 export interface ViewReport {
@@ -88,12 +89,24 @@ function aboutValues(values: KeyFact[], says: string): Finding {
   return { kind: "value", says, values, covered, facts: [] };
 }
 
+export const aboutFinal = ({ title, height, hash, agreed, members }: Final): Finding => ({
+  kind: "final",
+  covered: {},
+  says: `Height ${height} of the parallel chain ${title} is final.`,
+  facts: [
+    ["Hash of the height", toHex(hash)],
+    ["Agreed", `${agreed.length} of ${members.length} members`],
+  ],
+});
+
 export function findingOf(claim: Claim, { id }: Header): Finding {
   switch (claim.kind) {
     case "block":
       return { kind: "block", says: `Block ${id} is in the group's ledger.`, covered: {}, facts: [] };
     case "values": {
       const [only, other] = claim.entries;
+      const final = only && !other ? finalIn(only) : undefined;
+      if (final) return { ...aboutFinal(final), covered: aboutValues(claim.entries, "").covered };
       const has = other ? "keys have these values" : `key has ${only?.value ? "this" : "no"} value`;
       return aboutValues(claim.entries, `The ${has} after block ${id}. ${LATER}`);
     }

@@ -5,6 +5,7 @@ import { certifies, readCertificate, withinView, type Certificate } from "./cert
 import { Reader, u64, VERSION } from "./codec";
 import { hashFields } from "./hash";
 import { readMember } from "./keys";
+import type { KeyFact } from "./part";
 import { readRecords } from "./records";
 import { refuse } from "./refused";
 import { MAX_KEY, MAX_MAP_NAME, MAX_VALUE } from "./tree";
@@ -87,6 +88,8 @@ export function checkWritten({ header, certificate }: Written, view: View, next:
 }
 
 export interface Final {
+  title: string;
+  height: bigint;
   hash: Uint8Array;
   trxs: number;
   agreed: string[];
@@ -97,18 +100,29 @@ export interface Final {
 export function finalHeight({ writes }: Written, title: string, height: bigint): Final {
   const key = concatBytes(utf8ToBytes(title), Uint8Array.of(0), u64(height));
   const found = writes.find((write) => write.map === FINAL_MAP && same(write.key, key))?.value;
-  const reader = Reader.versioned(
+  return readFinal(
     found ?? refuse(`the block has not made height ${height} of ${title} final`),
-    "the final height",
-    VERSION.first,
+    title,
+    height,
   );
+}
+
+/** The final height in a value of the state; `undefined` if it is another value, or none. */
+export function finalIn({ map, key, value }: KeyFact): Final | undefined {
+  if (map !== FINAL_MAP || !(value instanceof Uint8Array) || key.at(-9) !== 0) return undefined;
+  const height = Reader.plain(key.subarray(-8), "the height").u64();
+  return readFinal(value, toText(key.subarray(0, -9), "the title"), height);
+}
+
+function readFinal(bytes: Uint8Array, title: string, height: bigint): Final {
+  const reader = Reader.versioned(bytes, "the final height", VERSION.first);
   if (reader.u64() !== height) reader.wrong("it is of another height");
   reader.raw(8 + 32);
   const [hash, trxs] = [reader.raw(32), reader.u32()];
   if (reader.string("results", MAX_WRITES).length !== Math.ceil(trxs / 8)) reader.wrong("wrong results");
   reader.raw(8);
   const members = (): string[] => reader.list("members", MAX_MEMBERS, () => readMember(reader));
-  const final = { hash, trxs, agreed: members(), members: members() };
+  const final = { title, height, hash, trxs, agreed: members(), members: members() };
   reader.finish();
   return final;
 }

@@ -34,7 +34,7 @@ test("a member saves a proof for an auditor, who checks it in a page without a n
   const old = await post();
   await run("group", "upgrade", group);
   await run("kv", "put", "salaries", "chief", "250000", "--group", group);
-  await run("consensus", "change", group, "--wait", "--epoch-interval", "100");
+  await run("consensus", "change", group, "--wait", "--epoch-tick", "500");
   const trx = await post();
 
   const member = await look(browser, node.api);
@@ -79,6 +79,12 @@ test("a member saves a proof for an auditor, who checks it in a page without a n
     map,
     JSON.stringify(await ask(node.api, `api/v1/group/${group}/proof?map=orders&anchor=${anchor}`)),
   );
+  const final = join(folder, "final.json");
+  await run("para", "create", group, "store");
+  const soon = (...words: string[]) =>
+    expect.poll(() => run("para", ...words), { timeout: 60_000, interval: 250 }).toBeTruthy();
+  await soon("put", group, "store", "m", "k", "v");
+  await soon("proof", group, "store", "1", "--out", final);
   await Promise.all([member.close(), node.stop()]);
 
   const auditor = await look(browser, pathToFileURL(PAGE).href);
@@ -88,6 +94,7 @@ test("a member saves a proof for an auditor, who checks it in a page without a n
   );
   expect(await checkFile(auditor, map, anchor)).toMatch(/these 2 keys and no other[^]*paid[^]*open/);
   await checkSizes(auditor);
+  expect(await checkFile(auditor, final, anchor)).toContain("Height 1 of the parallel chain store is final.");
   const file = JSON.parse(readFileSync(value, "utf8")) as { proof: string };
   const forged = join(folder, "forged.json");
   writeFileSync(

@@ -211,7 +211,7 @@ test("files of the page and of the command line hold down to the seed, changed o
   const written = join(files, "block.json");
   const { head } = await ask<{ head: number }>(api, `api/v1/group/${network.group}/status`);
   await quorate("block", "get", network.group, String(head), "--bundle", written, "--api", api);
-  await visit(`group/${network.group}/block/2`, async ({ page, open }) => {
+  await visit(`group/${network.group}/block/1`, async ({ page, open }) => {
     const download = page.waitForEvent("download");
     await page.getByRole("button", { name: "Save its proof" }).click();
     const saved = join(files, "saved.json");
@@ -227,13 +227,13 @@ test("files of the page and of the command line hold down to the seed, changed o
     await open("verify");
     await page.getByLabel(/^Anchor or seed/).fill(network.seed);
     for (const [file, says] of [
-      [saved, "Block 2 holds: 1 of 1 producers signed it."],
+      [saved, "This check rests on a former committee"],
       [written, `Block ${head} holds: 3 of 4 producers signed it.`],
       [changed, /^block \d+: the signature of producer .* is wrong$/],
     ] as const) {
       await page.getByLabel(/^Drop a file/).setInputFiles(file);
       await page.getByText(says).waitFor();
-      expect(await page.getByText("down to the seed that you gave").count()).toBe(file === changed ? 0 : 1);
+      expect(await page.getByText(/down to .* that you gave/).count()).toBe(file === changed ? 0 : 1);
     }
   });
 });

@@ -2,7 +2,7 @@
  * The fuzz target of the verifier; see docs/develop/fuzzing.md. The verifier may only throw `Refused`. The fuzzer has
  * no key, so whatever holds must say what the golden file says.
  */
-import { deepStrictEqual } from "node:assert";
+import { deepStrictEqual, ok } from "node:assert";
 import { readFileSync } from "node:fs";
 import { inflateRawSync } from "node:zlib";
 
@@ -11,10 +11,12 @@ import { Reader } from "../../src/verify/codec";
 import { readEntry } from "../../src/verify/entry";
 import { checkFile } from "../../src/verify/file";
 import { jointKey } from "../../src/verify/keygen";
+import { checkProof, PROOF_KIND } from "../../src/verify/proof";
 import { BUNDLE, decode, decodePayload, encode, MAP_WRITES, PARALLEL_WRITES } from "../../src/verify/proto";
 import { Refused } from "../../src/verify/refused";
 import { openValue } from "../../src/verify/sealed";
 import { readSeed } from "../../src/verify/seed";
+import { readTrust } from "../../src/verify/trust";
 import { checkValueProof, readValueProof } from "../../src/verify/value";
 import { checkChain, readChain } from "../../src/verify/view";
 import { checkWritten, finalHeight, readWritten } from "../../src/verify/written";
@@ -106,6 +108,22 @@ function value(): Case {
   };
 }
 
+/** Proofs of format 5. The first byte selects the anchor. A changed proof may claim less, but only about a genuine block. */
+function anchored(): Case {
+  type Vector = { file: Json; anchor: string | null; facts: { block_hash: string } | null };
+  const { cases } = JSON.parse(bytesOf("../vectors/proofs-5.json").toString()) as { cases: Vector[] };
+  const valid = cases.filter(({ file, anchor, facts }) => facts && anchor && file["kind"] === PROOF_KIND);
+  return {
+    seeds: valid.map(({ file }, at) => concatBytes(Uint8Array.of(at), part(file, "proof"))),
+    check(bytes) {
+      const { anchor } = valid[(bytes[0] ?? 0) % valid.length] ?? fail();
+      const file = { kind: PROOF_KIND, proof: toBase64(bytes.subarray(1)) };
+      const { block, claim } = checkProof(file, { ...readTrust(anchor ?? ""), allowTakeover: true });
+      ok(claim.kind === "block" || valid.some(({ facts }) => facts?.block_hash === toHex(block.hash)));
+    },
+  };
+}
+
 function fail(): never {
   throw new Error("a golden file lacks a part");
 }
@@ -145,6 +163,7 @@ const CASES: Case[] = [
     seeds: [utf8ToBytes(seed)],
     check: (bytes) => deepStrictEqual(readSeed(text(bytes)).genesis, readSeed(seed).genesis),
   },
+  anchored(),
 ];
 
 /** Runs one input, and throws if the verifier crashes or accepts a changed file. */
