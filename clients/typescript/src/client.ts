@@ -59,7 +59,8 @@ export class Client {
     const call = new Call(this.#http);
     await call.post("/api/v2/group/join", { seed: seed.replace(/\s/g, "") }).catch(except("already_joined"));
     if (ledger instanceof BlockLedger) {
-      if (!ledger.hasHistory) await ledger.anchor(call);
+      // Both wait until the node has the group's first view.
+      await (ledger.hasHistory ? call.get(`${ledger.path}/anchor`) : ledger.anchor(call));
       // Every answer from before the seed's anchor would be stale. A long ledger takes longer than this call waits.
       await call.poll(async () => (await ledger.claimedHead(call)) >= ledger.newest.block || undefined);
     }

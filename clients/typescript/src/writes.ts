@@ -31,6 +31,9 @@ const OLD_NODE_MS = 60_000;
 /** The codes of 503 after which a node has accepted nothing. */
 const NOT_ACCEPTED = ["stalled", "not_ready", "not_open", "wrong_clock"];
 
+/** How nodes refuse a signed transaction whose id is in a block or waits for one. They have no code for that. */
+const KNOWN_ID = /^(trx is on the ledger already|another trx has this id)/;
+
 /** What an application needs to find out what has become of its request. */
 export interface Identity {
   trxId: string;
@@ -93,7 +96,12 @@ async function sendSigned(
   content: { trxId: string; type: number; payload: Uint8Array },
 ): Promise<void> {
   const trx = await signedTrx(ledger.requireSeed("writes"), signer, content);
-  await call.repeat(() => call.post(`/api/v1/node/${ledger.id}/trx`, trx), mayPass);
+  try {
+    await call.repeat(() => call.post(`/api/v1/node/${ledger.id}/trx`, trx), mayPass);
+  } catch (error) {
+    // The receipt shows whose transaction has the id.
+    if (!(error instanceof NodeError && KNOWN_ID.test(error.message))) throw error;
+  }
 }
 
 const privateSigner = (what: string): InvalidInput =>

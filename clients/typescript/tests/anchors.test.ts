@@ -39,7 +39,7 @@ function resigned(body: string, groupId: string): string {
 }
 
 /** Ends the view, and begins one with the same producer. */
-const rotate = ({ id }: Group): unknown => command("consensus", "change", id, "--wait", "--epoch-interval", "100");
+const rotate = ({ id }: Group): unknown => command("consensus", "change", id, "--wait", "--epoch-tick", "500");
 
 test("an auditor with an anchor and a read token checks everything, and can neither write nor decrypt", async () => {
   const group = await node.createGroup("a test", WITH_HISTORY);

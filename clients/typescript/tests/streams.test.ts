@@ -202,7 +202,7 @@ test("a view chain cannot end before the view in `seen`", async () => {
   const group = node.group(String(command("group", "create", "--name", "old", "--block-format", "1")["seed"]));
   const { trxId } = await group.put(M, "k", "1");
   const views = await ask(group, "views");
-  command("group", "upgrade", group.id);
+  command("consensus", "change", group.id, "--wait", "--epoch-tick", "500");
   await group.put(M, "k", "2");
   const url = await proxy(({ path }, pass) => (path.endsWith("/views") ? json(views) : pass()));
   await rejects(new Client(url).group(group.seed, { seen: group.seen }).wait(trxId), /StaleAnswer.*lacks view 1/);

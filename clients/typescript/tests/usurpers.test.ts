@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { checkProof, Client, text, VerificationFailed, type Change } from "quorate";
 
 import { all, anchorOf, ask, command, LENIENT, lying, M, node, ONCE, values, WITH_HISTORY } from "./servers.js";
-import { withOwnNode } from "./stand-ins.js";
+import { proxy, withOwnNode } from "./stand-ins.js";
 
 const failed = (message: RegExp) => ({ name: "VerificationFailed", message });
 
@@ -21,7 +21,6 @@ test("format 5: lies in proofs", async () => {
     forge: /something else|not where its key leads/,
     "key=honest": /of another key/,
     "map=secret": /of another key/,
-    [`group=${twin.id}`]: /another history|another group/,
     untied: /does not show that its history passes through|another view/,
     "refuse=409": /withholds a proof/,
     endless: /lacks the view/,
@@ -29,6 +28,10 @@ test("format 5: lies in proofs", async () => {
   })) {
     await rejects(lying(lie, group, { ...LENIENT, seen: first.position }).get(M, "k"), failed(why), lie);
   }
+  const other = await proxy(({ path }, pass) =>
+    pass({ path: path.replace(group.id, twin.id).replace(/&anchor=.*/, "") }),
+  );
+  await rejects(new Client(other).group(group.seed).get(M, "k"), failed(/the seed of group/));
   await rejects(all(lying("omit", group).entries(M)), failed(/1 of the 2 keys/));
   await rejects(all(lying("map=secret", group).entries(M)), failed(/another map/));
   await rejects(all(lying(`version=${first.block}.0`, group).history(M, "k")), failed(/another write/));
@@ -84,7 +87,7 @@ for (const blockFormat of [4, 5]) {
       await withOwnNode(async (old) => {
         const [client, bare] = [new Client(old.url), group.seed.replace(/&anchor=.*/, "")];
         old.run("restore", "--resume", group.id);
-        old.run("consensus", "change", group.id, "--wait", "--epoch-interval", "100");
+        old.run("consensus", "change", group.id, "--wait", "--epoch-tick", "500");
         const forger = client.group(bare);
         for (let head = 0; head < block + 2;) head = (await forger.put(M, "k", "1000000")).block;
         const { value, basis } = await forger.get(M, "k");
