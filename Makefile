@@ -279,6 +279,9 @@ sim-long: program ## Ten thousand seeds of the simulator for each protocol, and 
 	$(PROGRAM) sim --protocol bft --nodes 7 --faulty 2 --seeds 5000
 	$(PROGRAM) sim --protocol cft --nodes 3 --seeds 5000
 	$(PROGRAM) sim --protocol cft --nodes 5 --seeds 5000
+	$(PROGRAM) sim --protocol poa --audit --faulty 0 --late --seeds 1000
+	$(PROGRAM) sim --protocol bft --audit --faulty 0 --nodes 3 --seeds 1000
+	$(PROGRAM) sim --protocol bft --audit --seeds 1000
 	$(PROGRAM) sim --protocol poa --chains --seeds 1000
 	$(PROGRAM) sim --protocol bft --chains --seeds 1000
 	$(PROGRAM) sim --protocol cft --chains --seeds 1000

@@ -35,6 +35,7 @@ pub fn run(args: &SimArgs) -> Result<Report> {
         crypto: if args.real { Crypto::Real } else { Crypto::Mixed },
         late: args.late,
         chains: args.chains,
+        audit: args.audit,
         trace: args.trace,
     };
     if options.faulty > options.nodes {
@@ -42,6 +43,9 @@ pub fn run(args: &SimArgs) -> Result<Report> {
     }
     if !byzantine && options.faulty > 0 {
         return Err(CliError::usage("nobody lies in cft: --faulty must be 0"));
+    }
+    if !byzantine && options.audit {
+        return Err(CliError::usage("cft has no block format: --audit is for poa and bft"));
     }
     let bar = progress(args.seeds, "seeds");
     let started = Instant::now();

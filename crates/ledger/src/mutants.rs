@@ -247,6 +247,13 @@ mutants! {
         /// Fewer than `n - f` signed heads are enough.
         HeadsTooFew,
     }
+    /// Those of the nodes of a group of format 5.
+    PROVER {
+        /// The root of a frontier has its subtrees in reverse.
+        FrontierReversed,
+        /// A producer signs its certified head, and not the last block for which it has voted.
+        HeadWithoutVote,
+    }
     /// Those of parallel chains.
     PARALLEL {
         /// Parallel chains: what one member has committed becomes final, not what most have.

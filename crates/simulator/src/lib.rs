@@ -33,6 +33,7 @@ use std::panic::AssertUnwindSafe;
 
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::hash::{Digest, Hasher};
+use quorate_ledger::format::Format;
 use quorate_testbed::keyed::KeyedGeneration;
 use quorate_testbed::signatures;
 use rand::{RngExt, SeedableRng};
@@ -45,7 +46,7 @@ use crate::properties::Violation;
 use crate::shrink::{Reduction, Shrunk};
 use crate::traitor::{Attack, BlockTraitor, ObservedCore, PoaTraitor};
 use crate::world::chains::{self, MainProtocol};
-use crate::world::{CftWorld, Plan, PoaWorld, SeedResult, World};
+use crate::world::{AuditPlan, CftWorld, Plan, PoaWorld, SeedResult, World};
 
 /// One in this many seeds runs the real cryptography, which is too slow for all of them.
 pub const REAL_EVERY: u64 = 20;
@@ -112,6 +113,8 @@ pub struct Options {
     pub late: bool,
     /// Whether each seed runs a parallel chain over the group. Excludes `late`: members need all blocks.
     pub chains: bool,
+    /// Whether the group has or gets block format 5, and an auditor checks its proofs. Not for `cft`.
+    pub audit: bool,
     /// Whether to print what happens to standard error.
     pub trace: bool,
 }
@@ -121,7 +124,18 @@ impl Options {
     #[must_use]
     pub const fn new(protocol: Protocol, nodes: usize, first: u64) -> Self {
         let (crypto, late, chains, trace) = (Crypto::Mixed, false, false, false);
-        Self { protocol, nodes, faulty: 0, first, seeds: 1, crypto, late, chains, trace }
+        Self {
+            protocol,
+            nodes,
+            faulty: 0,
+            first,
+            seeds: 1,
+            crypto,
+            late,
+            chains,
+            audit: false,
+            trace,
+        }
     }
 }
 
@@ -169,11 +183,27 @@ pub struct Report {
 /// Derives the plan of a run from the seed and the options.
 #[must_use]
 pub fn plan(options: &Options, seed: u64) -> Plan {
-    match options.protocol {
+    let plan = match options.protocol {
         Protocol::Poa => plan_poa(options, seed),
         Protocol::Bft => plan_bft(options, seed),
-        Protocol::Cft => plan_cft(options, seed),
+        Protocol::Cft => return plan_cft(options, seed),
+    };
+    if options.audit { plan_audit(options, seed, &plan).of(plan) } else { plan }
+}
+
+/// Seeds take the formats that their protocol can have in turn, from the oldest. A parallel chain's model needs a main
+/// group that is atomic throughout, and a silent traitor would keep an upgrade during the faults from succeeding.
+fn plan_audit(options: &Options, seed: u64, plan: &Plan) -> AuditPlan {
+    let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x6175_6469);
+    let oldest = if options.chains { Format::WITH_REFUSALS } else { plan.protocol.first_format() };
+    let formats = u64::from(Format::WITH_HISTORY.0 - oldest.0 + 1);
+    let founded = Format(oldest.0 + (seed.wrapping_sub(1) % formats) as u8);
+    if founded.has_history() {
+        return AuditPlan::FOUNDED;
     }
+    let upgrade_at_ms = (options.faulty == 0).then(|| rng.random_range(0..plan.faulty_ms * 2 / 3));
+    let blanked = if rng.random_bool(0.3) { rng.random_range(1..8) } else { 0 };
+    AuditPlan { founded, upgrade_at_ms, blanked }
 }
 
 fn plan_cft(options: &Options, seed: u64) -> Plan {
@@ -222,7 +252,7 @@ fn plan_poa(options: &Options, seed: u64) -> Plan {
         heal_ms: 120_000,
         posts: rng.random_range(5..40),
         // Groups that nodes of the last release have made keep format 3.
-        format: (seed % 3 == 2).then_some(quorate_ledger::format::Format::WITH_NEXT_VIEW),
+        format: (seed % 3 == 2).then_some(Format::WITH_NEXT_VIEW),
         late: options.late,
         // The epochs of an idle `poa` group make this phase as expensive as the rest of a seed.
         conflicts: seed % 8 == 1 || seed >= ALL_CLIENTS_FROM,
@@ -316,8 +346,9 @@ fn replay(options: &Options, seed: u64) -> String {
     let real = if options.crypto == Crypto::Real { " --real" } else { "" };
     let chains = if options.chains { " --chains" } else { "" };
     let late = if options.late { " --late" } else { "" };
+    let audit = if options.audit { " --audit" } else { "" };
     format!(
-        "quorate sim --protocol {} --nodes {} --faulty {} --seeds 1 --seed {seed}{real}{late}{chains} --trace",
+        "quorate sim --protocol {} --nodes {} --faulty {} --seeds 1 --seed {seed}{real}{late}{chains}{audit} --trace",
         options.protocol.name(),
         options.nodes,
         options.faulty

@@ -32,6 +32,7 @@ use quorate_consensus::footprint::Footprint;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::EncryptKey;
+use quorate_ledger::format::Format;
 use quorate_ledger::view::Protocol;
 use quorate_replica::api::PeerRef;
 use quorate_testbed::queue::EventQueue;
@@ -83,8 +84,10 @@ pub struct Plan {
     pub interval_ms: u64,
     /// The protocol that orders blocks. `cft` ignores it.
     pub protocol: Protocol,
-    /// The newest block format that the owner allows; `None` for the newest that there is.
-    pub format: Option<quorate_ledger::format::Format>,
+    /// The block format that the owner names in its changes; `None` gives format 4.
+    pub format: Option<Format>,
+    /// How the group gets block format 5, if it has an auditor. Such a plan has one group.
+    pub audit: Option<AuditPlan>,
     /// Whether joiners download a state instead of all blocks. `cft` ignores it.
     pub late: bool,
     /// Number of random consensus changes and committee votes during the fault phase.
@@ -95,6 +98,30 @@ pub struct Plan {
     pub bursts: bool,
     /// Whether the trace is printed as it happens.
     pub trace: bool,
+}
+
+/// How a group with an auditor gets block format 5.
+#[derive(Clone, Copy, Debug)]
+pub struct AuditPlan {
+    /// The format of view 0.
+    pub founded: Format,
+    /// When the owner asks for the upgrade, in ms of the fault phase; `None`: in the set-up.
+    pub upgrade_at_ms: Option<u64>,
+    /// How many of the first blocks the upgrade leaves out of the history.
+    pub blanked: u64,
+}
+
+impl AuditPlan {
+    /// A group that is founded in format 5.
+    pub const FOUNDED: Self =
+        Self { founded: Format::WITH_HISTORY, upgrade_at_ms: None, blanked: 0 };
+
+    /// A plan with this auditor.
+    #[must_use]
+    pub fn of(self, plan: Plan) -> Plan {
+        let format = if self.upgrade_at_ms.is_some() { self.founded } else { Format::WITH_HISTORY };
+        Plan { groups: 1, format: Some(format), audit: Some(self), ..plan }
+    }
 }
 
 impl Plan {
@@ -115,6 +142,7 @@ impl Plan {
             interval_ms: 500,
             protocol: Protocol::Poa,
             format: None,
+            audit: None,
             late: false,
             changes: 0,
             conflicts: false,

@@ -19,7 +19,18 @@ const MINUTE: u64 = 60_000;
 pub fn options(protocol: Protocol, seeds: u64) -> Options {
     let (nodes, faulty) = if protocol == Protocol::Cft { (3, 0) } else { (4, 1) };
     let (crypto, trace) = (Crypto::Mixed, std::env::var_os("QUORATE_TRACE").is_some());
-    Options { protocol, nodes, faulty, first: 1, seeds, crypto, late: false, chains: true, trace }
+    Options {
+        protocol,
+        nodes,
+        faulty,
+        first: 1,
+        seeds,
+        crypto,
+        late: false,
+        chains: true,
+        audit: false,
+        trace,
+    }
 }
 
 fn without_faults(protocol: Protocol, producers: usize) -> Plan {

@@ -59,6 +59,9 @@ pub struct SimArgs {
     /// Each seed runs a parallel chain, with the group as its main group.
     #[arg(long, conflicts_with = "late")]
     pub chains: bool,
+    /// Give each group block format 5, and let an auditor check its proofs and forgeries of them.
+    #[arg(long)]
+    pub audit: bool,
     /// Write a trace of events to standard error.
     #[arg(long)]
     pub trace: bool,

@@ -5,7 +5,6 @@ use super::{check_quorum, check_takeover, read_votes, write_votes};
 use crate::block::BlockHeader;
 use crate::codec::{Canonical, CodecError, Reader, VERSION_WITH_HISTORY, Writer};
 use crate::format::Format;
-use crate::ids::BlockId;
 use crate::limits::MAX_COMMITTEE;
 use crate::mutants::{Mutant, mutated};
 use crate::summary::Summary;
@@ -16,8 +15,8 @@ pub enum Takeovers {
     /// None: the owners and one producer could have made them.
     #[default]
     Refused,
-    /// Those whose base is not before this block, which is the head of the verifier's anchor.
-    From(BlockId),
+    /// Each that holds. The caller compares its base with the head of its anchor.
+    Allowed,
 }
 
 /// A [`Certificate`] without the fields that repeat its header, and without `ProducerSign`.
@@ -61,10 +60,7 @@ impl BareCertificate {
         match (&self.takeover, takeovers) {
             (None, _) => check_quorum(&self.votes, &hash, &view.producers, found),
             (Some(_), Takeovers::Refused) => Err(CertificateError::Takeover),
-            (Some(takeover), Takeovers::From(head)) if takeover.base.id < head => {
-                Err(CertificateError::WrongTakeover("its base is before the anchor's head"))
-            }
-            (Some(takeover), Takeovers::From(_)) => {
+            (Some(takeover), Takeovers::Allowed) => {
                 check_takeover(&self.votes, takeover, (header.id, &hash), view)
             }
         }

@@ -5,6 +5,7 @@ use quorate_crypto::hash::Digest;
 use super::{MAX_TREE_PATH, join};
 use crate::codec::{Canonical, CodecError, Reader, VERSION_WITH_HISTORY, Writer};
 use crate::merkle::{leaf_hash, node_hash};
+use crate::mutants::{Mutant, mutated};
 
 /// The roots of the full subtrees of a history, one for each set bit of its size. The default is the empty tree.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -37,6 +38,9 @@ impl Frontier {
     /// The root of the tree: `history` of the next block.
     #[must_use]
     pub fn root(&self) -> Digest {
+        if mutated(Mutant::FrontierReversed) {
+            return join(self.roots.iter().copied());
+        }
         join(self.roots.iter().rev().copied())
     }
 

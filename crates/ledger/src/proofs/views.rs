@@ -11,7 +11,7 @@ use crate::block::BlockHeader;
 use crate::certificate::{Certificate, Takeovers};
 use crate::change;
 use crate::genesis::GenesisBlock;
-use crate::ids::{BlockId, ViewNumber};
+use crate::ids::ViewNumber;
 use crate::mutants::{Mutant, mutated};
 use crate::proto::{ChangeConsensusResultBundle, Trx, TrxType};
 use crate::receipt::ReceiptError;
@@ -49,7 +49,7 @@ impl Trust {
             };
             if place as u64 >= anchor.view.0 {
                 // `standing` decides whether a takeover counts.
-                let (known, any) = (before.clone().into(), Takeovers::From(BlockId(0)));
+                let (known, any) = (before.clone().into(), Takeovers::Allowed);
                 let followed =
                     summary::Link::of(link, &made).follow::<BlsGeneration>(&known, None, any);
                 followed.map_err(|error| ProofError::Link(before.number, error))?;

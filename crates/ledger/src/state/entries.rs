@@ -22,7 +22,7 @@ impl State {
     }
 
     /// All entries with map and key, also the tombstones.
-    pub(super) fn all_entries(&self) -> impl Iterator<Item = (&str, &[u8], &Entry)> {
+    pub fn all_entries(&self) -> impl Iterator<Item = (&str, &[u8], &Entry)> {
         self.entries.iter().flat_map(|(map, entries)| {
             entries.iter().map(move |(key, entry)| (map.as_str(), &**key, entry))
         })

@@ -239,7 +239,7 @@ impl ChainVerifier {
             return wrong(format!("{name} is of view {}, which no proof makes", header.view));
         };
         certificate
-            .certifies(header, &views[place])
+            .certifies_for_node(header, &views[place])
             .or_else(|error| wrong(format!("{name}: {error}")))?;
         let first = views[place].parent.0;
         let last = views.get(place + 1).map(|next| next.parent);
@@ -263,6 +263,15 @@ impl ChainVerifier {
         let bytes = receipt.to_bytes();
         if !self.is_new("receipt", [&bytes, &[]]) {
             return Ok(());
+        }
+        // The verifier takes only the last block of a takeover, which the link of the next view has.
+        let ends_view = views.iter().any(|view| view.parent.1 == hash);
+        if receipt.certificate.takeover().is_some() && !ends_view {
+            return match receipt.verify_inclusion().is_ok() && receipt.verify_among(views).is_err()
+            {
+                true => Ok(()),
+                false => wrong(format!("the receipt of trx {trx} rests on a takeover")),
+            };
         }
         let receipt = Receipt::from_bytes(&bytes);
         receipt

@@ -48,10 +48,10 @@ impl LedgerChecker {
         let view = self.views.get(&header.view).ok_or_else(|| {
             Violation::new("one_view", format!("block {id} is of unknown view {}", header.view))
         })?;
-        if let Err(error) = certificate.certifies(header, view) {
+        if let Err(error) = certificate.certifies_for_node(header, view) {
             return Err(Violation::new("certificate", format!("block {id}: {error}")));
         }
-        let (signers, needed) = (signers(certificate, view), needed(view));
+        let (signers, needed) = (signers(certificate, view), needed(certificate, view));
         if signers < needed {
             let text = format!("block {id}: {signers} producers signed of {needed} needed");
             return Err(Violation::new("certificate", text));
@@ -145,9 +145,14 @@ fn signers(certificate: &Certificate, view: &View) -> usize {
     members.filter(|index| index.get() < view.producers.len()).collect::<BTreeSet<_>>().len()
 }
 
-/// `2f + 1` of `n` producers, `f = (n - 1) / 3`.
-fn needed(view: &View) -> usize {
-    (view.producers.len() - 1) / 3 * 2 + 1
+/// `2f + 1` of `n` producers, `f = (n - 1) / 3`. Format 5 needs `n - f`, or one of two or three in a takeover.
+fn needed(certificate: &Certificate, view: &View) -> usize {
+    let (n, f) = (view.producers.len(), (view.producers.len() - 1) / 3);
+    match (view.format.0, certificate.takeover()) {
+        (..5, _) => 2 * f + 1,
+        (_, Some(_)) if n == 2 || n == 3 => 1,
+        _ => n - f,
+    }
 }
 
 #[cfg(test)]

@@ -39,14 +39,19 @@ pub fn defined_root(state: &State) -> Digest {
         };
         sha256(&[domain.as_bytes(), &first.0, &second.0].concat())
     }
-    let mut leaves = Vec::new();
-    for map in state.maps() {
-        for (key, value) in state.iter(map) {
-            let name = [&(map.len() as u32).to_be_bytes()[..], map.as_bytes(), key].concat();
-            leaves.push([sha256(&name), sha256(value)]);
-        }
+    let leaf = |map: &str, key: &[u8], stored: &[u8]| {
+        let name = [&(map.len() as u32).to_be_bytes()[..], map.as_bytes(), key].concat();
+        [sha256(&name), sha256(stored)]
+    };
+    if state.has_entries() {
+        let entries = state.all_entries();
+        return subtree(
+            entries.map(|(map, key, entry)| leaf(map, key, &entry.encode())).collect(),
+            0,
+        );
     }
-    subtree(leaves, 0)
+    let of_map = |map| state.iter(map).map(move |(key, value)| leaf(map, key, value));
+    subtree(state.maps().flat_map(of_map).collect(), 0)
 }
 
 /// The entries of [`MAPS`] after each block.

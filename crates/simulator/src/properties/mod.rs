@@ -7,12 +7,15 @@
 //! | [`state`] | equal states after equal blocks, also after a restart | every restart, final blocks, ends of phases |
 //! | [`maps`] | state roots, values and their proofs, against a model | every new block, every read of a map |
 //! | [`chain`] | the offline verifier, from the genesis block to the head | new views, the end |
+//! | [`truth`] | format 5: the root of the history, against a model | every new block |
+//! | [`auditor`] | format 5: proofs and forgeries, by the production verifier | every visit of the auditor |
 //! | [`limits`] | buffers against their limits | every turn |
 //! | [`history`] | clients' reads and posts match the ledger's order | every read, every final block |
 //! | [`linearizability`] | short histories, by search, against a model | the end |
 //!
 //! What clients may rely on is defined in `docs/reference/consistency.md`.
 
+pub mod auditor;
 pub mod chain;
 pub mod history;
 pub mod ledger;
@@ -23,6 +26,7 @@ pub mod origin;
 pub mod state;
 #[cfg(test)]
 mod testing;
+pub mod truth;
 
 use std::fmt;
 
@@ -77,7 +81,7 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "certificate",
-        source: "design, Blocks: 2f+1 signatures",
+        source: "docs/reference/ledger-format.md, Certificate: 2f + 1 votes, in format 5 n - f",
         text: "every final block has a certificate of its view's committee",
         checker: "LedgerChecker::committed",
     },
@@ -117,13 +121,32 @@ pub const PROPERTIES: &[Property] = &[
         name: "proofs_hold",
         source: "docs/reference/ledger-format.md, Proof of a value",
         text: "a correct node proves each value or absence at its head, and the verifier agrees",
-        checker: "MapModel::proven",
+        checker: "MapModel::proven, auditor::honest",
     },
     Property {
         name: "proofs_bind",
         source: "docs/reference/ledger-format.md, Proof of a value",
         text: "the verifier refuses each proof that contradicts the state after its block",
-        checker: "MapModel::proven",
+        checker: "MapModel::proven, auditor::honest",
+    },
+    Property {
+        name: "history_root",
+        source: "docs/reference/ledger-format-5.md, Header",
+        text: "a header of format 5 has the root over the hashes of all earlier blocks",
+        checker: "Truth::ordered",
+    },
+    Property {
+        name: "forgeries_fail",
+        source: "docs/reference/ledger-format-5.md, Who can forge what",
+        text: "founder, committees and owners forge exactly what the table admits, and nothing for \
+               an anchor from after their time",
+        checker: "auditor::forged",
+    },
+    Property {
+        name: "fresh_heads",
+        source: "docs/reference/ledger-format-5.md, Fresh answers",
+        text: "a block that passes with heads for a nonce is no older than any that was final before it",
+        checker: "World::check_freshness",
     },
     Property {
         name: "durability",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::Message;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::{Block, trx_tree};
+use quorate_ledger::block::{Block, Run};
 use quorate_ledger::certificate::{BlockVote, Certificate, Grounds};
 use quorate_ledger::checkpoint::Segments;
 use quorate_ledger::codec::Canonical as _;
@@ -260,18 +260,29 @@ fn false_block(
     }
     let mut certificate = Arc::clone(certificate);
     if rng.random_bool(0.5) {
-        block.header.trx_root = trx_tree(&block.trxs).root();
-        block.header.trx_count = block.trxs.len() as u32;
-        if let Some(roots) = &mut block.header.roots {
-            block.results.resize(block.trxs.len(), TrxResult::Done);
-            roots.result_root = result_tree(&block.results).root();
-        }
+        fit_header(&mut block);
         let seat = purse.seats.iter().find(|seat| seat.view.number == block.header.view);
         if let Some(seat) = seat {
             certificate = own_certificate(purse, seat, &block).to_bytes().into();
         }
     }
     (block.to_bytes().into(), certificate)
+}
+
+/// Makes a block's header name its changed trxs.
+fn fit_header(block: &mut Block) {
+    let count = block.trxs.len();
+    block.salting.iter_mut().for_each(|salting| salting.contents.resize(count, Digest::default()));
+    block.header.trx_root = block.trx_tree().root();
+    block.header.trx_count = count as u32;
+    let Some(roots) = &mut block.header.roots else { return };
+    block.results.resize(count, TrxResult::Done);
+    roots.result_root = result_tree(&block.results).root();
+    if let Some((named, salting)) = roots.commitments.as_mut().zip(block.salting.as_ref()) {
+        let runs = Run::all(&salting.secret, &block.results);
+        (named.items, named.runs) = (count as u32, runs.len() as u32);
+        roots.result_root = Run::tree(&runs).root();
+    }
 }
 
 /// A certificate that names a quorum of signers but has only the traitor's signature.

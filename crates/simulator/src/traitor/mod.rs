@@ -14,16 +14,18 @@
 //! | `masks` | impersonates other members | packets |
 //! | `twins` | runs on two machines with the same keys and data | the world |
 //! | `amnesia` | forgets its votes at every restart | the world |
+//! | [`forger`] | false proofs, by a node, the founder or a whole committee | an auditor's files |
 //!
 //! A traitor signs with its own keys ([`purse::TraitorKeys`]) and cannot forge the signatures of others.
 //! At most `f` producers are traitors, and a pair of twins counts as one. The owner is always
-//! correct, because it leads consensus changes.
+//! correct, because it leads consensus changes. Forgers are the exception: they only write files.
 
 pub mod amnesia;
 mod ballots;
 mod core;
 mod echoes;
 mod flood;
+pub mod forger;
 mod history;
 mod honeybadger;
 mod masks;

@@ -21,6 +21,7 @@ mod story;
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message as _;
+use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::ids::{GroupId, TrxId};
 use quorate_ledger::parallel::{Final, Title};
@@ -68,6 +69,10 @@ pub trait MainProtocol: SimulatedProtocol {
     fn serves(world: &World<Self>, node: usize) -> bool;
     /// The group's id.
     fn id(world: &World<Self>) -> GroupId;
+    /// The key under which the group's nodes seal values, if they do.
+    fn cipher(_: &World<Self>) -> Option<&SymmetricKey> {
+        None
+    }
     /// The data of a trx with this payload.
     fn seal(world: &World<Self>, rng: &mut ChaCha20Rng, payload: Vec<u8>) -> Vec<u8>;
     /// Gives a trx to a running machine, and returns the ticket of its answer.

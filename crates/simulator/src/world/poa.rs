@@ -4,6 +4,7 @@
 //! | module | job |
 //! |---|---|
 //! | `alarm` | no group that makes progress reports that it stands still |
+//! | `audit` | an auditor that asks for proofs of format 5, and those who forge them |
 //! | `betrayal` | chooses and runs the Byzantine producers |
 //! | `churn` | members that announce, join and leave while the owner changes the consensus |
 //! | `conflicts` | clients whose trxs exclude each other, and how those trxs end |
@@ -14,9 +15,11 @@
 //! | `replays` | records a member, and checks that a replay is identical |
 //! | `set_back` | restarts a producer from an old copy of its disk |
 //! | `story` | the phases of a seed; scenarios that remove a producer or renew keys |
+//! | `upgrade` | raises a group to format 5; the scenario of a takeover |
 //! | `watch` | passes what nodes report to the checkers |
 
 mod alarm;
+mod audit;
 mod betrayal;
 mod bursts;
 mod churn;
@@ -28,6 +31,7 @@ mod maps;
 mod members;
 mod set_back;
 mod story;
+mod upgrade;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,6 +106,12 @@ pub enum PoaEvent {
         /// The node.
         node: usize,
     },
+    /// The owner asks for block format 5.
+    Upgrade,
+    /// The auditor visits a node.
+    Audit,
+    /// The auditor asks for the proof that belongs to these heads.
+    Fresh(Box<audit::FreshHeads>),
     /// A traitor's timer ticks.
     Beat {
         /// The traitor.
@@ -119,6 +129,8 @@ pub struct ReplicaData {
     owes: BlockId,
     /// Whether it lacks the first blocks, because it has removed them or began with a state.
     lacks_first: bool,
+    /// The last block that it has decided. Its certificate comes later.
+    decided: BlockId,
 }
 
 /// The simulator's data and checkers for one group.
@@ -126,6 +138,7 @@ struct GroupState {
     descriptor: GroupDescriptor,
     ledger: LedgerChecker,
     checks: watch::Checks,
+    audit: Option<audit::Audit>,
     posted: usize,
     /// Commands that the rules may refuse after a node has accepted them: votes and payments.
     refusable: BTreeSet<Ticket>,
@@ -142,7 +155,9 @@ impl<C: ObservedCore> PoaWorld<C> {
     pub fn new(seed: u64, plan: Plan) -> Self {
         traitor::cast(BTreeMap::new());
         Self::build(seed, plan, |plan, machines, keys| Poa {
-            groups: (0..plan.groups).map(|_| GroupState::new(&machines[0].member, keys)).collect(),
+            groups: (0..plan.groups)
+                .map(|_| GroupState::new(plan, &machines[0].member, keys))
+                .collect(),
             plots: BTreeMap::new(),
             twins: Vec::new(),
             rotates: true,
@@ -222,6 +237,9 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
                 world.vote(rotate_after.filter(|_| world.play.rotates));
             }
             PoaEvent::Prune { node } => world.prune(node),
+            PoaEvent::Upgrade => world.upgrade(),
+            PoaEvent::Audit => world.visit(),
+            PoaEvent::Fresh(fresh) => world.check_freshness(&fresh),
             PoaEvent::Beat { node } => world.beat(node),
         }
     }
@@ -272,7 +290,7 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
 }
 
 impl GroupState {
-    fn new(owner: &MemberKey, keys: &mut ChaCha20Rng) -> Self {
+    fn new(plan: &Plan, owner: &MemberKey, keys: &mut ChaCha20Rng) -> Self {
         let mut uuid = [0u8; 16];
         keys.fill_bytes(&mut uuid);
         let id = GroupId(uuid::Builder::from_random_bytes(uuid).into_uuid());
@@ -291,6 +309,18 @@ impl GroupState {
         let (ready, installed) = (BTreeSet::new(), BTreeSet::new());
         let (views, refusable, ends) =
             (Vec::new(), BTreeSet::new(), conflicts::RefusableTrxs::default());
-        Self { descriptor, ledger, checks, posted: 0, refusable, ends, ready, installed, views }
+        let audit = plan.audit.map(|its| audit::Audit::new(&descriptor, &its));
+        Self {
+            descriptor,
+            ledger,
+            checks,
+            audit,
+            posted: 0,
+            refusable,
+            ends,
+            ready,
+            installed,
+            views,
+        }
     }
 }

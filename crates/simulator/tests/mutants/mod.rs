@@ -6,6 +6,7 @@ mod parallel;
 mod poa;
 mod raft;
 mod replica;
+mod verifier;
 
 use std::time::Instant;
 

@@ -185,7 +185,7 @@ fn certify(
     for link in links {
         trust.check_end(link.header())?;
         link.takeover().map_or(Ok(()), |takeover| trust.check_takeover(&takeover.base))?;
-        let next = follow(link, &view, Takeovers::From(BlockId(0)))?;
+        let next = follow(link, &view, Takeovers::Allowed)?;
         standing.count(&signatures(link), view.producers());
         view = next;
     }

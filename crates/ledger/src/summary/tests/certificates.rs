@@ -14,8 +14,6 @@ use crate::receipt::certified_among;
 use crate::test_support::{GroupFixture, check_codec, member};
 use crate::view::certificate_quorum;
 
-const ANY: Takeovers = Takeovers::From(BlockId(0));
-
 fn next(group: &mut GroupFixture) -> (BlockHeader, Certificate) {
     let (block, certificate) = group.block(Vec::new());
     (block.header, certificate)
@@ -35,9 +33,12 @@ fn a_certificate_needs_all_but_f_votes() {
     let few = Certificate { grounds: Grounds::AllButFaulty, ..old };
     let error = Err(CertificateError::TooFew { have: 1, need: 3 });
     assert_eq!(few.certifies_for_node(&header, group.view()), error);
-    assert_eq!(few.bare().certifies(&header, &group.summary(), ANY), error);
+    assert_eq!(few.bare().certifies(&header, &group.summary(), Takeovers::Allowed), error);
     let thrice = BareCertificate { votes: [few.signatures[0]; 3].into(), takeover: None };
-    assert_eq!(thrice.certifies(&header, &group.summary(), ANY), Err(CertificateError::Signers));
+    assert_eq!(
+        thrice.certifies(&header, &group.summary(), Takeovers::Allowed),
+        Err(CertificateError::Signers)
+    );
 }
 
 #[test]
@@ -46,7 +47,8 @@ fn a_committee_certifies_nothing_up_to_its_parent() {
     let (header, _) = next(&mut group);
     let early = BlockHeader { id: group.view().parent.0, ..header.clone() };
     for forged in [early, BlockHeader { previous: Digest::default(), ..header }] {
-        let result = group.certify(&forged).bare().certifies(&forged, &group.summary(), ANY);
+        let result =
+            group.certify(&forged).bare().certifies(&forged, &group.summary(), Takeovers::Allowed);
         assert_eq!(result, Err(CertificateError::OutsideView(forged.view)));
     }
 }
@@ -57,7 +59,6 @@ fn a_takeover_passes_only_for_nodes_and_for_verifiers_that_allow_it() {
     for blocks in 0..2 {
         let mut group = GroupFixture::with_history(2);
         (0..blocks).for_each(|_| drop(next(&mut group)));
-        let base = group.head.0;
         group.taken_over = true;
         for _ in 0..2 {
             let (header, certificate) = next(&mut group);
@@ -72,12 +73,8 @@ fn a_takeover_passes_only_for_nodes_and_for_verifiers_that_allow_it() {
             let check =
                 |takeovers| certificate.bare().certifies(&header, &group.summary(), takeovers);
             assert_eq!(
-                [check(Takeovers::Refused), check(Takeovers::From(base))],
+                [check(Takeovers::Refused), check(Takeovers::Allowed)],
                 [Err(refused), Ok(())]
-            );
-            assert!(
-                check(Takeovers::From(base.next())).is_err(),
-                "it would undo the anchor's head"
             );
         }
         let (third, certificate) = next(&mut group);
@@ -106,7 +103,7 @@ fn a_takeover_needs_a_producer_the_owners_and_a_certified_base() {
     let holds = |change: &dyn Fn(&mut BareCertificate)| {
         let mut certificate = good.bare();
         change(&mut certificate);
-        certificate.certifies(&header, &group.summary(), ANY).is_ok()
+        certificate.certifies(&header, &group.summary(), Takeovers::Allowed).is_ok()
     };
     let by = |key: &MemberKey, base: &BlockHeader, votes: &[_]| {
         Takeover::by_founder(key, base.clone(), votes.to_vec(), &header.hash())
@@ -153,7 +150,11 @@ fn a_takeover_needs_the_threshold_of_distinct_owners() {
                 .collect(),
         };
         let bare = BareCertificate { takeover: Some(Box::new(takeover)), ..certificate.bare() };
-        assert_eq!(bare.certifies(&header, &group.summary(), ANY).is_ok(), holds, "{signers:?}");
+        assert_eq!(
+            bare.certifies(&header, &group.summary(), Takeovers::Allowed).is_ok(),
+            holds,
+            "{signers:?}"
+        );
     }
 }
 

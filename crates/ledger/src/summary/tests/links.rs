@@ -6,7 +6,7 @@ use crate::change::Contract;
 use crate::codec::Canonical as _;
 use crate::format::Format;
 use crate::group::{Encryption, GenesisDocuments, GroupDescriptor};
-use crate::ids::{BlockId, ViewNumber};
+use crate::ids::ViewNumber;
 use crate::summary::{Charter, CharterError, KnownView, Link, LinkError, Summary};
 use crate::test_support::{GroupFixture, check_codec, member, mutations};
 use crate::view::{self, Protocol, Succession, View, ViewChain};
@@ -96,8 +96,7 @@ fn a_link_by_takeover_is_marked() {
     let receipt = group.change(&[member(1)]);
     let (link, before) = (group.links().remove(1), &group.views[1]);
     assert_eq!(follow(&link, before), Err(CertificateError::Takeover.into()));
-    let made =
-        link.follow::<BlsGeneration>(&before.clone().into(), None, Takeovers::From(BlockId(1)));
+    let made = link.follow::<BlsGeneration>(&before.clone().into(), None, Takeovers::Allowed);
     assert_eq!(made, Ok(KnownView::Summary(group.summary())));
     assert!(link.takeover().unwrap().signers().eq([&group.owner.public()]));
     assert_eq!(receipt.verify_among(&group.chain.verify::<BlsGeneration>().unwrap()), Ok(()));

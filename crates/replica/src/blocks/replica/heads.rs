@@ -14,6 +14,7 @@ use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::heads::{Heads, Nonce, SignedHead};
+use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::summary::Summary;
 use quorate_ledger::view::View;
 
@@ -131,6 +132,7 @@ impl<C: Core> Replica<C> {
     /// FRS-2: this member's head, if it is a producer that may sign one now.
     fn sign_head(&mut self, peer: &PeerRef, question: &HeadQuestion) -> Option<SignedHead> {
         let height = self.ordering.last_voted(&self.ledger.chain()?.head)?;
+        let height = if mutated(Mutant::HeadWithoutVote) { self.ledger.head_id() } else { height };
         let ((view, me), key) = self.ordering.seat().zip(self.ordering.view_key())?;
         let is_due = view.number == question.view && view.format.has_history();
         (is_due && self.fresh.may_sign(self.now, peer)).then(|| {

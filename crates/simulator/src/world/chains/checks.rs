@@ -1,7 +1,9 @@
 //! The properties of parallel chains.
 
+use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::parallel::{FINAL_MAP, Final, MAX_OUTCOMES, Outcome, key};
+use quorate_ledger::sealed;
 use quorate_ledger::state::{State, Value};
 use quorate_replica::executor::parallel::assets::{self, ASSETS, HELD};
 use quorate_replica::parallel::member::Reason;
@@ -57,8 +59,18 @@ fn total(state: &State, map: &str) -> u64 {
     state.iter(map).map(|(_, value)| amount(value)).sum()
 }
 
-fn compare(property: &'static str, state: &State, expected: &Rows) -> Result<(), Violation> {
-    let found: Rows = state.iter(MAP).map(|(key, value)| (key.to_vec(), value.to_vec())).collect();
+/// `cipher` opens the values that the nodes of a main group of format 5 have sealed.
+fn compare(
+    property: &'static str,
+    (state, cipher): (&State, Option<&SymmetricKey>),
+    expected: &Rows,
+) -> Result<(), Violation> {
+    let plain =
+        |key, value| cipher.and_then(|cipher| sealed::open_stored(cipher, None, MAP, key, value));
+    let rows = state.iter(MAP).map(|(key, value)| {
+        (key.to_vec(), plain(key, value).map_or_else(|| value.to_vec(), Vec::from))
+    });
+    let found: Rows = rows.collect();
     let mut keys = found.keys().chain(expected.keys());
     let Some(key) = keys.find(|key| found.get(*key) != expected.get(*key)) else { return Ok(()) };
     let text = format!("key {key:?} is {:?}, not {:?}", found.get(key), expected.get(key));
@@ -145,7 +157,7 @@ impl<P: MainProtocol> ChainWorld<P> {
     pub(super) fn compare_with_model(&self, host: &Host, model: &Model) -> Result<(), Violation> {
         let member = host.member.as_ref().expect("it is up to date").ledger();
         let chain = member.state().expect("it is up to date");
-        compare("chain_state", chain, &model.chain)?;
+        compare("chain_state", (chain, None), &model.chain)?;
         for (user, expected) in &model.balances {
             let found = assets::balance(chain, &GOLD.parse().expect("a name"), user);
             if found != *expected {
@@ -161,7 +173,7 @@ impl<P: MainProtocol> ChainWorld<P> {
             }
         }
         let main = replica(&self.main, host.node).and_then(P::state).expect("its machine runs");
-        compare("both_or_neither", main, &model.main)?;
+        compare("both_or_neither", (main, P::cipher(&self.main)), &model.main)?;
         self.check_assets(host, true)
     }
 

@@ -1,5 +1,6 @@
 //! A `poa` or `bft` group as the main group of a parallel chain.
 
+use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::format::Format;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::Trx;
@@ -55,6 +56,10 @@ impl<C: ObservedCore> MainProtocol for Poa<C> {
 
     fn id(world: &PoaWorld<C>) -> GroupId {
         world.play.groups[0].descriptor.id
+    }
+
+    fn cipher(world: &PoaWorld<C>) -> Option<&SymmetricKey> {
+        Some(&world.play.groups[0].descriptor.cipher_key)
     }
 
     fn seal(world: &PoaWorld<C>, rng: &mut ChaCha20Rng, payload: Vec<u8>) -> Vec<u8> {

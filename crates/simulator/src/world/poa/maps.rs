@@ -4,11 +4,13 @@
 //! This phase is the last of a seed, so the earlier ones do not depend on it.
 
 use prost::Message as _;
+use quorate_ledger::proofs::Content;
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType, WritersItem};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::view::View;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::api::Command;
+use quorate_replica::blocks::query::prover::Subject;
 use rand::RngExt;
 
 use super::conflicts::OWNER;
@@ -69,7 +71,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
     }
 
-    fn pick<T: Copy>(&mut self, items: &[T]) -> T {
+    pub(super) fn pick<T: Copy>(&mut self, items: &[T]) -> T {
         items[self.clients.random_range(0..items.len())]
     }
 
@@ -119,6 +121,24 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
     }
 
+    /// Compares the value that the auditor finds for a key with the model.
+    fn audit_value(&mut self, place: MemberId, map: &str, key: &[u8]) {
+        let subject = Subject::Values(vec![(map.to_owned(), key.to_vec())]);
+        let Some(proved) = self.ask(place, subject) else { return };
+        for fact in proved.facts.keys() {
+            let value = match &fact.content {
+                Content::Plain(value) => Some(value.as_slice()),
+                Content::Absent | Content::Unreadable => None,
+            };
+            self.check(self.play.groups[place.group].checks.maps.read(
+                proved.block.id,
+                map,
+                key,
+                value,
+            ));
+        }
+    }
+
     /// Compares the value and the proof of a key with the model, if the node is correct and idle.
     fn read_and_prove(&mut self, place: MemberId, map: &str, key: &[u8]) {
         let (machine, seat) = (&self.nodes[place.node], self.seat(place));
@@ -129,6 +149,10 @@ impl<C: ObservedCore> PoaWorld<C> {
         let (Ok(head), Ok(state)) = (ledger.head(), ledger.state()) else { return };
         let model = &group.checks.maps;
         let mut result = model.read(head, map, key, state.get(map, key).map(|value| &**value));
+        if self.plan.audit.is_some() {
+            self.check(result);
+            return self.audit_value(place, map, key);
+        }
         let has_root = || ledger.block(head).is_ok_and(|last| last.view.format.has_state_root());
         let kind = match ledger.prove(map, key) {
             Ok(proof)

@@ -152,7 +152,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             member: machine.member.clone(),
             encrypt: machine.encrypt.clone(),
             create: place.node == 0 && machine.life == 1,
-            genesis_format: None,
+            genesis_format: self.plan.audit.map(|audit| audit.founded),
             from_checkpoint: self.plan.late && place.node >= self.plan.founders(),
             snapshot_blocks: if self.plan.late { LATE_SNAPSHOT_BLOCKS } else { SNAPSHOT_BLOCKS },
         };
@@ -251,10 +251,10 @@ impl<C: ObservedCore> PoaWorld<C> {
                     self.counts.add("old_blocks_removed");
                     self.seat_mut(place).record.lacks_first = true;
                 }
-                Output::Reply(
-                    _,
-                    Ok(Reply::ChangeStarted { .. } | Reply::Heads(..) | Reply::Left),
-                ) => {}
+                Output::Reply(ticket, Ok(Reply::Heads(view, heads))) => {
+                    self.got_heads(place, ticket, view, heads)
+                }
+                Output::Reply(_, Ok(Reply::ChangeStarted { .. } | Reply::Left)) => {}
                 Output::Reply(ticket, Err(error)) => {
                     if self.play.groups[place.group].refusable.remove(&ticket) {
                         self.answers.insert(ticket.0, Err(error.to_string()));

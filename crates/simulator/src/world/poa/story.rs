@@ -4,6 +4,7 @@
 use prost::Message as _;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::change::Contract;
+use quorate_ledger::format::Format;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proto::{ActionType, AnnounceType, CommitteeAction, CommitteeItem, TrxType};
 use quorate_ledger::view::Protocol;
@@ -16,7 +17,7 @@ use crate::traitor::ObservedCore;
 use crate::world::{MS, SeedResult, WorldEvent};
 
 /// Timeout for the set-up (announcements and consensus change), which has no faults, in virtual ms.
-const SETUP_MS: u64 = 120_000;
+pub(super) const SETUP_MS: u64 = 120_000;
 /// First epoch of a view of all producers.
 pub(super) const FIRST_EPOCH: u64 = 100;
 
@@ -27,6 +28,9 @@ impl<C: ObservedCore> PoaWorld<C> {
         let recovery_ms = self.phases();
         if recovery_ms.is_some() && self.plan.late {
             self.check_earlier_ids();
+        }
+        if recovery_ms.is_some() {
+            self.last_audits();
         }
         if recovery_ms.is_some() && self.plan.conflicts {
             self.conflicts();
@@ -90,6 +94,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.schedule_changes();
         self.schedule_prunes();
         self.schedule_blows();
+        self.schedule_audits();
     }
 
     pub(super) fn phases(&mut self) -> Option<u64> {
@@ -220,6 +225,9 @@ impl<C: ObservedCore> PoaWorld<C> {
     ) {
         let producers: Vec<MemberPublicKey> =
             self.nodes[..producers].iter().map(|n| n.member.public()).collect();
+        let upgrades = self.plan.format.is_some_and(Format::has_history)
+            && !self.owners_format().is_some_and(Format::has_history);
+        let blanked = self.plan.audit.filter(|_| upgrades).map_or(0, |audit| audit.blanked);
         for group in 0..self.play.groups.len() {
             self.play.groups[group].installed.clear();
             let command = Command::ChangeConsensus {
@@ -228,7 +236,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 trx_epoch_tick: self.plan.interval_ms,
                 agreement_tick_length: 5_000,
                 agreement_tick_count: 10,
-                contract: Contract { protocol, format: self.plan.format, blanked: 0 },
+                contract: Contract { protocol, format: self.plan.format, blanked },
             };
             self.command(MemberId { node: 0, group }, command);
         }

@@ -9,13 +9,13 @@ use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
 use quorate_replica::api::{QueryError, Ticket};
-use quorate_replica::blocks::api::{Command, GroupStatus, Notice, Output};
+use quorate_replica::blocks::api::{Command, Decided, GroupStatus, Notice, Output};
 use quorate_replica::blocks::query::Certified;
 use quorate_replica::blocks::query::search::SearchCriteria;
 use quorate_replica::driver::TurnOutput;
 use rand::{Rng, RngExt};
 
-use super::{MemberId, PoaEvent, PoaWorld};
+use super::{MemberId, Poa, PoaEvent, PoaWorld};
 use crate::properties::Violation;
 use crate::properties::chain::{ChainVerifier, NodeUnderTest};
 use crate::properties::history::{History, Read};
@@ -23,7 +23,7 @@ use crate::properties::maps::MapModel;
 use crate::properties::origin::Origins;
 use crate::properties::state::States;
 use crate::traitor::ObservedCore;
-use crate::world::{MS, WorldEvent};
+use crate::world::{MS, Machine, WorldEvent};
 
 /// Number of reads after each post, at random times within [`READ_WITHIN_MS`].
 const READS: usize = 3;
@@ -114,6 +114,9 @@ impl<C: ObservedCore> PoaWorld<C> {
 
     pub(super) fn notice(&mut self, place: MemberId, notice: Notice) {
         let traitor = self.nodes[place.node].traitor;
+        if let Notice::Decided(Decided { block: Some(id), .. }) = &notice {
+            self.seat_mut(place).record.decided = *id;
+        }
         match notice {
             Notice::Views(views) => {
                 let known = &mut self.play.groups[place.group].views;
@@ -125,6 +128,10 @@ impl<C: ObservedCore> PoaWorld<C> {
                 let same = |view| known.iter().find(|known| *known == view).cloned();
                 let shared = views.iter().filter_map(same).collect();
                 self.seat_mut(place).record.views = shared;
+                self.back_up_keys(place);
+                if let Some(audit) = &mut self.play.groups[place.group].audit {
+                    views.iter().for_each(|view| audit.truth.knows(view));
+                }
                 for view in views.iter().filter(|_| !traitor) {
                     let result = self.play.groups[place.group].ledger.view(view);
                     self.check(result);
@@ -181,7 +188,11 @@ impl<C: ObservedCore> PoaWorld<C> {
             self.fail("total_order", text);
         }
         self.seat_mut(place).record.head = id;
+        let is_first = !self.play.groups[place.group].ledger.knows(id);
         self.is_final(place, block, certificate);
+        if is_first && self.faulty && self.plan.audit.is_some() {
+            self.race_for_heads();
+        }
         let when = [self.now.to_be_bytes(), (place.node as u64).to_be_bytes()].concat();
         self.play.groups[place.group].ledger.note(&when);
         let count = block.trxs.len();
@@ -199,12 +210,19 @@ impl<C: ObservedCore> PoaWorld<C> {
         if result.is_ok() && new {
             group.ends.ordered.extend(block.trxs.iter().filter_map(|trx| trx.id()));
             let results = block.trxs.iter().zip(&block.results);
-            let claims = results.filter(|(trx, _)| trx.trx_type() == Some(TrxType::MapWrite));
+            let is_audited = |trx| {
+                group.audit.as_ref().is_some_and(|its| its.truth.audited_write(trx).is_some())
+            };
+            let claims = results
+                .filter(|(trx, _)| trx.trx_type() == Some(TrxType::MapWrite) && !is_audited(trx));
             group.ends.claims.extend(claims.map(|(_, result)| *result));
             traitors.into_iter().for_each(|member| group.checks.origins.distrust(member));
             let view = group.views.iter().find(|view| view.number == block.header.view);
             let view = Arc::clone(view.expect("whoever shows a block has shown its view"));
             result = group.checks.ordered(&view, block);
+            if let Some(audit) = &mut group.audit {
+                result = result.and_then(|()| audit.truth.ordered(block, certificate));
+            }
         }
         if result.is_ok() {
             group.checks.history.seen(place.node, block, self.now);
@@ -309,6 +327,12 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.check(result);
     }
 
+    /// Whether reads of a machine's disk may fail.
+    pub(super) fn is_damaged(machine: &Machine<Poa<C>>) -> bool {
+        let damages = machine.disk.counts();
+        machine.disk.fails() || DAMAGE.iter().any(|kind| damages.contains_key(kind))
+    }
+
     /// Runs the offline verifier on a correct node's views and proofs, and with `whole` also on its
     /// blocks.
     fn verify(&mut self, place: MemberId, whole: bool) {
@@ -316,9 +340,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         let Some(driver) = &machine.seats[place.group].member else { return };
         let who = place.to_string();
         // These queries may be the first to hit the damage.
-        let damages = machine.disk.counts();
-        let damaged = machine.disk.fails() || DAMAGE.iter().any(|kind| damages.contains_key(kind));
-        let witness = NodeUnderTest::new(&who, driver, damaged);
+        let witness = NodeUnderTest::new(&who, driver, Self::is_damaged(machine));
         let verifier = &mut self.play.groups[place.group].checks.verifier;
         let result = if whole {
             verifier.whole::<C::Generation>(witness)

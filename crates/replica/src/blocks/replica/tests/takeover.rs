@@ -61,7 +61,7 @@ fn a_takeover_is_marked_and_passes_only_a_verifier_that_allows_it() {
         let link = follower.ledger().summary_link(ViewNumber(2)).expect("a link");
         let before = KnownView::from(View::clone(view));
         let follow = |takeovers| link.follow::<BlsGeneration>(&before, None, takeovers);
-        assert!(follow(Takeovers::Refused).is_err() && follow(Takeovers::From(BlockId(0))).is_ok());
+        assert!(follow(Takeovers::Refused).is_err() && follow(Takeovers::Allowed).is_ok());
         all_agree_again(&mut net);
     }
 }

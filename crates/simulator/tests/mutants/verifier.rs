@@ -1,0 +1,53 @@
+//! Mutation tests of the verifier of format 5: the auditor, or a forger, must catch each bug of [`Mutant::VERIFIER`]
+//! and [`Mutant::PROVER`].
+
+use quorate_ledger::mutants::Mutant;
+use quorate_ledger::view::Protocol;
+use quorate_simulator::faults::Faults;
+use quorate_simulator::guarded;
+use quorate_simulator::traitor::BlockTraitor;
+use quorate_simulator::world::{AuditPlan, Plan, PoaWorld, SeedResult};
+use quorate_testbed::keyed::KeyedGeneration;
+
+/// A `bft` group, which costs nothing while it is idle.
+fn audited(seed: u64, plan: Plan) -> SeedResult {
+    let _memory = quorate_testbed::signatures::stand_in();
+    let plan = AuditPlan::FOUNDED.of(Plan { protocol: Protocol::Bft, ..plan });
+    guarded(|| PoaWorld::<BlockTraitor<KeyedGeneration>>::new(seed, plan).run())
+}
+
+/// A group without faults, whose committee changes.
+fn calm(producers: usize) -> Plan {
+    Plan { faulty_ms: 2_000, posts: 2, changes: 2, ..Plan::quiet(producers) }
+}
+
+#[test]
+fn every_bug_of_the_nodes_is_caught() {
+    let [reversed, without_vote] = Mutant::PROVER;
+    super::hunt(reversed, 1, &["history_root"], |seed| audited(seed, calm(1)));
+    let faults = Faults { drop: 0.3, delay_ms: 100, ..Faults::none() };
+    let lossy = Plan { faults, faulty_ms: 20_000, posts: 40, heal_ms: 240_000, ..Plan::quiet(4) };
+    super::hunt(without_vote, 20, &["fresh_heads"], |seed| audited(seed, lossy.clone()));
+}
+
+#[test]
+fn every_bug_of_the_verifier_is_caught() {
+    for mutant in Mutant::VERIFIER {
+        let (producers, caught_by) = match mutant {
+            Mutant::TakeoverOfAnyView => (4, "forgeries_fail"),
+            Mutant::CertificateOfMajority => (2, "certificate"),
+            Mutant::EarlierUnchecked
+            | Mutant::FixedUnchecked
+            | Mutant::RunOfAnotherItem
+            | Mutant::PartRootUnchecked
+            | Mutant::HiddenIsAbsent
+            | Mutant::MapCountIgnored
+            | Mutant::LeafUnchecked
+            | Mutant::WriteOfAnotherEntry
+            | Mutant::ContentUnchecked
+            | Mutant::VotesUnverified => (2, "proofs_bind"),
+            _ => (2, "forgeries_fail"),
+        };
+        super::hunt(mutant, 20, &[caught_by], |seed| audited(seed, calm(producers)));
+    }
+}
