@@ -32,12 +32,14 @@ async fn streamed(
     anchor: Option<Option<Anchor>>,
 ) -> Result<Vec<String>, FollowError> {
     let seed = anchor.map(|anchor| Seed { anchor, ..Seed::parse_verified(seed).expect("a seed") });
-    let selection =
-        Selection { seed, once: true, map: Some(MAP.to_owned()), ..Selection::default() };
+    let selection = Selection { seed, once: true, ..Selection::default() };
     let (mut follower, mut events) =
         (Follower::new(api, group, "genesis".to_owned(), &selection).await?, Vec::new());
     while let Some(event) = follower.next().await? {
-        events.extend((event.kind != EventKind::Heartbeat).then(|| event.to_json()));
+        // Only the node knows what the system's maps had before a block.
+        let is_of_system = event.data.contains(r#""map":"quorate."#);
+        events
+            .extend((event.kind != EventKind::Heartbeat && !is_of_system).then(|| event.to_json()));
     }
     Ok(events)
 }
@@ -98,7 +100,8 @@ async fn an_auditor_reads_with_an_anchor_and_a_token_and_believes_no_lie() {
         ("older", untied, "stale"),
         ("for an older anchor", fixed, "false"),
         ("another key", at_now(&format!("map={MAP}&key=1002")).await, "false"),
-        ("another claim", at_now(&format!("{order}&version={}.0", anchor.head)).await, "false"),
+        ("an earlier write", at_now(&format!("{order}&version={}.0", anchor.head)).await, "stale"),
+        ("only the block", at_now(&format!("block_id={}", now.head)).await, "false"),
         ("another group", proof(&world.groups[1].0, &order).await, "false"),
         ("steps without an end", endless, "false"),
     ] {
@@ -109,6 +112,11 @@ async fn an_auditor_reads_with_an_anchor_and_a_token_and_believes_no_lie() {
         world.tell(Lie::Proof(at_now(&query).await));
         assert_eq!(verdict(auditor.entries("secret").await), "false", "{query}");
     }
+    // The proofs are true, and the blocks are certified, but in another group.
+    let streams = [&id, &world.groups[1].0].map(|group| format!("{group}/stream"));
+    world.tell(Lie::Request(streams[0].clone(), streams[1].clone()));
+    let error = streamed(&world.proxy, &world.groups[0], Some(Some(now))).await.expect_err("a lie");
+    assert!(error.to_string().contains("has another block"), "{error}");
     world.cluster.stop().await;
 }
 
@@ -189,7 +197,7 @@ async fn clients_and_streams_cross_an_upgrade() {
     }
 
     let told = streamed(&api, &world.groups[0], None).await.expect("a stream");
-    assert_eq!(told.len(), 6, "{told:?}");
+    assert!(["open", "paid", "shipped", "format"].iter().all(|word| told.concat().contains(word)));
     for anchor in [None, Some(early), Some(anchor_of(&api, &id).await)] {
         assert_eq!(
             streamed(&api, &world.groups[0], Some(anchor)).await.expect("a verified stream"),

@@ -153,7 +153,7 @@ async fn no_answer_of_a_server_passes_for_a_cosignature_or_sends_the_node_elsewh
     assert!(paths.iter().all(|path| path == "/api/v1/witnesses/add-checkpoint"), "{paths:?}");
 
     let log = key_of(&api, id);
-    for (line, words) in [
+    for (line, advice) in [
         (format!("add {} --key {key} --url {url}", old.id), "format"),
         (format!("add {id} --key {log} --url {url}"), "type 4"),
         (format!("add {id} --key {key} --url {url}/?a"), "query"),
@@ -161,8 +161,9 @@ async fn no_answer_of_a_server_passes_for_a_cosignature_or_sends_the_node_elsewh
         (format!("add --log {key}"), "type 1"),
         (format!("remove --log {log}"), "does not take"),
     ] {
-        let (code, report) = judged(&format!("witness {line} --api {}", api.url()));
-        assert!(code != 0 && report.to_string().contains(words), "{line}: {report}");
+        let output = cluster.try_at("p1", &words(&format!("witness {line}")));
+        let said = output.printed() + &output.errors();
+        assert!(!output.status.success() && said.contains(advice), "{line}: {said}");
     }
     cluster.stop().await;
 }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use quorate_crypto::hash::Digest;
 use quorate_ledger::anchor::{Anchor, AnchorKind};
 use quorate_ledger::block::BlockHeader;
 use quorate_ledger::certificate::{BareCertificate, Certificate, Takeovers};
@@ -45,6 +46,8 @@ pub(crate) struct Trail {
     trust: Trust,
     /// The anchor's view, if it has format 5 and a proof has told it.
     view: Option<Summary>,
+    /// The last block after the anchor's head that [`Self::step`] has taken.
+    stepped: Option<(BlockId, Digest)>,
     /// The caller's other anchors, until the client has found them in its history.
     earlier: Vec<Anchor>,
     /// What the moves of the anchor have rested on. All later answers rest on it, too.
@@ -61,7 +64,7 @@ impl Trail {
         earlier.dedup();
         trust.anchor = earlier.pop();
         let (rests_on, takeovers) = (Vec::new(), Vec::new());
-        Self { group, trust, view: None, earlier, rests_on, takeovers, way: None }
+        Self { group, trust, view: None, stepped: None, earlier, rests_on, takeovers, way: None }
     }
 
     pub(crate) const fn group(&self) -> GroupId {
@@ -90,7 +93,7 @@ impl Trail {
     pub(super) fn advance(&mut self, anchor: Anchor, standing: &Standing) {
         if self.anchor().is_none_or(|old| (old.view, old.head) < (anchor.view, anchor.head)) {
             let Standing { rests_on, takeovers, .. } = self.inherit(standing.clone());
-            (self.trust.anchor, self.view) = (Some(anchor), None);
+            (self.trust.anchor, self.view, self.stepped) = (Some(anchor), None, None);
             (self.rests_on, self.takeovers) = (rests_on, takeovers);
         }
     }
@@ -107,15 +110,16 @@ impl Trail {
         standing
     }
 
-    /// Moves the anchor to the block after its head, if its view has certified that block and goes on. It sends no
-    /// request, and so does not check the block's `history`.
+    /// Whether the anchor's view has certified a block that follows the anchor's head, or the last block that has passed
+    /// here. It sends no request. The anchor stays, because nothing has checked the block's `history`.
     pub(crate) fn step(&mut self, header: &BlockHeader, certificate: &Certificate) -> bool {
-        let (Some(anchor), Some(view)) = (&mut self.trust.anchor, &self.view) else { return false };
-        let follows = (header.id, header.previous) == (anchor.head.next(), anchor.head_hash)
+        let (Some(anchor), Some(view)) = (self.anchor(), &self.view) else { return false };
+        let (last, hash) = self.stepped.unwrap_or((anchor.head, anchor.head_hash));
+        let follows = (header.id, header.previous) == (last.next(), hash)
             && header.next_view().is_none()
             && certificate.bare().certifies(header, view, Takeovers::Refused).is_ok();
         if follows {
-            (anchor.head, anchor.head_hash, self.way) = (header.id, header.hash(), None);
+            self.stepped = Some((header.id, header.hash()));
         }
         follows
     }

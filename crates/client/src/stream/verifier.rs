@@ -4,7 +4,7 @@
 //! `latest` is, which of the next blocks the node lacks, and where the ledger ends. None of them can move the position
 //! backwards, and the caller gets an event for every gap.
 //!
-//! In format 5 a certificate counts only for the block after the anchor's head. Any other block needs a proof from the
+//! In format 5 a certificate counts only in the anchor's view, for the blocks that follow its head. Any other block needs a proof from the
 //! node. The blocks before it then hold by their hashes, so on the way to the anchor's head one proof serves many.
 
 use std::collections::BTreeMap;

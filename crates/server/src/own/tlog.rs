@@ -47,7 +47,9 @@ impl From<CosignerError> for ApiError {
         let name_it =
             "the node's operator names logs and their keys with `quorate witness add --log KEY`";
         match error {
-            CosignerError::Refused(Refusal::UnknownLog) => Self::missing(message).hint(name_it),
+            CosignerError::Refused(Refusal::UnknownLog) => {
+                Self::new(StatusCode::NOT_FOUND, "unknown_log", message).hint(name_it)
+            }
             CosignerError::Refused(Refusal::Unsigned) => Self::forbidden(message).hint(name_it),
             CosignerError::Refused(Refusal::Inconsistent | Refusal::Conflict(_)) => {
                 Self::new(StatusCode::UNPROCESSABLE_ENTITY, "inconsistent", message)
