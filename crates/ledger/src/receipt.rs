@@ -201,6 +201,22 @@ pub fn certified_among(
     certifier(header, certificate, views).map(drop)
 }
 
+/// As [`certified_among`], for a node's own ledger: that can have both blocks of a takeover.
+///
+/// # Errors
+/// As [`certified_among`].
+pub fn certified_for_node(
+    header: &BlockHeader,
+    certificate: &Certificate,
+    views: &[View],
+) -> Result<(), ReceiptError> {
+    let of = |number| views.iter().find(|view| view.number == number);
+    let view = of(header.view).ok_or(ReceiptError::UnknownView(header.view))?;
+    certificate.certifies_for_node(header, view)?;
+    let is_within = view.spans(header, of(view.number.next()));
+    if is_within { Ok(()) } else { Err(ReceiptError::OutsideView(view.number)) }
+}
+
 impl Block {
     /// Checks certificate, body and each trx against a group's verified views, in order from view 0.
     /// Returns the view that has made the block.

@@ -16,7 +16,7 @@ use quorate_ledger::certificate::Certificate;
 use quorate_ledger::codec::{Canonical as _, Reader};
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, GroupId};
-use quorate_ledger::receipt::certified_among;
+use quorate_ledger::receipt::certified_for_node;
 use quorate_ledger::seed::Seed;
 use quorate_ledger::state::{State, StateTree};
 use quorate_replica::blocks::{Replay, genesis_note, returned};
@@ -322,7 +322,7 @@ impl LedgerWriter {
         let views = self.replay.as_ref().ok_or("the blocks before it cannot be executed")?.views();
         let certificate =
             Certificate::from_bytes(certificate).map_err(|error| error.to_string())?;
-        certified_among(header, &certificate, &views).map_err(|error| error.to_string())?;
+        certified_for_node(header, &certificate, &views).map_err(|error| error.to_string())?;
         StateTree::checked(state, header).map(drop).map_err(|error| error.to_string())
     }
 

@@ -10,7 +10,7 @@ use crate::certificate::{
 use crate::format::Format;
 use crate::heads::{Heads, HeadsError, SignedHead};
 use crate::ids::BlockId;
-use crate::receipt::certified_among;
+use crate::receipt::{certified_among, certified_for_node};
 use crate::test_support::{GroupFixture, check_codec, member};
 use crate::view::certificate_quorum;
 
@@ -67,7 +67,7 @@ fn a_takeover_passes_only_for_nodes_and_for_verifiers_that_allow_it() {
                 serde_json::from_value::<Certificate>(json!(certificate)).unwrap(),
                 certificate
             );
-            assert_eq!(certificate.certifies_for_node(&header, group.view()), Ok(()));
+            assert_eq!(certified_for_node(&header, &certificate, &group.views), Ok(()));
             let refused = CertificateError::Takeover;
             assert_eq!(certified_among(&header, &certificate, &group.views), Err(refused.into()));
             let check =

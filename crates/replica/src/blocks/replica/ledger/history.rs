@@ -12,7 +12,7 @@ use quorate_ledger::certificate::Certificate;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::BlockId;
-use quorate_ledger::receipt::{ReceiptError, certified_among};
+use quorate_ledger::receipt::certified_for_node;
 use quorate_ledger::state::State;
 use quorate_ledger::view::{GenesisLink, Link, View};
 
@@ -138,22 +138,6 @@ impl<G: KeyGeneration> HistoryCheck<G> {
         Ok(())
     }
 
-    /// A whole ledger can have the blocks of a takeover, as that of a node does.
-    fn check_certificate(
-        &self,
-        header: &BlockHeader,
-        certificate: &Certificate,
-    ) -> Result<(), ReceiptError> {
-        let place = self.views.iter().position(|view| view.number == header.view);
-        let Some(place) = place.filter(|_| certificate.takeover().is_some()) else {
-            return certified_among(header, certificate, &self.views).map(drop);
-        };
-        let view = &self.views[place];
-        certificate.certifies_for_node(header, view)?;
-        let is_within = view.spans(header, self.views.get(place + 1));
-        if is_within { Ok(()) } else { Err(ReceiptError::OutsideView(view.number)) }
-    }
-
     /// Keeps the hash of the head. If that is the block of the upgrade, gives the chain its edge.
     fn note_old_block(&mut self) {
         let Some(hashes) = &mut self.before_upgrade else { return };
@@ -177,7 +161,7 @@ impl<G: KeyGeneration> HistoryCheck<G> {
         if previous.is_some_and(|previous| previous != block.header.previous) {
             return Err(wrong(id, "it does not follow the block before it"));
         }
-        self.check_certificate(&block.header, &certificate).map_err(|e| wrong(id, e))?;
+        certified_for_node(&block.header, &certificate, &self.views).map_err(|e| wrong(id, e))?;
         if id > self.chain.head.id {
             block_maker::check_link(&block, self.group.id, &self.chain.head, self.chain.view())
                 .and_then(|()| self.chain.check_lineage(&block, Some(&certificate)))
