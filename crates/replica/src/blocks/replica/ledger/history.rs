@@ -7,7 +7,7 @@ use std::sync::Arc;
 use quorate_consensus::core::Topic;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
-use quorate_ledger::block::{Block, BlockHeader};
+use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
