@@ -1,13 +1,18 @@
-"""Limits of witness records. Anybody can write one, and readers take a larger one for an ordinary value."""
+"""Limits of witness records, and of a node as a witness. Anybody can write a record, and submit a checkpoint."""
 
 import json
+from base64 import b64encode
+from hashlib import sha256
+
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from torture.api import until
 
 from .capped import Case
-from .documented import tries
+from .documented import slow, tries
 
 RECORDS = "public:witness.records"
+HASH = b64encode(bytes(32)).decode()
 
 
 class Records(Case):
@@ -44,3 +49,58 @@ class Records(Case):
         for heads in (limit, limit + 1, 10 * limit):
             self.write(heads)
         self.assertEqual(self.heads_read(), limit)
+
+
+class Log:
+    """A log with one leaf."""
+
+    def __init__(self, origin: str) -> None:
+        secret = Ed25519PrivateKey.generate()
+        public = b"\x01" + secret.public_key().public_bytes_raw()
+        key_id = sha256(f"{origin}\n".encode() + public).digest()[:4]
+        self.key = f"{origin}+{key_id.hex()}+{b64encode(public).decode()}"
+        text = f"{origin}\n1\n{HASH}\n"
+        self.note = f"{text}\n— {origin} {b64encode(key_id + secret.sign(text.encode())).decode()}\n"
+
+
+class Checkpoints(Case):
+    def name(self, log: Log) -> None:
+        self.api.post("/api/v1/witnesses/logs", {"key": log.key})
+
+    def submit(self, note: str, proof: str = "", old: int = 0) -> bytes:
+        return self.api.raw("POST", "/api/v1/witnesses/add-checkpoint", f"old {old}\n{proof}\n{note}".encode())
+
+    @tries("witness-format.md", "It has at most 128 KiB and 100 signatures")
+    def test_note(self, size: int, signatures: int) -> None:
+        log = Log("log.example")
+        self.name(log)
+        self.submit(log.note)
+
+        def submit(lines: int, size: int = 0) -> None:
+            padding = size - len(f"{log.note}—  {HASH}\n".encode())
+            self.submit(log.note + f"— {'x' * max(1, padding)} {HASH}\n" * (lines - 1), old=1)
+
+        self.bounded(signatures, submit, "invalid_body")
+        self.bounded(size, lambda size: submit(2, size), "invalid_body", "body_too_large")
+
+    @tries("witness-format.md", "at most 63 lines with the hashes")
+    def test_proof(self, limit: int) -> None:
+        log = Log("log.example")
+        self.name(log)
+        self.refused(lambda: self.submit(log.note, f"{HASH}\n" * limit), "inconsistent")
+        self.refused(lambda: self.submit(log.note, f"{HASH}\n" * (limit + 1)), "invalid_body")
+
+    @tries("api.md", "a log has at most 16 keys")
+    def test_keys(self, limit: int) -> None:
+        for _ in range(limit):
+            self.name(Log("log.example"))
+        self.refused(lambda: self.name(Log("log.example")), "invalid_request")
+
+    @slow
+    @tries("api.md", "A node remembers at most 1,024 logs")
+    def test_logs(self, limit: int) -> None:
+        logs = [Log(f"log.example/{number}") for number in range(limit)]
+        for log in logs:
+            self.name(log)
+        self.refused(lambda: self.name(Log("log.example/more")), "invalid_request")
+        self.submit(logs[0].note)
