@@ -38,14 +38,14 @@ fn refused(error: &SeedError) -> CliError {
         .hint("ask the owner for the seed again; a seed must be copied to the last character")
 }
 
-/// Reads and verifies a seed that serves as the trust anchor.
-pub fn anchor(url: &str) -> Result<Seed> {
+/// Reads a seed, and checks its signatures.
+pub fn verified(url: &str) -> Result<Seed> {
     Seed::parse_verified(&url_of(url)?).map_err(|error| refused(&error))
 }
 
-/// As [`anchor`], for the checks of proof files.
+/// As [`verified`], for the checks of proof files.
 pub fn trust(url: &str) -> Result<Trust> {
-    Ok(Trust::seed(&anchor(url)?))
+    Ok(Trust::seed(&verified(url)?))
 }
 
 /// The URL of a seed: the argument itself, the content of a file of that name, or standard input for `-`. White

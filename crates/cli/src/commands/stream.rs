@@ -10,7 +10,7 @@ use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use super::seed::anchor;
+use super::seed::verified;
 use super::trx::{UNREADABLE, describe};
 use crate::args::{Format, ParaStream, Selection, ShowArgs, StreamArgs};
 use crate::error::{CliError, Result};
@@ -20,7 +20,7 @@ use crate::output::{one_line, print_line, print_note};
 pub(super) fn selected(flags: Selection) -> Result<stream::Selection> {
     let Selection { map, prefix, kinds, once, seed, anchor: given, allow_takeover } = flags;
     let kinds = kinds.iter().map(|name| EventKind::named(name)).collect();
-    let seed = seed.as_deref().map(anchor).transpose()?;
+    let seed = seed.as_deref().map(verified).transpose()?;
     let seed = seed.map(|seed| Seed { anchor: given.or(seed.anchor), ..seed });
     Ok(stream::Selection { kinds, map, prefix, once, seed, allow_takeover, without_state: false })
 }

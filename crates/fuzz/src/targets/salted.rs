@@ -31,7 +31,7 @@ const VALUES: &[Case] = &[
     canonical::<Heads>,
     frontier,
     canonical::<Tile>,
-    canonical::<Edge>,
+    edge,
 ];
 
 pub fn values(input: &[u8]) {
@@ -52,6 +52,13 @@ fn frontier(bytes: &[u8]) {
     if let Ok(frontier) = Frontier::from_bytes(bytes) {
         let _ = frontier.root();
     }
+}
+
+/// The decoder cuts tiles that have grown, and the bytes are not hashed, so only their meaning must survive.
+fn edge(bytes: &[u8]) {
+    let Ok(edge) = Edge::from_bytes(bytes) else { return };
+    let _ = edge.root();
+    assert_eq!(Edge::from_bytes(&edge.to_bytes()), Ok(edge));
 }
 
 fn field<T: Canonical>(case: &str, name: &str) -> T {

@@ -274,7 +274,7 @@ fn broken(
             match std::fs::write(&out, fork.to_json()) {
                 Ok(()) => {
                     value["proof"] = json!(out.display().to_string());
-                    format!("anybody can check the proof: quorate verify fork {} --seed SEED", out.display())
+                    format!("anybody can check the proof: quorate verify fork {} --anchor ANCHOR", out.display())
                 }
                 Err(error) => format!("the proof cannot be written to {}: {error}; choose another --out", out.display()),
             }

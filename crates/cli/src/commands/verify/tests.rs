@@ -7,7 +7,6 @@ use quorate_ledger::proofs::{CftReceiptFile, ProofError, ValueFile, WriteFile};
 
 use super::*;
 use crate::commands::seed;
-use crate::commands::seed::anchor;
 use crate::error::ErrorKind;
 
 #[derive(Parser)]
@@ -269,6 +268,29 @@ fn a_proof_of_format_5_passes_only_for_what_the_flags_demand() {
 }
 
 #[test]
+fn two_anchors_are_one_history_only_if_a_file_shows_it() {
+    let all = read(&folder().join("../proofs-5.json")).expect("the vectors");
+    let case =
+        |name| items(&all["cases"]).iter().find(|case| case["name"] == name).expect("a case");
+    let anchor = |name| trust::anchor_of(output::text(case(name), "anchor")).expect("an anchor");
+    let (with_block_2, dir) =
+        ("a value after an earlier block", tempfile::tempdir().expect("a directory"));
+    let file = dir.path().join("file");
+    std::fs::write(&file, case(with_block_2)["file"].to_string()).expect("room for a file");
+    let (earlier, later) = (anchor("an anchor of the view before"), anchor(with_block_2));
+    let forked = quorate_ledger::anchor::Anchor { head_hash: later.head_hash, ..earlier };
+    for (one, proof, expected) in [
+        (earlier, Some(&*file), None),
+        (earlier, None, Some(ErrorKind::Usage)),
+        (forked, Some(&*file), Some(ErrorKind::Failed)),
+        (anchor("an anchor of the present view"), Some(&*file), Some(ErrorKind::Usage)),
+    ] {
+        let outcome = anchors::run([&later.to_string(), &one.to_string()], proof);
+        assert_eq!(outcome.err().map(|error| error.kind), expected, "{one}");
+    }
+}
+
+#[test]
 fn a_seed_given_as_anchor_is_refused_and_not_printed() {
     let vector = vector("value");
     let seed = output::text(&vector.all, "seed");
@@ -332,10 +354,10 @@ fn the_golden_write_of_the_browser_holds() {
 }
 
 #[test]
-fn a_seed_of_another_text_is_no_anchor() {
+fn a_seed_of_another_text_is_refused() {
     let text = include_str!("../../../../../vectors/quorum.json");
     let vectors: Value = serde_json::from_str(text).expect("the vectors are JSON");
     let url = vectors["seed_url"]["input"].as_str().expect("there is a seed");
-    assert!(anchor(url).is_ok());
-    assert!(anchor("rum://seed?v=1").is_err());
+    assert!(seed::verified(url).is_ok());
+    assert!(seed::verified("rum://seed?v=1").is_err());
 }

@@ -55,7 +55,7 @@ pub fn sign(group: &Group, args: &LoadArgs) -> Result<Posts> {
         let path = format!("/api/v1/group/{}/content", group.id);
         return Ok(Posts { path, bodies: Box::new((0..).map(body)) });
     }
-    let anchor = seed::anchor(&group.seed)?;
+    let anchor = seed::verified(&group.seed)?;
     let seconds = args.seconds + WARM_UP.as_secs();
     let most = SIGNED_PER_SECOND / u64::from(args.nodes.min(2)) / u64::from(args.groups);
     let per_second = args.rate.map_or(most, |rate| rate + rate / 10 + 1);

@@ -22,7 +22,7 @@ use quorate_storage::disk::RealDisk;
 
 use crate::commands::cft_ledger::visit_ledger;
 use crate::commands::keys;
-use crate::commands::seed::anchor;
+use crate::commands::seed;
 use crate::commands::verify::trust::{certificate_of, refuse_certificate};
 use crate::error::{CliError, Result};
 
@@ -59,7 +59,8 @@ impl Source {
         let (group, anchor) = if is_id {
             (stored_group(name, dir, password)?, None)
         } else {
-            anchor(name).map(|seed| (seed.group, seed.anchor.filter(|_| certificate.is_none())))?
+            seed::verified(name)
+                .map(|seed| (seed.group, seed.anchor.filter(|_| certificate.is_none())))?
         };
         if !group.consensus.is_service() {
             refuse_certificate(certificate)?;
