@@ -39,6 +39,7 @@ mod quorum_cli;
 mod release;
 mod scale;
 mod services;
+mod strangers;
 mod stream;
 mod value_proofs;
 mod verifying_client;

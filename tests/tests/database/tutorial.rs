@@ -1,12 +1,23 @@
 //! Runs the commands of docs/use/database.md and of the README's first screen, on free ports.
 
+use quorate_client::calls::ledger::{Claimed, ProofRequest};
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::member::MemberKey;
+use quorate_ledger::anchor::Anchor;
+use quorate_ledger::proofs::proof::Claim;
+use quorate_ledger::seed::Seed;
+use quorate_ledger::state::entry::ShownEntry;
 use quorate_tests::prelude::*;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
+use crate::strangers::{bytes_in, contains, signed_write};
+
 /// The two nodes of the tutorial.
 struct Tutorial {
     nodes: Vec<Child>,
+    /// The API of Alice's node.
+    alice: Api,
     dir: TempDir,
     /// The page's blocks of commands after those that start the nodes.
     blocks: Vec<String>,
@@ -26,7 +37,8 @@ impl Tutorial {
         let mut blocks = page.split("```").filter_map(|block| block.strip_prefix("sh\n"));
         let dir = tempfile::tempdir().expect("a directory");
         std::os::unix::fs::symlink(binary(), dir.path().join("quorate")).expect("a link");
-        let mut this = Self { nodes: Vec::new(), dir, blocks: Vec::new() };
+        let alice = Api::new(&apis[0], None);
+        let mut this = Self { nodes: Vec::new(), alice, dir, blocks: Vec::new() };
         for (api, block) in apis.iter().zip(&mut blocks) {
             let node = this.shell(block).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
             this.nodes.push(node.expect("a node"));
@@ -60,16 +72,55 @@ async fn the_commands_of_the_page_lead_to_a_proven_value() {
     let mut tutorial = Tutorial::start().await;
     let script = tutorial.blocks.concat();
     let (online, check) = script.trim_end().rsplit_once('\n').expect("several commands");
-    let output = tutorial.output(&format!("{online}\necho \"$SEED\" > seed")).await;
+    let output =
+        tutorial.output(&format!("{online}\necho $SEED > seed; echo $ANCHOR > anchor")).await;
     let errors = output.errors();
     assert!(output.status.success(), "{errors}");
     assert!(errors.contains("comparison") && errors.contains("can allow it"), "{errors}");
+    anchor_and_file_open_nothing_else(&tutorial).await;
     tutorial.stop_nodes().await;
-    for (value, holds) in [("paid", true), ("shipped", false)] {
-        let check = format!("SEED=$(cat seed)\n{}", check.replace("paid", value));
+    for (claim, holds) in
+        [("1001 --value paid", true), ("1001 --value shipped", false), ("tracking/1001", false)]
+    {
+        let check = format!("ANCHOR=$(cat anchor)\n{}", check.replace("1001 --value paid", claim));
         let output = tutorial.output(&check).await;
         assert_eq!(output.status.success(), holds, "{output:?}");
     }
+}
+
+/// The auditor reaches Alice's node, even without a token, and tries all that it has got as a key.
+async fn anchor_and_file_open_nothing_else(tutorial: &Tutorial) {
+    let read = |name| std::fs::read_to_string(tutorial.dir.path().join(name)).expect("a file");
+    let (seed, anchor) = (Seed::parse(&read("seed")).expect("a seed"), read("anchor"));
+    let file = bytes_in(&serde_json::from_str(&read("order.json")).expect("JSON"));
+    let known = [anchor.parse::<Anchor>().expect("an anchor").to_bytes(), file].concat();
+    let (api, id) = (&tutorial.alice, seed.group.id.to_string());
+
+    // No join: a seed needs the group's key, and the charter refuses any other.
+    assert!(!contains(&known, seed.group.cipher_key.as_bytes()));
+    assert_eq!(
+        api.join_group(&anchor, false).await.err().and_then(|error| error.status()),
+        Some(400)
+    );
+
+    // No other value, also for one who has its ciphertext.
+    let other = api.prove(&id, &ProofRequest::of(Claimed::Value("orders", b"tracking/1001"))).await;
+    let other = other.expect("a proof").file.proof.decode("proof").expect("a proof");
+    let Claim::Values { part, .. } = &other.claim else { panic!("the proof of a value") };
+    let part = part.check(&other.basis.block().state_root().expect("a root")).expect("it holds");
+    let shown = part.get("orders", b"tracking/1001").expect("shown").expect("a value").shown;
+    let opens = |key: &[u8]| ShownEntry { disclosed: key.to_vec(), ..shown.clone() }.open().is_ok();
+    assert!(opens(&shown.disclosed) && !known.windows(32).any(opens));
+
+    // No write with a key that a proof discloses.
+    let auditor = MemberKey::generate(&mut rand::rng());
+    let send = async |key: &SymmetricKey| {
+        let write = signed_write(&auditor, (&id, key), ("notes", "1001", "forged"));
+        api.post::<Value>(&format!("/api/v1/node/{id}/trx"), &write).await
+    };
+    let disclosed = SymmetricKey(shown.disclosed.as_slice().try_into().expect("32 bytes"));
+    assert_eq!(send(&disclosed).await.err().and_then(|error| error.status()), Some(400));
+    send(&seed.group.cipher_key).await.expect("the seed would have been enough");
 }
 
 /// Whether a printed line is the shown one. A word with `…` stands for any, and so does a block's number.

@@ -1,0 +1,175 @@
+//! Anchors and the proofs of block format 5 on real nodes. In each test a party tries what it must not be able to do.
+
+mod disclosure;
+mod owner;
+mod upgrade;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use prost::Message as _;
+use quorate_cli::output::text;
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::member::MemberKey;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::proofs::Trust;
+use quorate_ledger::proofs::proof::{Facts, ProofFile, ProvedClaim};
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, TrxType};
+use quorate_ledger::seed::Seed;
+use quorate_ledger::trx;
+use quorate_tests::prelude::*;
+
+/// A `bft` group of format 5 that the first of these nodes owns and orders.
+async fn group_of(net: &Net, nodes: &[&str]) -> Group {
+    let mut group =
+        Group::create_in(Some(5), "bft", net.node(nodes[0]), "trade").await.expect("a group");
+    for node in &nodes[1..] {
+        group.join(net.node(node)).await.expect("a node joins");
+    }
+    group
+}
+
+fn anchor_at(api: &Api, group: &str) -> String {
+    shown(api, &format!("group anchor {group}")).trim_end().to_owned()
+}
+
+/// The status and the body of an answer of `/proof`.
+async fn proof(api: &Api, group: &str, query: &str) -> (u16, Value) {
+    let (status, body) = get(api, &format!("/api/v1/group/{group}/proof?{query}")).await;
+    (status, serde_json::from_str(&body).expect("every answer is JSON"))
+}
+
+fn trusting(anchor: &str) -> Trust {
+    Trust::anchor(anchor.parse().expect("an anchor"))
+}
+
+#[track_caller]
+fn checked(file: &Value, trust: &Trust) -> ProvedClaim {
+    let parsed: ProofFile = serde_json::from_value(file.clone()).expect("a proof file");
+    parsed.check(trust).unwrap_or_else(|error| panic!("{error}: {file}"))
+}
+
+/// The bytes of the proof in a file.
+pub(crate) fn bytes_in(file: &Value) -> Vec<u8> {
+    STANDARD.decode(text(file, "proof")).expect("base64")
+}
+
+pub(crate) fn contains(bytes: &[u8], part: &[u8]) -> bool {
+    bytes.windows(part.len()).any(|window| window == part)
+}
+
+/// The request with which an application sends a write that it has encrypted and signed itself.
+pub(crate) fn signed_write(
+    sender: &MemberKey,
+    (group, cipher): (&str, &SymmetricKey),
+    (map, key, value): (&str, &str, &str),
+) -> Value {
+    let write =
+        MapWrite { map: map.into(), key: key.into(), value: value.into(), ..MapWrite::default() };
+    let payload = MapWriteBatch { entries: vec![write] }.encode_to_vec();
+    let data = trx::encrypt_payload(cipher, &mut rand::rng(), &payload);
+    let (group, now) = (group.parse().expect("an id"), quorate_node::clock::now_ns());
+    let id = TrxId(uuid::Uuid::new_v4());
+    let signed = trx::build(sender, group, TrxType::MapWrite, data, id, now, trx::expiry(now));
+    json!({
+        "type": "MAP_WRITE",
+        "trx_id": signed.trx_id,
+        "data": STANDARD.encode(signed.data),
+        "timestamp": signed.time_stamp.to_string(),
+        "expired": signed.expired.to_string(),
+        "version": signed.version,
+        "sender_pubkey": signed.sender_pubkey,
+        "sender_sign": STANDARD.encode(signed.sender_sign),
+    })
+}
+
+#[tokio::test]
+async fn an_application_writes_under_its_own_key_and_no_other_can_use_its_name() {
+    let mut net = peers(1).await;
+    let (group, api) = (group_of(&net, &["p1"]).await, net.api("p1"));
+    let (id, seed) = (&group.id, Seed::parse(&group.seed).expect("a seed"));
+    let [shop, other] = [(); 2].map(|()| MemberKey::generate(&mut rand::rng()));
+    let name = shop.public().to_string();
+    shown(&api, &format!("kv writers set orders --member {name} --group {id}"));
+    let send = async |body: &Value| {
+        let request = reqwest::Client::new().post(format!("{}/api/v1/node/{id}/trx", api.url()));
+        let token = seed.urls[0].jwt.as_deref().expect("a token");
+        answer_to(request.header("forwarded", "for=test").bearer_auth(token).json(body)).await
+    };
+    let write =
+        |sender| signed_write(sender, (id, &seed.group.cipher_key), ("orders", "7", "paid"));
+
+    assert_eq!(send(&write(&other)).await.1["cause"], "not_a_writer");
+    let mut in_its_name = write(&other);
+    in_its_name["sender_pubkey"] = json!(name);
+    assert_eq!(send(&in_its_name).await.0, 400);
+    assert!(
+        !net.try_at("p1", &words(&format!("kv put orders 7 lost --group {id}"))).status.success()
+    );
+
+    let (status, sent) = send(&write(&shop)).await;
+    assert_eq!(status, 200, "{sent}");
+    let trx = text(&sent, "trx_id");
+    everywhere(&group, &[trx.to_owned()]).await;
+    assert_eq!(shown(&api, &format!("kv get orders 7 --group {id}")), "paid");
+    for line in ["kv history orders 7", "kv watch orders --from genesis --once"] {
+        let printed = shown(&api, &format!("{line} --group {id} --output json"));
+        assert!(printed.contains(&name) && printed.contains(trx), "{printed}");
+    }
+    let anchor = anchor_at(&api, id);
+    let file = proof(&api, id, &format!("trx_id={trx}&anchor={anchor}")).await.1;
+    let Facts::Item(item) = checked(&file, &trusting(&anchor)).facts else { panic!("{file}") };
+    assert_eq!(item.trx.sender_pubkey, name);
+    net.stop().await;
+}
+
+#[tokio::test]
+async fn groups_of_every_kind_have_anchors_and_their_seeds_carry_them() {
+    let mut net = peers(1).await;
+    let api = net.api("p1");
+    for (flags, format, kind) in [
+        ("poa --block-format 1", json!(1), 1),
+        ("bft", json!(4), 1),
+        ("cft", Value::Null, 2),
+        ("poa --block-format 5", json!(5), 3),
+    ] {
+        let made = object(&api, &format!("group create --name anchored --consensus {flags}"));
+        let found = object(&api, &format!("group anchor {}", text(&made, "group_id")));
+        assert_eq!((&found["format"], &found["producers"]), (&format, &json!(1)), "{found}");
+        let anchor = Seed::parse(text(&made, "seed")).expect("a seed").anchor.expect("an anchor");
+        assert_eq!(
+            (anchor.kind as u8, anchor.group.to_string().into()),
+            (kind, found["group_id"].clone())
+        );
+    }
+    net.stop().await;
+}
+
+#[tokio::test]
+async fn a_request_that_names_no_single_claim_is_refused() {
+    let mut net = peers(1).await;
+    let (group, api) = (group_of(&net, &["p1"]).await, net.api("p1"));
+    let foreign = anchor_at(&api, &group_of(&net, &["p1"]).await.id);
+    for (query, status, code) in [
+        ("key=k", 400, "invalid_request"),
+        ("map=m&key=k&key_hex=6b", 400, "invalid_request"),
+        ("map=m&key=k&key=l", 400, "invalid_request"),
+        ("map=m&key_hex=6", 400, "invalid_request"),
+        ("map=m&block_id=1", 400, "invalid_request"),
+        ("map=m&version=1.0", 400, "invalid_request"),
+        ("map=m&key=k&version=1", 400, "invalid_request"),
+        ("map=quorate.group", 400, "invalid_request"),
+        ("anchor=", 400, "invalid_request"),
+        ("ancor=qa1_", 400, "invalid_request"),
+        ("links=0", 400, "invalid_request"),
+        ("nonce=00", 400, "invalid_request"),
+        ("block_id=0", 400, "invalid_request"),
+        ("block_id=99", 400, "not_found"),
+        ("map=m&key=k&version=1.0", 400, "not_found"),
+        ("trx_id=7b9f3c1e-0000-4000-8000-000000000000", 400, "not_found"),
+        (&format!("anchor={foreign}"), 409, "other_history"),
+    ] {
+        let (found, body) = proof(&api, &group.id, query).await;
+        assert_eq!((found, text(&body, "code")), (status, code), "{query}: {body}");
+    }
+    net.stop().await;
+}
