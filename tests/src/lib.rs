@@ -27,7 +27,6 @@
 //! | `services` | copies into PostgreSQL and NATS while everything crashes (`make test-services`) |
 //! | `witness` | groups that witness each other, and servers that cosign; real second histories, and their proofs |
 //! | `strangers` | anchors and the proofs of block format 5, against an owner, a node and an auditor that try more |
-//! | `witness` | groups that witness each other; real second histories, and their proofs |
 //! | `committee` | groups with a leader, whose committee changes by votes |
 //! | `conformance` | other projects' Raft scenarios and age files (`make test-conformance`) |
 //! | `database` | the key-value API in groups of all kinds: conditions, encryption, writers, and its tutorial |

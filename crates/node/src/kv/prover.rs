@@ -1,14 +1,20 @@
 //! Proofs of block format 5, made without holding up the group's thread.
 
+use std::time::Duration;
+
 use quorate_ledger::heads::Heads;
 use quorate_replica::blocks::api::CommandError;
 pub use quorate_replica::blocks::query::prover::{ProveError, Proven, Question, Subject};
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 use super::{blocks, deadline};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
 use crate::limits::MAX_LARGE_PROOFS;
+
+/// How long a node waits for an anchor's head. The caller may have it from a node that is a moment ahead.
+const CATCH_UP: Duration = Duration::from_secs(1);
 
 /// How often a node asks for fresh heads if the view ends meanwhile.
 const FRESH_ATTEMPTS: usize = 3;
@@ -33,6 +39,10 @@ pub async fn prove(group: &Group, question: Question) -> Result<Proven, Unproved
     let mut draft = match draft(question.clone()).await? {
         Err(ProveError::NoHeader) => {
             blocks::reach_a_provable_head(group, deadline(None)).await?;
+            draft(question).await??
+        }
+        Err(ProveError::Behind { anchor, .. }) => {
+            group.reaches(anchor, Instant::now() + CATCH_UP).await;
             draft(question).await??
         }
         draft => draft?,
