@@ -106,10 +106,12 @@ async fn an_application_writes_under_its_own_key_and_no_other_can_use_its_name()
         !net.try_at("p1", &words(&format!("kv put orders 7 lost --group {id}"))).status.success()
     );
 
-    let (status, sent) = send(&write(&shop)).await;
+    let signed = write(&shop);
+    let (status, sent) = send(&signed).await;
     assert_eq!(status, 200, "{sent}");
     let trx = text(&sent, "trx_id");
     everywhere(&group, &[trx.to_owned()]).await;
+    assert_eq!(send(&signed).await.1["cause"], "trx_id_taken");
     assert_eq!(shown(&api, &format!("kv get orders 7 --group {id}")), "paid");
     for line in ["kv history orders 7", "kv watch orders --from genesis --once"] {
         let printed = shown(&api, &format!("{line} --group {id} --output json"));

@@ -31,7 +31,7 @@ const OLD_NODE_MS = 60_000;
 /** The codes of 503 after which a node has accepted nothing. */
 const NOT_ACCEPTED = ["stalled", "not_ready", "not_open", "wrong_clock"];
 
-/** How nodes refuse a signed transaction whose id is in a block or waits for one. They have no code for that. */
+/** The messages of the cause `trx_id_taken`. Nodes before 0.4.0 name no cause. */
 const KNOWN_ID = /^(trx is on the ledger already|another trx has this id)/;
 
 /** What an application needs to find out what has become of its request. */
@@ -100,7 +100,8 @@ async function sendSigned(
     await call.repeat(() => call.post(`/api/v1/node/${ledger.id}/trx`, trx), mayPass);
   } catch (error) {
     // The receipt shows whose transaction has the id.
-    if (!(error instanceof NodeError && KNOWN_ID.test(error.message))) throw error;
+    if (!(error instanceof NodeError)) throw error;
+    if (error.cause !== "trx_id_taken" && !KNOWN_ID.test(error.message)) throw error;
   }
 }
 

@@ -111,7 +111,9 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
         Cause::NoSuchKey => "`quorate kv list MAP` lists the keys of a map",
         Cause::UnknownToken => "`quorate token list` shows the tokens",
         // The node's own hints serve users of commands, too.
-        Cause::SuspendedToken | Cause::Pruned | Cause::ConditionTooLarge => return None,
+        Cause::SuspendedToken | Cause::TrxIdTaken | Cause::Pruned | Cause::ConditionTooLarge => {
+            return None;
+        }
         Cause::BodyTooLarge => {
             "a value may have 1 MiB (300 KiB in poa and bft groups): split it over several keys"
         }

@@ -95,5 +95,8 @@ async fn an_edited_seed_does_not_end_the_privacy_of_a_group() {
     status_when(&api, id, "it notices", |status| status["health"]["state"] == "wrong_seed").await;
     let refused = api.post_content(id, &note("48250")).await.expect_err("the node sends nothing");
     assert!(refused.to_string().contains("seed"), "{refused}");
+    let refused =
+        json_of(&net.try_at("p2", &words(&format!("kv put bids north 48250 --group {id}"))));
+    assert_eq!(refused["reason"], "wrong_seed", "{refused}");
     net.stop().await;
 }

@@ -27,6 +27,8 @@ async fn upgrade_from(net: &Net, format: u8) {
     assert_eq!(proof(&partner, id, "").await.1["code"], "old_format");
     let (before, seed) = (anchor_at(&partner, id), shown(&partner, &format!("group seed {id}")));
 
+    let refused = json_of(&net.try_at("p2", &["group", "upgrade", id]));
+    assert_eq!(refused["reason"], "not_owner", "{refused}");
     let load = Poster::start(vec![owner.clone(), partner.clone()], id, Duration::from_millis(50));
     wait("posts", || async { done_if(load.count() >= 4, load.count()) }).await;
     // The posts go on while the command runs.

@@ -36,7 +36,7 @@ _NODE_WAIT = 10.0
 _SHORTEST_WAIT = 1.0
 """Seconds that a `wait` has at least, so that its first request can end."""
 _KNOWN_ID = "trx is on the ledger already", "another trx has this id"
-"""How nodes refuse a signed transaction whose id is in a block, or waits for one. They have no code for that."""
+"""The messages of the cause `trx_id_taken`. Nodes before 0.4.0 name no cause."""
 _SIGNER_IN_PRIVATE = "write to a map named public:..., or open the group without a signer"
 _DESCRIPTION_AGE = 60.0
 """Seconds after which the client asks again whether a node was upgraded."""
@@ -149,7 +149,7 @@ def _submit_signed(ledger: BlockLedger, request: Request, kind: int, payload: by
     try:
         answer = request.send(f"/api/v1/node/{ledger.trust.group}/trx", body, dict, lambda: True)
     except NodeError as error:
-        if error.status == 400 and error.message.startswith(_KNOWN_ID):
+        if error.cause == "trx_id_taken" or (error.status == 400 and error.message.startswith(_KNOWN_ID)):
             # This is a repetition, or another party has taken the id. The receipt tells which.
             return
         if kind == MAP_WRITE and error.status == 400 and "signature" in error.message:

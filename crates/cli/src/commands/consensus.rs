@@ -166,7 +166,8 @@ pub async fn upgrade(
     if before < wanted {
         let changed = keep_committee(api, group, (wanted, blank_up_to), 1000).await;
         changed.map_err(|error| {
-            if error.partial["result"] != "TIMEOUT" || !Format(wanted).has_history() {
+            let is_late = error.partial.get("result").is_some_and(|result| result == "TIMEOUT");
+            if !is_late || !Format(wanted).has_history() {
                 return error;
             }
             error.hint(

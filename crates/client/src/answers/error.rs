@@ -74,6 +74,8 @@ pub enum Cause {
     OldBlockFormat,
     /// A rule of the group keeps this member from writing the key.
     NotAWriter,
+    /// A block or the node's pool has a trx with the id of the one that was sent.
+    TrxIdTaken,
     /// No valid token has this name or id.
     UnknownToken,
     /// A restore has suspended the token.

@@ -23,6 +23,7 @@ use tokio::time::{Instant, sleep};
 use super::trail::now_ns;
 use super::{Committed, Error, Group, OTHER_REQUEST, Signer, Write, key_or_random, require};
 use crate::ApiError;
+use crate::answers::error::Cause;
 use crate::answers::ledger::EncodedReceipt;
 use crate::calls::ledger::Claimed;
 
@@ -30,7 +31,7 @@ use crate::calls::ledger::Claimed;
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The pauses between two looks for it double from the first to the last.
 const PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(500)];
-/// How a node refuses a trx whose id is in a block, or waits for one. These errors have no code of their own.
+/// The messages of [`Cause::TrxIdTaken`]. Nodes before release 0.4 name no cause.
 const ID_TAKEN: [&str; 2] = ["on the ledger already", "another trx has this id"];
 
 impl Group {
@@ -131,8 +132,8 @@ impl Group {
         });
         match self.api.post::<Value>(&format!("/api/v1/node/{}/trx", self.id), &body).await {
             // A repetition has other bytes than the trx that the node has under this id. The receipt decides.
-            Err(ApiError::Refused { message, .. })
-                if ID_TAKEN.iter().any(|text| message.contains(text)) =>
+            Err(ApiError::Refused { cause, message, .. })
+                if cause == Some(Cause::TrxIdTaken) || ID_TAKEN.contains(&message.as_str()) =>
             {
                 Ok(())
             }

@@ -638,7 +638,7 @@ impl Group {
         &self,
         read: impl FnOnce(&Ledger<'_>) -> Result<T, QueryError> + Send + 'static,
     ) -> Result<T, AskError> {
-        self.check_history()?;
+        self.check_seed()?;
         Ok(self.port.host.read(|worker| read(&worker.driver.ledger())).await??)
     }
 

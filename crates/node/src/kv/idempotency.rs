@@ -4,7 +4,6 @@
 use quorate_ledger::ids::TrxId;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::progress::Progress;
-use quorate_replica::executor::Refusal;
 use quorate_replica::kv::{Code, Error};
 
 use crate::groups::AskError;
@@ -41,8 +40,8 @@ pub fn trx_id(group: &Group, key: Option<&[u8]>) -> TrxId {
 /// # Errors
 /// `error`, if there is no such trx.
 pub async fn earlier_trx(group: &Group, id: TrxId, error: AskError) -> Result<Progress, AskError> {
-    let is_duplicate = matches!(&error, AskError::Command(CommandError::Invalid(why))
-        if *why == Refusal::Duplicate.to_string());
+    let is_duplicate =
+        matches!(&error, AskError::Command(CommandError::IdTaken { is_ordered: true }));
     match group.read(move |ledger| ledger.progress(id)).await? {
         // A producer refuses the ids of a block that still waits for its certificate.
         Progress::Unknown if is_duplicate => {

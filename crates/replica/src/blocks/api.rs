@@ -228,6 +228,13 @@ pub enum CommandError {
     /// The group's genesis documents have not been fetched yet.
     #[error("the group is not synchronised yet")]
     NotReady,
+    /// A block has a trx with this id, or else another one with this id waits in the pool. Clients of earlier
+    /// releases know these texts.
+    #[error("{}", if *is_ordered { "trx is on the ledger already" } else { "another trx has this id" })]
+    IdTaken {
+        /// Whether it is a block that has the id.
+        is_ordered: bool,
+    },
     /// The seed with which this node has joined contradicts the group.
     #[error(transparent)]
     WrongSeed(#[from] CharterError),

@@ -318,6 +318,9 @@ impl From<CommandError> for ApiError {
             | CommandError::StillNeeded { .. }
             | CommandError::Protocol(_)
             | CommandError::Format { .. } => Self::invalid(message),
+            CommandError::IdTaken { .. } => Self::invalid(message)
+                .cause(Cause::TrxIdTaken)
+                .hint("if this repeats a request, look the transaction up by its id; otherwise sign it with a new id"),
             CommandError::User(error) => crate::own::users::refused(&error),
             CommandError::NotOwner => Self::not_owner(),
             CommandError::Forbidden(_) => Self::forbidden(message)

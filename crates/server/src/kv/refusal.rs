@@ -8,7 +8,6 @@ use quorate_ledger::ids::BlockId;
 use quorate_node::groups::AskError;
 use quorate_node::kv::prover::Unproved;
 use quorate_node::kv::{Code, Content, Error, Position};
-use quorate_replica::api::QueryError;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::kv;
 use serde_json::{Value, json};
@@ -194,9 +193,6 @@ impl From<Error> for Refusal {
         match error {
             Error::Request(error) | Error::History(AskError::Cft(error)) => error.into(),
             Error::History(error) => refusal_of(error.into()),
-            Error::Group(error @ AskError::Query(QueryError::NoStateRoot { .. })) => {
-                Self::from(error).renamed(StatusCode::CONFLICT, "no_state_root")
-            }
             Error::Group(error) => error.into(),
             Error::ReadOnly => forbidden(message, "send gets alone, or use a token of the role post"),
             Error::ReadWouldWrite => forbidden(message, "use a token of the role post, or a session"),
@@ -286,8 +282,11 @@ impl From<AskError> for Refusal {
             let open = Self::of(Code::TransactionReplicationFailed, error.to_string());
             return Self { details, ..open };
         }
-        let refusal = refusal_of(error.into());
+        let error = ApiError::from(error);
+        let (own_code, refusal) = (error.code, refusal_of(error));
         let code = match refusal.status {
+            // CCF has no code for these.
+            StatusCode::CONFLICT => return refusal.renamed(StatusCode::CONFLICT, own_code),
             StatusCode::TOO_MANY_REQUESTS => Code::TooManyPendingTransactions,
             StatusCode::INTERNAL_SERVER_ERROR => Code::InternalError,
             _ => return refusal,

@@ -34,8 +34,11 @@ impl Group {
         self.port.unreached.load().as_deref().copied()
     }
 
-    /// Fails if the ledger is another history than that of the seed.
-    pub(super) fn check_history(&self) -> Result<(), AskError> {
+    /// Fails if the group's charter or history is another than that of the seed.
+    pub(super) fn check_seed(&self) -> Result<(), AskError> {
+        if let Some(error) = self.live.load().status.wrong_seed {
+            return Err(CommandError::WrongSeed(error).into());
+        }
         let is_refuted = self.unreached_anchor().is_some_and(|seed| seed.is_refuted);
         if is_refuted { Err(AskError::OtherHistory) } else { Ok(()) }
     }
@@ -45,12 +48,12 @@ impl Group {
         let Some(UnreachedAnchor { anchor, .. }) = self.unreached_anchor() else { return Ok(()) };
         // Applications of the older formats post while their node catches up.
         if anchor.kind == AnchorKind::WholeView {
-            return self.check_history();
+            return self.check_seed();
         }
         if self.live().status.ready {
             self.reaches(anchor.head, Instant::now() + CATCH_UP).await;
         }
-        self.check_history()?;
+        self.check_seed()?;
         self.unreached_anchor().map_or(Ok(()), |_| Err(CommandError::NotReady.into()))
     }
 }

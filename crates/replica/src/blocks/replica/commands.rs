@@ -206,12 +206,12 @@ impl<C: Core> Replica<C> {
             .packaged(journal, &id, BlockId(u64::MAX))
             .map_err(|error| CommandError::Stalled(error.to_string()))?;
         if packaged {
-            return Err(Refusal::Duplicate.into());
+            return Err(CommandError::IdTaken { is_ordered: true });
         }
         if let Some(known) = self.pool.get(&id)
             && known.trx.digest() != trx.trx.digest()
         {
-            return Err(CommandError::Invalid("another trx has this id".to_owned()));
+            return Err(CommandError::IdTaken { is_ordered: false });
         }
         let retry_ms = chain.view().interval_ms;
         let accepted = self.pool.accept(now, id, trx, out);

@@ -602,15 +602,12 @@ fn trxs_signed_elsewhere_are_taken_once() {
     assert_eq!(net.reply(1, first), Ok(Reply::Accepted { trx_id: id }));
     assert_eq!(net.reply(1, again), net.reply(1, first), "accepted again");
     let other = trx::build(&client, group, TrxType::Post, data, id, stamp + 1, 0);
-    assert!(matches!(net.ask(1, submit(&other)), Err(CommandError::Invalid(_))));
+    assert_eq!(net.ask(1, submit(&other)), Err(CommandError::IdTaken { is_ordered: false }));
     let mut forged = signed.clone();
     forged.time_stamp += 1;
     assert!(matches!(net.ask(1, submit(&forged)), Err(CommandError::Invalid(_))));
     ordered(&mut net, &[id]);
-    assert!(
-        matches!(net.ask(1, submit(&signed)), Err(CommandError::Invalid(_))),
-        "it is on the ledger"
-    );
+    assert_eq!(net.ask(1, submit(&signed)), Err(CommandError::IdTaken { is_ordered: true }));
 }
 
 #[test]
