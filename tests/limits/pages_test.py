@@ -7,7 +7,8 @@ from . import budget_test, ledger_test, maps_test, peers_test, queues_test, requ
 from .documented import REFERENCE, TRIED, numbers
 
 LIMIT = re.compile(
-    r"\b(?:at most|up to|maximum of|more than|longer than|latest) \d[\d,^]*(?<!,)|\b\d[\d,]* (?:to \d+|[KMG]iB)",
+    r"\b(?:at most|up to|maximum of|more than|longer than|latest) \d[\d,^]*(?<!,)"
+    r"|\b(?<!format )(?<!formats )\d[\d,]* (?:to \d+|[KMG]iB)",
     re.IGNORECASE,
 )
 
@@ -30,7 +31,6 @@ NOT_TRIED = [
     ("consistency.md", "more than 30 s to catch up", NO_INPUT),
     ("ledger-format.md", "has 64 MiB, or as many bytes", NO_INPUT),
     ("ledger-format.md", "doubles at 128 MiB of state", NO_INPUT),
-    ("verification.md", "block format 1 to 3", NO_INPUT),
     ("wire-format.md", "bits 30 to 16: audience; bits 15 to 0", NO_INPUT),
     ("wire-format.md", "as many as cores, at most 8", NO_INPUT),
     ("wire-format.md", "up to 16 peers for each group", NO_INPUT),

@@ -77,12 +77,13 @@ fn the_vectors_are_those_that_this_module_makes_and_give_their_facts() {
 #[cfg(feature = "mutants")]
 #[test]
 fn each_deliberate_bug_of_the_verifier_lets_a_forgery_pass() {
+    use crate::mutants::{Mutant, activate};
     let cases = all_cases().all;
-    for mutant in crate::mutants::Mutant::VERIFIER {
-        let _awake = crate::mutants::activate(mutant);
-        let passes = |case: &Value| case["facts"].is_null() && cases::check(case).is_ok();
-        assert!(cases.iter().any(passes), "{mutant:?}");
-    }
+    let is_unnoticed = |mutant: &Mutant| {
+        let _awake = activate(*mutant);
+        !cases.iter().any(|case| case["facts"].is_null() && cases::check(case).is_ok())
+    };
+    assert_eq!(Vec::from_iter(Mutant::VERIFIER.into_iter().filter(is_unnoticed)), []);
 }
 
 fn check(proof: &Proof, trust: &Trust) -> Result<ProvedClaim, ProofError> {

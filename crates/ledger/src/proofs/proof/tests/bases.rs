@@ -180,7 +180,9 @@ pub fn of_the_committee(story: &Story, cases: &mut Cases) {
     let long = story.forked(3, &["forged"; 3]);
     cases.refused("another earlier block in the place of the head", untied(&long, 4), head);
     let others = "its blocks up to the anchor's head are others";
-    cases.refused("a tie in another history", Case::of(&block(&long, &a4)).anchor(&a4), others);
+    let true_digest = story.now().header(4).digest().unwrap();
+    let tied = edited!(block(&long, &a4), |tie| tie.as_mut().unwrap().digest = true_digest);
+    cases.refused("the true past behind another head", tied.anchor(&a4), others);
 
     let mut early = story.after[2].clone();
     early.hand_over(30..31);
@@ -460,6 +462,11 @@ pub fn takeovers(story: &Story, cases: &mut Cases) {
         &|_, it| of(it).base_votes.truncate(1),
         "1 signatures of 2",
     );
+    let unvoted = |hash: &Digest, it: &mut BareCertificate| {
+        let base = BlockHeader { view: ViewNumber(0), ..taken.header(10) };
+        *of(it) = Takeover::by_founder(&member(1), base, Vec::new(), hash);
+    };
+    refused("a takeover from a base of another view", &unvoted, "base is not of the view");
 
     let (base, votes) = story.after[4].group.certified.last().unwrap().clone();
     let four = with_link(&block(story.now(), &story.anchor(4)), |header, certificate, _| {
