@@ -74,7 +74,8 @@ pub async fn rewind(
 /// Checks that the producers have signed another block in place of a mark's, so that a node alone cannot make a
 /// copy withdraw events.
 async fn verify_replacement(job: &Job<'_>, mark: &Mark) -> Result<(), Error> {
-    let selection = Selection { seed: job.selection.seed.clone(), ..blocks() };
+    let Selection { seed, allow_takeover, .. } = job.selection.clone();
+    let selection = Selection { seed, allow_takeover, ..blocks() };
     let mut follower =
         Follower::new(job.api, &job.group, (mark.block - 1).to_string(), &selection).await?;
     while let Some(event) = follower.next().await? {

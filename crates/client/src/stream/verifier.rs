@@ -19,11 +19,12 @@ use quorate_ledger::codec::Canonical;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::post::Opener;
-use quorate_ledger::proofs::{Trust, VerifiedViews};
+use quorate_ledger::proofs::{Encoded, Trust, VerifiedViews};
 use quorate_ledger::receipt::certified_among;
 use quorate_ledger::seed::Seed;
 use quorate_ledger::state::{Key, MapName, SYSTEM, WriteSet};
 use quorate_ledger::trx;
+use serde_json::Value;
 
 use super::changes::{self, ValueOpener};
 use super::data::{BlockEnd, End, Gap};
@@ -339,7 +340,10 @@ async fn prove(trail: &mut Trail, api: &Api, header: &BlockHeader) -> Result<()>
 
 /// Fetches the views, and checks them against the seed and its anchor.
 async fn views_of(api: &Api, trail: &Trail) -> Result<VerifiedViews> {
-    let chain = api.views(&trail.group().to_string()).await?.encoded.decode("encoded");
+    let mut answer: Value = api.get(&format!("/api/v1/group/{}/views", trail.group())).await?;
+    // No signature covers the other fields.
+    let chain = Encoded::from(answer.get_mut("encoded").map(Value::take).unwrap_or_default())
+        .decode("encoded");
     chain
         .and_then(|chain| trail.trust().views(&chain))
         .map_err(|error| group::Error::Proof(error).into())
