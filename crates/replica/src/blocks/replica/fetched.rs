@@ -146,7 +146,7 @@ impl<C: Core> Replica<C> {
         let pooled = |id: &TrxId| inbound.trxs().get(id).or_else(|| self.pool.get(id)).cloned();
         match self.execute_block(journal, &self.config.descriptor, Arc::clone(&block), &pooled) {
             Err(error) => BlockVerdict::Unread(error.to_string()),
-            Ok(Err(why)) if self.suits_other_encryption(journal, block) => {
+            Ok(Err(why)) if self.suits_other_encryption(journal, block, &certificate) => {
                 self.refuse_seed(CharterError::Seed("encryption type"));
                 BlockVerdict::Wrong(why)
             }

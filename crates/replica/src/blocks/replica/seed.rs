@@ -7,8 +7,11 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Journal};
 use quorate_ledger::block::Block;
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::format::Format;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::summary::CharterError;
+use quorate_ledger::view::certificate_quorum;
 
 use super::Replica;
 use crate::executor;
@@ -37,10 +40,14 @@ impl<C: Core> Replica<C> {
 
     /// Whether a certified block that this node cannot execute would be right if the seed had the other encryption
     /// type. That holds for the block that writes the charter of an upgraded group, if no earlier one has shown it.
+    ///
+    /// It takes `n - f` votes. Up to format 4 one producer of two or three certifies alone, and could otherwise make the
+    /// owner's node refuse the very change that removes it.
     pub(super) fn suits_other_encryption<J: Journal>(
         &self,
         journal: &J,
         block: Arc<Block>,
+        certificate: &Certificate,
     ) -> bool {
         let own = &self.config.descriptor;
         let encryption = match own.encryption {
@@ -48,7 +55,9 @@ impl<C: Core> Replica<C> {
             Encryption::Private => Encryption::Public,
         };
         let other = GroupDescriptor { encryption, ..own.clone() };
-        self.state().and_then(executor::charter).is_none()
+        let producers = self.view().map_or(0, |view| view.producers.len());
+        certificate.signatures.len() >= certificate_quorum(producers, Format::WITH_HISTORY)
+            && self.state().and_then(executor::charter).is_none()
             && matches!(self.execute_block(journal, &other, block, &|_| None), Ok(Ok(_)))
     }
 }

@@ -60,3 +60,25 @@ fn in_an_upgraded_group_the_blocks_or_the_state_show_it() {
         });
     }
 }
+
+#[test]
+fn one_producer_of_two_cannot_make_a_node_doubt_its_seed() {
+    let mut net = Net::with_encryption(Encryption::Private, 2, 52);
+    net.await_view("genesis everywhere", |_| true);
+    net.announce(1, AnnounceType::AsProducer);
+    net.await_candidates(2);
+    net.change(vec![0, 1], 1);
+    net.await_view("the committee is in force", |view| view.producers.len() == 2);
+    // A public group would take this block, and in format 4 one vote certifies it.
+    let (chain, post) = (net.nodes[0].chain(), net.stray_post(1));
+    let planned = crate::executor::Planned::unchecked(post.time_stamp, vec![post]);
+    let (view, tree) = (chain.view(), chain.tree_after(&planned.writes));
+    let head = (&chain.head, block_maker::Lineage::default());
+    let block = block_maker::build(view, head, chain.next_epoch(), planned, tree).block;
+    let votes = net.votes_for(&[1], view, &block.header);
+    let certificate = Certificate::assemble(&votes, 2, view.format).expect("one of two");
+    net.offer_block(0, &block, &certificate);
+    assert_eq!(net.nodes[0].driver().status().wrong_seed, None);
+    let faults: Vec<_> = net.nodes[0].evidence.iter().map(|evidence| evidence.fault).collect();
+    assert_eq!(faults, [Fault::BadBlock]);
+}
