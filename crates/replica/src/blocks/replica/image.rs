@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quorate_consensus::core::{Core, Time};
 use quorate_consensus::image::{Image, ImageError, Loader, Saver};
 use quorate_ledger::certificate::Certificate;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::ids::{BlockId, Epoch};
 
 use super::Replica;
 use super::backfill::Backfill;
@@ -23,6 +23,7 @@ struct Supplement {
     edge: Option<Edge>,
     certificate: Option<Arc<Certificate>>,
     remembered: Epoch,
+    voted: BlockId,
     unfiled: Option<Arc<[u8]>>,
     backfill: Backfill,
     fresh: FreshHeads,
@@ -37,7 +38,8 @@ where
     /// All that a replay needs to go on from here.
     pub(crate) fn image(&self) -> Saver {
         let (mut image, chain) = (Saver::of(self), self.ledger.chain());
-        if self.needed_history().is_some() || self.wrong_field.is_some() {
+        let has_voted = self.ordering.voted() > BlockId(0);
+        if self.needed_history().is_some() || self.wrong_field.is_some() || has_voted {
             let origin = chain.and_then(|chain| chain.origin);
             let supplement = Supplement {
                 origin,
@@ -45,6 +47,7 @@ where
                 certificate: chain.and_then(|chain| chain.certificate.clone()),
                 // Earlier images of this view may have left it out, and only a view of format 5 reads it.
                 remembered: origin.map_or(Epoch(0), |_| self.ordering.remembered()),
+                voted: self.ordering.voted(),
                 unfiled: self.ordering.pending().and_then(|pending| pending.unfiled.clone()),
                 backfill: self.backfill.clone(),
                 fresh: self.fresh.clone(),
@@ -63,6 +66,7 @@ where
             let saved: Supplement = Loader::whole(rest)?;
             this.ledger.load_lineage(saved.origin, saved.edge, saved.certificate);
             this.ordering.load_voting(saved.remembered, saved.unfiled);
+            this.ordering.has_voted_for(saved.voted);
             (this.backfill, this.fresh) = (saved.backfill, saved.fresh);
             (this.change_waits_since, this.wrong_field) =
                 (saved.change_waits_since, saved.wrong_field);

@@ -39,7 +39,8 @@ use crate::limits::{SNAPSHOT_BACKLOG, SNAPSHOT_BLOCKS};
 use before::LedgerPrefix;
 use lineage::{Origin, edge_note};
 
-/// Note of [`Topic::Group`] with a block that waits for votes and that a takeover can replace (TKO-4).
+/// Note of [`Topic::Group`] with the last block for which this member has voted in a view that can be taken over (TKO-4).
+/// It stays after the certificate, because damage to the ledger files must not undo that vote (TKO-5).
 pub(super) const PENDING_NOTE: &[u8] = b"pending";
 
 fn pending_note(bytes: Arc<[u8]>) -> Record {
@@ -404,7 +405,7 @@ impl Ledger {
             self.file(pending, Arc::clone(writes), out);
         }
         let chain = self.change_chain();
-        if chain.allows_takeover() {
+        if chain.allows_takeover() && pending.next_view.is_some() {
             out.record(pending_note(Arc::from([])));
         }
         let id = pending.id();

@@ -115,6 +115,9 @@ pub(super) struct Ordering<C: Core> {
     /// The epoch in which this member has begun anew in the view in force (AMN-1); 0 if it never has.
     #[unsaved]
     remembered: Epoch,
+    /// The block that was in the note of TKO-4 when this member opened; 0 if none.
+    #[unsaved]
+    voted: BlockId,
 }
 
 impl<C: Core> Ordering<C> {
@@ -132,6 +135,7 @@ impl<C: Core> Ordering<C> {
             begun: EpochHeads::default(),
             noted: (Epoch(u64::MAX), Epoch(u64::MAX)),
             remembered: Epoch(0),
+            voted: BlockId(0),
         }
     }
 

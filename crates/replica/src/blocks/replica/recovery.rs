@@ -14,6 +14,7 @@ use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::view::ViewKey;
+use quorate_ledger::block::Block;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{Epoch, ViewNumber};
@@ -272,6 +273,15 @@ impl<C: Core> Replica<C> {
         };
         let mut this = Self::new(env.now, config, ledger, pool, pending);
         this.backfill = Backfill::restore(sorted.edge.as_deref());
+        if let Some(voted) = sorted.pending.as_ref().and_then(|note| Block::peek(note).ok()) {
+            this.ordering.has_voted_for(voted.id);
+        }
+        if this.ordering.lacks_voted_block(this.ledger.head_id()) {
+            tracing::warn!(
+                group = %this.group(), block = %this.ordering.voted(),
+                "has voted for a block that its ledger has lost; it ends no view until a peer has sent it"
+            );
+        }
         this.compare_seed();
         if let Some(keys) = created {
             this.ledger.record_genesis(&mut out);

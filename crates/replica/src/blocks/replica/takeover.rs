@@ -7,6 +7,7 @@
 //! | TKO-2 | If it has voted for a block that is not certified, the silent producer may have all votes for it. So the owner certifies that very block first. No other block can have a certificate, because each needs the owner's vote. |
 //! | TKO-3 | Unless that block ends the view, one with only the CONSENSUS trx follows, and names itself as the last takeover. No producer makes another block between the two. |
 //! | TKO-4 | Another producer may have decided a block for which the owner has not voted, and the takeover replaces it. So these producers keep a block in a note, and put it into the ledger files only with its certificate. |
+//! | TKO-5 | If damage has taken blocks from the owner's ledger, the silent producer may have the only copy. The note brings the last one back. An owner that lacks more takes nothing over until a peer has sent them. |
 
 use std::fmt::Display;
 
@@ -42,6 +43,9 @@ impl<C: Core> Replica<C> {
         out: &mut Out,
     ) {
         let Some(chain) = self.ledger.chain() else { return };
+        if self.ordering.lacks_voted_block(chain.head.id) {
+            return;
+        }
         let (Some(base), Some(_), Some(_)) = (base(chain), &chain.edge, self.ordering.core())
         else {
             return;

@@ -66,6 +66,21 @@ impl<C: Core> Ordering<C> {
         self.remembered
     }
 
+    /// Notes the last block for which the journal has a vote of this producer.
+    pub(in crate::blocks::replica) const fn has_voted_for(&mut self, block: BlockId) {
+        self.voted = block;
+    }
+
+    /// What [`Self::has_voted_for`] has noted.
+    pub(in crate::blocks::replica) const fn voted(&self) -> BlockId {
+        self.voted
+    }
+
+    /// TKO-5: whether this producer has voted for a later block than it has.
+    pub(in crate::blocks::replica) fn lacks_voted_block(&self, head: BlockId) -> bool {
+        self.voted > self.pending.as_ref().map_or(head, Pending::id)
+    }
+
     /// Completes an ordering that was loaded from an image.
     pub(in crate::blocks::replica) fn load_voting(
         &mut self,
@@ -90,6 +105,7 @@ impl<C: Core> Ordering<C> {
         let knows_votes = self.remembered == Epoch(0)
             || producing.committee.size() == 1
             || (view == producing.view.number && epoch >= self.remembered);
-        (knows_votes && self.begun.last_head() <= head.id).then_some(id)
+        let has_blocks = self.begun.last_head() <= head.id && !self.lacks_voted_block(head.id);
+        (knows_votes && has_blocks).then_some(id)
     }
 }

@@ -155,3 +155,41 @@ fn a_change_that_has_failed_for_the_dead_producer_does_not_hold_up_its_removal()
     go_on_without_1(&mut net, vec![0]);
     assert_eq!(net.nodes[0].ledger().proofs().expect("readable").len(), 4);
 }
+
+/// Two producers certify so many posts, each in a block. Then node 1 dies, and damage takes these blocks from the owner.
+fn owner_loses_blocks(protocol: Protocol, count: u32) -> (Net, Vec<TrxId>) {
+    let mut net = Net::with_history(protocol, 2, 2, 26);
+    let posts = (0..count).map(|number| net.order_posts(1, number..number + 1)[0]).collect();
+    net.run_for(20_000);
+    (0..2).for_each(|index| net.kill(index));
+    for _ in 0..count {
+        net.nodes[0].journal.drop_last_block();
+        net.nodes[0].committed.pop();
+    }
+    net.start(0);
+    net.restart(0);
+    (net, posts)
+}
+
+#[test]
+fn an_owner_that_has_lost_its_last_block_takes_that_very_block_over() {
+    for protocol in Protocol::ELIGIBLE {
+        let (mut net, posts) = owner_loses_blocks(protocol, 1);
+        go_on_without_1(&mut net, vec![0]);
+        assert!(net.nodes[0].has(&posts[0]), "{protocol:?}: a final post is gone");
+        all_agree_again(&mut net);
+    }
+}
+
+#[test]
+fn an_owner_that_has_lost_more_blocks_waits_for_them() {
+    for protocol in Protocol::ELIGIBLE {
+        let (mut net, posts) = owner_loses_blocks(protocol, 2);
+        net.change(vec![0], 1);
+        net.run_for(200_000);
+        assert_eq!(net.nodes[0].chain().view().number, ViewNumber(1), "{protocol:?}: a fork");
+        net.start(1);
+        net.await_view("the change is final", |view| view.number == ViewNumber(2));
+        ordered(&mut net, &posts);
+    }
+}
