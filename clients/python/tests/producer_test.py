@@ -2,6 +2,7 @@
 
 import base64
 import unittest
+from dataclasses import replace
 from unittest import mock
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -34,8 +35,8 @@ def encoded(data):
 class Block:
     """An empty block behind the blocks with these hashes, with its certificate."""
 
-    def __init__(self, before):
-        place = uuid_bytes(GROUP) + len(before).to_bytes(8) + bytes(16) + before[-1] + bytes(8)
+    def __init__(self, before, previous=None):
+        place = uuid_bytes(GROUP) + len(before).to_bytes(8) + bytes(16) + (previous or before[-1]) + bytes(8)
         self.encoded = (place + merkle_root(before)).ljust(368, b"\0")
         self.header = Header(reader_with_history(b"\5" + self.encoded, "the header"))
         self.hash = self.header.hash
@@ -43,7 +44,8 @@ class Block:
 
     def frame(self):
         named = bytes(8) + self.header.id.to_bytes(8) + self.hash
-        return Frame({"certificate": encoded(b"\5" + named + self.votes + bytes(65))}, [])
+        certificate = b"\5" + named + self.votes + bytes(65)
+        return Frame({"block": encoded(b"\5" + self.encoded), "certificate": encoded(certificate)}, [])
 
     def proof(self, head, digest, *path):
         """With a tie to the anchor's head."""
@@ -67,6 +69,24 @@ class Producer(unittest.TestCase):
         self.assertEqual(prover.anchor.head_hash, first.hash)
         stream.place(true.header, true.frame())
         self.assertEqual((prover.anchor.head_hash, http.get.call_count), (true.hash, 2))
+
+    def test_blocks_that_lead_to_a_proved_one_are_those_of_the_anchor_and_the_witnesses(self):
+        true, forged = Block([GENESIS]), Block([bytes(32)], GENESIS)
+        second = Block([GENESIS, forged.hash])
+        third = Block([GENESIS, true.hash, second.hash], second.hash)
+        leaves = [merkle_root([one]) for one in (GENESIS, true.hash, second.hash)]
+
+        def first_of_batch(anchor, proof, needs_cosignatures=False):
+            http, batch = mock.Mock(), []
+            http.get.return_value = proof
+            batch += [replace(block.frame(), batch=batch) for block in (forged, second, third)]
+            return BlockStream(Prover(http, Trust(GROUP), anchor), needs_cosignatures).place(forged.header, batch[0])
+
+        from_genesis = VIEW.anchor(), third.proof(0, bytes(32), leaves[1], leaves[2])
+        from_true = VIEW.anchor(true.header), third.proof(1, true.header.digest, leaves[0], leaves[2])
+        self.assertEqual(first_of_batch(*from_genesis)[1].level, "extends")
+        self.assertRaisesRegex(VerificationFailed, "another history", first_of_batch, *from_true)
+        self.assertRaisesRegex(VerificationFailed, "not of block 1", first_of_batch, *from_genesis, True)
 
     def test_a_write_has_a_sender_only_if_that_has_signed_it(self):
         writes = [MapWrite("m", b"k", b"v"), MapWrite("m", b"gone", None)]

@@ -348,13 +348,15 @@ export class BlockLedger extends Ledger {
     }
     const known = proved.get(toHex(header.hash)) ?? this.prover.follows(header, certificate);
     if (known) return { ...block, ...known };
-    // The proof of a later block also holds for those that it names by `previous`.
+    // The proof of a later block also holds for those that it names by `previous`. But producers can make these
+    // differ from its `history`, which is all that witnesses and the tie to the application's anchor see.
     const run = [header];
     let last = header;
     for (const next of later.map((frame) => headerIn(frame.block))) {
-      if (next.id !== last.id + 1n || !same(next.previous, last.hash)) break;
+      if (this.trust.witnesses || next.id !== last.id + 1n || !same(next.previous, last.hash)) break;
       run.push((last = next));
     }
+    for (const one of run) this.prover.requireBeside(one);
     const { at, basis, block: shown } = await this.prover.ask(call, { block_id: String(last.id) });
     ensure(same(shown.hash, last.hash), `block ${last.id} is of another history than the client's anchor`);
     const place = (one: Header): Verified =>

@@ -6,7 +6,7 @@ import { certifies, withinView, type Certificate } from "#verify/certificate";
 import { frontierAfter, rootOfFrontier, ZEROS } from "#verify/hash";
 import type { KnownView } from "#verify/links";
 import { checkProof, type Proven } from "#verify/proof";
-import { anchorAt, count, standingAt, weaken, type Standing, type Trust } from "#verify/trust";
+import { anchorAt, checkBeside, count, standingAt, weaken, type Standing, type Trust } from "#verify/trust";
 
 import { ensure, verifying, type Answer } from "./answer.js";
 import { basisOf, earliest, verified, type Verified } from "./basis.js";
@@ -35,6 +35,9 @@ type Pin = Pick<Position, "block" | "hash">;
 const anotherHistory = (block: number): string =>
   `the node has another history than block ${block}, which the client trusts`;
 
+/** The last block that an anchor fixes with all before it. A head of an earlier format has no history. */
+const fixedBy = (anchor: Anchor | undefined): bigint => (anchor?.kind === KIND.history ? anchor.head : 0n);
+
 export class Prover {
   #anchor: Anchor | undefined;
   /** The view in force after the anchor's head, and the frontier of that head's `history`, as far as proofs have told them. */
@@ -44,6 +47,8 @@ export class Prover {
   /** What the anchor rests on, beyond the blocks up to `#given` that the application has vouched for. */
   #inherited = standingAt("fixed");
   #given: bigint;
+  /** The application's latest anchor. `#anchor` moves on by the word of producers. */
+  #vouched: Anchor | undefined;
 
   /** `pins` are blocks that the application trusts beside the anchor. The ledger must have them, too. */
   constructor(
@@ -52,7 +57,7 @@ export class Prover {
     private pins: Pin[],
     private readonly maxAge: number | undefined,
   ) {
-    [this.#anchor, this.#given] = [trust.anchor, trust.anchor?.head ?? 0n];
+    [this.#anchor, this.#vouched, this.#given] = [trust.anchor, trust.anchor, fixedBy(trust.anchor)];
   }
 
   get anchor(): Anchor | undefined {
@@ -170,11 +175,17 @@ export class Prover {
     for (let own = this.#anchor; !own || own.head < other.head; own = this.#anchor) {
       if (own && own.head > 0n) await this.#compare(this.#requireIn(call, other, positionAt(own)), 0);
       if (own !== this.#anchor) continue;
-      [this.#inherited, this.#given] = [standingAt("fixed"), other.head];
+      [this.#inherited, this.#vouched, this.#given] = [standingAt("fixed"), other, fixedBy(other)];
       this.move(other, this.#inherited);
       return;
     }
     if (other.head > 0n) await this.#compare(this.#contain(call, positionAt(other)), 0);
+    if (other.head > (this.#vouched?.head ?? 0n)) this.#vouched = other;
+  }
+
+  /** Refuses a header that contradicts the head of the application's anchor. */
+  requireBeside(header: Header): void {
+    verifying(() => checkBeside(this.#vouched, header));
   }
 
   async #requireIn(call: Call, later: Anchor, { block, hash }: Pin): Promise<void> {

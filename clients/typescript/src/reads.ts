@@ -71,9 +71,12 @@ export async function* historyOf(
 ): AsyncGenerator<Change, void> {
   const call = new Call(ledger.http, { signal: options.signal });
   // System maps keep no tombstones, so a deletion cuts their chain of versions.
-  const proved =
-    ledger instanceof BlockLedger && !map.startsWith("quorate.") ? await ledger.latest(call, { map, key }) : undefined;
-  if (!proved || !(ledger instanceof BlockLedger)) {
+  const isChained = ledger instanceof BlockLedger && !map.startsWith("quorate.");
+  const proved = isChained ? await ledger.latest(call, { map, key }) : undefined;
+  if (!proved || !isChained) {
+    // The node's own list could lack writes.
+    if (isChained && ledger.hasHistory)
+      ledger.unverifiable("the node has no block that proves values", "write something first");
     if (ledger.options.maxAge !== undefined) await ledger.head(call);
     yield* changesOf(ledger, map, key, options);
     return;

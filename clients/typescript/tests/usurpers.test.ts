@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { checkProof, Client, text, VerificationFailed, type Change } from "quorate";
 
 import { all, anchorOf, ask, command, LENIENT, lying, M, node, ONCE, values, WITH_HISTORY } from "./servers.js";
-import { proxy, withOwnNode } from "./stand-ins.js";
+import { json, proxy, refusal, withOwnNode } from "./stand-ins.js";
 
 const failed = (message: RegExp) => ({ name: "VerificationFailed", message });
 
@@ -35,6 +35,10 @@ test("format 5: lies in proofs", async () => {
   await rejects(all(lying("omit", group).entries(M)), failed(/1 of the 2 keys/));
   await rejects(all(lying("map=secret", group).entries(M)), failed(/another map/));
   await rejects(all(lying(`version=${first.block}.0`, group).history(M, "k")), failed(/another write/));
+  const early = await proxy(({ path }) =>
+    path.includes("/proof") ? refusal(409, "old_format") : json({ head: first.block, changes: [] }),
+  );
+  await rejects(all(new Client(early).group(group.seed).history(M, "k")), { name: "Unverifiable" });
   await rejects(lying(`receipt=${first.trxId}`, group).put(M, "l", "v"), failed(/another transaction/));
   await rejects(lying("alter", group).put(M, "l", "honest"), failed(/other writes/));
   // The seed opens what the node keeps closed.
@@ -110,3 +114,16 @@ for (const blockFormat of [4, 5]) {
     });
   });
 }
+
+test("an anchor from before the upgrade fixes no earlier block, so that keeps the warnings", async () => {
+  const group = await node.createGroup("a test");
+  const { trxId } = await group.put(M, "k", "0");
+  await group.put(M, "k", "1");
+  const anchor = await anchorOf(group);
+  command("group", "upgrade", group.id);
+  const client = node.group(group.seed, { anchor });
+  await client.put(M, "k", "2");
+  const { basis } = await client.wait(trxId);
+  equal(basis?.level, "fixed");
+  match(basis.warnings[0] ?? "", /one producer/);
+});

@@ -19,6 +19,7 @@ from .verify.keys import SIGNATURE
 from .verify.link import read_signatures
 from .verify.state import Record
 from .verify.trx import POST
+from .verify.view import require_passes
 
 _BATCH = 256
 """Blocks that one proof covers. The client holds them back meanwhile, but at most for these bytes and seconds."""
@@ -104,7 +105,11 @@ class BlockStream:
         return prover.resting(basis)
 
     def _prove(self, header: Header, frame: Frame) -> Basis:
-        linked = _linked(header, frame)
+        # Producers can sign a header whose `previous` leads to other blocks than its `history`. Witnesses see only
+        # the latter, and so does the tie to the caller's anchor.
+        linked = [header] if self._needs_cosignatures else _linked(header, frame)
+        for one in linked:
+            require_passes(one, self._prover.given)
         last, known = linked[-1], self._frontier
         proof = self._prover.block(last.id)
         require(proof.block.hash == last.hash, f"block {last.id} is of another history than the anchor")

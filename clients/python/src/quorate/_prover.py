@@ -51,6 +51,8 @@ class Prover:
         """`inherited` is what the anchor itself rests on, if the client has made it."""
         self._http, self._trust = http, trust
         self.anchor = anchor
+        self.given = anchor
+        """The latest anchor that the caller has vouched for. `anchor` moves on by the word of producers."""
         self.view: View | None = None
         """The anchor's view, or an earlier one."""
         self.is_used = False
@@ -161,3 +163,5 @@ class Prover:
             self.require_block(other.head, other.head_hash)
         if is_later and (own := self.anchor) != other:
             self._compare(own.head, own.head_hash, other)
+        with self._lock():
+            self.given = max(self.given, other, key=lambda anchor: anchor.head)

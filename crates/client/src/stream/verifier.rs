@@ -261,6 +261,11 @@ impl BlockVerifier {
         if !is_linked {
             return Err(wrong(header.id, UNLINKED));
         }
+        // The trail's anchor may be later than the caller's. Its producers can sign a header whose `history` has the
+        // caller's head, and whose `previous` leads to other blocks.
+        if let Some(given) = self.seed.anchor {
+            Trust::anchor(given).check_header(header).map_err(|error| wrong(header.id, error))?;
+        }
         if self.views.is_some() && !header.format().has_history() && !self.trail.has_history() {
             self.certify(api, &whole).await?;
         } else if !self.trail.step(header, &whole.certificate) {
@@ -353,4 +358,56 @@ fn decode<T: Canonical>(key: &str, base64: Option<&str>) -> Result<T> {
     let bytes = STANDARD.decode(base64.unwrap_or_default()).unwrap_or_default();
     T::from_bytes(&bytes)
         .map_err(|error| FollowError::Failed(format!("the node's `{key}` is damaged: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_ledger::anchor::{Anchor, AnchorKind};
+    use serde_json::Value;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn blocks_that_lead_to_a_later_anchor_must_have_the_callers_head() {
+        let cases = include_str!("../../../../vectors/forged/streams/ended-view.json");
+        let case = serde_json::from_str::<Value>(cases).unwrap()[0].take();
+        let seed = Seed::parse_verified(case["seed"].as_str().unwrap()).unwrap();
+        let whole = |at: usize| Whole {
+            block: decode("block", case["blocks"][at]["block"].as_str()).unwrap(),
+            certificate: decode("certificate", case["blocks"][at]["certificate"].as_str()).unwrap(),
+            writes: WriteSet::default(),
+            bytes: 0,
+        };
+        let anchor = |head, head_hash| Anchor {
+            kind: AnchorKind::BeforeHistory,
+            group: seed.group.id,
+            view: ViewNumber(1),
+            view_digest: Digest::default(),
+            head: BlockId(head),
+            head_hash,
+        };
+        // It gets no request: the second block is the head to which the trail has moved.
+        let node = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let api = Api::new(&format!("http://{}", node.local_addr().unwrap()), None);
+        let moved = Trust::anchor(anchor(2, whole(1).block.hash()));
+        for (given, holds) in [(whole(0).block.hash(), true), (Digest::default(), false)] {
+            let mut verifier = BlockVerifier {
+                seed: Seed { anchor: Some(anchor(1, given)), ..seed.clone() },
+                opener: None,
+                trail: Trail::new(seed.group.id, moved.clone(), &[]),
+                views: None,
+                held: Vec::new(),
+                filter: Selection::default().filter(),
+                values: VerifiedValues::default(),
+                place: None,
+                hash: None,
+                ended: None,
+            };
+            let both = async {
+                verifier.check(&api, whole(0)).await?;
+                verifier.check(&api, whole(1)).await
+            };
+            assert_eq!(both.await.is_ok(), holds);
+        }
+    }
 }
