@@ -1,7 +1,7 @@
 //! The image of a replica, for [recordings](crate::incident).
 //!
 //! What only block format 5 needs is `#[unsaved]` where it lies, and follows the rest as a [`Supplement`]. A group of
-//! an older format has none. So its images have the bytes of the last release, whose recordings replay unchanged.
+//! an older format has none, so these fields do not change the bytes of its images.
 
 use std::sync::Arc;
 
