@@ -52,6 +52,8 @@ async fn a_stream_is_the_same_on_every_node_and_from_every_place() {
         events.into_iter().filter(|event| event["event"] != "block").collect()
     };
     assert_eq!(told(lines(&cluster, "u1", &checked)), told(events));
+    let warned = cluster.try_at("u1", &checked).errors();
+    assert_eq!(warned.matches("the only producer of view 0").count(), 1, "{warned}");
     let api = cluster.url("p1");
     let shown = quorate(&["ledger", "show", &id, "--api", &api]);
     let shown = String::from_utf8(shown.stdout).expect("text");

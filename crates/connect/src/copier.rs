@@ -137,6 +137,9 @@ impl Copier<'_> {
             if is_first {
                 job.note(&note);
             }
+            for warning in follower.new_warnings() {
+                job.note(format!("warning: {warning}"));
+            }
             let (mut events, mut after) = (Vec::new(), position.clone());
             for event in told {
                 if event.kind == EventKind::Missing {

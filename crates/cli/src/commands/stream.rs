@@ -53,6 +53,9 @@ pub(super) async fn each(mut follower: Follower<'_>, mut tell: impl FnMut(&Event
         print_note(&format!("{error}; trying again every second, from {from}"));
     };
     while let Some(event) = follower.next_reconnecting(retrying).await? {
+        for warning in follower.new_warnings() {
+            print_note(&format!("warning: {warning}"));
+        }
         if event.kind == EventKind::Missing {
             note_missing(&event.read().unwrap_or_default());
         }

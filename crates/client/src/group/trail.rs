@@ -79,6 +79,11 @@ impl Trail {
         self.trust.anchor
     }
 
+    /// Who alone could have forged the way from the caller's anchor to the last verified block.
+    pub(crate) fn rests_on(&self) -> &[Reliance] {
+        &self.rests_on
+    }
+
     pub(super) fn earlier(&self) -> &[Anchor] {
         &self.earlier
     }
@@ -120,6 +125,10 @@ impl Trail {
             && certificate.bare().certifies(header, view, Takeovers::Refused).is_ok();
         if follows {
             self.stepped = Some((header.id, header.hash()));
+            let alone = Reliance::OneProducer(view.number);
+            if view.producers.len() == 1 && !self.rests_on.contains(&alone) {
+                self.rests_on.push(alone);
+            }
         }
         follows
     }

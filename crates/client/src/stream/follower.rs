@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use quorate_crypto::hash::Digest;
+use quorate_ledger::proofs::Reliance;
 use quorate_ledger::seed::Seed;
 
 use super::data::{End, Failure};
@@ -73,6 +74,8 @@ pub struct Follower<'a> {
     /// An event that has not been checked yet.
     arrived: Option<Event>,
     ready: VecDeque<Event>,
+    /// The first reliance of each kind that the checks have had, and how many of them the caller has got.
+    warnings: (Vec<Reliance>, usize),
 }
 
 impl<'a> Follower<'a> {
@@ -118,6 +121,7 @@ impl<'a> Follower<'a> {
             events: None,
             arrived: None,
             ready: VecDeque::new(),
+            warnings: (Vec::new(), 0),
         })
     }
 
@@ -196,6 +200,13 @@ impl<'a> Follower<'a> {
         }
     }
 
+    /// Which single parties could have forged the verified events, as far as no earlier call has said that. Each kind comes
+    /// once, and no later than its first event.
+    pub fn new_warnings(&mut self) -> &[Reliance] {
+        let (all, told) = &mut self.warnings;
+        &all[std::mem::replace(told, all.len())..]
+    }
+
     fn offset(&self) -> Offset {
         self.from.parse().unwrap_or_default()
     }
@@ -225,6 +236,11 @@ impl<'a> Follower<'a> {
     /// events up to the verifier's position by then.
     fn queue(&mut self, events: Vec<Event>) {
         self.ready.extend(events);
+        for reliance in self.checks.iter().flat_map(BlockVerifier::rests_on) {
+            if self.warnings.0.iter().all(|known| known.name() != reliance.name()) {
+                self.warnings.0.push(*reliance);
+            }
+        }
         if let Some((from, hash)) = self.checks.as_ref().and_then(BlockVerifier::position) {
             (self.from, self.hash) = (from.to_string(), hash);
         }

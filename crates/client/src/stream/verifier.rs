@@ -19,7 +19,7 @@ use quorate_ledger::codec::Canonical;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::post::Opener;
-use quorate_ledger::proofs::{Encoded, Trust, VerifiedViews};
+use quorate_ledger::proofs::{Encoded, Reliance, Trust, VerifiedViews};
 use quorate_ledger::receipt::certified_among;
 use quorate_ledger::seed::Seed;
 use quorate_ledger::state::{Key, MapName, SYSTEM, WriteSet};
@@ -125,6 +125,8 @@ pub(super) struct BlockVerifier {
     hash: Option<Digest>,
     /// The latest view whose last block the verifier has seen.
     ended: Option<ViewNumber>,
+    /// Who alone could have forged the last block before format 5.
+    rests_on: Vec<Reliance>,
 }
 
 impl BlockVerifier {
@@ -168,7 +170,13 @@ impl BlockVerifier {
             place,
             hash: None,
             ended: None,
+            rests_on: Vec::new(),
         })
+    }
+
+    /// Who alone could have forged the latest blocks.
+    pub(super) fn rests_on(&self) -> impl Iterator<Item = &Reliance> {
+        self.rests_on.iter().chain(self.trail.rests_on())
     }
 
     /// The offset from which to resume, and the hash of its block.
@@ -294,9 +302,8 @@ impl BlockVerifier {
         }
         certified_among(header, certificate, &views.all)
             .map_err(|error| wrong(header.id, error))?;
-        if views.trust.anchor.is_some() {
-            views.standing(header, certificate).map_err(|error| wrong(header.id, error))?;
-        }
+        let standing = views.standing(header, certificate);
+        self.rests_on = standing.map_err(|error| wrong(header.id, error))?.rests_on;
         if views.end_with(header, block.trxs.last()) {
             self.ended = Some(header.view);
         }
@@ -402,6 +409,7 @@ mod tests {
                 place: None,
                 hash: None,
                 ended: None,
+                rests_on: Vec::new(),
             };
             let both = async {
                 verifier.check(&api, whole(0)).await?;
