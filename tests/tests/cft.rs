@@ -150,7 +150,8 @@ async fn disks_hold(mut cluster: Net, group: &CftGroup) {
     let mut files = std::collections::BTreeMap::<String, (String, Vec<u8>)>::new();
     for name in names {
         let dir = dir_of(&cluster, name, group);
-        let ledger = cft_ledger::read_ledger(&[&dir]).unwrap_or_else(|e| panic!("{name}: {e}"));
+        let ledger = cft_ledger::visit_ledger(&[&dir], trust.anchor.as_ref(), |_, _| {});
+        let ledger = ledger.unwrap_or_else(|e| panic!("{name}: {e}"));
         ledger.check(&trust).unwrap_or_else(|e| panic!("{name}: {e}"));
         assert!(ledger.signatures > 1, "{ledger:?}");
         let path = dir.to_str().expect("a path");
@@ -282,15 +283,18 @@ async fn a_lost_quorum_is_recovered_from_one_directory() {
     assert_eq!(plan["keeps_up_to"], before.signed.to_string());
     let (ok, recovered) = recover("--yes");
     assert!(ok, "{recovered}");
-    let after = cft_ledger::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
+    let trust = seed::trust(&group.seed).expect("the seed holds");
+    let dirs = [dir_of(&cluster, "p2", &group)];
+    let read =
+        || cft_ledger::visit_ledger(&dirs, trust.anchor.as_ref(), |_, _| {}).expect("a ledger");
+    let after = read();
     assert_eq!(after.last.view, before.last.view + 2);
     assert_ne!(after.service_certificate, before.service_certificate);
     assert_eq!(after.unsigned(), 0);
     // The old service handed over to the new one: the seed proves both.
-    let trust = seed::trust(&group.seed).expect("the seed holds");
     assert!(matches!(after.recoveries[..], [IdentityChange { handed_over: true, .. }]));
     after.check(&trust).expect("from the owner to the new service");
-    let mut forged = cft_ledger::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
+    let mut forged = read();
     forged.recoveries[0].handed_over = false;
     let error = forged.check(&trust).expect_err("somebody else's service");
     assert!(error.to_string().contains("has not signed its new certificate"), "{error}");
