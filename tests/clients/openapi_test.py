@@ -55,7 +55,7 @@ class Document(unittest.TestCase):
         self.assertEqual(used, {(tag["name"],) for tag in self.document["tags"]})
 
     def test_transactions_blocks_and_receipts(self):
-        for kind, block_format in (("poa", 1), ("bft", 4)):
+        for kind, block_format in (("poa", 1), ("bft", 4), ("bft", 5)):
             self.create(kind, block_format=block_format)
             self.names |= self.call(f"{GROUP}/content", {"data": {"n": 1}})
             self.wait(GROUP + "/receipt/{trx_id}")
@@ -93,6 +93,15 @@ class Document(unittest.TestCase):
             for path in ("/app/maps", "/app/commit", "/app/history/{map}/{key}"):
                 self.call(GROUP + path)
 
+    def test_anchors_and_proofs(self):
+        self.create("cft")
+        self.call(f"{GROUP}/anchor")
+        self.create("bft", block_format=5)
+        key = {"map": "m", "key": "k", "anchor": self.call(f"{GROUP}/anchor")["anchor"]}
+        self.call(f"{GROUP}/proof", nonce="07" * 32, **key)
+        self.call(f"{GROUP}/app/kv", prove=True, **key)
+        self.call(f"{GROUP}/proof", status=400, key="k")
+
     def test_receipts_and_nodes_of_a_service(self):
         self.create("cft")
         self.wait(f"{GROUP}/node/ready/app")
@@ -112,7 +121,8 @@ class Document(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertLess(len(list(folder.glob("generated/models/*.py"))), MAX_MODELS)
         operations = sum(len(path) for path in self.document["paths"].values())
-        self.assertEqual(len(list(folder.glob("generated/api/*/[a-z]*.py"))), operations, done.stderr)
+        # The generator sends no plain text, which `add-checkpoint` takes.
+        self.assertEqual(len(list(folder.glob("generated/api/*/[a-z]*.py"))), operations - 1, done.stderr)
         sys.path.insert(0, str(folder))
         self.addCleanup(sys.path.remove, str(folder))
         from generated import Client, models, types

@@ -21,6 +21,8 @@ CACHE = "it bounds what a program remembers, and refuses nothing"
 OF_PROOFS = "it bounds an answer; crates/replica/src/blocks/query/prover/claim.rs tests it for maps"
 NOT_TRIED = [
     ("api-kv.md", "The latest 16 votes", CACHE),
+    ("api-kv.md", "| 1 to 3 | 409", NO_INPUT),
+    ("api-quorum.md", "the newest format up to 4", NO_INPUT),
     ("api-proofs.md", "waits up to 10 s", NO_INPUT),
     ("api-proofs.md", "more than 65,536 keys or 16 MiB, or the links have more than 16 MiB", OF_PROOFS),
     ("changes.md", "the latest 32,768 (4 MiB)", CACHE),
