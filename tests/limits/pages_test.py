@@ -48,7 +48,9 @@ NOT_TRIED = [
     ("wire-format.md", "| peers with queues | 512 |", OUTGOING),
     ("wire-format.md", "10 s to open, 30 s to write, 8 streams", OUTGOING),
 ]
-EXEMPT_PAGES = {"ledger-format-5.md": "most of its limits are of parts that are not built; the decoders of crates/ledger have the others"}
+EXEMPT_PAGES = {
+    "ledger-format-5.md": "most of its limits are of parts that are not built; crates/ledger tests the others",
+}
 
 
 def untried(text, known):

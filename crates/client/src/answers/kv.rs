@@ -9,6 +9,7 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::error::ErrorBody;
+use super::schemas::AnyObject;
 use crate::ApiError;
 use crate::stream::data::Write;
 
@@ -191,6 +192,8 @@ pub struct ValueProof {
     pub key: Option<String>,
     pub receipt: Option<ServiceReceipt>,
     pub entry: Option<String>,
+    /// The certificates of the service, by which an anchor or a seed checks the receipt.
+    pub lineage: Option<AnyObject>,
 }
 
 /// Proves that a transaction is committed. That of a signature has `leaf`, all others `leaf_components`. Digests are

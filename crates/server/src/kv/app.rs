@@ -78,6 +78,9 @@ async fn list(
         return Err(Refusal::parameter("a list has no proof: prove=true needs one key")
             .hint("GET /api/v1/group/{group_id}/proof?map=MAP proves a whole map"));
     }
+    if let Some(name) = ["anchor", "views"].into_iter().find(|name| params.get(name).is_some()) {
+        return Err(Refusal::parameter(format!("{name} needs prove=true and one key")));
+    }
     let (op, form) = range_of(map, params, query)?;
     let found = store.call(terms_of(store, parts)?.read(vec![op])).await?;
     Ok(answer(page(&found.results, form)?, found.at))
