@@ -19,6 +19,7 @@ NO_INPUT = "it bounds no input"
 OUTGOING = "it bounds what a node sends; crates/p2p/src/links.rs tests the queues"
 CACHE = "it bounds what a program remembers, and refuses nothing"
 OF_PROOFS = "it bounds an answer; crates/replica/src/blocks/query/prover/claim.rs tests it for maps"
+OF_PACKETS = "it bounds packets between nodes, which these cases do not make"
 NOT_TRIED = [
     ("api-kv.md", "The latest 16 votes", CACHE),
     ("api-kv.md", "| 1 to 3 | 409", NO_INPUT),
@@ -33,6 +34,13 @@ NOT_TRIED = [
     ("consistency.md", "more than 30 s to catch up", NO_INPUT),
     ("ledger-format.md", "has 64 MiB, or as many bytes", NO_INPUT),
     ("ledger-format.md", "doubles at 128 MiB of state", NO_INPUT),
+    ("ledger-format.md", "A chain has at most 1 GiB", "it bounds a file, which is too large for this test"),
+    ("ledger-format-cft.md", "bytes 53 to 84", NO_INPUT),
+    ("threat-model.md", "| 1 to 3 |", NO_INPUT),
+    ("verification.md", "covers up to 256 earlier blocks", CACHE),
+    ("wire-format.md", "kind 18; at most 32", OF_PACKETS),
+    ("wire-format.md", "signs up to 2,000 in a second", OF_PACKETS),
+    ("wire-format.md", "waits for at most 256 callers", OF_PACKETS),
     ("wire-format.md", "bits 30 to 16: audience; bits 15 to 0", NO_INPUT),
     ("wire-format.md", "as many as cores, at most 8", NO_INPUT),
     ("wire-format.md", "up to 16 peers for each group", NO_INPUT),
