@@ -105,7 +105,10 @@ pub async fn value(
     Ok(ProvedValue { value, unreadable: matches!(opened, Opened::Closed), proof: served.json })
 }
 
-fn entries(proof: &Proof, map: &str) -> Option<Vec<(Vec<u8>, Option<Vec<u8>>)>> {
+/// A key with its value, unless the proof leaves that closed.
+type Row = (Vec<u8>, Option<Vec<u8>>);
+
+fn entries(proof: &Proof, map: &str) -> Option<Vec<Row>> {
     let Claim::Map { part, .. } = &proof.claim else { return None };
     let checked = part.check(&proof.basis.block().state_root()?).ok()?;
     let rows = checked.whole_map(map).ok()?.into_iter().map(|entry| match &entry.opened {
