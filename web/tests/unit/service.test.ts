@@ -33,7 +33,7 @@ test("another service has not issued the node's certificate", () => {
 });
 
 test("a receipt needs the certificate of its service", () => {
-  expect(() => check(fileOf("cft/receipt"), "")).toThrow("is checked by the certificate of its service");
+  expect(() => check(fileOf("cft/receipt"), "")).toThrow("or by the certificate of its service");
   const node = fileOf("cft/receipt")["cert"] as string;
   expect(() => check(fileOf("cft/receipt"), node)).toThrow("not that of a service");
 });
