@@ -26,6 +26,10 @@ impl<C: ObservedCore> PoaWorld<C> {
     #[must_use]
     pub fn run(mut self) -> SeedResult {
         let recovery_ms = self.phases();
+        // A late node fetches earlier ids only once the group has left format 3.
+        if recovery_ms.is_some() && self.plan.audit.is_some() {
+            self.complete_upgrade();
+        }
         if recovery_ms.is_some() && self.plan.late {
             self.check_earlier_ids();
         }
