@@ -38,11 +38,18 @@ export interface GroupOptions extends CheckOptions {
   seen?: string | undefined;
   /** Accepts answers for which no proof exists. All others are still verified. */
   allowUnverified?: boolean;
+  /** A certificate in PEM to trust for a `cft` group. */
+  serviceCertificate?: string;
   /** Signs posts and writes, in place of the node. */
   signer?: Signer | undefined;
 }
 
-export interface CreateOptions extends Omit<GroupOptions, "anchor" | "seen" | "serviceCertificate"> {
+/** A group that does not exist yet has no anchor, position or certificate. */
+type NewGroupOptions = Omit<GroupOptions, "anchor" | "seen" | "serviceCertificate" | "allowUnverified">;
+
+export interface CreateOptions extends NewGroupOptions {
+  /** As in `GroupOptions`. */
+  allowUnverified?: boolean;
   /** Default: `bft`. */
   protocol?: "poa" | "bft" | "cft";
   private?: boolean;
