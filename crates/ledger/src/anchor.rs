@@ -1,7 +1,7 @@
 //! Anchors: the short public text from which a verifier checks a group's files.
 //!
-//! An anchor names a group, a head of its ledger, and the view in force after that head. It opens nothing and admits
-//! nobody. Nothing signs it: it is as good as the party from which the verifier has it.
+//! An anchor names a group, a head of its ledger, and the view in force after that head. Its holder can neither read nor
+//! join. No key signs it: it is as good as the party from which the verifier has it.
 
 use std::fmt;
 use std::str::FromStr;

@@ -354,7 +354,7 @@ impl Fields {
                 return Err(SeedError::Form("it has two anchors"));
             }
             let mut letters = name.chars();
-            // Other long names are left to whoever adds them later, as is `b` of old seeds.
+            // The parser skips other long names, which a later release may add, and `b` of old seeds.
             let (Some(field), None) = (letters.next(), letters.next()) else {
                 continue;
             };

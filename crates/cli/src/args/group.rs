@@ -52,8 +52,8 @@ pub enum GroupCommand {
         #[arg(long)]
         no_chain_url: bool,
     },
-    /// Print the anchor of a group: a public text against which anybody checks its proofs. Unlike the seed it reads
-    /// nothing and admits nobody.
+    /// Print the anchor of a group: a public text against which anybody checks its proofs. Unlike the seed it lets
+    /// its holder neither read nor join.
     Anchor {
         /// Group id.
         group: String,

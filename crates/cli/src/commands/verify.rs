@@ -220,7 +220,7 @@ fn settled(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Report> {
 fn chain(trust: &Trust, file: Value) -> Result<Report> {
     let views = typed::<ViewsFile>(file)?.check(trust)?;
     let standing = views.standing_of_last()?;
-    // The seed's owner vouches for the views before the anchor's. Without it nobody does.
+    // The seed's owner vouches for the views before the anchor's. An anchor alone does not.
     let anchored = trust.anchor.map(|anchor| anchor.view).filter(|view| view.0 > 0);
     let first = anchored.filter(|_| trust.group.is_none()).unwrap_or_default();
     let shown = Vec::from_iter(views.all.iter().filter(|view| view.number >= first));

@@ -211,7 +211,7 @@ impl Trail {
     }
 
     /// Moves to the header of a verified file. Returns the file as others need it: the node has begun it at the
-    /// client's present anchor, which nobody else has.
+    /// client's present anchor, which other verifiers lack.
     fn follow(&mut self, proved: &ProvedClaim, mut file: ProofFile) -> Result<ProofFile, Error> {
         let Proof { basis, claim } = file.proof.decode("proof")?;
         file.heads = None;

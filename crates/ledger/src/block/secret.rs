@@ -12,7 +12,7 @@ use crate::trx::decrypt_payload;
 /// A salt: the first 16 bytes of a MAC.
 pub type Salt = [u8; 16];
 
-/// `S` of a block. Only members get it, so a header or a path lets nobody else test a guess of a value.
+/// `S` of a block. Only members get it, so a stranger with a header or a path cannot test a guess of a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct BlockSecret(pub [u8; 32]);
 

@@ -1,6 +1,6 @@
 //! What the state has for a key from block format 5 on: a value with its salt, version and payer.
 //!
-//! The salt is known only to members, so the hash of an entry lets nobody test a guess of the value. A sealed value has
+//! The salt is known only to members, so a stranger with the hash of an entry cannot test a guess. A sealed value has
 //! a key of its own, which a proof can disclose.
 
 use std::fmt;
