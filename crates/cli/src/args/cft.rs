@@ -94,7 +94,7 @@ pub struct RecoverArgs {
     /// The stopped node's data directory.
     #[arg(long, value_name = "DIR", default_value = "data")]
     pub data_dir: PathBuf,
-    /// Group id; not needed if the node has one cft group only.
+    /// Id or name of the group; not needed if the node has one cft group only.
     #[arg(long, value_name = "ID")]
     pub group: Option<String>,
     /// Show what would be kept and dropped, and change nothing.

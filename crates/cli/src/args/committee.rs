@@ -7,12 +7,12 @@ use clap::{Args, Subcommand, ValueEnum};
 pub enum CommitteeCommand {
     /// Show the committee, the eligible members and the open votes.
     Show {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
     },
     /// Vote to make a member eligible for the committee. It must have announced itself as producer.
     Add {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Key of the member.
         member: String,
@@ -22,24 +22,24 @@ pub enum CommitteeCommand {
     },
     /// Vote to exclude a member.
     Remove {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Key of the member.
         member: String,
     },
     /// Withdraw this node's member from the eligible members. Needs no votes.
     Leave {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
     },
     /// Vote to choose a new committee from the eligible members.
     Rotate {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
     },
     /// Vote to call off an election that waits for a member. The present committee stays.
     Cancel {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
     },
     /// Vote to change how the group chooses committees. Omitted settings keep their values.
@@ -49,7 +49,7 @@ pub enum CommitteeCommand {
 /// Flags of `committee set`.
 #[derive(Args, Clone, Debug)]
 pub struct CommitteeSettings {
-    /// Group id.
+    /// Id or name of the group.
     pub group: String,
     /// Maximum number f of faulty members that a committee tolerates; it has 3f + 1 members. 0: as
     /// many as the eligible members allow.

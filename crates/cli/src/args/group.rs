@@ -46,7 +46,7 @@ pub enum GroupCommand {
     },
     /// Print the seed URL of a group.
     Seed {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Leave this node's URL and token out of the seed.
         #[arg(long)]
@@ -55,14 +55,14 @@ pub enum GroupCommand {
     /// Print the anchor of a group: a public text against which anybody checks its proofs. Unlike the seed it lets
     /// its holder neither read nor join.
     Anchor {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
     },
     /// List the groups of a node.
     List,
     /// Show whether a group works, how many of its producers or nodes can vote, and what to do.
     Status {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Exit with code 1 if the group does not work on this node, or if the node has found a fork.
         #[arg(long)]
@@ -78,7 +78,7 @@ pub enum GroupCommand {
     /// run, and no command takes it back. Members with an earlier release get no further blocks, and its verifying
     /// clients accept no further answers, until they are updated.
     Upgrade {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Raise it only to this format. Release 0.3 knows format 4.
         #[arg(long, value_name = "NUMBER", default_value_t = Format::NEWEST.0)]
@@ -91,7 +91,7 @@ pub enum GroupCommand {
     },
     /// Write the latest stored state of a `poa` or `bft` group to a file for `quorate verify state`.
     Checkpoint {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// The file.
         #[arg(long, value_name = "FILE")]
@@ -100,13 +100,13 @@ pub enum GroupCommand {
     /// Remove the old blocks of a `poa` or `bft` group that this node no longer needs. Other nodes
     /// keep theirs.
     Prune {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
     },
     /// Leave a group and keep its data. If the group depends on this node, the command explains the
     /// consequences and, on a terminal, asks for confirmation.
     Leave {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Remove its data as well.
         #[arg(long)]
@@ -127,7 +127,7 @@ pub enum UserCommand {
     Remove(UserArgs),
     /// List the approved users, and the members that ask to be approved.
     List {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
     },
 }
@@ -135,7 +135,7 @@ pub enum UserCommand {
 /// Flags of `group user add` and `group user remove`.
 #[derive(Args, Clone, Debug)]
 pub struct UserArgs {
-    /// Group id.
+    /// Id or name of the group.
     pub group: String,
     /// Public key of the member; `quorate group user list` shows it.
     pub user: String,
@@ -155,7 +155,7 @@ pub struct UserArgs {
 pub enum TrxCommand {
     /// Post a JSON object to a group.
     Post {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// The object, or `-` to read it from standard input.
         data: String,
@@ -172,7 +172,7 @@ pub enum TrxCommand {
     },
     /// Show an ordered trx and its result, or why the node has dropped it.
     Get {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Trx id.
         trx: String,
@@ -196,7 +196,7 @@ pub enum TrxCommand {
 /// Flags of `trx list`.
 #[derive(Args, Clone, Debug)]
 pub struct TrxListArgs {
-    /// Group id.
+    /// Id or name of the group.
     pub group: String,
     /// Maximum number of posts, up to 1000.
     #[arg(long, default_value_t = 20)]
@@ -217,7 +217,7 @@ pub struct TrxListArgs {
 pub enum BlockCommand {
     /// Show a block.
     Get {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Number of the block; 0 is the genesis block.
         block: u64,
@@ -235,7 +235,7 @@ pub enum BlockCommand {
 pub enum ConsensusCommand {
     /// Show the current producers of a group.
     Show {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
     },
     /// Change the producers, protocol or epoch length of a group (only on the owner's node).
@@ -243,7 +243,7 @@ pub enum ConsensusCommand {
     /// Give all producers new keys, so that a restored one can vote again (only on the owner's node). All
     /// producers must run. Committee, protocol, epoch length and block format stay.
     Renew {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Length of the first round of the agreement in milliseconds, at least 1000.
         #[arg(long, default_value_t = 1000, value_name = "MS")]
@@ -251,12 +251,12 @@ pub enum ConsensusCommand {
     },
     /// List all consensus changes, with their dates and the producers that came and went.
     History {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
     },
     /// Show the proof of a change.
     Proof {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Request id; without it the last one.
         req_id: Option<String>,
@@ -269,7 +269,7 @@ pub enum ConsensusCommand {
 /// Flags of `consensus change`.
 #[derive(Args, Clone, Debug)]
 pub struct ChangeArgs {
-    /// Group id.
+    /// Id or name of the group.
     pub group: String,
     /// Public key of a producer of the new committee (repeat, in the order of the committee). Without it the
     /// committee stays.
@@ -310,7 +310,7 @@ pub struct ChangeArgs {
 /// `quorate announce`.
 #[derive(Args, Clone, Debug)]
 pub struct AnnounceArgs {
-    /// Group id.
+    /// Id or name of the group.
     pub group: String,
     /// The role to announce.
     #[arg(long = "as", value_enum, default_value_t = AnnounceAs::Producer)]

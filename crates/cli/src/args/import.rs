@@ -40,7 +40,7 @@ pub struct ImportKeysArgs {
 /// Flags of `import posts`.
 #[derive(Args, Clone, Debug)]
 pub struct ImportPostsArgs {
-    /// Group id.
+    /// Id or name of the group.
     pub group: String,
     /// URL of the API of a quorum full node that has the group.
     #[arg(long, value_name = "URL")]

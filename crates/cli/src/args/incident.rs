@@ -9,7 +9,7 @@ use quorate_replica::incident::Until;
 /// `quorate incident`.
 #[derive(Args, Clone, Debug)]
 pub struct IncidentArgs {
-    /// Id of the group.
+    /// Id or name of the group.
     pub group: String,
     /// Save the turns of this parallel chain instead of those of the group.
     #[arg(long, value_name = "TITLE")]

@@ -30,8 +30,8 @@ fn consistency() -> impl TypedValueParser<Value = Consistency> {
 /// The flag that selects a group.
 #[derive(Args, Clone, Debug)]
 pub struct GroupFlag {
-    /// Group id. Default: the node's main service.
-    #[arg(long, value_name = "ID", env = "QUORATE_GROUP")]
+    /// Id or name of the group. Default: the node's main service.
+    #[arg(long, value_name = "GROUP", env = "QUORATE_GROUP")]
     pub group: Option<String>,
 }
 

@@ -12,7 +12,7 @@ pub enum LedgerCommand {
 /// `quorate ledger show`.
 #[derive(Args, Clone, Debug)]
 pub struct ShowArgs {
-    /// Group id.
+    /// Id or name of the group.
     pub group: String,
     /// Number of the first block; in a cft group, the sequence number of the first transaction.
     #[arg(default_value_t = 1)]

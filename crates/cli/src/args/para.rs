@@ -9,12 +9,12 @@ use clap::{Args, Subcommand};
 pub enum ParaCommand {
     /// List the parallel chains of a group.
     List {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
     },
     /// Show a chain's height, which members agree, and what blocks its progress.
     Status {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Title of the chain.
         chain: String,
@@ -23,14 +23,14 @@ pub enum ParaCommand {
     Create(ParaCreate),
     /// Follow a chain on this node without being a member.
     Follow {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Title of the chain.
         chain: String,
     },
     /// Stop following a chain, and remove its data from this node. Not for members.
     Unfollow {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Title of the chain.
         chain: String,
@@ -42,7 +42,7 @@ pub enum ParaCommand {
     ///
     /// Use it on a member whose results differ from the others', after you have repaired the cause.
     Recommit {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Title of the chain.
         chain: String,
@@ -55,7 +55,7 @@ pub enum ParaCommand {
     Asset(ParaAsset),
     /// Write a value to a map of a chain.
     Put {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Title of the chain.
         chain: String,
@@ -68,7 +68,7 @@ pub enum ParaCommand {
     },
     /// Read a value on this node, which must follow the chain.
     Get {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Title of the chain.
         chain: String,
@@ -79,7 +79,7 @@ pub enum ParaCommand {
     },
     /// List the keys of a map with their values, on a node that follows the chain.
     Keys {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Title of the chain.
         chain: String,
@@ -99,7 +99,7 @@ pub enum ParaCommand {
     Stream(ParaStream),
     /// Show whether a trx has taken effect in a chain that this node follows.
     Trx {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Title of the chain.
         chain: String,
@@ -114,7 +114,7 @@ pub enum ParaCommand {
     },
     /// Write a proof that a height is final, for `quorate verify final`.
     Proof {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Title of the chain.
         chain: String,
@@ -126,7 +126,7 @@ pub enum ParaCommand {
     },
     /// Show one block of a chain.
     Block {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Title of the chain.
         chain: String,
@@ -138,7 +138,7 @@ pub enum ParaCommand {
 /// Flags of `para create`.
 #[derive(Args, Clone, Debug)]
 pub struct ParaCreate {
-    /// Group id.
+    /// Id or name of the group.
     pub group: String,
     /// Title of the chain: lower-case letters, digits and hyphens.
     pub chain: String,
@@ -153,7 +153,7 @@ pub struct ParaCreate {
 /// Flags of `para stream`.
 #[derive(Args, Clone, Debug)]
 pub struct ParaStream {
-    /// Group id.
+    /// Id or name of the group.
     pub group: String,
     /// Title of the chain.
     pub chain: String,
@@ -187,7 +187,7 @@ pub enum ParaMember {
     Quit(ParaProposed),
     /// Vote on a proposal.
     Vote {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Title of the chain.
         chain: String,
@@ -199,7 +199,7 @@ pub enum ParaMember {
     },
     /// Withdraw a proposal of this node.
     Cancel {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Title of the chain.
         chain: String,
@@ -221,7 +221,7 @@ pub enum ParaAsset {
     Withdraw(ParaAmount),
     /// Show a member's balance in the group and in the chains that this node follows.
     Balance {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// Name of the asset.
         asset: String,
@@ -233,7 +233,7 @@ pub enum ParaAsset {
 /// An amount of an asset, and its receiver.
 #[derive(Args, Clone, Debug)]
 pub struct ParaAmount {
-    /// Group id.
+    /// Id or name of the group.
     pub group: String,
     /// Name of the asset: lower-case letters, digits and hyphens.
     pub asset: String,
@@ -251,7 +251,7 @@ pub struct ParaAmount {
 /// Arguments that name a member of a chain.
 #[derive(Args, Clone, Debug)]
 pub struct ParaSubject {
-    /// Group id.
+    /// Id or name of the group.
     pub group: String,
     /// Title of the chain.
     pub chain: String,
@@ -262,7 +262,7 @@ pub struct ParaSubject {
 /// Arguments that name a member of a chain, by default this node's.
 #[derive(Args, Clone, Debug)]
 pub struct ParaProposed {
-    /// Group id.
+    /// Id or name of the group.
     pub group: String,
     /// Title of the chain.
     pub chain: String,

@@ -18,7 +18,7 @@ pub enum SinkCommand {
 /// What to copy.
 #[derive(Args, Clone, Debug)]
 pub struct SinkArgs {
-    /// Group id.
+    /// Id or name of the group.
     pub group: String,
     /// Where to begin if nothing was copied before: `genesis`, `latest`, or the offset of an event, which is not
     /// copied.

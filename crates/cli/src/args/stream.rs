@@ -8,7 +8,7 @@ use quorate_ledger::anchor::Anchor;
 /// `quorate stream`.
 #[derive(Args, Clone, Debug)]
 pub struct StreamArgs {
-    /// Group id.
+    /// Id or name of the group.
     pub group: String,
     /// Where to begin: `genesis`, `latest`, or the offset of an event, which is not repeated.
     #[arg(long, default_value = "latest")]

@@ -9,10 +9,10 @@ use quorate_ledger::tlog::{KeyError, KeyKind, VerifierKey};
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("whom").required(true).args(["witness", "key", "log"]))]
 pub struct WitnessPair {
-    /// Id of the group whose heads are witnessed.
+    /// Id or name of the group whose heads are witnessed.
     #[arg(required_unless_present = "log")]
     pub group: Option<String>,
-    /// Id of another group of this node, which gets records of the heads.
+    /// Id or name of another group of this node, which gets records of the heads.
     #[arg(long = "in", value_name = "OTHER")]
     pub witness: Option<String>,
     /// Verifier key of a server that cosigns the group's checkpoints.
@@ -57,12 +57,12 @@ pub enum WitnessCommand {
     Remove(WitnessPair),
     /// Print the key of this node's cosignatures, or the key with which it signs a group's checkpoints.
     Key {
-        /// Group id.
+        /// Id or name of the group.
         group: Option<String>,
     },
     /// Save a proof of a fork that the node has found.
     Fork {
-        /// Group id.
+        /// Id or name of the group.
         group: String,
         /// The number of the proof in `quorate group status`.
         #[arg(long, default_value_t = 1)]

@@ -10,8 +10,8 @@ pub struct RuleArgs {
     /// Only the keys that begin with this text. The rule with the longest prefix decides.
     #[arg(long, value_name = "TEXT")]
     pub prefix: Option<String>,
-    /// Group id.
-    #[arg(long, value_name = "ID", env = "QUORATE_GROUP")]
+    /// Id or name of the group.
+    #[arg(long, value_name = "GROUP", env = "QUORATE_GROUP")]
     pub group: String,
     /// How long to wait for the block, in seconds.
     #[arg(long, default_value_t = 30)]
@@ -23,8 +23,8 @@ pub struct RuleArgs {
 pub enum WritersCommand {
     /// Show the rules, and the open votes about them.
     List {
-        /// Group id.
-        #[arg(long, value_name = "ID", env = "QUORATE_GROUP")]
+        /// Id or name of the group.
+        #[arg(long, value_name = "GROUP", env = "QUORATE_GROUP")]
         group: String,
     },
     /// Name all writers of a map or prefix. On a producer of a bft group this is a vote.

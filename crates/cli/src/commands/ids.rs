@@ -1,20 +1,16 @@
-//! Expands abbreviated ids before a command runs, using the ids that the node knows. A prefix that
+//! Replaces names and abbreviated ids by whole ids before a command runs, using what the node knows. A prefix that
 //! matches none stays unchanged, and the node refuses it.
+
+mod arguments;
+mod groups;
 
 use std::collections::BTreeSet;
 
 use quorate_client::Api;
 use quorate_client::answers::quorum::ChangeProof;
 
-use crate::args::{
-    AnnounceArgs, BlockCommand, ChangeArgs, ChangeFlags, Command, CommitteeCommand,
-    CommitteeSettings, ConsensusCommand, CreateTokenArgs, GroupCommand, HistoryArgs, ImportCommand,
-    ImportPostsArgs, IncidentArgs, KvCommand, LedgerCommand, MemberCommand, NatsArgs, ParaAmount,
-    ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject,
-    PeerCommand, PostgresArgs, RestoreArgs, RevokeTokenArgs, RuleArgs, ShowArgs, SinkArgs,
-    SinkCommand, StreamArgs, TokenCommand, TrxCommand, TrxListArgs, TxCommand, UserArgs,
-    UserCommand, WatchArgs, WitnessCommand, WitnessPair, WriteFlags, WritersCommand,
-};
+use self::arguments::{groups_of, keys_of};
+use crate::args::{Command, ConsensusCommand, PeerCommand, TrxCommand, TrxListArgs};
 use crate::error::{CliError, Result};
 
 /// Minimum length of an abbreviated id, in characters. A shorter one is probably a typo.
@@ -39,15 +35,9 @@ pub async fn complete(api: &Api, command: &mut Command) -> Result<()> {
         let peers = api.peers().await?.answer.peers;
         return one_of("peers", peer, peers.iter().filter_map(|one| one.reach.peer_id.as_deref()));
     }
+    groups::complete_stored(command)?;
     let mut named = groups_of(command);
-    if named.iter().any(|group| is_beginning_of_uuid(group)) {
-        let groups = api.groups().await?;
-        for group in named.iter_mut().filter(|group| is_beginning_of_uuid(group)) {
-            let open = groups.groups.iter().map(|group| &*group.group_id);
-            let unopened = groups.unopened.iter().map(|group| &*group.group_id);
-            one_of("groups", group, open.chain(unopened))?;
-        }
-    }
+    groups::complete(api, &mut named).await?;
     let Some(group) = named.first().map(|group| group.to_string()) else { return Ok(()) };
     let mut keys = keys_of(command);
     keys.retain(|key| (SHORTEST..KEY).contains(&key.len()));
@@ -114,165 +104,6 @@ async fn members(api: &Api, group: &str) -> Result<BTreeSet<String>> {
     let members = api.peers().await?.answer.members.into_iter();
     known.extend(members.filter(|one| one.group_id == group).map(|one| one.member));
     Ok(known)
-}
-
-/// The group ids in a command. Only `token create` and `witness` can have several.
-fn groups_of(command: &mut Command) -> Vec<&mut String> {
-    match command {
-        Command::Group(
-            GroupCommand::Seed { group, .. }
-            | GroupCommand::Status { group, .. }
-            | GroupCommand::Prune { group }
-            | GroupCommand::Checkpoint { group, .. }
-            | GroupCommand::Upgrade { group, .. }
-            | GroupCommand::Anchor { group }
-            | GroupCommand::User(
-                UserCommand::Add(UserArgs { group, .. })
-                | UserCommand::Remove(UserArgs { group, .. })
-                | UserCommand::List { group },
-            )
-            | GroupCommand::Leave { group, .. },
-        )
-        | Command::Trx(
-            TrxCommand::Post { group, .. }
-            | TrxCommand::Get { group, .. }
-            | TrxCommand::List(TrxListArgs { group, .. }),
-        )
-        | Command::Import(ImportCommand::Posts(ImportPostsArgs { group, .. }))
-        | Command::Block(BlockCommand::Get { group, .. })
-        | Command::Restore(RestoreArgs { resume: Some(group), .. })
-        | Command::Ledger(LedgerCommand::Show(ShowArgs { group, .. }))
-        | Command::Consensus(
-            ConsensusCommand::Show { group }
-            | ConsensusCommand::Change(ChangeArgs { group, .. })
-            | ConsensusCommand::Renew { group, .. }
-            | ConsensusCommand::History { group }
-            | ConsensusCommand::Proof { group, .. },
-        )
-        | Command::Committee(
-            CommitteeCommand::Show { group }
-            | CommitteeCommand::Add { group, .. }
-            | CommitteeCommand::Remove { group, .. }
-            | CommitteeCommand::Leave { group }
-            | CommitteeCommand::Rotate { group }
-            | CommitteeCommand::Set(CommitteeSettings { group, .. }),
-        )
-        | Command::Para(
-            ParaCommand::List { group }
-            | ParaCommand::Status { group, .. }
-            | ParaCommand::Create(ParaCreate { group, .. })
-            | ParaCommand::Follow { group, .. }
-            | ParaCommand::Recommit { group, .. }
-            | ParaCommand::Put { group, .. }
-            | ParaCommand::Get { group, .. }
-            | ParaCommand::Unfollow { group, .. }
-            | ParaCommand::Trx { group, .. }
-            | ParaCommand::Stream(ParaStream { group, .. })
-            | ParaCommand::Keys { group, .. }
-            | ParaCommand::Proof { group, .. }
-            | ParaCommand::Block { group, .. }
-            | ParaCommand::Member(
-                ParaMember::Add(ParaSubject { group, .. })
-                | ParaMember::Remove(ParaSubject { group, .. })
-                | ParaMember::Join(ParaProposed { group, .. })
-                | ParaMember::Quit(ParaProposed { group, .. })
-                | ParaMember::Vote { group, .. }
-                | ParaMember::Cancel { group, .. },
-            )
-            | ParaCommand::Asset(
-                ParaAsset::Issue(ParaAmount { group, .. })
-                | ParaAsset::Pay(ParaAmount { group, .. })
-                | ParaAsset::Deposit(ParaAmount { group, .. })
-                | ParaAsset::Withdraw(ParaAmount { group, .. })
-                | ParaAsset::Balance { group, .. },
-            ),
-        )
-        | Command::Kv(KvCommand::Writers(
-            WritersCommand::List { group }
-            | WritersCommand::Set { rule: RuleArgs { group, .. }, .. }
-            | WritersCommand::Remove(RuleArgs { group, .. }),
-        ))
-        | Command::Incident(IncidentArgs { group, data_dir: None, .. })
-        | Command::Stream(StreamArgs { group, .. })
-        | Command::Sink(
-            SinkCommand::Postgres(PostgresArgs { sink: SinkArgs { group, .. }, .. })
-            | SinkCommand::Nats(NatsArgs { sink: SinkArgs { group, .. }, .. }),
-        )
-        | Command::Witness(WitnessCommand::Fork { group, .. })
-        | Command::Announce(AnnounceArgs { group, .. }) => vec![group],
-        Command::Witness(
-            WitnessCommand::Add { pair: WitnessPair { group, witness, .. }, .. }
-            | WitnessCommand::Remove(WitnessPair { group, witness, .. }),
-        ) => group.iter_mut().chain(witness).collect(),
-        Command::Witness(WitnessCommand::Key { group }) => group.iter_mut().collect(),
-        Command::Member(
-            MemberCommand::List { target }
-            | MemberCommand::Plan { target, .. }
-            | MemberCommand::Add { flags: ChangeFlags { target, .. }, .. }
-            | MemberCommand::Remove { flags: ChangeFlags { target, .. }, .. }
-            | MemberCommand::Replace { flags: ChangeFlags { target, .. }, .. }
-            | MemberCommand::Abort { target }
-            | MemberCommand::Nominate { target, .. },
-        )
-        | Command::Kv(
-            KvCommand::Get { target, .. }
-            | KvCommand::Put { flags: WriteFlags { target, .. }, .. }
-            | KvCommand::Cas { flags: WriteFlags { target, .. }, .. }
-            | KvCommand::Delete { flags: WriteFlags { target, .. }, .. }
-            | KvCommand::Batch { flags: WriteFlags { target, .. }, .. }
-            | KvCommand::Maps { target, .. }
-            | KvCommand::List { target, .. }
-            | KvCommand::Watch(WatchArgs { target, .. })
-            | KvCommand::History(HistoryArgs { target, .. }),
-        )
-        | Command::Tx(TxCommand::Status { target, .. } | TxCommand::Receipt { target, .. }) => {
-            target.group.iter_mut().collect()
-        }
-        Command::Token(TokenCommand::Create(CreateTokenArgs {
-            groups, member_of, place, ..
-        })) if place.data_dir.is_none() => member_of.iter_mut().chain(groups).collect(),
-        Command::Token(TokenCommand::Revoke(RevokeTokenArgs { seeds_of, place, .. }))
-            if place.data_dir.is_none() =>
-        {
-            seeds_of.iter_mut().collect()
-        }
-        _ => Vec::new(),
-    }
-}
-
-/// The keys of members that a command names.
-fn keys_of(command: &mut Command) -> Vec<&mut String> {
-    match command {
-        Command::Consensus(ConsensusCommand::Change(ChangeArgs {
-            producer, add, remove, ..
-        })) => producer.iter_mut().chain(add).chain(remove).collect(),
-        Command::Para(ParaCommand::Create(ParaCreate { members, .. }))
-        | Command::Kv(KvCommand::Writers(WritersCommand::Set { member: members, .. })) => {
-            members.iter_mut().collect()
-        }
-        Command::Group(GroupCommand::User(
-            UserCommand::Add(UserArgs { user: member, .. })
-            | UserCommand::Remove(UserArgs { user: member, .. }),
-        ))
-        | Command::Token(TokenCommand::Create(CreateTokenArgs { member: Some(member), .. }))
-        | Command::Committee(
-            CommitteeCommand::Add { member, .. } | CommitteeCommand::Remove { member, .. },
-        )
-        | Command::Para(ParaCommand::Member(
-            ParaMember::Add(ParaSubject { member, .. })
-            | ParaMember::Remove(ParaSubject { member, .. })
-            | ParaMember::Join(ParaProposed { member: Some(member), .. })
-            | ParaMember::Quit(ParaProposed { member: Some(member), .. }),
-        ))
-        | Command::Para(ParaCommand::Asset(
-            ParaAsset::Issue(ParaAmount { to: Some(member), .. })
-            | ParaAsset::Pay(ParaAmount { to: Some(member), .. })
-            | ParaAsset::Deposit(ParaAmount { to: Some(member), .. })
-            | ParaAsset::Withdraw(ParaAmount { to: Some(member), .. })
-            | ParaAsset::Balance { member: Some(member), .. },
-        )) => vec![member],
-        _ => Vec::new(),
-    }
 }
 
 #[cfg(test)]

@@ -1,0 +1,246 @@
+//! Which arguments of a command name groups and members.
+
+use std::path::Path;
+
+use crate::args::{
+    AnnounceArgs, BlockCommand, ChangeArgs, ChangeFlags, Command, CommitteeCommand,
+    CommitteeSettings, ConsensusCommand, CreateTokenArgs, GroupCommand, HistoryArgs, ImportCommand,
+    ImportPostsArgs, IncidentArgs, KvCommand, LedgerCommand, MemberCommand, NatsArgs, ParaAmount,
+    ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject,
+    PostgresArgs, RecoverArgs, RestoreArgs, RevokeTokenArgs, RuleArgs, ShowArgs, SinkArgs,
+    SinkCommand, StreamArgs, TokenCommand, TokenPlace, TrxCommand, TrxListArgs, TxCommand,
+    UserArgs, UserCommand, VerifyCommand, VerifyHistoryArgs, WatchArgs, WitnessCommand,
+    WitnessPair, WriteFlags, WritersCommand,
+};
+
+/// The groups that a command names at a running node. Only `token create` and `witness` can have several.
+pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
+    match command {
+        Command::Group(
+            GroupCommand::Seed { group, .. }
+            | GroupCommand::Status { group, .. }
+            | GroupCommand::Prune { group }
+            | GroupCommand::Checkpoint { group, .. }
+            | GroupCommand::Upgrade { group, .. }
+            | GroupCommand::Anchor { group }
+            | GroupCommand::User(
+                UserCommand::Add(UserArgs { group, .. })
+                | UserCommand::Remove(UserArgs { group, .. })
+                | UserCommand::List { group },
+            )
+            | GroupCommand::Leave { group, .. },
+        )
+        | Command::Trx(
+            TrxCommand::Post { group, .. }
+            | TrxCommand::Get { group, .. }
+            | TrxCommand::List(TrxListArgs { group, .. }),
+        )
+        | Command::Import(ImportCommand::Posts(ImportPostsArgs { group, .. }))
+        | Command::Block(BlockCommand::Get { group, .. })
+        | Command::Restore(RestoreArgs { resume: Some(group), .. })
+        | Command::Ledger(LedgerCommand::Show(ShowArgs { group, .. }))
+        | Command::Consensus(
+            ConsensusCommand::Show { group }
+            | ConsensusCommand::Change(ChangeArgs { group, .. })
+            | ConsensusCommand::Renew { group, .. }
+            | ConsensusCommand::History { group }
+            | ConsensusCommand::Proof { group, .. },
+        )
+        | Command::Committee(
+            CommitteeCommand::Show { group }
+            | CommitteeCommand::Add { group, .. }
+            | CommitteeCommand::Remove { group, .. }
+            | CommitteeCommand::Leave { group }
+            | CommitteeCommand::Rotate { group }
+            | CommitteeCommand::Cancel { group }
+            | CommitteeCommand::Set(CommitteeSettings { group, .. }),
+        )
+        | Command::Para(
+            ParaCommand::List { group }
+            | ParaCommand::Status { group, .. }
+            | ParaCommand::Create(ParaCreate { group, .. })
+            | ParaCommand::Follow { group, .. }
+            | ParaCommand::Recommit { group, .. }
+            | ParaCommand::Put { group, .. }
+            | ParaCommand::Get { group, .. }
+            | ParaCommand::Unfollow { group, .. }
+            | ParaCommand::Trx { group, .. }
+            | ParaCommand::Stream(ParaStream { group, .. })
+            | ParaCommand::Keys { group, .. }
+            | ParaCommand::Proof { group, .. }
+            | ParaCommand::Block { group, .. }
+            | ParaCommand::Member(
+                ParaMember::Add(ParaSubject { group, .. })
+                | ParaMember::Remove(ParaSubject { group, .. })
+                | ParaMember::Join(ParaProposed { group, .. })
+                | ParaMember::Quit(ParaProposed { group, .. })
+                | ParaMember::Vote { group, .. }
+                | ParaMember::Cancel { group, .. },
+            )
+            | ParaCommand::Asset(
+                ParaAsset::Issue(ParaAmount { group, .. })
+                | ParaAsset::Pay(ParaAmount { group, .. })
+                | ParaAsset::Deposit(ParaAmount { group, .. })
+                | ParaAsset::Withdraw(ParaAmount { group, .. })
+                | ParaAsset::Balance { group, .. },
+            ),
+        )
+        | Command::Kv(KvCommand::Writers(
+            WritersCommand::List { group }
+            | WritersCommand::Set { rule: RuleArgs { group, .. }, .. }
+            | WritersCommand::Remove(RuleArgs { group, .. }),
+        ))
+        | Command::Incident(IncidentArgs { group, data_dir: None, .. })
+        | Command::Stream(StreamArgs { group, .. })
+        | Command::Sink(
+            SinkCommand::Postgres(PostgresArgs { sink: SinkArgs { group, .. }, .. })
+            | SinkCommand::Nats(NatsArgs { sink: SinkArgs { group, .. }, .. }),
+        )
+        | Command::Witness(WitnessCommand::Fork { group, .. })
+        | Command::Announce(AnnounceArgs { group, .. }) => vec![group],
+        Command::Witness(
+            WitnessCommand::Add { pair: WitnessPair { group, witness, .. }, .. }
+            | WitnessCommand::Remove(WitnessPair { group, witness, .. }),
+        ) => group.iter_mut().chain(witness).collect(),
+        Command::Witness(WitnessCommand::Key { group }) => group.iter_mut().collect(),
+        Command::Member(
+            MemberCommand::List { target }
+            | MemberCommand::Plan { target, .. }
+            | MemberCommand::Add { flags: ChangeFlags { target, .. }, .. }
+            | MemberCommand::Remove { flags: ChangeFlags { target, .. }, .. }
+            | MemberCommand::Replace { flags: ChangeFlags { target, .. }, .. }
+            | MemberCommand::Abort { target }
+            | MemberCommand::Nominate { target, .. },
+        )
+        | Command::Kv(
+            KvCommand::Get { target, .. }
+            | KvCommand::Put { flags: WriteFlags { target, .. }, .. }
+            | KvCommand::Cas { flags: WriteFlags { target, .. }, .. }
+            | KvCommand::Delete { flags: WriteFlags { target, .. }, .. }
+            | KvCommand::Batch { flags: WriteFlags { target, .. }, .. }
+            | KvCommand::Maps { target, .. }
+            | KvCommand::List { target, .. }
+            | KvCommand::Watch(WatchArgs { target, .. })
+            | KvCommand::History(HistoryArgs { target, .. }),
+        )
+        | Command::Tx(TxCommand::Status { target, .. } | TxCommand::Receipt { target, .. }) => {
+            target.group.iter_mut().collect()
+        }
+        Command::Token(TokenCommand::Create(CreateTokenArgs {
+            groups, member_of, place, ..
+        })) if place.data_dir.is_none() => member_of.iter_mut().chain(groups).collect(),
+        Command::Token(TokenCommand::Revoke(RevokeTokenArgs { seeds_of, place, .. }))
+            if place.data_dir.is_none() =>
+        {
+            seeds_of.iter_mut().collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The groups that a command names in a data directory, each with that directory.
+pub fn stored_groups_of(command: &mut Command) -> Vec<(&mut String, &Path)> {
+    match command {
+        Command::Incident(IncidentArgs { group, data_dir: Some(dir), .. })
+        | Command::Recover(RecoverArgs { group: Some(group), data_dir: dir, .. })
+        | Command::Token(TokenCommand::Revoke(RevokeTokenArgs {
+            seeds_of: Some(group),
+            place: TokenPlace { data_dir: Some(dir), .. },
+            ..
+        })) => vec![(group, dir)],
+        Command::Token(TokenCommand::Create(CreateTokenArgs {
+            groups,
+            place: TokenPlace { data_dir: Some(dir), .. },
+            ..
+        })) => groups.iter_mut().map(|group| (group, dir.as_path())).collect(),
+        Command::Verify(VerifyCommand::History(args)) => {
+            let VerifyHistoryArgs { group, witness, dir, witness_dir, .. } = args;
+            let mut both =
+                vec![(group, dir.as_path()), (witness, witness_dir.as_deref().unwrap_or(dir))];
+            // These arguments can also be files with seeds.
+            both.retain(|(given, _)| !Path::new(given).is_file());
+            both
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The keys of members that a command names.
+pub fn keys_of(command: &mut Command) -> Vec<&mut String> {
+    match command {
+        Command::Consensus(ConsensusCommand::Change(ChangeArgs {
+            producer, add, remove, ..
+        })) => producer.iter_mut().chain(add).chain(remove).collect(),
+        Command::Para(ParaCommand::Create(ParaCreate { members, .. }))
+        | Command::Kv(KvCommand::Writers(WritersCommand::Set { member: members, .. })) => {
+            members.iter_mut().collect()
+        }
+        Command::Group(GroupCommand::User(
+            UserCommand::Add(UserArgs { user: member, .. })
+            | UserCommand::Remove(UserArgs { user: member, .. }),
+        ))
+        | Command::Token(TokenCommand::Create(CreateTokenArgs { member: Some(member), .. }))
+        | Command::Committee(
+            CommitteeCommand::Add { member, .. } | CommitteeCommand::Remove { member, .. },
+        )
+        | Command::Para(ParaCommand::Member(
+            ParaMember::Add(ParaSubject { member, .. })
+            | ParaMember::Remove(ParaSubject { member, .. })
+            | ParaMember::Join(ParaProposed { member: Some(member), .. })
+            | ParaMember::Quit(ParaProposed { member: Some(member), .. }),
+        ))
+        | Command::Para(ParaCommand::Asset(
+            ParaAsset::Issue(ParaAmount { to: Some(member), .. })
+            | ParaAsset::Pay(ParaAmount { to: Some(member), .. })
+            | ParaAsset::Deposit(ParaAmount { to: Some(member), .. })
+            | ParaAsset::Withdraw(ParaAmount { to: Some(member), .. })
+            | ParaAsset::Balance { member: Some(member), .. },
+        )) => vec![member],
+        _ => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{CommandFactory as _, Parser as _};
+
+    use super::{groups_of, stored_groups_of};
+    use crate::args::Cli;
+
+    /// Command lines for all commands below `command` that take a group, which they call `trade`.
+    fn lines(command: &clap::Command, before: &[String]) -> Vec<Vec<String>> {
+        let mut line = [before, &[command.get_name().to_owned()]].concat();
+        let mut found =
+            Vec::from_iter(command.get_subcommands().flat_map(|below| lines(below, &line)));
+        let is_group = |arg: &clap::Arg| arg.get_id() == "group";
+        for arg in command.get_arguments().filter(|arg| arg.is_required_set() || is_group(arg)) {
+            line.extend(arg.get_long().map(|flag| format!("--{flag}")));
+            line.push(if is_group(arg) { "trade" } else { "1" }.to_owned());
+        }
+        found.extend(command.get_arguments().any(is_group).then_some(line));
+        found
+    }
+
+    #[test]
+    fn every_command_with_a_group_takes_its_name() {
+        // Some commands need one of several flags.
+        let further: [&[&str]; 5] =
+            [&[], &["--everyone"], &["--in", "1"], &["--expected", "1"], &["--producers"]];
+        let lines = lines(&Cli::command(), &[]);
+        assert!(lines.len() > 60);
+        for line in lines {
+            let parsed = |more: &&[&str]| {
+                Cli::try_parse_from(line.iter().map(String::as_str).chain(more.iter().copied()))
+                    .ok()
+            };
+            let mut command = further
+                .iter()
+                .find_map(parsed)
+                .unwrap_or_else(|| panic!("{line:?} lacks a flag"))
+                .command;
+            let found = groups_of(&mut command).iter().any(|group| *group == "trade")
+                || stored_groups_of(&mut command).iter().any(|(group, _)| *group == "trade");
+            assert!(found, "{line:?}");
+        }
+    }
+}

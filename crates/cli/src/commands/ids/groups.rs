@@ -1,0 +1,103 @@
+//! Finds a group by its name, or by the beginning of its id.
+
+use quorate_client::Api;
+use quorate_ledger::ids::GroupId;
+use quorate_node::data_dir::stored_groups;
+use serde_json::json;
+
+use super::arguments::stored_groups_of;
+use super::is_beginning_of_uuid;
+use crate::args::Command;
+use crate::error::{CliError, ErrorKind, Result};
+use crate::output::inline;
+
+/// A group's id and name.
+type Known = (String, String);
+
+/// Completes the groups that a command names at a running node.
+pub async fn complete(api: &Api, named: &mut [&mut String]) -> Result<()> {
+    if !named.iter().any(|given| needs_search(given)) {
+        return Ok(());
+    }
+    let groups = api.groups().await.map_err(|error| match error.status() {
+        Some(403) => {
+            CliError::from(error).hint("this token cannot list groups: give the group's whole id")
+        }
+        _ => error.into(),
+    })?;
+    let open = groups.answer.groups.into_iter().map(|group| (group.group_id, group.group_name));
+    let unopened = groups.answer.unopened.into_iter();
+    let unopened = unopened.map(|group| (group.group_id, group.group_name.unwrap_or_default()));
+    let known: Vec<Known> = open.chain(unopened).collect();
+    for given in named.iter_mut().filter(|given| needs_search(given)) {
+        **given = find(given, &known)?.ok_or_else(|| {
+            CliError::new(ErrorKind::Refused, format!("group not found: {given:?}"))
+                .with(json!({ "status": 400, "reason": "group_not_found" }))
+                .hint("`quorate group list` shows the groups of the node")
+        })?;
+    }
+    Ok(())
+}
+
+/// Completes the groups that a command names in a data directory. The command itself refuses an unknown one.
+pub fn complete_stored(command: &mut Command) -> Result<()> {
+    for (given, dir) in
+        stored_groups_of(command).into_iter().filter(|(given, _)| needs_search(given))
+    {
+        let groups = stored_groups(dir, None).into_iter().map(|group| group.descriptor);
+        let known: Vec<Known> = groups.map(|group| (group.id.to_string(), group.name)).collect();
+        if let Some(id) = find(given, &known)? {
+            *given = id;
+        }
+    }
+    Ok(())
+}
+
+/// A whole id is never taken for a name, because anybody can give its group the id of another as name.
+fn needs_search(given: &str) -> bool {
+    !given.is_empty() && given.parse::<GroupId>().is_err()
+}
+
+/// The id of the one group that has this name, or whose id begins so.
+fn find(given: &str, known: &[Known]) -> Result<Option<String>> {
+    let fits = |(id, name): &&Known| {
+        name == given || (is_beginning_of_uuid(given) && id.starts_with(given))
+    };
+    match known.iter().filter(fits).collect::<Vec<_>>()[..] {
+        [] => Ok(None),
+        [(id, _)] => Ok(Some(id.clone())),
+        ref several => {
+            let lines: String =
+                several.iter().map(|(id, name)| format!("\n  {id}  {}", inline(name))).collect();
+            Err(CliError::usage(format!("{given:?} fits several groups:{lines}"))
+                .hint("give the id of one, or more characters of it"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{find, needs_search};
+
+    const FIRST: &str = "88247419-c8fd-46ee-8b91-925c1cc0840e";
+
+    #[test]
+    fn a_name_stands_for_one_group_only() {
+        let known = [
+            (FIRST, "trade"),
+            ("5e1f", "twins"),
+            ("77aa", "twins"),
+            ("90b2", "8824"),
+            ("c3d4", FIRST),
+        ];
+        let known = known.map(|(id, name)| (id.to_owned(), name.to_owned()));
+        let found = |given| find(given, &known).map_err(|error| error.message);
+        assert_eq!(found("trade"), Ok(Some(FIRST.to_owned())));
+        assert_eq!(found("88247"), Ok(Some(FIRST.to_owned())));
+        assert_eq!(found("trad"), Ok(None));
+        assert!(found("twins").is_err_and(|why| why.contains("5e1f") && why.contains("77aa")));
+        // A name does not capture the id of another group.
+        assert!(found("8824").is_err_and(|why| why.contains(FIRST) && why.contains("90b2")));
+        assert!(!needs_search(FIRST));
+    }
+}
