@@ -194,6 +194,19 @@ class Signers(Case):
         written = [(one.value, one.sender) for one in group.history("secret", "k")]
         self.assertEqual(written, [(b"1", signer.key), (b"2", signer.key), (b"3", node), (None, signer.key)])
 
+    def test_in_a_private_group_an_application_encrypts_to_the_readers(self):
+        group, signer = self.client().create_group("a test", private=True, block_format=5), Signer.generate()
+        own = self.client().group(group.seed, signer=signer)
+        # Age files have chunks of 64 KiB, and the place of a value takes 32 bytes.
+        values = {"empty": b"", "one chunk": b"1" * (2**16 - 32), "two": b"2" * 2**16}
+        written = own.write([Write("secret", key, value, expected=None) for key, value in values.items()])
+        post = own.post({"n": 1})
+        self.assertEqual([(one.verified, one.sender) for one in (written, post)], [(True, signer.key)] * 2)
+        self.assertEqual({key: group.get("secret", key).value for key in values}, values)
+        self.assertEqual(json.loads(group.get_post(post.trx_id).data), {"n": 1})
+        self.assertRaises(quorate.ConditionFailed, own.put, "secret", "two", "3", expected=None)
+        self.assertRaises(quorate.InvalidInput, own.put, "secret", "empty", "3", expected="")
+
     @for_each("bft", "bft/5")
     def test_a_node_cannot_write_in_the_name_of_an_application(self, group):
         """The node orders the same write under the same id with another key, or changes what was signed."""

@@ -5,12 +5,13 @@ import { concatBytes, toBase64 } from "#verify/bytes";
 import { COMPARE_AND_SET, DELETE } from "#verify/content";
 import { sha256 } from "#verify/hash";
 import { encode, MAP_WRITES } from "#verify/proto";
-import { isEncrypted, looksEncrypted, sealValue } from "#verify/sealed";
+import { FOR_MEMBERS, isEncrypted, looksEncrypted, placeOf, sealValue } from "#verify/sealed";
 import type { Seed } from "#verify/seed";
 import { encodeTrx, TRX_TYPES } from "#verify/trx";
 
 import type { AskedWrite } from "./ledger.js";
 import { randomBytes } from "./random.js";
+import { sealFile } from "./readers.js";
 import type { Signer } from "./signer.js";
 
 const EMPTY = new Uint8Array();
@@ -27,25 +28,45 @@ export const spelledOut = (writes: readonly AskedWrite[]): AskedWrite[] =>
         ],
   );
 
-/** The payload of a MAP_WRITE. From format 5 on nodes seal the values, and a receipt can then disclose them. */
-export function payloadOf(writes: readonly AskedWrite[], cipher: Uint8Array, nodesSeal: boolean): Uint8Array {
-  const entries = spelledOut(writes).map(({ map, key, value, expected }) => {
-    const stored = (bytes: Uint8Array): Uint8Array =>
-      isEncrypted(map) && (!nodesSeal || looksEncrypted(bytes)) ? sealValue(cipher, map, key, bytes) : bytes;
+/**
+ * The payload of a MAP_WRITE. From format 5 on nodes seal the values, and a receipt can then disclose them. `readers` are
+ * those of a private group.
+ */
+export async function payloadOf(
+  writes: readonly AskedWrite[],
+  { cipher, nodesSeal, readers }: { cipher: Uint8Array; nodesSeal: boolean; readers: Uint8Array[] | undefined },
+): Promise<Uint8Array> {
+  const entries = spelledOut(writes).map(async ({ map, key, value, expected }) => {
+    const stored = async (bytes: Uint8Array): Promise<Uint8Array> => {
+      if (!isEncrypted(map)) return bytes;
+      if (readers) return concatBytes(FOR_MEMBERS, await sealFile(readers, concatBytes(placeOf(map, key), bytes)));
+      return !nodesSeal || looksEncrypted(bytes) ? sealValue(cipher, map, key, bytes) : bytes;
+    };
     const op = expected !== undefined ? COMPARE_AND_SET : value ? PUT : DELETE;
-    return { map, key, op, value: value ? stored(value) : EMPTY, expected: expected ? stored(expected) : undefined };
+    const sent = {
+      value: value ? await stored(value) : EMPTY,
+      expected: expected ? await stored(expected) : undefined,
+    };
+    return { map, key, op, ...sent };
   });
-  return encode(MAP_WRITES, { entries });
+  return encode(MAP_WRITES, { entries: await Promise.all(entries) });
 }
 
-/** The JSON of a signed transaction, for `POST /api/v1/node/:gid/trx`. */
+export interface Unsigned {
+  trxId: string;
+  type: number;
+  payload: Uint8Array;
+  readers?: Uint8Array[] | undefined;
+}
+
+/** The JSON of a signed transaction, for `POST /api/v1/node/:gid/trx`. A post of a private group has `readers`. */
 export async function signedTrx(
   { cipher, genesis }: Seed,
   signer: Signer,
-  { trxId, type, payload }: { trxId: string; type: number; payload: Uint8Array },
+  { trxId, type, payload, readers }: Unsigned,
 ): Promise<object> {
   const nonce = await randomBytes(12);
-  const data = concatBytes(nonce, gcm(cipher, nonce).encrypt(payload));
+  const data = readers ? await sealFile(readers, payload) : concatBytes(nonce, gcm(cipher, nonce).encrypt(payload));
   const [timeStamp, version] = [BigInt(Date.now()) * 1_000_000n, "2.0.0"];
   const unsigned = encodeTrx({
     ...{ trxId, type, groupId: genesis.group, data, timeStamp, version, senderPubkey: signer.key },

@@ -20,7 +20,8 @@ import {
 import { wasNotSent, type Http } from "./http.js";
 import type { AskedWrite, Ledger } from "./ledger.js";
 import { randomBytes } from "./random.js";
-import { payloadOf, signedTrx } from "./signed.js";
+import { readersOf } from "./readers.js";
+import { payloadOf, signedTrx, type Unsigned } from "./signed.js";
 import type { Signer } from "./signer.js";
 import type { Receipt } from "./types.js";
 
@@ -89,12 +90,7 @@ const isUndone = (error: unknown): boolean =>
   error instanceof NodeError ? error.code === "TransactionInvalid" : error instanceof Rejected && error.isUndone;
 
 /** Hands a transaction with the application's own signature to the node. A repetition has the same id, so it counts once. */
-async function sendSigned(
-  ledger: BlockLedger,
-  call: Call,
-  signer: Signer,
-  content: { trxId: string; type: number; payload: Uint8Array },
-): Promise<void> {
+async function sendSigned(ledger: BlockLedger, call: Call, signer: Signer, content: Unsigned): Promise<void> {
   const trx = await signedTrx(ledger.requireSeed("writes"), signer, content);
   try {
     await call.repeat(() => call.post(`/api/v1/node/${ledger.id}/trx`, trx), mayPass);
@@ -104,12 +100,6 @@ async function sendSigned(
     if (error.cause !== "trx_id_taken" && !KNOWN_ID.test(error.message)) throw error;
   }
 }
-
-const privateSigner = (what: string): InvalidInput =>
-  new InvalidInput(
-    `in a private group only a node can encrypt ${what}`,
-    "sign writes to public: maps, or open the group without a signer",
-  );
 
 function outcome(receipt: Receipt, key: string): Receipt {
   if (receipt.status === "condition_failed") throw new ConditionFailed(receipt.verified);
@@ -129,21 +119,25 @@ export async function write(ledger: Ledger, asked: AskedWrite[], givenKey: strin
   const identity = { trxId: ownId ?? "", idempotencyKey: key };
   return naming(identity, async () => {
     const closed = asked.filter(({ map }) => isPrivate && isEncrypted(map));
-    if (signer && closed.length > 0) throw privateSigner("the values of this map");
+    const comparesClosed = closed.some(({ expected }) => expected);
+    if (signer && comparesClosed) {
+      throw new InvalidInput(
+        "only a node can compare a value of an encrypted map in a private group",
+        "expect no value, use a map named public:..., or open the group without a signer",
+      );
+    }
     for (const { map } of asked) await ledger.requireOpenMap(call, map);
     const hides = asked.some(({ map }) => ledger.isHidden(map));
-    if (closed.some(({ expected }) => expected)) {
+    if (comparesClosed) {
       ledger.unverifiable("no proof shows which value a node has compared in an encrypted map of a private group");
     }
     await ledger.beforeWrite(call);
     const hasConditions = asked.some(({ expected }) => expected !== undefined);
     const byReceipt = !hides && closed.length === 0 && hasConditions && (await ledger.provesConditions(call));
     if (signer && ownId && ledger instanceof BlockLedger) {
-      await sendSigned(ledger, call, signer, {
-        trxId: ownId,
-        type: MAP_WRITE,
-        payload: payloadOf(asked, cipher, ledger.hasHistory),
-      });
+      const readers = closed.length > 0 ? await readersOf(call, ledger.id) : undefined;
+      const payload = await payloadOf(asked, { cipher, nodesSeal: ledger.hasHistory, readers });
+      await sendSigned(ledger, call, signer, { trxId: ownId, type: MAP_WRITE, payload });
       return outcome(await accepted(ownId, ledger.confirm(call, ownId, asked)), key);
     }
     // After this time the group may have forgotten the key, and would execute a repetition again.
@@ -229,9 +223,11 @@ export async function submit(ledger: BlockLedger, call: Call, json: string, give
   const identity: Identity = { trxId: ownId, idempotencyKey: key };
   const [floor, { signer }] = [ledger.newest.block, ledger.options];
   await naming(identity, async () => {
-    if (signer && ledger.seed?.isPrivate) throw privateSigner("posts");
     await ledger.beforeWrite(call);
-    if (signer) return sendSigned(ledger, call, signer, { trxId: ownId, type: POST, payload: utf8ToBytes(json) });
+    if (signer) {
+      const readers = ledger.seed?.isPrivate ? await readersOf(call, ledger.id) : undefined;
+      return sendSigned(ledger, call, signer, { trxId: ownId, type: POST, payload: utf8ToBytes(json), readers });
+    }
     let isInDoubt = false;
     const attempt = async (): Promise<void> => {
       const obeys = await keys.areObeyed(call, isInDoubt);

@@ -171,7 +171,25 @@ test("the proofs of a private group disclose posts and values", async () => {
   );
   ok([post, write, ...found].every(({ verified }) => verified));
   await rejects(group.put("secret", "k", "w", { expected: "v" }), Unverifiable);
-  await rejects(node.group(group.seed, { signer: await Signer.generate() }).post({}), InvalidInput);
+});
+
+test("in a private group an application encrypts to the readers", async () => {
+  const [group, signer] = [
+    await node.createGroup("a test", { ...WITH_HISTORY, private: true }),
+    await Signer.generate(),
+  ];
+  const own = node.group(group.seed, { signer });
+  // Age files have chunks of 64 KiB, and the place of a value takes 32 bytes.
+  for (const value of ["", "1".repeat(2 ** 16 - 32), "2".repeat(2 ** 16)]) {
+    const { verified, sender } = await own.put("secret", String(value.length), value, { expected: null });
+    deepEqual(
+      [verified, sender, text((await group.get("secret", String(value.length))).value)],
+      [true, signer.key, value],
+    );
+  }
+  const post = await own.post({ n: 1 });
+  deepEqual([post.verified, post.sender, text((await group.getPost(post.trxId)).data)], [true, signer.key, '{"n":1}']);
+  await rejects(own.put("secret", "0", "w", { expected: "" }), InvalidInput);
 });
 
 test("an idle group gives a fresh answer, and a recorded one does not pass", async () => {

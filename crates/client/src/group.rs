@@ -255,10 +255,10 @@ impl Group {
         idempotency_key: Option<&str>,
     ) -> Result<Committed, Error> {
         self.seed()?;
-        writes.iter().try_for_each(|write| self.require_readable(&write.map))?;
         // The key tells the receipt of this request from that of an earlier one with the same writes.
         let key = key_or_random(idempotency_key);
         if self.is_service {
+            writes.iter().try_for_each(|write| self.require_readable(&write.map))?;
             self.write_entry(writes, &key).await
         } else {
             self.write_trx(writes, &key).await

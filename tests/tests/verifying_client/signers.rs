@@ -23,6 +23,28 @@ async fn send(api: &Api, trx: &Trx) -> Result<Value, ApiError> {
 }
 
 #[tokio::test]
+async fn in_a_private_group_the_application_or_the_node_encrypts_to_the_readers() {
+    let mut world = World::new("bft").await;
+    let api = world.cluster.api("p1");
+    let create = words("group create --name bids --consensus bft --private --block-format 5");
+    let seed = world.cluster.at("p1", &create)["seed"].as_str().expect("a seed").to_owned();
+    let id = Seed::parse_verified(&seed).expect("a seed").group.id;
+    for (key, signer) in [("own", Some(Signer::generate())), ("node", None)] {
+        let mut group = world.open(&seed, Options { signer: signer.clone(), ..Options::default() });
+        let bid = [Write::put("bids", key, "48250").expecting(None)];
+        let written = group.batch(&bid, None).await.expect("a write");
+        let posted = group.post(&json!({ "by": key }), None).await.expect("a post");
+        assert_eq!(written.sender, posted.sender);
+        assert!(signer.is_none_or(|signer| posted.sender == Some(signer.key())));
+        assert_eq!(shown(&api, &format!("kv get bids {key} --group {id}")).trim(), "48250");
+        assert!(matches!(group.batch(&bid, None).await, Err(Error::Failed(_))));
+        let raise = [Write::put("bids", key, "50000").expecting(Some(b"48250"))];
+        assert!(matches!(group.batch(&raise, None).await, Err(Error::Unverifiable(_))));
+    }
+    world.cluster.stop().await;
+}
+
+#[tokio::test]
 async fn the_history_names_the_application_and_a_node_cannot_write_in_its_name() {
     let mut world = World::of(peers(1).await, "bft", Some(5)).await;
     let (api, (id, seed)) = (world.cluster.api("p1"), world.groups[0].clone());

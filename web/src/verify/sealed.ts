@@ -8,14 +8,14 @@ import { hashFields, sha256 } from "./hash";
 
 /** The first bytes of a value that is encrypted with the group's key, and of one that is encrypted to members. */
 const FOR_GROUP = Uint8Array.of(0, 0x71, 0x76, 1);
-const FOR_MEMBERS = Uint8Array.of(0, 0x71, 0x76, 2);
+export const FOR_MEMBERS = Uint8Array.of(0, 0x71, 0x76, 2);
 const KEY_DOMAIN = utf8ToBytes("quorate.key.v5");
 
 /** Whether nodes encrypt the values that they write to this map. */
 export const isEncrypted = (map: string): boolean =>
   !map.startsWith("public:") && !map.startsWith("quorate.");
 
-const placeOf = (map: string, key: Uint8Array): Uint8Array =>
+export const placeOf = (map: string, key: Uint8Array): Uint8Array =>
   hashFields("quorate.map-value.v1", [utf8ToBytes(map), key]);
 
 const begins = (value: Uint8Array, mark: Uint8Array): boolean => same(value.subarray(0, mark.length), mark);

@@ -8,13 +8,14 @@ from collections.abc import Callable
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from .signer import Signer
+from .verify.age import seal_file
 from .verify.codec import require
 from .verify.hashes import sha256
 from .verify.items import Item
-from .verify.maps import MapWrite, encode_writes, open_value, seal_value, writes_of
+from .verify.maps import MapWrite, encode_writes, open_value, seal_for_readers, seal_value, writes_of
 from .verify.proto import field
 from .verify.trust import Trust
-from .verify.trx import MAP_WRITE, VERSION
+from .verify.trx import MAP_WRITE, POST, VERSION
 
 
 def _as_ordered(writes: list[MapWrite]) -> list[MapWrite]:
@@ -26,9 +27,15 @@ def _as_ordered(writes: list[MapWrite]) -> list[MapWrite]:
     return ordered
 
 
-def payload_of(writes: list[MapWrite], cipher: bytes) -> bytes:
+def payload_of(writes: list[MapWrite], cipher: bytes, readers: list[str] | None) -> bytes:
+    """`readers` are those of a private group."""
+
     def sealed(write: MapWrite, value: bytes | None) -> bytes | None:
-        return None if value is None else seal_value(cipher, write.map, write.key, value)
+        if value is None:
+            return None
+        if readers is None:
+            return seal_value(cipher, write.map, write.key, value)
+        return seal_for_readers(readers, write.map, write.key, value)
 
     ordered = _as_ordered(writes)
     return encode_writes(
@@ -55,10 +62,15 @@ def check_writes(item: Item, writes: list[MapWrite], is_hidden: Callable[[str], 
     return is_open
 
 
-def signed_request(signer: Signer, trust: Trust, trx_id: str, kind: int, payload: bytes) -> dict[str, str]:
+def signed_request(
+    signer: Signer, trust: Trust, trx_id: str, kind: int, payload: bytes, readers: list[str] | None = None
+) -> dict[str, str]:
     """The body for the node's path of light clients."""
     nonce, now = secrets.token_bytes(12), time.time_ns()
-    data = nonce + AESGCM(trust.cipher).encrypt(nonce, payload, None)
+    if kind == POST and readers is not None:
+        data = seal_file(readers, payload)
+    else:
+        data = nonce + AESGCM(trust.cipher).encrypt(nonce, payload, None)
     fields: dict[int, bytes | int] = {1: trx_id.encode(), 2: kind, 3: trust.group.encode(), 4: data, 5: now}
     fields |= {6: VERSION.encode(), 10: signer.key.encode()}
     signature = signer.sign(sha256(b"".join(field(number, value) for number, value in fields.items() if value)))

@@ -37,7 +37,6 @@ _SHORTEST_WAIT = 1.0
 """Seconds that a `wait` has at least, so that its first request can end."""
 _KNOWN_ID = "trx is on the ledger already", "another trx has this id"
 """The messages of the cause `trx_id_taken`. Nodes before 0.4.0 name no cause."""
-_SIGNER_IN_PRIVATE = "write to a map named public:..., or open the group without a signer"
 _DESCRIPTION_AGE = 60.0
 """Seconds after which the client asks again whether a node was upgraded."""
 
@@ -143,9 +142,18 @@ def _operation(write: MapWrite) -> dict[str, str]:
     }
 
 
+def _readers(ledger: BlockLedger) -> list[str] | None:
+    """The encryption keys of a private group's readers, as the node names them."""
+    if not ledger.is_private:
+        return None
+    keys = member(ledger.http.get(f"/api/v1/node/{ledger.trust.group}/encryptpubkeys"), "keys", list)
+    return [str(key) for key in keys]
+
+
 def _submit_signed(ledger: BlockLedger, request: Request, kind: int, payload: bytes) -> None:
     assert ledger.signer
-    body = signed_request(ledger.signer, ledger.trust, request.trx_id, kind, payload)
+    readers = _readers(ledger) if kind == POST else None
+    body = signed_request(ledger.signer, ledger.trust, request.trx_id, kind, payload, readers)
     try:
         answer = request.send(f"/api/v1/node/{ledger.trust.group}/trx", body, dict, lambda: True)
     except NodeError as error:
@@ -169,7 +177,7 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
     ledger, known = request.ledger, request.ledger.id_of(request.key)
     request.trx_id = known
     if isinstance(ledger, BlockLedger) and ledger.signer:
-        return _submit_signed(ledger, request, MAP_WRITE, payload_of(writes, ledger.trust.cipher))
+        return _submit_signed(ledger, request, MAP_WRITE, payload_of(writes, ledger.trust.cipher, _readers(ledger)))
     body = {"ops": [_operation(write) for write in writes], "encoding": "base64"}
     try:
         answered = request.answered_id(
@@ -192,11 +200,15 @@ def write(request: Request, writes: list[MapWrite]) -> Receipt:
     ledger = request.ledger
     hidden = [write for write in writes if ledger.is_hidden(write.map)]
     hides = bool(hidden)
-    if hides and isinstance(ledger, BlockLedger) and ledger.signer:
-        raise InvalidInput("only nodes encrypt to the readers of a private group", _SIGNER_IN_PRIVATE)
+    compares_hidden = any(one.expected is not None for one in hidden)
+    if compares_hidden and isinstance(ledger, BlockLedger) and ledger.signer:
+        raise InvalidInput(
+            "only a node can compare a value of an encrypted map in a private group",
+            "expect no value, use a map named public:..., or open the group without a signer",
+        )
     for one in hidden[:1]:
         ledger.require_readable(one.map)
-    if any(one.expected is not None for one in hidden):
+    if compares_hidden:
         ledger.unverifiable(
             "only the node compares the expected value of an encrypted map", "use a map named public:..."
         )
@@ -249,8 +261,6 @@ class PendingPost:
 
 
 def submit(ledger: BlockLedger, request: Request, data: bytes, keys: PostKeys) -> PendingPost:
-    if ledger.signer and ledger.is_private:
-        raise InvalidInput("only nodes encrypt to the readers of a private group", _SIGNER_IN_PRIVATE)
     ledger.require_readable_posts()
     floor, own_id = ledger.before_write(), request.trx_id
     if ledger.signer:

@@ -7,11 +7,12 @@ use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Hasher;
+use quorate_crypto::recipient::{EncryptPublicKey, encrypt_to};
 use quorate_ledger::format::Format;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proofs::proof::{Facts, ProvedClaim};
-use quorate_ledger::proofs::{ProvedItem, VerifiedViews};
+use quorate_ledger::proofs::{Content, ProvedItem, VerifiedViews};
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::sealed;
@@ -25,6 +26,7 @@ use super::{Committed, Error, Group, OTHER_REQUEST, Signer, Write, key_or_random
 use crate::ApiError;
 use crate::answers::error::Cause;
 use crate::answers::ledger::EncodedReceipt;
+use crate::answers::quorum::EncryptionKeys;
 use crate::calls::ledger::Claimed;
 
 /// How long the client waits for a trx that the node has only accepted. A node waits as long for a write.
@@ -33,29 +35,41 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(500)];
 /// The messages of [`Cause::TrxIdTaken`]. Nodes before release 0.4 name no cause.
 const ID_TAKEN: [&str; 2] = ["on the ledger already", "another trx has this id"];
+const NO_READERS: &str = "nothing can be encrypted to the readers that the node names";
+const STAYS_CLOSED: &str =
+    "the transaction is final, but the node is no reader, and cannot show its content";
 
 impl Group {
-    /// Posts a JSON object to a `poa` or `bft` group that is not private, and returns when a receipt proves exactly
-    /// this post. Errors and `idempotency_key` are as for [`Self::batch`].
+    /// Posts a JSON object to a `poa` or `bft` group, and returns when a receipt proves exactly this post. Errors and
+    /// `idempotency_key` are as for [`Self::batch`].
     pub async fn post(
         &mut self,
         content: &Value,
         idempotency_key: Option<&str>,
     ) -> Result<Committed, Error> {
-        if self.is_service || self.seed()?.encryption == Encryption::Private {
-            return Err(Error::Unverifiable(
-                "this client posts only to poa and bft groups that are not private",
-            ));
+        if self.is_service {
+            return Err(Error::Unverifiable("only poa and bft groups have posts"));
         }
+        let readers = self.readers().await?;
         let key = key_or_random(idempotency_key);
         let id = self.prepare(&key, false).await?;
         if let Some(signer) = &self.signer {
-            self.send_signed(signer, TrxType::Post, id, content.to_string().as_bytes()).await?;
+            let text = content.to_string().into_bytes();
+            let data = match &readers {
+                Some(readers) => {
+                    encrypt_to(readers, &text).map_err(|_| Error::False(NO_READERS))?
+                }
+                None => encrypt_payload(&self.seed()?.cipher_key, &mut rand::rng(), &text),
+            };
+            self.send_signed(signer, TrxType::Post, id, data).await?;
         } else {
             let (path, body) = (self.path("content"), json!({ "data": content }).to_string());
             self.api.call(Method::POST, &path, body.into(), &[("idempotency-key", &key)]).await?;
         }
         let (item, committed) = self.final_item(id, PATIENCE).await?;
+        if readers.is_some() && item.plaintext.is_none() {
+            return Err(Error::Unverifiable(STAYS_CLOSED));
+        }
         let posted =
             item.plaintext.as_deref().and_then(|text| serde_json::from_slice::<Value>(text).ok());
         require(
@@ -71,13 +85,22 @@ impl Group {
         key: &str,
     ) -> Result<Committed, Error> {
         let has_condition = writes.iter().any(|write| write.expected.is_some());
+        let hidden = || writes.iter().filter(|write| sealed::is_encrypted(&write.map));
+        let readers = if hidden().next().is_some() { self.readers().await? } else { None };
+        if readers.is_some() && hidden().any(|write| matches!(write.expected, Some(Some(_)))) {
+            return Err(Error::Unverifiable(
+                "only a node can compare a value of an encrypted map in a private group",
+            ));
+        }
         let (id, cipher) =
             (self.prepare(key, has_condition).await?, self.seed()?.cipher_key.clone());
         let patience = if let Some(signer) = &self.signer {
-            let batch = MapWriteBatch {
-                entries: writes.iter().flat_map(|write| write.entries(&cipher)).collect(),
-            };
-            self.send_signed(signer, TrxType::MapWrite, id, &batch.encode_to_vec()).await?;
+            let entries = writes.iter().flat_map(Write::entries);
+            let entries = entries.map(|entry| encrypted(entry, &cipher, readers.as_deref()));
+            let payload =
+                MapWriteBatch { entries: entries.collect::<Result<_, _>>()? }.encode_to_vec();
+            let data = encrypt_payload(&cipher, &mut rand::rng(), &payload);
+            self.send_signed(signer, TrxType::MapWrite, id, data).await?;
             PATIENCE
         } else {
             // The receipt decides the outcome, whatever the node says.
@@ -87,8 +110,29 @@ impl Group {
             }
         };
         let (item, committed) = self.final_item(id, patience).await?;
-        require(asks_for(&item, writes, &cipher), OTHER_REQUEST)?;
+        check_writes(&item, writes, readers.is_some())?;
         outcome(item.result, has_condition, committed)
+    }
+
+    /// The keys of a private group's readers, as the node names them; `None` in other groups. Only a signer needs them.
+    async fn readers(&mut self) -> Result<Option<Vec<EncryptPublicKey>>, Error> {
+        if self.seed()?.encryption != Encryption::Private {
+            return Ok(None);
+        }
+        if !self.has_history().await {
+            return Err(Error::Unverifiable(
+                "before block format 5 no receipt opens the posts and encrypted maps of a private group",
+            ));
+        }
+        if self.signer.is_none() {
+            return Ok(Some(Vec::new()));
+        }
+        let path = format!("/api/v1/node/{}/encryptpubkeys", self.id);
+        let EncryptionKeys { keys } = self.api.get(&path).await?;
+        keys.iter()
+            .map(|key| key.parse().map_err(|_| Error::False(NO_READERS)))
+            .collect::<Result<_, _>>()
+            .map(Some)
     }
 
     /// Checks that a receipt will prove the trx with this idempotency key, and returns its id.
@@ -117,9 +161,8 @@ impl Group {
         Signer(key): &Signer,
         kind: TrxType,
         id: TrxId,
-        payload: &[u8],
+        data: Vec<u8>,
     ) -> Result<(), Error> {
-        let data = encrypt_payload(&self.seed()?.cipher_key, &mut rand::rng(), payload);
         let trx = trx::build(key, self.id, kind, data, id, now_ns(), 0);
         let body = json!({
             "type": if kind == TrxType::Post { "POST" } else { "MAP_WRITE" },
@@ -210,13 +253,10 @@ fn outcome(
 }
 
 impl Write {
-    /// The write as a trx has it. A trx has no conditional delete: it compares and empties the key, and then deletes it.
-    fn entries(&self, cipher: &SymmetricKey) -> impl Iterator<Item = MapWrite> + use<> {
+    /// The write as a trx has it, with plain values. A trx has no conditional delete: it compares and empties the key, and
+    /// then deletes it.
+    fn entries(&self) -> impl Iterator<Item = MapWrite> + use<> {
         let Self { map, key, value, expected } = self;
-        let seal = |plain: &Vec<u8>| match sealed::is_encrypted(map) {
-            true => sealed::seal(cipher, map, key, plain),
-            false => plain.clone(),
-        };
         let entry = |op: MapWriteOp, value, expected| MapWrite {
             map: map.clone(),
             key: key.clone(),
@@ -224,37 +264,51 @@ impl Write {
             value,
             expected,
         };
-        let set = match (value.as_ref().map(seal), expected) {
-            (value, Some(expected)) => Some(entry(
-                MapWriteOp::CompareAndSet,
-                value.unwrap_or_default(),
-                expected.as_ref().map(seal),
-            )),
+        let set = match (value.clone(), expected) {
+            (value, Some(expected)) => {
+                Some(entry(MapWriteOp::CompareAndSet, value.unwrap_or_default(), expected.clone()))
+            }
             (value, None) => value.map(|value| entry(MapWriteOp::Put, value, None)),
         };
         set.into_iter().chain(value.is_none().then(|| entry(MapWriteOp::Delete, Vec::new(), None)))
     }
 }
 
-/// Whether a trx has exactly these writes and conditions.
-fn asks_for(item: &ProvedItem, writes: &[Write], cipher: &SymmetricKey) -> bool {
+/// Encrypts the values of an entry with the group's key, or to the `readers` of a private group.
+fn encrypted(
+    mut entry: MapWrite,
+    cipher: &SymmetricKey,
+    readers: Option<&[EncryptPublicKey]>,
+) -> Result<MapWrite, Error> {
+    if !sealed::is_encrypted(&entry.map) || entry.op() == MapWriteOp::Delete {
+        return Ok(entry);
+    }
+    let MapWrite { map, key, value, expected, .. } = &mut entry;
+    for plain in expected.iter_mut().chain([value]) {
+        *plain = match readers {
+            Some(readers) => {
+                sealed::seal_to(readers, map, key, plain).map_err(|_| Error::False(NO_READERS))?
+            }
+            None => sealed::seal(cipher, map, key, plain),
+        };
+    }
+    Ok(entry)
+}
+
+/// Checks that a trx has exactly these writes and conditions.
+fn check_writes(item: &ProvedItem, writes: &[Write], is_private: bool) -> Result<(), Error> {
     let payload =
         item.plaintext.as_ref().filter(|_| item.trx.trx_type() == Some(TrxType::MapWrite));
-    let Some(batch) = payload.and_then(|payload| read_map_writes(payload).ok()) else {
-        return false;
-    };
-    let mut found = batch.entries.iter();
-    let is_there = |write: &Write| {
-        let open = |stored: &[u8]| {
-            sealed::open(cipher, None, &write.map, &write.key, stored).map(Vec::from)
-        };
-        write.entries(cipher).all(|wanted| {
-            found.next().is_some_and(|entry| {
-                (entry.op, &entry.map, &entry.key) == (wanted.op, &wanted.map, &wanted.key)
-                    && entry.expected.as_deref().map(open) == wanted.expected.as_deref().map(open)
-                    && (write.value.is_none() || open(&entry.value) == write.value)
-            })
-        })
-    };
-    writes.iter().all(is_there) && found.next().is_none()
+    let batch = payload.and_then(|payload| read_map_writes(payload).ok());
+    let mut found = batch.ok_or(Error::False(OTHER_REQUEST))?.entries;
+    for MapWrite { map, key, value, expected, .. } in &mut found {
+        for sent in expected.iter_mut().chain([value]) {
+            match item.value(map, key, sent) {
+                Content::Plain(plain) => *sent = plain,
+                _ if is_private => return Err(Error::Unverifiable(STAYS_CLOSED)),
+                _ => return Err(Error::False(OTHER_REQUEST)),
+            }
+        }
+    }
+    require(writes.iter().flat_map(Write::entries).eq(found), OTHER_REQUEST)
 }

@@ -1,12 +1,12 @@
 """Writes to the maps of `poa` and `bft` groups, and their encrypted values."""
 
 import hmac
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from .age import open_file
+from .age import open_file, seal_file
 from .codec import require
 from .hashes import hash_fields
 from .proto import Payload, field
@@ -39,6 +39,11 @@ def seal_value(cipher: bytes, map: str, key: bytes, value: bytes) -> bytes:
     place = _place(map, key)
     nonce = hmac.digest(hash_fields("quorate.map-nonce.v1", cipher, place), value, "sha256")[:12]
     return _FOR_GROUP + nonce + AESGCM(cipher).encrypt(nonce, value, place)
+
+
+def seal_for_readers(readers: Sequence[str], map: str, key: bytes, value: bytes) -> bytes:
+    """A value as a transaction of a private group has it."""
+    return FOR_READERS + seal_file(readers, _place(map, key) + value) if is_encrypted(map) else value
 
 
 def open_for_readers(file_key: bytes, map: str, key: bytes, stored: bytes) -> bytes:
