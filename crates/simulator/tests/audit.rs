@@ -79,6 +79,12 @@ fn nodes_that_prune_or_join_late_prove_the_past() {
 }
 
 #[test]
+fn a_repair_on_a_disk_that_misdirects_writes_may_leave_damage() {
+    let options = Options { late: true, first: 41, ..options(Protocol::Bft, 4, 0, 1) };
+    holds(&options, &["misdirected_write"]);
+}
+
+#[test]
 fn parallel_chains_hold_over_format_5() {
     for protocol in [Protocol::Poa, Protocol::Bft] {
         holds(&Options { chains: true, ..options(protocol, 4, 0, share(32)) }, &["chain_trx_done"]);

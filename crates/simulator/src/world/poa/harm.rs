@@ -231,11 +231,12 @@ impl<C: ObservedCore> PoaWorld<C> {
         complained || (blocks && self.rng.random_bool(0.5))
     }
 
-    /// Records that all groups of a machine have been repaired.
+    /// Records that all groups of a machine have been repaired. A disk that still misdirects writes can damage them again,
+    /// also by the writes of the repair.
     pub(super) fn is_repaired(&mut self, node: usize) {
-        let health = &mut self.nodes[node].health;
-        health.blocks = false;
-        health.complained = false;
+        let machine = &mut self.nodes[node];
+        machine.health.blocks = machine.disk.misdirects();
+        machine.health.complained = false;
     }
 
     /// Records whether a node has detected corrupt data.
