@@ -111,7 +111,18 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
         Cause::NoSuchKey => "`quorate kv list MAP` lists the keys of a map",
         Cause::UnknownToken => "`quorate token list` shows the tokens",
         // The node's own hints serve users of commands, too.
-        Cause::SuspendedToken | Cause::TrxIdTaken | Cause::Pruned | Cause::ConditionTooLarge => {
+        Cause::SuspendedToken
+        | Cause::TrxIdTaken
+        | Cause::Pruned
+        | Cause::ConditionTooLarge
+        | Cause::UnknownMember
+        | Cause::NameTaken
+        | Cause::UnknownProposal
+        | Cause::ProposalEnded
+        | Cause::AlreadyVoted
+        | Cause::InvalidAct
+        | Cause::NotAMember
+        | Cause::OverQuota => {
             return None;
         }
         Cause::BodyTooLarge => {

@@ -248,7 +248,7 @@ fn origin(write: &Write) -> Option<String> {
         (None, None) => write.before_unknown.then(|| "value before unknown".to_owned())?,
         (text, base64) => format!("was {}", shown(text.flatten(), base64, write.before_unreadable)),
     };
-    let Origin { trx_id, sender, caller, time } = write.origin.clone().unwrap_or_default();
+    let Origin { trx_id, sender, caller, time, .. } = write.origin.clone().unwrap_or_default();
     let time = time.and_then(|time| time.parse().ok()).map(date);
     let sender = sender.map(|sender| match caller {
         Some(caller) => format!("by {caller} at node {sender}"),

@@ -98,4 +98,20 @@ pub enum Cause {
     Pruned,
     /// The values and the conditions of a write do not fit into one transaction together.
     ConditionTooLarge,
+    /// No member has this name or key.
+    UnknownMember,
+    /// A member or an invitation has this name, one that looks like it, or this key.
+    NameTaken,
+    /// Neither the ledger nor the node's pool has this proposal.
+    UnknownProposal,
+    /// The proposal is not open any more.
+    ProposalEnded,
+    /// The key has voted on the proposal already.
+    AlreadyVoted,
+    /// The ledger would not carry out an act of the proposal.
+    InvalidAct,
+    /// The group is closed, and the sender is no member that may send this.
+    NotAMember,
+    /// The write would take its member above its quota.
+    OverQuota,
 }

@@ -2,6 +2,7 @@
 //! `/openapi.json` describes them.
 
 pub mod cft;
+pub mod consortium;
 pub mod error;
 pub mod kv;
 pub mod ledger;

@@ -85,6 +85,7 @@ pub struct Trx {
     /// This node cannot decrypt the post.
     pub unreadable: Option<bool>,
     pub block_id: Option<u64>,
+    pub sender_name: Option<String>,
 }
 
 /// What became of a transaction in its block.

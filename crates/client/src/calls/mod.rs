@@ -2,6 +2,7 @@
 //! types of their parameters.
 
 mod cft;
+pub mod consortium;
 pub mod kv;
 pub mod ledger;
 mod operations;

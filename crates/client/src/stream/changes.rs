@@ -27,6 +27,7 @@ fn post_event(offset: Offset, trx: &Trx, opener: Option<&Opener>) -> Event {
     let post = Post {
         trx_id: trx.trx_id.clone(),
         sender: trx.sender_pubkey.clone(),
+        sender_name: None,
         time: trx.time_stamp.to_string(),
         content,
         content_base64: content.is_none().then(bytes),
@@ -183,6 +184,7 @@ pub fn of_transaction<'a>(
     let origin = Arc::new(Origin {
         trx_id: Some(transaction.id.to_string()),
         sender: stamp.as_ref().map(|stamp| hex::encode(stamp.node)),
+        sender_name: None,
         caller: stamp.as_ref().and_then(|stamp| stamp.caller.text()),
         time: stamp.map(|stamp| stamp.time_ns().to_string()),
     });
@@ -210,6 +212,7 @@ pub fn of_writes<'a>(
     let origin = |author: Option<&Author>| Origin {
         trx_id: author.map(|author| author.trx.clone()),
         sender: author.map(|author| author.sender.clone()).filter(|sender| !sender.is_empty()),
+        sender_name: None,
         caller: None,
         time: Some(time.to_string()),
     };

@@ -19,6 +19,9 @@ pub struct Post<'a> {
     pub trx_id: String,
     /// The key of its sender.
     pub sender: String,
+    /// The name of the sender, as the node says.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sender_name: Option<String>,
     /// The sender's time.
     pub time: String,
     /// The content if it is JSON.
@@ -83,6 +86,9 @@ pub struct Origin {
     pub trx_id: Option<String>,
     /// The member or node that has sent it.
     pub sender: Option<String>,
+    /// The name of the sender, as the node says.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sender_name: Option<String>,
     /// Who has called that node, in a `cft` group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub caller: Option<String>,
@@ -147,6 +153,7 @@ impl BlockEnd {
         let failed = failed.map(|(trx, result)| Failed {
             result: json!(result),
             sender: trx.sender_pubkey.clone(),
+            sender_name: None,
             trx_id: trx.trx_id.clone(),
         });
         let (block_id, hash) = (Some(block.header.id.0), Some(block.hash().to_string()));
@@ -162,6 +169,9 @@ pub struct Failed {
     pub result: Value,
     /// The key of its sender.
     pub sender: String,
+    /// The name of the sender, as the node says.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sender_name: Option<String>,
     /// Its id.
     pub trx_id: String,
 }

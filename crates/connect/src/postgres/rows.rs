@@ -52,7 +52,7 @@ struct Writes {
 impl Writes {
     /// Adds what a `write` event tells beside its key and value.
     fn add_origin(&mut self, write: Write, charset: &mut Charset) {
-        let Origin { trx_id, sender, caller, time } = write.origin.unwrap_or_default();
+        let Origin { trx_id, sender, caller, time, .. } = write.origin.unwrap_or_default();
         self.trx.push(trx_id.map(|text| charset.name(&text)));
         self.sender.push(sender.map(|text| charset.name(&text)));
         self.caller.push(caller.map(|text| charset.name(&text)));

@@ -32,6 +32,7 @@ pub async fn show(PathGroup(group): PathGroup) -> Result<Json<Committee>, ApiErr
         rotate_after: roster.rotate_after,
         admission: roster.admission.as_str_name().to_owned(),
         votes_needed: quorate_consensus::committee::Committee::new(view.producers.len()).correct(),
+        names: Default::default(),
     }))
 }
 
@@ -97,5 +98,11 @@ pub async fn vote(
     let payload = item.encode_to_vec();
     let trx_id = group.order(Command::Submit { kind: TrxType::Committee, payload }).await?;
     let CommitteeItem { group_id, member, .. } = item;
-    Ok(Json(CommitteeVote { group_id, trx_id: trx_id.to_string(), action, member }))
+    Ok(Json(CommitteeVote {
+        group_id,
+        trx_id: trx_id.to_string(),
+        action,
+        member,
+        proposed: Default::default(),
+    }))
 }

@@ -172,7 +172,7 @@ pub async fn found(ctx: &Context, input: &JsonInput) -> Result<Json<CreatedGroup
         ..ParallelItem::default()
     };
     let (group_id, trx_id) = (group.id().to_string(), submit(&group, item).await?.to_string());
-    Ok(Json(CreatedGroup { group_id, title: title.to_string(), trx_id, seed: String::new() }))
+    Ok(Json(CreatedGroup { group_id, title: title.to_string(), trx_id, ..CreatedGroup::default() }))
 }
 
 /// The writes of an item to the maps of the main group.
@@ -326,7 +326,13 @@ pub async fn change(
         } else {
             node.parallel().recommit(&group, &key, &title, &founded).await?;
         }
-        return Ok(Json(ChainChange { group_id, title: title.to_string(), action, trx_id: None }));
+        return Ok(Json(ChainChange {
+            group_id,
+            title: title.to_string(),
+            action,
+            trx_id: None,
+            proposed: Default::default(),
+        }));
     }
     let own = || group.keys().member.public().to_string();
     let member = || -> Result<Vec<String>, ApiError> {
@@ -376,7 +382,13 @@ pub async fn change(
         }
     };
     let trx_id = Some(submit_for(&pass, &group, item).await?.to_string());
-    Ok(Json(ChainChange { group_id, title: title.to_string(), action, trx_id }))
+    Ok(Json(ChainChange {
+        group_id,
+        title: title.to_string(),
+        action,
+        trx_id,
+        proposed: Default::default(),
+    }))
 }
 
 fn check_key(text: &str) -> Result<(), ApiError> {
@@ -490,7 +502,12 @@ pub async fn pay(
         ..ParallelItem::default()
     };
     let trx_id = submit_for(&pass, &group, item).await?.to_string();
-    Ok(Json(AssetMovement { group_id: group.id().to_string(), action, trx_id }))
+    Ok(Json(AssetMovement {
+        group_id: group.id().to_string(),
+        action,
+        trx_id,
+        proposed: Default::default(),
+    }))
 }
 
 /// `GET /api/v1/group/:gid/assets/:asset`

@@ -65,6 +65,8 @@ pub async fn status(
                 health,
                 witnesses,
                 forks,
+                membership: None,
+                names: Default::default(),
                 kind,
             }
         }
@@ -97,6 +99,8 @@ pub async fn status(
                 health,
                 witnesses,
                 forks,
+                membership: None,
+                names: Default::default(),
                 kind,
             }
         }

@@ -88,7 +88,14 @@ async fn update(
     let command = Command::Submit { kind: TrxType::User, payload: item.encode_to_vec() };
     let trx_id = group.order(command).await?.to_string();
     let UpdGroupUserItem { group_id, user_pubkey, memo, .. } = item;
-    Ok(Json(UserChange { group_id, user_pubkey, action, memo, trx_id }))
+    Ok(Json(UserChange {
+        group_id,
+        user_pubkey,
+        action,
+        memo,
+        trx_id,
+        proposed: Default::default(),
+    }))
 }
 
 /// `GET /api/v1/group/:gid/users`

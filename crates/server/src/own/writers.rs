@@ -67,6 +67,7 @@ async fn list(PathGroup(group): PathGroup) -> Result<Json<Writers>, ApiError> {
         votes: open.into_values().map(vote).collect(),
         owner: group.descriptor().owner.to_string(),
         votes_needed: votes_needed(&view),
+        names: Default::default(),
     }))
 }
 

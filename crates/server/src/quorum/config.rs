@@ -95,6 +95,7 @@ pub async fn chain(
         owner_pubkey: Some(item.owner_pubkey),
         signature: item.owner_signature,
         trx_id: trx_id.to_string(),
+        proposed: Default::default(),
     }))
 }
 
@@ -195,7 +196,13 @@ pub async fn app(
         .order(Command::Submit { kind: TrxType::AppConfig, payload: item.encode_to_vec() })
         .await?;
     let (group_id, signature) = (item.group_id, item.owner_sign);
-    Ok(Json(SignedSetting { group_id, owner_pubkey: None, signature, trx_id: trx_id.to_string() }))
+    Ok(Json(SignedSetting {
+        group_id,
+        owner_pubkey: None,
+        signature,
+        trx_id: trx_id.to_string(),
+        proposed: Default::default(),
+    }))
 }
 
 fn type_name(item: &AppConfigItem) -> String {

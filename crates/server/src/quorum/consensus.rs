@@ -85,6 +85,7 @@ pub async fn update(
         trx_epoch_tick,
         trx_id: trx_id.to_string(),
         memo,
+        proposed: Default::default(),
     }))
 }
 
@@ -151,6 +152,7 @@ pub async fn info(PathGroup(group): PathGroup) -> Result<Json<ConsensusInfo>, Ap
         curr_epoch: info.status.epoch.0,
         curr_block_id: info.status.head.0,
         last_update: info.status.last_update,
+        names: Default::default(),
     }))
 }
 

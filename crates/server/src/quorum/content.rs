@@ -169,6 +169,7 @@ pub async fn list(
         trx: Trx { data: content.unwrap_or_else(|| b"{}".to_vec()), ..trx },
         result: None,
         block_id: with_block.then_some(block.0),
+        sender_name: None,
     };
     ctx.searches.pages(&group, &params)?.answer(show).await
 }

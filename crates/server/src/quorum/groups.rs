@@ -118,7 +118,7 @@ pub async fn leave(
 ) -> Result<Json<LeftGroup>, ApiError> {
     let id = input.group_id()?;
     ctx.node.leave_group(id).await?;
-    Ok(Json(LeftGroup { group_id: id.to_string() }))
+    Ok(Json(LeftGroup { group_id: id.to_string(), ownership: None }))
 }
 
 /// `POST /api/v1/group/clear`
@@ -128,7 +128,7 @@ pub async fn clear(
 ) -> Result<Json<LeftGroup>, ApiError> {
     let id = input.group_id()?;
     ctx.node.clear_group(id).await?;
-    Ok(Json(LeftGroup { group_id: id.to_string() }))
+    Ok(Json(LeftGroup { group_id: id.to_string(), ownership: None }))
 }
 
 /// `POST /api/v1/group/:gid/prune`

@@ -1,9 +1,13 @@
 //! What members may do: order a `bft` group, read a private one, write maps.
 
+use std::collections::BTreeMap;
+
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::proto::UserItem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+use crate::answers::consortium::Proposed;
 
 /// The members from which a committee is chosen, and the rules for that.
 #[derive(Serialize, Deserialize, ToSchema)]
@@ -18,6 +22,9 @@ pub struct Committee {
     /// Who can admit a member: `votes`, `owner` or `allow_list`.
     pub admission: String,
     pub votes_needed: usize,
+    /// The names of the members among these keys.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub names: BTreeMap<String, String>,
 }
 
 /// A member that can be chosen.
@@ -43,6 +50,8 @@ pub struct CommitteeVote {
     pub action: String,
     /// Empty if the action concerns no member.
     pub member: String,
+    #[serde(flatten)]
+    pub proposed: Proposed,
 }
 
 /// The approved users of a private group.
@@ -61,6 +70,8 @@ pub struct UserChange {
     pub action: String,
     pub memo: String,
     pub trx_id: String,
+    #[serde(flatten)]
+    pub proposed: Proposed,
 }
 
 /// Which members may write which maps.
@@ -68,9 +79,21 @@ pub struct UserChange {
 pub struct Writers {
     pub rules: Vec<WritersRule>,
     pub votes: Vec<WritersVote>,
+    /// The first of the owners.
     pub owner: String,
     /// Null if the owner decides.
     pub votes_needed: Option<usize>,
+    /// The names of the members among these keys.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub names: BTreeMap<String, String>,
+}
+
+/// A change of a rule, or a vote for one, that waits for its block.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct WritersChange {
+    pub trx_id: String,
+    #[serde(flatten)]
+    pub proposed: Proposed,
 }
 
 /// The writers of the keys of a map that begin with a prefix.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::Health;
+use crate::answers::consortium::Proposed;
 use crate::answers::schemas::Nanoseconds;
 
 /// The parallel chains of a group.
@@ -104,6 +105,8 @@ pub struct ChainChange {
     /// Absent if the action concerns only this node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trx_id: Option<String>,
+    #[serde(flatten)]
+    pub proposed: Proposed,
 }
 
 /// The value of a key after the chain's last block on this node.
@@ -167,6 +170,8 @@ pub struct AssetMovement {
     pub group_id: String,
     pub action: String,
     pub trx_id: String,
+    #[serde(flatten)]
+    pub proposed: Proposed,
 }
 
 /// What a member has of an asset.

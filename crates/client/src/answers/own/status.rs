@@ -1,15 +1,18 @@
 //! The status of a group on one node.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{FoundFork, Health, Witness};
+use crate::answers::consortium::Membership;
 
 /// How far a group is on this node, and what is wrong with it.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct GroupStatus {
     pub group_id: String,
-    /// Whether this node's member owns the group.
+    /// Whether this node's member is one of the group's owners.
     pub owner: bool,
     /// The number of the group's connected peers.
     pub peers: usize,
@@ -41,6 +44,12 @@ pub struct GroupStatus {
     pub witnesses: Vec<Witness>,
     #[serde(default)]
     pub forks: Vec<FoundFork>,
+    /// Only in a group that can have members and proposals.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub membership: Option<Membership>,
+    /// The names of the producers and of the other members whose keys this answer has.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub names: BTreeMap<String, String>,
     #[serde(flatten)]
     pub kind: KindStatus,
 }

@@ -1,10 +1,13 @@
 //! The producers of a group, and changes of its consensus.
 
+use std::collections::BTreeMap;
+
 use quorate_ledger::change::ChangeResult;
 use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResp, ProducerItem};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::answers::consortium::Proposed;
 use crate::answers::schemas::AnyObject;
 
 /// A group's committee and progress.
@@ -22,6 +25,9 @@ pub struct ConsensusInfo {
     pub curr_block_id: u64,
     /// Nanoseconds since 1970.
     pub last_update: i64,
+    /// The names of the members among these keys.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub names: BTreeMap<String, String>,
 }
 
 impl ConsensusInfo {
@@ -58,6 +64,8 @@ pub struct StartedChange {
     /// The change has succeeded when this trx is in a block.
     pub trx_id: String,
     pub memo: String,
+    #[serde(flatten)]
+    pub proposed: Proposed,
 }
 
 /// The result of a consensus change.

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use crate::answers::consortium::{Ownership, Proposed};
 use crate::answers::schemas::{self, AnyObject};
 
 /// A new group with its seed, or a new parallel chain with its title and transaction.
@@ -18,6 +19,11 @@ pub struct CreatedGroup {
     pub title: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub trx_id: String,
+    /// Only of a consortium: the anchor after the block that has closed it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anchor: Option<String>,
+    #[serde(flatten)]
+    pub proposed: Proposed,
 }
 
 /// A group that this node has joined.
@@ -39,6 +45,9 @@ pub struct JoinedGroup {
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct LeftGroup {
     pub group_id: String,
+    /// Only if the member that has left is an owner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ownership: Option<Ownership>,
 }
 
 /// A group whose old blocks this node has removed.

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::answers::consortium::Proposed;
+
 /// A setting that the owner has signed, and that waits for its block.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct SignedSetting {
@@ -12,6 +14,8 @@ pub struct SignedSetting {
     pub owner_pubkey: Option<String>,
     pub signature: String,
     pub trx_id: String,
+    #[serde(flatten)]
+    pub proposed: Proposed,
 }
 
 /// Which list decides who may send trxs of a type.

@@ -32,6 +32,9 @@ pub struct ShownTrx {
     /// In a list of posts, if the request asks for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub block_id: Option<u64>,
+    /// The name of the sender, if it is a member with one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sender_name: Option<String>,
 }
 
 described_by!(ShownTrx, schemas::Trx);

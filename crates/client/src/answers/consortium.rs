@@ -1,0 +1,67 @@
+//! Answers about owners, their proposals, and the members of a group.
+
+#![allow(missing_docs, reason = "a field has a comment where its name and type do not say it all")]
+
+mod members;
+mod proposals;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+pub use self::members::*;
+pub use self::proposals::*;
+
+/// The names of members, by key.
+pub type Names = BTreeMap<String, String>;
+
+/// The names of all members, also of removed ones and of applications.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct MemberNames {
+    /// By key.
+    pub names: BTreeMap<String, String>,
+}
+
+/// A key, with the name of its member.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct NamedKey {
+    /// In a `cft` group also a node's id.
+    #[schema(required)]
+    pub key: String,
+    /// Null if the group has no member with this key.
+    pub name: Option<String>,
+}
+
+impl fmt::Display for NamedKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name.as_deref().unwrap_or(&self.key))
+    }
+}
+
+/// The keys that own a group.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Owners {
+    pub group_id: String,
+    pub owners: Vec<NamedKey>,
+    /// How many of them must approve an act.
+    pub threshold: usize,
+    /// Whether the threshold stays more than half when owners come and go.
+    pub majority: bool,
+    /// Whether this node's member is an owner.
+    pub own: bool,
+}
+
+/// What a node's leaving means for a group of which its member is an owner.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Ownership {
+    /// How many other owners the group has.
+    pub others: usize,
+    pub threshold: usize,
+    /// Whether they reach the threshold without this key.
+    pub others_suffice: bool,
+    /// The same in words, with what to do.
+    pub warning: String,
+}

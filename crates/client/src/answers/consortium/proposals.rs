@@ -1,0 +1,167 @@
+//! Proposals of the owners, and votes on them.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::NamedKey;
+
+/// What the answer of an owner's path gains if the act is not carried out directly.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Proposed {
+    /// The act is a proposal, and takes effect when enough owners have approved it. `trx_id` only proposes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposal_id: Option<String>,
+    /// The request has asked for a draft. The node has sent nothing, and `trx_id` is empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub draft: Option<ProposalFile>,
+}
+
+/// An act of the owners that waits for its block, or for approvals.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct OwnersAct {
+    pub group_id: String,
+    pub trx_id: String,
+    /// The group's anchor at the time of the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anchor: Option<String>,
+    #[serde(flatten)]
+    pub proposed: Proposed,
+}
+
+/// How far a proposal is. All but `open` are final once the proposal is `stored`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ProposalStatus {
+    #[default]
+    Open,
+    Done,
+    Rejected,
+    Withdrawn,
+    Failed,
+    Expired,
+}
+
+impl ProposalStatus {
+    /// Its name.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Open => "open",
+            Self::Done => "done",
+            Self::Rejected => "rejected",
+            Self::Withdrawn => "withdrawn",
+            Self::Failed => "failed",
+            Self::Expired => "expired",
+        }
+    }
+}
+
+/// A vote. Owners approve or reject, the proposer withdraws, and a key that the proposal makes an owner accepts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    Approve,
+    Reject,
+    Withdraw,
+    Accept,
+}
+
+impl Verdict {
+    /// Its name.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Approve => "approve",
+            Self::Reject => "reject",
+            Self::Withdraw => "withdraw",
+            Self::Accept => "accept",
+        }
+    }
+}
+
+/// The proposals of a group: open ones first, then by expiry, the latest first.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Proposals {
+    pub group_id: String,
+    pub proposals: Vec<Proposal>,
+}
+
+/// A proposal with its votes.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Proposal {
+    pub proposal_id: String,
+    pub status: ProposalStatus,
+    /// Why it has failed.
+    pub reason: Option<String>,
+    /// Whether the ledger has it. Otherwise it waits in this node's pool.
+    pub stored: bool,
+    pub proposer: NamedKey,
+    /// What it does: one sentence for each act, computed from the acts.
+    pub words: Vec<String>,
+    /// The proposer's own text, which binds nobody.
+    pub memo: String,
+    /// RFC 3339.
+    pub expires_at: String,
+    pub votes: Vec<ProposalVote>,
+    /// How many owners have approved it.
+    pub approvals: usize,
+    /// How many owners must approve it. Of an ended proposal: the threshold in force now.
+    pub threshold: usize,
+    /// While it is open: the owners that have not voted.
+    pub missing: Vec<NamedKey>,
+    /// While it is open, and too few of the owners that it names have agreed: the new ones that have not accepted.
+    pub missing_acceptances: Vec<NamedKey>,
+    /// The votes that this node's member can cast now.
+    pub own_verdicts: Vec<Verdict>,
+    /// Only if the request names the proposal: the file for an owner whose key is offline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<ProposalFile>,
+}
+
+impl Proposal {
+    /// Whether it waits for a vote of this node's member.
+    #[must_use]
+    pub fn waits_for_this_node(&self) -> bool {
+        self.own_verdicts.iter().any(|own| matches!(own, Verdict::Approve | Verdict::Accept))
+    }
+}
+
+/// One key's vote.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ProposalVote {
+    #[serde(flatten)]
+    pub voter: NamedKey,
+    pub verdict: Verdict,
+    /// Whether the ledger has it. Otherwise it waits in this node's pool.
+    pub stored: bool,
+}
+
+/// A proposal with votes, as a file that owners sign without a node.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ProposalFile {
+    /// `quorate.proposal.v5`.
+    pub kind: String,
+    pub group_id: String,
+    /// In base64. The first key that signs a draft, which has no votes, becomes its proposer.
+    pub proposal: String,
+    /// Each in base64.
+    pub votes: Vec<String>,
+    /// The members' names by key, as the node says. No signature covers them, so show the keys too.
+    #[serde(default)]
+    pub names: BTreeMap<String, String>,
+}
+
+impl ProposalFile {
+    /// The value of `kind`.
+    pub const KIND: &str = "quorate.proposal.v5";
+}
+
+/// Votes that wait for their block.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Voted {
+    pub group_id: String,
+    pub proposal_id: String,
+    pub trx_id: String,
+}

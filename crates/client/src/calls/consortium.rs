@@ -1,0 +1,267 @@
+//! Calls about owners, their proposals, and the members of a group. A member is named by its name or its key.
+
+use std::time::Duration;
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::answers::Received;
+use crate::answers::consortium::{
+    ApplicationChange, Invited, MemberNames, MemberRole, Members, Names, Owners, OwnersAct,
+    Proposal, ProposalFile, Proposals, Verdict, Voted,
+};
+use crate::answers::quorum::CreatedGroup;
+use crate::{Api, ApiError};
+
+/// The fields that every path of the owners takes for the proposal that it may make.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct ProposalOptions {
+    /// A text for the other owners.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memo: Option<String>,
+    /// Seconds until the proposal expires; `None`: 7 days.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_in: Option<u64>,
+    /// The node sends nothing, and answers with a file for owners whose keys are offline.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub draft: bool,
+}
+
+impl ProposalOptions {
+    /// Adds the options that are set to the body of a request.
+    #[must_use]
+    pub fn added_to(&self, mut body: Value) -> Value {
+        if let (Value::Object(body), Value::Object(options)) = (&mut body, json!(self)) {
+            body.extend(options);
+        }
+        body
+    }
+}
+
+/// The owners that a group is to have.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct NewOwners {
+    /// Names or keys.
+    pub owners: Vec<String>,
+    /// Also the producers of the view in force.
+    pub producers: bool,
+    /// `None`: always more than half.
+    pub threshold: Option<u16>,
+}
+
+/// A key that the owners admit without an invitation. It must have announced itself.
+#[derive(Clone, Debug, Serialize)]
+pub struct Admission {
+    /// Its key.
+    pub key: String,
+    /// Its name.
+    pub name: String,
+    /// Its role.
+    pub role: MemberRole,
+}
+
+/// What [`Api::wait_for_proposal`] waits for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Until {
+    /// The ledger has the proposal, and all its votes that the node knows.
+    Stored,
+    /// The proposal is not open any more.
+    Ended,
+}
+
+fn proposal_path(group: &str, id: &str) -> String {
+    format!("/api/v1/group/{group}/proposals/{}", utf8_percent_encode(id, NON_ALPHANUMERIC))
+}
+
+impl Api {
+    async fn act<T: DeserializeOwned>(
+        &self,
+        (group, what): (&str, &str),
+        body: Value,
+        options: &ProposalOptions,
+    ) -> Result<Received<T>, ApiError> {
+        self.post(&format!("/api/v1/group/{group}/{what}"), &options.added_to(body)).await
+    }
+
+    /// Founds a closed `bft` group whose only partner, this node's member, has the name `founder`.
+    pub async fn create_consortium(
+        &self,
+        name: &str,
+        app_key: &str,
+        founder: &str,
+    ) -> Result<Received<CreatedGroup>, ApiError> {
+        let body = json!({
+            "group_name": name,
+            "consensus_type": "bft",
+            "encryption_type": "public",
+            "app_key": app_key,
+            "consortium": true,
+            "member_name": founder,
+        });
+        self.post("/api/v1/group", &body).await
+    }
+
+    /// The owners of a group.
+    pub async fn owners(&self, group: &str) -> Result<Received<Owners>, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/owners")).await
+    }
+
+    /// Proposes other owners, or another threshold.
+    pub async fn set_owners(
+        &self,
+        group: &str,
+        owners: &NewOwners,
+        options: &ProposalOptions,
+    ) -> Result<Received<OwnersAct>, ApiError> {
+        self.act((group, "owners"), json!(owners), options).await
+    }
+
+    /// The proposals of a group until their expiry, also those that wait in the node's pool.
+    pub async fn proposals(&self, group: &str) -> Result<Received<Proposals>, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/proposals")).await
+    }
+
+    /// One proposal, with its file.
+    pub async fn proposal(&self, group: &str, id: &str) -> Result<Received<Proposal>, ApiError> {
+        self.get(&proposal_path(group, id)).await
+    }
+
+    /// A proposal once `until` holds, or as it is after `timeout`, which may be up to 25 seconds.
+    pub async fn wait_for_proposal(
+        &self,
+        group: &str,
+        id: &str,
+        until: Until,
+        timeout: Duration,
+    ) -> Result<Received<Proposal>, ApiError> {
+        let until = if until == Until::Stored { "stored" } else { "ended" };
+        let (path, ms) = (proposal_path(group, id), timeout.as_millis());
+        self.get(&format!("{path}?until={until}&timeout_ms={ms}")).await
+    }
+
+    /// Casts the vote of the node's member.
+    pub async fn vote(
+        &self,
+        group: &str,
+        id: &str,
+        verdict: Verdict,
+    ) -> Result<Received<Voted>, ApiError> {
+        self.post(&proposal_path(group, id), &json!({ "action": verdict })).await
+    }
+
+    /// Hands in a proposal and votes that were signed elsewhere. The node's member does not vote.
+    pub async fn hand_in(
+        &self,
+        group: &str,
+        file: &ProposalFile,
+    ) -> Result<Received<Voted>, ApiError> {
+        self.post(&format!("/api/v1/group/{group}/proposals"), &json!({ "file": file })).await
+    }
+
+    /// The members of a group, and its open invitations.
+    pub async fn group_members(&self, group: &str) -> Result<Received<Members>, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/members")).await
+    }
+
+    /// The names of a group's members. It is empty for a group without names, and on a node of a release without them.
+    pub async fn names(&self, group: &str) -> Result<Names, ApiError> {
+        match self.get::<MemberNames>(&format!("/api/v1/group/{group}/names")).await {
+            Err(error) if error.status() == Some(404) => Ok(Names::new()),
+            answer => Ok(answer?.names),
+        }
+    }
+
+    /// Proposes an invitation, which expires with the proposal. With `key` it admits only that key.
+    pub async fn invite(
+        &self,
+        group: &str,
+        name: &str,
+        role: MemberRole,
+        key: Option<&str>,
+        options: &ProposalOptions,
+    ) -> Result<Received<Invited>, ApiError> {
+        let body = json!({ "name": name, "role": role, "key": key });
+        self.act((group, "invitations"), body, options).await
+    }
+
+    /// Proposes to admit a key that has announced itself.
+    pub async fn admit_member(
+        &self,
+        group: &str,
+        Admission { key, name, role }: &Admission,
+        options: &ProposalOptions,
+    ) -> Result<Received<OwnersAct>, ApiError> {
+        let body = json!({ "action": "admit", "member": key, "name": name, "role": role });
+        self.act((group, "members"), body, options).await
+    }
+
+    /// Proposes another role for a member.
+    pub async fn set_role(
+        &self,
+        group: &str,
+        member: &str,
+        role: MemberRole,
+        options: &ProposalOptions,
+    ) -> Result<Received<OwnersAct>, ApiError> {
+        let body = json!({ "action": "role", "member": member, "role": role });
+        self.act((group, "members"), body, options).await
+    }
+
+    /// Proposes to remove a member, also as owner and producer, and to make a new key for the others.
+    pub async fn remove_member(
+        &self,
+        group: &str,
+        member: &str,
+        options: &ProposalOptions,
+    ) -> Result<Received<OwnersAct>, ApiError> {
+        self.act((group, "members"), json!({ "action": "remove", "member": member }), options).await
+    }
+
+    /// Proposes to close a group. Those who are members already stay, and `members` become so.
+    pub async fn close_group(
+        &self,
+        group: &str,
+        members: &[Admission],
+        options: &ProposalOptions,
+    ) -> Result<Received<OwnersAct>, ApiError> {
+        self.act((group, "close"), json!({ "members": members }), options).await
+    }
+
+    /// Proposes the quota of a member, or without one the default. Without `bytes` the quota is removed.
+    pub async fn set_quota(
+        &self,
+        group: &str,
+        member: Option<&str>,
+        bytes: Option<u64>,
+        options: &ProposalOptions,
+    ) -> Result<Received<OwnersAct>, ApiError> {
+        let action = if bytes.is_some() { "set" } else { "remove" };
+        let body = json!({ "action": action, "member": member, "bytes": bytes });
+        self.act((group, "quotas"), body, options).await
+    }
+
+    /// Registers an application of the node's member. `signature` is the application's consent, in hexadecimal.
+    pub async fn register_application(
+        &self,
+        group: &str,
+        name: &str,
+        key: &str,
+        signature: &str,
+    ) -> Result<Received<ApplicationChange>, ApiError> {
+        let body =
+            json!({ "action": "register", "name": name, "key": key, "signature": signature });
+        self.post(&format!("/api/v1/group/{group}/applications"), &body).await
+    }
+
+    /// Removes an application of the node's member.
+    pub async fn remove_application(
+        &self,
+        group: &str,
+        name: &str,
+    ) -> Result<Received<ApplicationChange>, ApiError> {
+        let body = json!({ "action": "remove", "name": name });
+        self.post(&format!("/api/v1/group/{group}/applications"), &body).await
+    }
+}
