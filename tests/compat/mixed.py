@@ -11,6 +11,8 @@
    lost nothing.
 3. A `cft` group that each release leads, with writes at both nodes.
 4. If OLD stores states: each release joins a group of the other with a state.
+5. `quorate group upgrade` leaves a group as it is while OLD is one of its producers. It succeeds when OLD only reads.
+   That node stops there, and once it is updated it proves a block of before and a value of after the upgrade.
 
 All nodes listen on 127.0.0.1 alone. Standard library only.
 """
@@ -23,7 +25,7 @@ import tempfile
 import time
 
 import changes
-from node import Node, until
+from node import Node, quorate, until
 
 EPOCHS = {"trx_epoch_tick": 500, "agreement_tick_length": 2000, "agreement_tick_count": 10}
 
@@ -188,6 +190,39 @@ def reader_is_updated(old, new, scratch, binaries, newest):
         reader.stop()
 
 
+def upgrade_with_an_old_node(new, scratch, binaries):
+    folder = os.path.join(scratch, "outdated")
+    other = Node(binaries[0], folder)
+    try:
+        connect(other, new)
+        group = create(new, [other], "upgraded", "bft")
+        status, api = f"/api/v1/group/{group}/status", ["--api", f"http://127.0.0.1:{new.port}"]
+        change(new, [new, other], [], group, 100)
+        before = new.get(status)["block_format"]
+        quorate(binaries[1], "group", "upgrade", group, *api, codes=(1,))
+        early = post(other, group, "before")
+        everywhere([new, other], group, [early])
+        assert new.get(status)["block_format"] == before, "the group has a format that a producer does not know"
+        change(new, [new], [other], group, 1000)
+        quorate(binaries[1], "group", "upgrade", group, *api)
+        quorate(binaries[1], "kv", "put", "orders", "1", "paid", "--group", group, *api)
+        head = new.get(status)["head"]
+        assert other.get(status)["head"] < head, "the reader has a block that it cannot know"
+        other.stop()
+        other = Node(binaries[1], folder)
+        connect(other, new)
+        until(lambda: other.get(status)["head"] >= head)
+        anchor = ["--anchor", new.get(f"/api/v1/group/{group}/anchor")["anchor"]]
+        file = os.path.join(scratch, "proof.json")
+        for claim, check in [(f"trx_id={early}", "receipt"), ("map=orders&key=1", "value")]:
+            with open(file, "w") as out:
+                json.dump(other.get(f"/api/v1/group/{group}/proof?{claim}&anchor={anchor[1]}"), out)
+            quorate(binaries[1], "verify", check, file, *anchor)
+        print(f"OLD as producer keeps format {before}; as reader it stops at the upgrade, and proves both sides later")
+    finally:
+        other.stop()
+
+
 def main(binaries):
     with tempfile.TemporaryDirectory() as scratch:
         old, new = (
@@ -201,6 +236,7 @@ def main(binaries):
             if known >= 3:
                 joins_with_a_state("NEW takes a state of OLD", old, new)
                 joins_with_a_state("OLD takes a state of NEW", new, old)
+            upgrade_with_an_old_node(new, scratch, binaries)
             if newest > known:
                 reader_is_updated(old, new, scratch, binaries, newest)
         finally:
