@@ -124,8 +124,10 @@ fn the_cost_of_the_root_is_measured() {
     let line = "bench state --keys 1500 --nodes 1 --clients 2 --rounds 1 --seconds 1 --output json";
     let said = json_of(&quorate(&words(line)));
     let rates = ["posts", "single_writes", "batched_writes"].map(|load| &said[load]["per_second"]);
-    for pair in rates.into_iter().chain([&said["start_ms"], &said["memory_bytes"]]) {
+    for pair in
+        rates.into_iter().chain([&said["start_ms"], &said["memory_bytes"], &said["proof_bytes"]])
+    {
         assert!(pair[0].as_f64() > Some(0.0) && pair[1].as_f64() > Some(0.0), "{said}");
     }
-    assert!(said["proof_by_http_ms"].as_f64() > Some(0.0), "{said}");
+    assert!(said["upgrade_ms"].as_f64() > Some(0.0), "{said}");
 }

@@ -15,7 +15,7 @@ pub enum BenchCommand {
     /// Measure how long a node takes to open a long ledger, to store a large state, and to join
     /// with that state.
     Ledger(LedgerArgs),
-    /// Measure what the root of the state costs in throughput, memory and start time, and how long a
+    /// Measure what block format 5 costs in throughput, memory and start time, and how long a
     /// proof of a value takes.
     State(StateArgs),
 }
@@ -38,7 +38,7 @@ pub struct StateArgs {
     /// Length of each load in seconds.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub seconds: u64,
-    /// Write one of the proofs to this file.
+    /// Write one of the proofs of block format 4 to this file.
     #[arg(long, value_name = "FILE")]
     pub proof: Option<PathBuf>,
     /// Write the result into the section `state` of this Markdown file.

@@ -1,8 +1,8 @@
-//! `quorate bench state`: what the root of the state and the proofs of values cost.
+//! `quorate bench state`: what block format 5, the root of the state and the proofs of values cost.
 //!
-//! Two `bft` groups on separate processes get the same keys. One has block format 3, which has no
-//! root, and the other format 4. They take the same loads by turns. The formats differ in more than
-//! the root, so the benchmark also times the tree alone, with blocks as large as the group's.
+//! Two `bft` groups on separate processes get the same keys. One has block format 4 and the other format 5. They take the
+//! same loads by turns, and at the end the first is upgraded. The benchmark also times the tree alone, with blocks as
+//! large as those of the second group.
 
 mod network;
 mod report;
@@ -32,7 +32,7 @@ const UPDATES: usize = 21;
 pub async fn run(args: &StateArgs) -> Result<Report> {
     let bar = spinner("starting producers");
     let mut networks: [Network; 2] =
-        tokio::try_join!(Network::form(args, 3), Network::form(args, 4))?.into();
+        tokio::try_join!(Network::form(args, 4), Network::form(args, 5))?.into();
     let mut figures = Figures { keys: args.keys, producers: args.nodes, ..Figures::default() };
     bar.set_message("writing all keys");
     for (place, network) in networks.iter_mut().enumerate() {
@@ -41,8 +41,10 @@ pub async fn run(args: &StateArgs) -> Result<Report> {
         network.store_state().await?;
         figures.start_ms[place] = network.restart().await?;
         figures.memory_bytes[place] = network.memory().await?;
+        let out = args.proof.as_deref().filter(|_| place == 0);
+        (figures.proof_ms[place], figures.proof_bytes[place]) = network.prove(out).await?;
     }
-    figures.proof_by_http_ms = networks[1].prove(args.proof.as_deref()).await?;
+    figures.proof_by_http_ms = figures.proof_ms[0];
 
     bar.set_message("building a tree in this process");
     let mut state = State::new();
@@ -81,6 +83,8 @@ pub async fn run(args: &StateArgs) -> Result<Report> {
             tree_percent: 100.0 * tree_seconds / cpu_seconds,
         };
     }
+    bar.set_message("upgrading the first group");
+    figures.upgrade_ms = networks[0].upgrade().await?;
     for network in &mut networks {
         network.stop().await?;
     }

@@ -7,12 +7,14 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use quorate_cli::args::StateArgs;
 use quorate_cli::cluster::{Cluster, Group, NodeProcess};
-use quorate_cli::commands::{seed, verify};
+use quorate_cli::commands::verify;
 use quorate_cli::error::{CliError, Result};
 use quorate_client::Api;
 use quorate_client::answers::kv::ProvedValue;
 use quorate_client::calls::quorum::ChangeOptions;
-use quorate_ledger::proofs::{Content, ValueFile};
+use quorate_ledger::anchor::Anchor;
+use quorate_ledger::proofs::proof::{Facts, ProofFile};
+use quorate_ledger::proofs::{Content, Trust, ValueFile};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
@@ -82,6 +84,7 @@ impl Measured {
 pub struct Network {
     cluster: Cluster,
     group: Group,
+    anchor: Anchor,
     args: StateArgs,
 }
 
@@ -93,7 +96,8 @@ impl Network {
         cluster.start_peers(args.nodes.into()).await?;
         let options = ChangeOptions { block_format: Some(format), ..ChangeOptions::default() };
         let group = form_group(&cluster, "bft", args.nodes.into(), 500, &options).await?;
-        Ok(Self { cluster, group, args: args.clone() })
+        let anchor = group.owner().api.anchor(&group.id).await?.anchor;
+        Ok(Self { cluster, group, anchor, args: args.clone() })
     }
 
     /// Writes each key once.
@@ -220,28 +224,48 @@ impl Network {
         Ok(memory(self.last().pid().unwrap_or_default())?.0 as f64)
     }
 
-    /// The median time of requests for proofs, in milliseconds. Checks the last proof, and writes it to `out`.
-    pub async fn prove(&self, out: Option<&Path>) -> Result<f64> {
+    /// The median time of requests for proofs in milliseconds, and the size of the largest file. They are for the anchor of
+    /// the group's first view with all producers. Checks the last proof, and writes it to `out`.
+    pub async fn prove(&self, out: Option<&Path>) -> Result<(f64, f64)> {
         let (authority, mut channel) = connect(&self.group.owner().api).await?;
-        let (mut times, mut answer) = (Vec::new(), bytes::Bytes::new());
+        let (mut times, mut file, mut largest) = (Vec::new(), Value::Null, 0);
+        let path = format!("/api/v1/group/{}/app/kv/{MAP}", self.group.id);
         for _ in 0..PROOFS {
             let key = key(rand::random_range(0..self.args.keys));
-            let path = format!("/api/v1/group/{}/app/kv/{MAP}/{key}?prove=true", self.group.id);
+            let path = format!("{path}/{key}?prove=true&anchor={}", self.anchor);
             let request = Prepared::new("GET", authority, &path, &[], Vec::new());
             let began = Instant::now();
-            answer = channel.call(&request).await.map_err(failed)?;
+            let answer = channel.call(&request).await.map_err(failed)?;
             times.push(began.elapsed().as_secs_f64() * 1e3);
+            file = serde_json::from_slice::<ProvedValue>(&answer).map_err(failed)?.proof;
+            largest = largest.max(file.to_string().len());
         }
-        let file = serde_json::from_slice::<ProvedValue>(&answer).map_err(failed)?.proof;
-        let trust = seed::trust(&self.group.seed)?;
-        if verify::typed::<ValueFile>(file.clone())?.check(&trust)?.content == Content::Absent {
+        let trust = Trust::anchor(self.anchor);
+        let has_value = if file["kind"] == ProofFile::KIND {
+            let facts = verify::typed::<ProofFile>(file.clone())?.check(&trust)?.facts;
+            matches!(facts, Facts::Values(keys) if keys.iter().all(|key| key.content != Content::Absent))
+        } else {
+            verify::typed::<ValueFile>(file.clone())?.check(&trust)?.content != Content::Absent
+        };
+        if !has_value {
             return Err(CliError::failed("a key that the benchmark has written has no value"));
         }
         if let Some(path) = out {
             std::fs::write(path, file.to_string())
                 .map_err(|e| CliError::file("write", path, &e))?;
         }
-        Ok(median(times).unwrap_or_default())
+        Ok((median(times).unwrap_or_default(), largest as f64))
+    }
+
+    /// Raises the group to block format 5. Returns the milliseconds until all producers have a write in that format.
+    pub async fn upgrade(&self) -> Result<f64> {
+        let names = Vec::from_iter(self.group.members.iter().map(|member| &member.name));
+        let options = ChangeOptions { block_format: Some(5), ..ChangeOptions::default() };
+        let (began, done) = (Instant::now(), Cell::new(false));
+        self.group.change_on(&self.group.committee(&names), &options).await?;
+        self.send(Load::Writes(1), &|| (!done.replace(true)).then(|| batch(0..1))).await?;
+        self.idle().await?;
+        Ok(began.elapsed().as_secs_f64() * 1e3)
     }
 
     pub async fn stop(&mut self) -> Result<()> {

@@ -1,11 +1,11 @@
-//! The figures of `quorate bench state`. Each pair has that of block format 3, then that of format 4.
+//! The figures of `quorate bench state`. Each pair has that of block format 4, then that of format 5.
 
 use quorate_cli::args::StateArgs;
 use serde::Serialize;
 
 use crate::bench::figures::{human_table, markdown_table};
 
-const COLUMNS: [&str; 4] = ["figure", "format 3", "format 4", "difference"];
+const COLUMNS: [&str; 4] = ["figure", "format 4", "format 5", "difference"];
 
 #[derive(Debug, Default, Serialize)]
 pub struct Figures {
@@ -21,8 +21,14 @@ pub struct Figures {
     pub start_from_blocks_ms: [f64; 2],
     /// Resident memory after the start from the stored state.
     pub memory_bytes: [f64; 2],
-    /// Median time of a request for a proof with its views.
+    /// Median time of a request for a proof.
+    pub proof_ms: [f64; 2],
+    /// The first of `proof_ms`.
     pub proof_by_http_ms: f64,
+    /// Size of the largest of these proof files, with its key and value.
+    pub proof_bytes: [f64; 2],
+    /// From the request to upgrade the first group until all producers have a write in format 5.
+    pub upgrade_ms: f64,
     /// Median time to take a path from the tree.
     pub path_us: f64,
 }
@@ -68,11 +74,13 @@ impl Figures {
                 format!("{per_key:+.0} bytes a key"),
             ),
             pair("start before the state is stored, ms", replayed, percent(replayed)),
-            only_new(
-                "a proof with its views by HTTP, median",
-                format!("{:.2} ms", self.proof_by_http_ms),
-            ),
+            pair("a proof by HTTP, median, us", self.proof_ms.map(|ms| ms * 1e3), String::new()),
             only_new("- the path in the tree", format!("{:.1} us", self.path_us)),
+            pair("the largest proof file, bytes", self.proof_bytes, String::new()),
+            only_new(
+                "from `group upgrade` to the next write",
+                format!("{:.0} ms", self.upgrade_ms),
+            ),
         ]);
         rows
     }
@@ -85,7 +93,7 @@ impl Figures {
         let StateArgs { keys, nodes, rounds, seconds, clients, .. } = args;
         let table = markdown_table(COLUMNS, &self.rows());
         format!(
-            "## The root of the state, and proofs of values\n\n\
+            "## Block format 5, the root of the state, and proofs\n\n\
              `quorate bench state --keys {keys} --nodes {nodes} --clients {clients} --rounds {rounds} \
              --seconds {seconds}`\n\n{table}"
         )
