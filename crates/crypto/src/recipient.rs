@@ -125,6 +125,15 @@ impl fmt::Debug for EncryptKey {
 pub struct EncryptPublicKey([u8; 32]);
 
 impl EncryptPublicKey {
+    /// The key with this X25519 point.
+    ///
+    /// # Errors
+    /// For a point of small order: what is encrypted to it is readable by anybody.
+    pub fn from_bytes(bytes: [u8; 32]) -> Result<Self, RecipientError> {
+        let probe = StaticSecret::from([1; 32]).diffie_hellman(&PublicKey::from(bytes));
+        if probe.was_contributory() { Ok(Self(bytes)) } else { Err(RecipientError::Key("public")) }
+    }
+
     /// The X25519 point.
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8; 32] {
@@ -155,12 +164,7 @@ impl FromStr for EncryptPublicKey {
         if key.to_string() != text {
             return Err(bad);
         }
-        // To a point of small order everything is readable by anybody.
-        let probe = StaticSecret::from([1; 32]).diffie_hellman(&PublicKey::from(key.0));
-        if !probe.was_contributory() {
-            return Err(bad);
-        }
-        Ok(key)
+        Self::from_bytes(key.0)
     }
 }
 

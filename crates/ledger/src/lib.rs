@@ -16,6 +16,7 @@
 //! | [`ccf`] | CCF's formats, which `cft` groups use: entries, Merkle tree, signatures, receipts |
 //! | [`cft`] | what `cft` groups add to them: stamps, and signed roots outside the ledger |
 //! | [`change`] | consensus-change requests, responses, result bundles |
+//! | [`govern`] | owners, members, proposals and votes, and the words of a proposal |
 //! | [`announce`] | announcements of members |
 //! | [`view`] | views, links and the view chain |
 //! | [`summary`] | format 5: what verifiers see of views, the charter, and the links in proofs |
@@ -56,6 +57,7 @@ pub mod checkpoint;
 pub mod codec;
 pub mod format;
 pub mod genesis;
+pub mod govern;
 pub mod group;
 pub mod heads;
 pub mod history;

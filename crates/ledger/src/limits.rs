@@ -184,3 +184,48 @@ pub const MAX_NOTE_NAME: usize = 255;
 
 /// Most hashes of a consistency proof that a witness takes. Its specification sets the number.
 pub const MAX_CONSISTENCY_LINES: usize = 63;
+
+/// Longest name of a member or an application, in bytes.
+pub const MAX_MEMBER_NAME: usize = 64;
+
+/// Most members of a group that are not removed, without applications. A new group key is wrapped for each.
+pub const MAX_GROUP_MEMBERS: usize = 256;
+
+/// Most applications of one sponsor that are not removed.
+pub const MAX_APPLICATIONS: usize = 64;
+
+/// Most applications of one sponsor, with the removed ones. It bounds each walk over the members.
+pub const MAX_APPLICATIONS_EVER: usize = 1024;
+
+/// Most open invitations of a group.
+pub const MAX_INVITATIONS: usize = 256;
+
+/// Most acts of a proposal: enough to admit the largest committee and close its group.
+pub const MAX_ACTS: usize = 64;
+
+/// Most entries that a proposal lists.
+pub const MAX_LISTED: usize = 64;
+
+/// Longest proposal, in bytes. With all its votes it fits into a trx.
+pub const MAX_PROPOSAL: usize = 128 * 1024;
+
+/// Longest memo of a proposal, in bytes.
+pub const MAX_PROPOSAL_MEMO: usize = 1024;
+
+/// Most open proposals of one proposer. No limit is shared, so no owner can use up that of another.
+pub const MAX_OPEN_PROPOSALS: usize = 16;
+
+/// Most proposals of one proposer that the state has, open or ended, until they expire.
+pub const MAX_STORED_PROPOSALS: usize = 1024;
+
+/// Most bytes of these.
+pub const MAX_STORED_PROPOSAL_BYTES: usize = 8 * 1024 * 1024;
+
+/// Longest time from a block to the expiry of a proposal or an invitation in it, in nanoseconds: 30 days.
+pub const MAX_LIFETIME_NS: i64 = 30 * 24 * 3_600 * 1_000_000_000;
+
+/// Most expired proposals and invitations that one block deletes.
+pub const MAX_EXPIRED_AT_ONCE: usize = 256;
+
+/// Longest file with a proposal, in bytes: the largest proposal in base64, and the names of all members.
+pub const MAX_PROPOSAL_FILE: usize = 1024 * 1024;

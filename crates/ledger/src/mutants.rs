@@ -254,6 +254,25 @@ mutants! {
         /// A producer signs its certified head, and not the last block for which it has voted.
         HeadWithoutVote,
     }
+    /// Those of groups with several owners.
+    GOVERN {
+        /// A proposal takes effect with one approval less than the threshold.
+        GovernOneVoteShort,
+        /// The signatures of votes and joins are not checked.
+        GovernUnsigned,
+        /// One of several owners can send an owner's trx directly.
+        GovernOneOwnerActs,
+        /// The owners of a proposal's time decide on it, also when the group has others.
+        GovernOldOwnersDecide,
+        /// A proposal that has ended can be handed in again.
+        GovernEndedForgotten,
+        /// A proposal that needs several approvals stays open when it has them.
+        GovernApprovedStaysOpen,
+        /// New owners need not show that somebody holds their keys.
+        GovernNoAcceptance,
+        /// The group key of a removal never comes into force.
+        GovernOldKeyStays,
+    }
     /// Those of parallel chains.
     PARALLEL {
         /// Parallel chains: what one member has committed becomes final, not what most have.

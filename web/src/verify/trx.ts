@@ -25,6 +25,7 @@ export const TRX_TYPES: Readonly<Record<number, string>> = {
   17: "COMMITTEE",
   18: "PARALLEL",
   19: "WRITERS",
+  20: "GOVERN",
 };
 
 export const readTrx = (bytes: Uint8Array): Trx => decode(TRX, bytes, "a trx");

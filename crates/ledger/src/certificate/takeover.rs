@@ -9,6 +9,7 @@ use crate::codec::{Canonical, CodecError, Reader, VERSION_WITH_HISTORY, Writer};
 use crate::limits::{MAX_COMMITTEE, MAX_OWNERS};
 use crate::mutants::{Mutant, mutated};
 use crate::summary::Summary;
+use crate::trx::Sender;
 
 /// The owners' record: the keys that govern a group, and how many of them must agree.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -38,6 +39,43 @@ impl Owners {
     #[must_use]
     pub fn keys(&self) -> &[MemberPublicKey] {
         &self.keys
+    }
+
+    /// The threshold as it was set: 0 means more than half.
+    #[must_use]
+    pub const fn threshold(&self) -> u16 {
+        self.threshold
+    }
+
+    /// Whether this key is an owner.
+    #[must_use]
+    pub fn contains(&self, key: &MemberPublicKey) -> bool {
+        self.keys.binary_search(key).is_ok()
+    }
+
+    /// Whether a sender may act for the group without a proposal: it is an owner, and the threshold is 1.
+    #[must_use]
+    pub fn acts_alone(&self, sender: &Sender) -> bool {
+        (self.needed() == 1 || mutated(Mutant::GovernOneOwnerActs))
+            && self.keys.iter().any(|key| sender.is(key))
+    }
+
+    /// The record with a further owner; `None` if there would be too many.
+    #[must_use]
+    pub fn with(&self, key: MemberPublicKey) -> Option<Self> {
+        let mut keys = self.keys.clone();
+        if let Err(at) = keys.binary_search(&key) {
+            keys.insert(at, key);
+        }
+        Self::new(self.threshold, keys)
+    }
+
+    /// The record without the key of an address, and with a threshold that the rest can reach; `None` if no key is left.
+    #[must_use]
+    pub fn without(&self, address: &[u8; 20]) -> Option<Self> {
+        let mut keys = self.keys.clone();
+        keys.retain(|key| key.address() != *address);
+        Self::new(self.threshold.min(u16::try_from(keys.len()).ok()?), keys)
     }
 
     /// How many of them must sign.

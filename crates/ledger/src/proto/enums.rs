@@ -56,6 +56,8 @@ enumeration! {
         Parallel = 18 => "PARALLEL",
         /// [`super::WritersItem`]: only in groups whose blocks have format 4 or a newer one.
         Writers = 19 => "WRITERS",
+        /// [`crate::govern::Message`]: only in groups whose blocks have format 5 or a newer one.
+        Govern = 20 => "GOVERN",
     }
 }
 

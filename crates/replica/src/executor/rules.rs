@@ -322,7 +322,7 @@ pub fn read_payload(
                 parallel::read_item(&plain, &group).map_err(|e| wrong(kind, e.to_string()))?;
             Payload::Parallel(Box::new(item))
         }
-        TrxType::ReqBlock | TrxType::ReqBlockResp => {
+        TrxType::ReqBlock | TrxType::ReqBlockResp | TrxType::Govern => {
             return Err(Refusal::Trx(TrxError::Type(trx.r#type)));
         }
     })

@@ -4,8 +4,9 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use quorate_crypto::recipient::recipient_count;
-use quorate_ledger::codec::decode_message;
+use quorate_ledger::codec::{Canonical as _, decode_message};
 use quorate_ledger::genesis::GenesisBlock;
+use quorate_ledger::govern;
 use quorate_ledger::proofs::ProvedItem;
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AnnounceType, AppConfigItem, AppConfigType, ChainConfigItem,
@@ -146,6 +147,25 @@ fn item(proved: &ProvedItem, kind: TrxType, payload: &[u8]) -> Option<Value> {
                 "remove": rule.remove,
             })
         }
+        TrxType::Govern => match govern::Message::from_bytes(payload).ok()? {
+            govern::Message::Propose { proposal, votes } => {
+                let acts = govern::words(&proposal, &govern::Names::Claimed(&Default::default()));
+                let votes = votes.iter().map(|vote| json!([vote.key, vote.verdict]));
+                json!({ "proposal_id": proposal.digest(), "acts": acts, "votes": Value::from_iter(votes) })
+            }
+            govern::Message::Vote { proposal, vote } => {
+                json!({ "proposal_id": proposal, "votes": [[vote.key, vote.verdict]] })
+            }
+            govern::Message::Join(join) => {
+                json!({ "joins": join.key, "invitation": join.invitation })
+            }
+            govern::Message::Register(new) => {
+                json!({ "registers": new.key, "name": new.name.as_str() })
+            }
+            govern::Message::Unregister(address) => {
+                json!({ "removes": format!("0x{}", hex::encode(address)) })
+            }
+        },
         TrxType::Post | TrxType::ReqBlock | TrxType::ReqBlockResp => return None,
     })
 }

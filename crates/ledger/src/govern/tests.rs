@@ -1,0 +1,1 @@
+//! Encodings, names, counts and words of proposals.
