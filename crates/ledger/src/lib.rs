@@ -33,6 +33,8 @@
 //! | [`parallel`] | chains that are derived from a group's ledger, and what their members say about them |
 //! | [`group`] | a group's descriptor and genesis documents |
 //! | [`seed`] | the seed URL |
+//! | [`invitation`] | the text of an invitation: a seed, a secret key and addresses of members |
+//! | [`audience`] | whom the nodes of a group serve, and what a peer proves |
 //! | [`post`] | decrypting posts, and which of them are JSON |
 //! | [`sealed`] | encrypted values of maps |
 //! | [`state`] | named maps, write sets, and the Merkle tree over a state |
@@ -46,6 +48,7 @@ extern crate self as quorate_ledger;
 
 pub mod anchor;
 pub mod announce;
+pub mod audience;
 pub mod batch;
 pub mod block;
 pub mod ccf;
@@ -62,6 +65,7 @@ pub mod group;
 pub mod heads;
 pub mod history;
 pub mod ids;
+pub mod invitation;
 pub mod json;
 pub mod limits;
 pub mod merkle;

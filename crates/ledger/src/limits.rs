@@ -107,6 +107,12 @@ pub const MAX_SEED: usize = 16 * 1024;
 /// Most chain URLs in a seed.
 pub const MAX_URLS: usize = 16;
 
+/// Most addresses of members' nodes in an invitation. One that answers is enough, and each lengthens the text.
+pub const MAX_INVITATION_PEERS: usize = 12;
+
+/// Longest such address, in bytes. One that leads through a relay has two peer ids and a host name.
+pub const MAX_PEER_ADDRESS: usize = 512;
+
 /// Longest map name, in bytes.
 pub const MAX_MAP_NAME: usize = 128;
 

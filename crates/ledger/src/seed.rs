@@ -64,6 +64,9 @@ pub enum SeedError {
     /// The field `anchor` is no anchor.
     #[error("seed field anchor: {0}")]
     Anchor(#[from] AnchorError),
+    /// The field `invitation` is damaged.
+    #[error("the invitation is damaged or incomplete; copy the whole text again")]
+    Invitation,
 }
 
 impl SeedError {
@@ -71,7 +74,7 @@ impl SeedError {
     #[must_use]
     pub fn fields(&self) -> Vec<char> {
         match self {
-            Self::Form(_) | Self::Anchor(_) => Vec::new(),
+            Self::Form(_) | Self::Anchor(_) | Self::Invitation => Vec::new(),
             Self::Version => vec!['v'],
             Self::Field { field, .. } => vec![*field],
             Self::GenesisSignature => vec!['s', 'k', 't', 'g'],

@@ -2,6 +2,7 @@
 
 mod address;
 mod groups;
+mod invitation;
 mod main_service;
 mod opening;
 mod parts;

@@ -144,11 +144,6 @@ impl Verifier {
     }
 }
 
-/// Whether this node passes the packet on if it is valid.
-const fn is_passed_on(source: &PacketSource) -> bool {
-    source.gossip.is_some() && !source.spread
-}
-
 impl Inner {
     fn run(&self) {
         loop {
@@ -174,7 +169,7 @@ impl Inner {
     fn submit_trxs(&self, port: Arc<Port>, incoming: Incoming) -> bool {
         let size = incoming.bytes.len();
         let (bytes, source) = incoming.into_parts();
-        if !port.keeps_trxs() && !is_passed_on(&source) {
+        if !port.keeps_trxs() && !source.is_passed_on() {
             self.network.judge(source, Verdict::Ignore);
             return false;
         }

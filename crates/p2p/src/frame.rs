@@ -7,9 +7,9 @@
 //!
 //! ```text
 //! length   4 bytes, big-endian: kind, group and payload together
-//! kind     1 byte: 0 packet, 1 presence, 2 request of a presence
+//! kind     1 byte: 0 packet, 1 presence, 2 request of a presence, 3 gossip
 //! group    16 bytes
-//! payload  a packet of the replica, a presence item, or nothing
+//! payload  a packet of the replica, a presence item, nothing, or a message of `spread`
 //! ```
 
 use std::sync::Arc;
@@ -36,6 +36,8 @@ pub enum FrameKind {
     Presence = 1,
     /// Asks the receiver for the presence item of its member.
     Ask = 2,
+    /// A message for all admitted peers. Only peers that have sent a proof of the key get it: earlier releases refuse it.
+    Gossip = 3,
 }
 
 impl FrameKind {
@@ -45,6 +47,7 @@ impl FrameKind {
             0 => Some(Self::Packet),
             1 => Some(Self::Presence),
             2 => Some(Self::Ask),
+            3 => Some(Self::Gossip),
             _ => None,
         }
     }

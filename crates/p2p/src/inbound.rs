@@ -16,16 +16,19 @@ use libp2p::{PeerId, Stream};
 use libp2p_stream::IncomingStreams;
 use metrics::Counter;
 use parking_lot::Mutex;
+use quorate_ledger::ids::GroupId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use crate::budget::{ByteBudget, Purpose, Share};
 use crate::frame::{FrameError, FrameKind, MAX_PAYLOAD, PART, READY, read_head, read_part};
 use crate::limits::{MAX_PEER_INBOUND_KIB, MAX_STREAMS};
-use crate::presence::{MAX_ITEM, Presence, report_of};
+use crate::links::Links;
+use crate::presence::{Additions, MAX_ITEM, Presence};
 use crate::score::PeerFault;
+use crate::spread::{self, Message, Onward};
 use crate::swarm::SwarmCommand;
-use crate::{Delivery, Incoming, PacketSource, Shared, now_ms};
+use crate::{Delivery, Incoming, PacketSource, Shared, clocks, now_ms};
 
 /// A frame that has begun must be complete after this time.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
@@ -162,6 +165,7 @@ impl Budgets {
 pub async fn accept(
     mut incoming: IncomingStreams,
     shared: Arc<Shared>,
+    links: Arc<Links>,
     commands: mpsc::Sender<SwarmCommand>,
 ) {
     while let Some((peer, stream)) = incoming.next().await {
@@ -170,11 +174,17 @@ pub async fn accept(
             continue;
         };
         let shared = Arc::clone(&shared);
-        let commands = commands.clone();
+        let (links, commands) = (Arc::clone(&links), commands.clone());
         tokio::spawn(async move {
             let received = metrics::counter!("rex_in_bytes_total");
-            let reader =
-                InboundReader { peer, room, shared: Arc::clone(&shared), commands, received };
+            let reader = InboundReader {
+                peer,
+                room,
+                shared: Arc::clone(&shared),
+                links,
+                commands,
+                received,
+            };
             let mut stopped = shared.stopped.subscribe();
             tokio::select! {
                 () = reader.run(stream) => {}
@@ -189,6 +199,7 @@ struct InboundReader {
     peer: PeerId,
     room: Arc<Semaphore>,
     shared: Arc<Shared>,
+    links: Arc<Links>,
     commands: mpsc::Sender<SwarmCommand>,
     /// Counts the bytes of payloads.
     received: Counter,
@@ -223,6 +234,7 @@ impl InboundReader {
             FrameKind::Packet => MAX_PAYLOAD,
             FrameKind::Presence => MAX_ITEM,
             FrameKind::Ask => 0,
+            FrameKind::Gossip => spread::LONGEST,
         };
         if head.len > limit {
             return Err(FrameError::Malformed("too long for its kind"));
@@ -230,30 +242,73 @@ impl InboundReader {
         let (payload, budget) = self.shared.budgets.receive(stream, head.len, &self.room).await?;
         self.received.increment(payload.len() as u64);
         match head.kind {
-            FrameKind::Presence => {
-                let item = Presence::open_from(&self.peer, &payload, now_ms())
-                    .filter(|item| item.group == head.group)
-                    .ok_or(FrameError::Malformed("presence"))?;
-                self.shared.hear_report(head.group, self.peer, report_of(&payload));
-                let _ = self.commands.send(SwarmCommand::Learn(item)).await;
-            }
+            FrameKind::Presence => self.presence(head.group, &payload).await?,
             FrameKind::Ask => {
                 let _ = self.commands.send(SwarmCommand::Asked(head.group, self.peer)).await;
             }
-            FrameKind::Packet => {
-                let Some(sink) = self.shared.sink(head.group) else {
-                    // This node may have left the group a moment ago.
-                    self.accuse(PeerFault::UnknownGroup);
-                    return Ok(());
-                };
-                sink(Delivery::Packet(Incoming {
-                    bytes: payload,
-                    source: PacketSource { peer: self.peer, gossip: None, spread: false },
-                    budget,
-                }));
-            }
+            FrameKind::Packet => self.deliver(head.group, payload, None, budget),
+            FrameKind::Gossip => self.gossip(head.group, payload, budget).await?,
         }
         Ok(())
+    }
+
+    /// Takes the item that the peer sends about itself. Its credential counts for the very next frame.
+    async fn presence(&self, group: GroupId, payload: &[u8]) -> Result<(), FrameError> {
+        let item = Presence::open(payload, now_ms())
+            .filter(|item| item.peer == self.peer && item.group == group)
+            .ok_or(FrameError::Malformed("presence"))?;
+        let Additions { clock_ms, report, key_proof } = Additions::of(payload);
+        let Some(shown) = self.shared.show(&item, key_proof.as_deref()) else { return Ok(()) };
+        if shown.is_admitted {
+            clock_ms.into_iter().for_each(|clock_ms| clocks::hear(self.peer, clock_ms));
+            self.shared.hear_report(group, self.peer, report);
+        }
+        if shown.asks_for_proof {
+            let _ = self.commands.send(SwarmCommand::Asked(group, self.peer)).await;
+        }
+        let _ = self.commands.send(SwarmCommand::Learn(item)).await;
+        Ok(())
+    }
+
+    /// Takes gossip. That of a peer which is not admitted is only a packet of this peer.
+    async fn gossip(
+        &self,
+        group: GroupId,
+        mut payload: Vec<u8>,
+        budget: Budget,
+    ) -> Result<(), FrameError> {
+        metrics::counter!("pubsub_in_bytes_total").increment(payload.len() as u64);
+        let message = Message::read(group, &payload).ok_or(FrameError::Malformed("gossip"))?;
+        let is_admitted = self
+            .shared
+            .groups
+            .read()
+            .get(&group)
+            .is_some_and(|member| member.door.admits(&self.peer));
+        if is_admitted && !message.is_new(&self.shared) {
+            return Ok(());
+        }
+        if message.kind == FrameKind::Packet {
+            let onward = is_admitted.then(|| message.onward(&self.shared)).flatten();
+            let header = payload.len() - message.content.len();
+            payload.drain(..header);
+            self.deliver(group, payload, onward, budget);
+        } else if is_admitted {
+            let item = Presence::open(message.content, now_ms()).filter(|item| item.group == group);
+            let item = item.ok_or(FrameError::Malformed("presence"))?;
+            message.send(&self.shared, &self.links);
+            let _ = self.commands.send(SwarmCommand::Heard(item)).await;
+        }
+        Ok(())
+    }
+
+    fn deliver(&self, group: GroupId, bytes: Vec<u8>, onward: Option<Onward>, budget: Budget) {
+        let Some(sink) = self.shared.sink(group) else {
+            // This node may have left the group a moment ago.
+            return self.accuse(PeerFault::UnknownGroup);
+        };
+        let source = PacketSource { peer: self.peer, gossip: None, spread: false, onward };
+        sink(Delivery::Packet(Incoming { bytes, source, budget }));
     }
 
     fn accuse(&self, misdeed: PeerFault) {

@@ -3,7 +3,7 @@
 //! * **Streams** carry messages from one member to another: committee frames, fetches and answers.
 //!   `links` sends, `inbound` receives.
 //! * **Gossip** carries messages for a whole group: trxs, heads, blocks. Each group has one topic,
-//!   `user_channel_<gid>`.
+//!   `user_channel_<gid>`. A group that limits its audience (`door`) gossips by streams instead (`spread`).
 //! * **Discovery**: in Kademlia a node provides the key of each of its groups, and of its member in
 //!   it. It looks the same keys up until it has found peers, at first in short intervals. Peers
 //!   that have subscribed to a group's topic exchange signed `presence` items, which tell at
@@ -32,11 +32,13 @@ pub mod book;
 pub mod budget;
 mod circuits;
 pub mod clocks;
+mod door;
 mod expected;
 mod followers;
 #[doc(hidden)]
 pub mod frame;
 mod inbound;
+mod invited;
 mod known;
 pub mod limits;
 mod links;
@@ -49,6 +51,7 @@ mod relays;
 mod reports;
 mod score;
 mod seed;
+mod spread;
 mod swarm;
 mod traffic;
 mod transport;
@@ -168,6 +171,16 @@ pub struct PacketSource {
     pub gossip: Option<MessageId>,
     /// Whether all peers to which this node could pass the packet on already have it.
     pub spread: bool,
+    /// The message to pass on, if it has come as gossip by stream.
+    onward: Option<spread::Onward>,
+}
+
+impl PacketSource {
+    /// Whether this node passes the packet on if it is valid.
+    #[must_use]
+    pub const fn is_passed_on(&self) -> bool {
+        (self.gossip.is_some() && !self.spread) || self.onward.is_some()
+    }
 }
 
 /// A packet that has not been checked.
@@ -232,7 +245,10 @@ struct LocalMember {
     key: MemberPublicKey,
     sink: Sink,
     table: PresenceTable,
+    /// The subscribers that the door admits.
     peers: BTreeSet<PeerId>,
+    door: door::Door,
+    seen: spread::Seen,
     reports: reports::Reports,
     /// This node's signed presence item.
     item: Option<Arc<[u8]>>,
@@ -247,6 +263,8 @@ struct LocalMember {
 pub(crate) struct Shared {
     /// Apart from `groups`, because a group reads its ledger before it joins the network.
     expected: Mutex<BTreeMap<GroupId, expected::Expected>>,
+    /// Apart for the same reason. It is locked only while `groups` is.
+    rules: Mutex<BTreeMap<GroupId, door::Rule>>,
     groups: RwLock<BTreeMap<GroupId, LocalMember>>,
     peers: RwLock<BTreeMap<PeerId, PeerInfo>>,
     contacts: Mutex<Contacts>,
@@ -334,6 +352,7 @@ impl Network {
         let budget = ByteBudget::default();
         let shared = Arc::new(Shared {
             expected: Mutex::default(),
+            rules: Mutex::default(),
             groups: RwLock::default(),
             peers: RwLock::default(),
             contacts: Mutex::default(),
@@ -350,7 +369,9 @@ impl Network {
             .accept(stream_protocol.clone())
             .map_err(|_| NetworkError::Setup("the stream protocol is taken".to_owned()))?;
         let links = Arc::new(Links::new(control, stream_protocol, commands.clone(), budget));
-        tokio::spawn(inbound::accept(incoming, Arc::clone(&shared), commands.clone()));
+        let accept =
+            inbound::accept(incoming, Arc::clone(&shared), links.clone(), commands.clone());
+        tokio::spawn(accept);
 
         let (end, ended) = watch::channel(false);
         let (name, external) = (settings.name.as_str().into(), settings.external.as_slice().into());
@@ -441,17 +462,23 @@ impl Network {
         key: MemberKey,
         sink: Sink,
     ) -> Result<(), NetworkError> {
-        let member = LocalMember {
+        let mut member = LocalMember {
             key: key.public(),
             sink,
             table: PresenceTable::default(),
             peers: BTreeSet::new(),
+            door: door::Door::default(),
+            seen: spread::Seen::default(),
             reports: reports::Reports::default(),
             item: None,
             asked: Vec::new(),
             stay: Arc::default(),
         };
-        self.shared.groups.write().insert(group, member);
+        {
+            let mut groups = self.shared.groups.write();
+            member.door.rule = self.shared.rules.lock().get(&group).cloned().unwrap_or_default();
+            groups.insert(group, member);
+        }
         let (done, wait) = oneshot::channel();
         self.command(SwarmCommand::Join { group, key: Box::new(key), done }).await?;
         wait.await.map_err(|_| NetworkError::Stopped)
@@ -462,7 +489,11 @@ impl Network {
     /// # Errors
     /// [`NetworkError::Stopped`].
     pub async fn leave(&self, group: GroupId) -> Result<(), NetworkError> {
-        self.shared.groups.write().remove(&group);
+        {
+            let mut groups = self.shared.groups.write();
+            groups.remove(&group);
+            self.shared.rules.lock().remove(&group);
+        }
         self.shared.expected.lock().remove(&group);
         self.command(SwarmCommand::Leave(group)).await
     }
@@ -473,6 +504,9 @@ impl Network {
         let peer = {
             let mut groups = self.shared.groups.write();
             let Some(entry) = groups.get_mut(&group) else { return };
+            if !entry.door.rule.audience.lists(member) {
+                return;
+            }
             entry.table.find(member).map(|presence| presence.peer)
         };
         match peer {
@@ -504,14 +538,20 @@ impl Network {
         }
     }
 
-    /// Sends a packet to one connected peer of the group, each time to another one.
+    /// Sends a packet to one connected peer of the group, each time to another one. If there is none, a peer will do that
+    /// has the group's key and claims a later head: it may be a member of which this node does not know yet.
     pub fn send_to_somebody(&self, group: GroupId, packet: Arc<[u8]>) {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         let peer = {
             let groups = self.shared.groups.read();
             let Some(member) = groups.get(&group) else { return };
             let count = member.peers.len().max(1);
-            member.peers.iter().nth(turn % count).copied()
+            member.peers.iter().nth(turn % count).copied().or_else(|| {
+                let strangers = member.door.strange_key_holders();
+                let ahead: Vec<_> =
+                    strangers.filter(|peer| member.reports.is_ahead(peer)).collect();
+                ahead.get(turn % ahead.len().max(1)).map(|peer| **peer)
+            })
         };
         match peer {
             Some(peer) => self.send(group, peer, packet),
@@ -529,6 +569,10 @@ impl Network {
             }
             return;
         }
+        let parts = (&*self.shared, &*self.links);
+        if spread::publish(parts, &self.local, group, FrameKind::Packet, &packet) {
+            return;
+        }
         if self.commands.try_send(SwarmCommand::Gossip(group, packet)).is_err() {
             metrics::counter!("quorate_frames_dropped_total", "reason" => "gossip_queue")
                 .increment(1);
@@ -536,9 +580,12 @@ impl Network {
     }
 
     /// Reports the result of checking a packet.
-    pub fn judge(&self, source: PacketSource, verdict: Verdict) {
-        // Usually a valid packet came by stream. Then there is nothing to pass on, and nobody to
-        // blame.
+    pub fn judge(&self, mut source: PacketSource, verdict: Verdict) {
+        if let Some(message) = source.onward.take().filter(|_| verdict == Verdict::Good) {
+            message.send(&self.shared, &self.links);
+        }
+        // Usually a valid packet came by stream. Then gossipsub has nothing to pass on, and there is nobody
+        // to blame.
         if source.gossip.is_none() && verdict != Verdict::Malformed {
             return;
         }

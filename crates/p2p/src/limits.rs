@@ -63,6 +63,12 @@ pub const MAX_LINKS: usize = 512;
 /// Largest number of commands that wait for the swarm task. When it is reached, gossip is dropped.
 pub const MAX_COMMANDS: usize = 4096;
 
+/// Most peers that a message of gossip by streams lists as reached. The others may get it twice.
+pub const MAX_REACHED: usize = 1024;
+
+/// Most messages of gossip by streams that a group remembers, to drop their copies.
+pub const MAX_SEEN: usize = 8192;
+
 /// Largest number of members that are being looked up at the same time.
 pub const MAX_LOOKUPS: usize = 1024;
 

@@ -20,13 +20,13 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::timeout;
 
 use crate::budget::{ByteBudget, Purpose, Share};
-use crate::frame::{Frame, READY};
+use crate::frame::{Frame, FrameKind, READY};
 use crate::limits::{
     MAX_LINKS, MAX_QUEUED_AWAY, MAX_QUEUED_BYTES, MAX_QUEUED_FRAMES, MAX_QUEUED_TIME,
 };
 use crate::swarm::SwarmCommand;
 
-/// Frames of at most this size, in bytes, use the first lane.
+/// Frames of at most this size, in bytes, use the first lane, except gossip.
 const SMALL: usize = 64 * 1024;
 /// A frame for a peer that is not connected is outdated when another one is queued this much later.
 /// A member that makes no progress for so long sends its status, and the others repeat what it has
@@ -173,7 +173,8 @@ impl Links {
         };
         let now = Instant::now();
         *link.used.lock() = now;
-        let index = usize::from(frame.len() > SMALL);
+        // Gossip can be a flood of trxs, behind which no vote may wait.
+        let index = usize::from(frame.len() > SMALL || frame.kind == FrameKind::Gossip);
         let lane = &link.lanes[index];
         let away = *link.state.borrow() != LinkState::Up;
         let limit = if away { MAX_QUEUED_AWAY } else { MAX_QUEUED_BYTES[index] };
@@ -401,7 +402,6 @@ mod tests {
     use quorate_ledger::ids::GroupId;
 
     use super::*;
-    use crate::frame::FrameKind;
     use crate::limits::{MAX_BUFFERED_BYTES, RESERVE_OF_PEERS};
 
     fn frame(byte: u8, size: usize) -> Arc<Queued> {

@@ -17,7 +17,6 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::ids::GroupId;
 
 use crate::Report;
-use crate::clocks;
 pub use crate::limits::MAX_ITEM;
 use crate::limits::{MAX_ADDRESS, MAX_ITEM_ADDRESSES, MAX_PRESENT_MEMBERS, MAX_WANTED};
 
@@ -36,12 +35,15 @@ struct Wire {
     #[prost(bytes = "vec", tag = "6")]
     signature: Vec<u8>,
     /// The sender's clock at the time of sending. It is not signed, so a node uses it only if the peer sends
-    /// its own item, and only for [`clocks`].
+    /// its own item, and only for [`crate::clocks`].
     #[prost(uint64, optional, tag = "7")]
     clock_ms: Option<u64>,
     /// The sender's [`Report`]. Like the clock, it counts only if the peer sends its own item.
     #[prost(message, optional, tag = "8")]
     report: Option<Report>,
+    /// The sender's [proof of the key](quorate_ledger::audience::key_proof). It counts only with its own item, too.
+    #[prost(bytes = "vec", optional, tag = "9")]
+    key_proof: Option<Vec<u8>>,
 }
 
 impl Wire {
@@ -81,14 +83,24 @@ pub fn with_clock(item: &[u8], now_ms: u64) -> Vec<u8> {
     [item, &clock.encode_to_vec()].concat()
 }
 
-/// An item with this node's report. Earlier releases skip the field.
-pub(super) fn with_report(item: &[u8], report: Option<Report>) -> Vec<u8> {
-    [item, &Wire { report, ..Wire::default() }.encode_to_vec()].concat()
+/// An item with this node's report and its proof of the key. Earlier releases skip these fields.
+pub(super) fn with_report(item: &[u8], report: Option<Report>, proof: Option<[u8; 32]>) -> Vec<u8> {
+    let key_proof = proof.map(Vec::from);
+    [item, &Wire { report, key_proof, ..Wire::default() }.encode_to_vec()].concat()
 }
 
-/// The report that an item carries.
-pub(super) fn report_of(item: &[u8]) -> Option<Report> {
-    Wire::decode(item).ok()?.report
+/// What a peer adds to its own item.
+pub(super) struct Additions {
+    pub clock_ms: Option<u64>,
+    pub report: Option<Report>,
+    pub key_proof: Option<Vec<u8>>,
+}
+
+impl Additions {
+    pub fn of(item: &[u8]) -> Self {
+        let Wire { clock_ms, report, key_proof, .. } = Wire::decode(item).unwrap_or_default();
+        Self { clock_ms, report, key_proof }
+    }
 }
 
 impl Presence {
@@ -109,6 +121,7 @@ impl Presence {
             signature: Vec::new(),
             clock_ms: None,
             report: None,
+            key_proof: None,
         };
         wire.addresses.retain(|address| address.len() <= MAX_ADDRESS);
         wire.signature = key.sign(&wire.digest()).0.to_vec();
@@ -140,18 +153,11 @@ impl Presence {
             addresses,
             time_ms: wire.time_ms.min(now_ms),
             stamp_ms: wire.time_ms,
-            // Other nodes do not get the sender's clock and report from this one.
-            raw: Wire { clock_ms: None, report: None, ..wire }.encode_to_vec().into(),
+            // Other nodes do not get the sender's clock, report and proof from this one.
+            raw: Wire { clock_ms: None, report: None, key_proof: None, ..wire }
+                .encode_to_vec()
+                .into(),
         })
-    }
-
-    /// [`Presence::open`] for an item that a peer sent about itself. Records the peer's clock.
-    pub fn open_from(peer: &PeerId, bytes: &[u8], now_ms: u64) -> Option<Self> {
-        let item = Self::open(bytes, now_ms).filter(|item| item.peer == *peer)?;
-        if let Some(clock_ms) = Wire::decode(bytes).ok()?.clock_ms {
-            clocks::hear(*peer, clock_ms);
-        }
-        Some(item)
     }
 }
 
@@ -227,6 +233,12 @@ impl PresenceTable {
     pub fn forget(&mut self, peer: &PeerId) {
         self.wanted.retain(|member| self.members.get(member).is_none_or(|item| item.peer != *peer));
         self.members.retain(|_, item| item.peer != *peer);
+    }
+
+    /// Forgets all members but these.
+    pub fn retain(&mut self, keep: impl Fn(&MemberPublicKey) -> bool) {
+        self.wanted.retain(&keep);
+        self.members.retain(|member, _| keep(member));
     }
 
     /// All members known.
@@ -337,9 +349,10 @@ mod tests {
             failing_chains: vec![title; MAX_REPORTED_CHAINS],
         };
         let plain = item(&key(1), 1000);
-        let told = super::with_report(&super::with_clock(&plain, 5000), Some(report.clone()));
+        let timed = super::with_clock(&plain, 5000);
+        let told = super::with_report(&timed, Some(report.clone()), Some([1; 32]));
         assert!(told.len() + MAX_ITEM_ADDRESSES * (MAX_ADDRESS + 3) <= super::MAX_ITEM);
-        assert_eq!(super::report_of(&told), Some(report));
+        assert_eq!(super::Additions::of(&told).report, Some(report));
         assert_eq!(*Presence::open(&told, 9000).expect("good").raw, *plain);
     }
 

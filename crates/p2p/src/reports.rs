@@ -107,6 +107,12 @@ impl Reports {
         self.own.as_ref().map(|(report, _)| report)
     }
 
+    /// Whether a peer has claimed a later head than this node's.
+    pub(super) fn is_ahead(&self, peer: &PeerId) -> bool {
+        let own = self.own().map_or(0, |report| report.head);
+        self.peers.get(peer).is_some_and(|said| said.head > Some(own))
+    }
+
     /// Stores this node's report. Returns whether all peers should get it now.
     fn set_own(&mut self, report: Report, now: Instant) -> bool {
         let still_valid = |(earlier, at): &(Report, Instant)| {

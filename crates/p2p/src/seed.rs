@@ -101,14 +101,14 @@ impl Network {
     }
 
     /// Whether the group has not been left since it was joined with this mark.
-    fn stays(&self, group: GroupId, mark: &Arc<()>) -> bool {
+    pub(crate) fn stays(&self, group: GroupId, mark: &Arc<()>) -> bool {
         let groups = self.shared.groups.read();
         let here = groups.get(&group).is_some_and(|member| Arc::ptr_eq(&member.stay, mark));
         here && !*self.shared.stopped.borrow()
     }
 
     /// Waits for this time, or until the network stops.
-    async fn pause(&self, time: Duration) {
+    pub(crate) async fn pause(&self, time: Duration) {
         let mut stopped = self.shared.stopped.subscribe();
         // In either case the caller checks whether the network has stopped.
         let _ = timeout(time, stopped.wait_for(|stop| *stop)).await;

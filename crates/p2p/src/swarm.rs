@@ -68,6 +68,8 @@ pub enum SwarmCommand {
     Learn(Presence),
     /// A peer wants to know where this node's member is.
     Asked(GroupId, PeerId),
+    /// The group's audience has changed.
+    Door(GroupId),
     /// Send this node's report to the group's peers.
     Report(GroupId),
     /// A checked item that another peer passed on.
@@ -343,6 +345,7 @@ impl Task {
         }
         let groups: Vec<GroupId> = self.groups.keys().copied().collect();
         for id in groups {
+            self.serve_door(id);
             self.look_for_peers(id, now);
             self.report_waiting(id, now);
         }
@@ -381,9 +384,13 @@ impl Task {
             SwarmCommand::Learn(item) => {
                 let (group, peer) = (item.group, item.peer);
                 self.is_present(group, &peer);
-                self.learn(item);
+                self.serve_door(group);
+                if self.admits(group, &peer) {
+                    self.learn(item);
+                }
                 self.report_connected(group, peer);
             }
+            SwarmCommand::Door(group) => self.serve_door(group),
             SwarmCommand::Asked(group, peer) => self.tell(group, peer),
             SwarmCommand::Report(group) => self.tell_all(group),
             SwarmCommand::Heard(item) => {

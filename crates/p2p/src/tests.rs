@@ -1,3 +1,4 @@
+mod audience;
 mod relays;
 mod returning;
 

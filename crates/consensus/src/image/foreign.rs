@@ -7,6 +7,7 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::{EncryptKey, EncryptPublicKey};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::{ViewKey, ViewPublicKey, ViewSignature};
+use quorate_ledger::audience::Credential;
 use quorate_ledger::block::{Block, BlockHeader};
 use quorate_ledger::certificate::{BlockVote, Certificate, Takeover};
 use quorate_ledger::change::{Contract, VerifiedRequest};
@@ -48,6 +49,7 @@ macro_rules! fields {
 fields! {
     BlockId { 0 } Day { 0 } Digest { 0 } Epoch { 0 } Format { 0 } GroupId { 0 } NodeIndex { 0 }
     TrxId { 0 } ViewNumber { 0 } ViewPublicKey { 0 } ViewSignature { 0 }
+    Credential { member, has_key }
     Dealing { commitment, evaluation }
     VerifiedRequest {
         hash, group, owner, req_id, nonce, producers, agreement_tick_length_ms,

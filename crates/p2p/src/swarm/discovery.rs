@@ -292,6 +292,8 @@ impl Task {
         }
         let mut alone = Vec::new();
         for (id, member) in self.shared.groups.write().iter_mut() {
+            member.door.subscribers.remove(&peer);
+            member.door.keep(|other| *other != peer);
             if member.peers.remove(&peer) && member.peers.is_empty() {
                 alone.push(*id);
             }

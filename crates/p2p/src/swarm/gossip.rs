@@ -72,6 +72,10 @@ impl Task {
     /// Publishes to all connected peers of the group, as gossipsub's flood publishing does.
     pub(super) fn publish(&mut self, id: GroupId, kind: FrameKind, payload: &[u8]) {
         let Some(group) = self.groups.get(&id) else { return };
+        let parts = (&*self.shared, &*self.links);
+        if crate::spread::publish(parts, self.swarm.local_peer_id(), id, kind, payload) {
+            return;
+        }
         let slot = (now_ms() / GOSSIP_SLOT_MS) as u16;
         let mut message = Vec::with_capacity(5 + payload.len());
         message.push(kind as u8);
@@ -110,6 +114,7 @@ impl Task {
                 if let Some(id) = self.topics.get(&topic) {
                     if let Some(member) = self.shared.groups.write().get_mut(id) {
                         // The peer has left the group.
+                        member.door.subscribers.remove(&peer_id);
                         member.peers.remove(&peer_id);
                         member.table.forget(&peer_id);
                     }
@@ -136,8 +141,11 @@ impl Task {
 
     pub(super) fn gossiped(&mut self, peer: PeerId, id: MessageId, message: &gossipsub::Message) {
         metrics::counter!("pubsub_in_bytes_total").increment(message.data.len() as u64);
-        let mut source = PacketSource { peer, gossip: Some(id), spread: false };
-        let Some(group) = self.topics.get(&message.topic).copied() else {
+        let mut source = PacketSource { peer, gossip: Some(id), spread: false, onward: None };
+        // Gossipsub would pass a message on to subscribers that a limited audience does not admit.
+        let is_open =
+            |id: &GroupId| self.shared.groups.read().get(id).is_some_and(|m| !m.door.is_guarded());
+        let Some(group) = self.topics.get(&message.topic).copied().filter(is_open) else {
             return self.judge(source, Verdict::Ignore);
         };
         source.spread = self.is_spread(group, &message.data);
@@ -146,7 +154,7 @@ impl Task {
             return self.judge(source, Verdict::Malformed);
         };
         match kind {
-            FrameKind::Ask => self.judge(source, Verdict::Malformed),
+            FrameKind::Ask | FrameKind::Gossip => self.judge(source, Verdict::Malformed),
             FrameKind::Presence => match Presence::open(payload, now_ms()) {
                 Some(item) if item.group == group => {
                     // Outdated items are not passed on, so that nobody can keep them circulating.

@@ -40,7 +40,7 @@ impl Task {
         let mut groups = self.shared.groups.write();
         let Some(member) = groups.get_mut(&item.group) else { return PresenceUpdate::Stale };
         let (peer, group) = (item.peer, item.group);
-        if peer == *self.swarm.local_peer_id() {
+        if peer == *self.swarm.local_peer_id() || !member.door.rule.audience.lists(&item.member) {
             return PresenceUpdate::Stale;
         }
         let addresses = item.addresses.clone();
@@ -93,11 +93,15 @@ impl Task {
         }
     }
 
-    /// Tells a peer where this node's member of the group is, with this node's clock and report.
+    /// Tells a peer where this node's member of the group is, with this node's clock. Only an admitted peer gets the report.
     pub(super) fn tell(&self, id: GroupId, peer: PeerId) {
         if let Some(group) = self.groups.get(&id) {
-            let report = self.shared.groups.read().get(&id).and_then(|m| m.reports.own().cloned());
-            let payload = with_report(&with_clock(&group.item, now_ms()), report).into();
+            let additions = self.shared.groups.read().get(&id).map(|member| {
+                let report = member.reports.own().filter(|_| member.door.admits(&peer)).cloned();
+                (report, member.door.proof_for(id, self.swarm.local_peer_id(), &peer))
+            });
+            let (report, proof) = additions.unwrap_or_default();
+            let payload = with_report(&with_clock(&group.item, now_ms()), report, proof).into();
             self.links.send(peer, Frame { kind: FrameKind::Presence, group: id, payload });
         }
     }
@@ -108,11 +112,49 @@ impl Task {
         peers.iter().flatten().for_each(|peer| self.tell(id, *peer));
     }
 
+    pub(super) fn admits(&self, id: GroupId, peer: &PeerId) -> bool {
+        self.shared.groups.read().get(&id).is_some_and(|member| member.door.admits(peer))
+    }
+
+    /// Greets the peers that the door has admitted since they subscribed, and asks those for a proof that need one now.
+    pub(super) fn serve_door(&mut self, id: GroupId) {
+        let news = self.shared.groups.write().get_mut(&id).map(|member| {
+            member.door.keep(|peer| self.swarm.is_connected(peer));
+            member.door.take_news()
+        });
+        let (owed, admitted) = news.unwrap_or_default();
+        for peer in owed {
+            if let Some(group) = self.groups.get_mut(&id) {
+                group.waiting.entry(peer).or_insert_with(Instant::now);
+            }
+            self.tell(id, peer);
+            self.ask(id, peer);
+        }
+        for item in admitted {
+            let peer = item.peer;
+            self.learn(item);
+            self.peer_joined(id, peer);
+            // Its report did not count before.
+            self.ask(id, peer);
+            self.report_connected(id, peer);
+        }
+    }
+
+    /// Tells the group of a subscriber that waits for that, if it is admitted. One without a credential is asked again.
     pub(super) fn report_connected(&mut self, id: GroupId, peer: PeerId) {
-        let waited = self.groups.get_mut(&id).and_then(|group| group.waiting.remove(&peer));
-        if waited.is_some()
-            && let Some(sink) = self.shared.sink(id)
+        let Some(group) = self.groups.get_mut(&id) else { return };
+        if group.waiting.remove(&peer).is_none() {
+            return;
+        }
+        if let Some(door) = self.shared.groups.read().get(&id).map(|member| &member.door)
+            && !door.admits(&peer)
         {
+            if door.credential(&peer).is_none() && door.subscribers.contains(&peer) {
+                group.waiting.insert(peer, Instant::now());
+            }
+            return;
+        }
+        if let Some(sink) = self.shared.sink(id) {
             tracing::debug!(group = %id, %peer, "a peer of the group is connected");
             sink(Delivery::Connected(peer));
         }
@@ -123,9 +165,12 @@ impl Task {
     pub(super) fn peer_joined(&mut self, id: GroupId, peer: PeerId) {
         tracing::debug!(group = %id, %peer, "a peer is in the group");
         if let Some(member) = self.shared.groups.write().get_mut(&id) {
-            member.peers.insert(peer);
+            member.door.subscribers.insert(peer);
+            member.judge(peer);
         }
-        self.met_member(peer);
+        if self.admits(id, &peer) {
+            self.met_member(peer);
+        }
         if let Some(group) = self.groups.get_mut(&id) {
             group.waiting.insert(peer, Instant::now());
         }

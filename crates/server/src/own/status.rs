@@ -45,6 +45,7 @@ pub async fn status(
                 lacks_hashes: status.lacks_hashes,
                 silent: status.silence.and_then(Silence::reason),
                 refused: status.refused.then(|| REFUSED.to_owned()),
+                admission: None,
             });
             GroupStatus {
                 head: status.head.0,

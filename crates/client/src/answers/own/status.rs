@@ -98,6 +98,55 @@ pub struct BlocksStatus {
     pub silent: Option<String>,
     /// Why peers refuse this node the blocks.
     pub refused: Option<String>,
+    /// Why this node's member does not take part in a group of block format 5; null if it does.
+    #[serde(default)]
+    pub admission: Option<Admission>,
+}
+
+/// How far a join is, or why the group's members do not serve this node.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct Admission {
+    pub state: AdmissionState,
+    /// Whether waiting is of no use. The node still asks, and takes another invitation.
+    pub failed: bool,
+    /// The state in words, with what to do.
+    pub message: String,
+    /// This node's member key.
+    pub member: String,
+    /// The proposal of the invitation with which this node joins.
+    pub proposal_id: Option<String>,
+}
+
+/// The steps of a join in their order, and then the reasons for a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum AdmissionState {
+    /// No member has answered yet.
+    Connecting,
+    /// The owners have not approved the invitation yet.
+    WaitsForApproval,
+    /// A member has sent the join to the producers.
+    Joining,
+    /// The group has admitted the member, and this node fetches the ledger.
+    CatchingUp,
+    /// The invitation's proposal was rejected or withdrawn, or has failed.
+    Rejected,
+    /// The invitation or its proposal has expired.
+    Expired,
+    /// Another key has used the invitation, or a change of the owners has ended it.
+    Used,
+    /// The members know no such invitation.
+    Unknown,
+    /// The invitation is for another member key.
+    OtherKey,
+    /// The group's rules refuse the join, for example because the key was a member's before.
+    Refused,
+    /// The group is closed, and this node has only its seed.
+    NotInvited,
+    /// The group has removed this node's member.
+    Removed,
+    /// The seed has another cipher key than the group.
+    WrongKey,
 }
 
 /// The status of a `cft` group.

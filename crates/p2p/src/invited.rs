@@ -1,0 +1,83 @@
+//! The addresses in an invitation: which ones a member names, and how the invited node uses them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use libp2p::multiaddr::Protocol;
+use libp2p::{Multiaddr, PeerId};
+use quorate_ledger::ids::GroupId;
+
+use crate::swarm::{SwarmCommand, split_peer};
+use crate::{Network, Unreachable, is_loopback};
+
+/// First and longest pause between two rounds of dials; doubled each time.
+const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(8));
+/// So many addresses of one node are named, which leaves room for other nodes.
+const OF_ONE: usize = 4;
+
+/// The addresses of each peer. Those without a peer id, or of a later release, are left out.
+fn by_peer(addresses: &[String]) -> BTreeMap<PeerId, Vec<Multiaddr>> {
+    let mut peers = BTreeMap::<_, Vec<_>>::new();
+    for address in addresses.iter().filter_map(|text| text.parse().ok()) {
+        if let (bare, Some(peer)) = split_peer(&address) {
+            peers.entry(peer).or_default().push(bare);
+        }
+    }
+    peers
+}
+
+/// Some addresses of a node, with its id. Loopback addresses count only if it has no others.
+fn named(peer: PeerId, addresses: &[Multiaddr]) -> Vec<String> {
+    let only_local = addresses.iter().all(is_loopback);
+    let useful = addresses.iter().filter(|address| only_local || !is_loopback(address));
+    let whole = useful.map(|address| split_peer(address).0.with(Protocol::P2p(peer)));
+    whole.take(OF_ONE).map(|address| address.to_string()).collect()
+}
+
+impl Network {
+    /// Addresses of this node, and then of the members to which it is connected.
+    #[must_use]
+    pub fn addresses_of_members(&self, group: GroupId) -> Vec<String> {
+        let mut all = named(self.local, &self.announced_addresses());
+        if let Some(member) = self.shared.groups.read().get(&group) {
+            let connected = member.table.iter().filter(|item| member.peers.contains(&item.peer));
+            all.extend(connected.flat_map(|item| named(item.peer, &item.addresses)));
+        }
+        all
+    }
+
+    /// Dials these addresses whenever this node knows no connected member of the group, until it leaves the group. Must be
+    /// called inside a runtime.
+    pub fn seek_members(&self, group: GroupId, addresses: &[String]) {
+        let mark = self.shared.groups.read().get(&group).map(|member| Arc::clone(&member.stay));
+        let (Some(mark), network, peers) = (mark, self.clone(), by_peer(addresses)) else { return };
+        tokio::spawn(async move {
+            let mut pause = PAUSE.0;
+            while network.stays(group, &mark) {
+                // Until the group has limited its audience, its peers may be strangers.
+                let knows = |member: &crate::LocalMember| {
+                    member.door.is_guarded() && !member.peers.is_empty()
+                };
+                if !network.shared.groups.read().get(&group).is_some_and(knows) {
+                    for (peer, addresses) in
+                        peers.iter().filter(|(peer, _)| **peer != network.local)
+                    {
+                        network.try_command(SwarmCommand::Try(*peer, addresses.clone()));
+                    }
+                }
+                network.pause(pause).await;
+                pause = (pause * 2).min(PAUSE.1);
+            }
+        });
+    }
+
+    /// Why no node at these addresses is connected. `None` if one is, or if nothing has failed yet.
+    #[must_use]
+    pub fn none_reached(&self, addresses: &[String]) -> Option<Unreachable> {
+        let all: Vec<_> =
+            by_peer(addresses).into_keys().map(|peer| self.peer_reachability(peer)).collect();
+        let is_alone = all.iter().all(|peer| !peer.connected);
+        all.into_iter().find_map(|peer| peer.reason).filter(|_| is_alone)
+    }
+}

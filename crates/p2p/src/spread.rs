@@ -1,0 +1,163 @@
+//! Gossip by streams, for groups whose audience is limited. Gossipsub gives a topic's messages to every subscriber.
+//!
+//! ```text
+//! audience  8 bytes: the tag of the publisher's audience
+//! count     2 bytes, big-endian
+//! reached   8 bytes for each peer that was sent the message: the end of its id
+//! kind      1 byte: 0 packet, 1 presence item
+//! content
+//! ```
+//!
+//! A node checks a message, and then passes it on to those of its admitted peers that are not listed. So it travels
+//! once in a group whose members are all connected. A node with another audience than the publisher passes nothing on:
+//! it may not know yet of the removal that the message, a block, contains or follows.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use libp2p::PeerId;
+use quorate_crypto::hash::{Digest, sha256};
+use quorate_ledger::ids::GroupId;
+
+use crate::Shared;
+use crate::behaviour::MAX_GOSSIP;
+use crate::frame::{Frame, FrameKind};
+use crate::limits::{MAX_REACHED, MAX_SEEN};
+use crate::links::Links;
+
+/// Equal content within this time is one message, so a block that two producers publish is checked once. Later it is
+/// another message, so that repeating it reaches nodes that have connected since.
+const SAME_FOR: Duration = Duration::from_secs(2);
+
+/// Longest message, in bytes.
+pub const LONGEST: usize = 8 + 2 + 8 * MAX_REACHED + 1 + MAX_GOSSIP;
+
+/// The end of a peer id, which is a part of its public key or of a hash.
+type Mark = [u8; 8];
+
+fn mark(peer: &PeerId) -> Mark {
+    peer.to_bytes().last_chunk().copied().unwrap_or_default()
+}
+
+/// The contents that a group has had lately.
+#[derive(Default)]
+pub(crate) struct Seen {
+    digests: BTreeSet<Digest>,
+    order: VecDeque<(Instant, Digest)>,
+}
+
+impl Seen {
+    /// Notes a content. Returns whether it is new.
+    fn note(&mut self, digest: Digest, now: Instant) -> bool {
+        while let Some((at, oldest)) = self.order.front().copied()
+            && (now >= at + SAME_FOR || self.order.len() >= MAX_SEEN)
+        {
+            self.order.pop_front();
+            self.digests.remove(&oldest);
+        }
+        let is_new = self.digests.insert(digest);
+        self.order.extend(is_new.then_some((now, digest)));
+        is_new
+    }
+}
+
+/// A message on its way.
+#[derive(Debug)]
+pub(crate) struct Message<C> {
+    group: GroupId,
+    audience: [u8; 8],
+    reached: BTreeSet<Mark>,
+    pub kind: FrameKind,
+    pub content: C,
+}
+
+/// A message that this node passes on if its content is valid.
+pub(crate) type Onward = Arc<Message<Vec<u8>>>;
+
+impl<'a> Message<&'a [u8]> {
+    /// `None` if the payload is malformed.
+    pub fn read(group: GroupId, payload: &'a [u8]) -> Option<Self> {
+        let (audience, rest) = payload.split_first_chunk::<8>()?;
+        let (count, rest) = rest.split_first_chunk::<2>()?;
+        let count = Some(usize::from(u16::from_be_bytes(*count))).filter(|n| *n <= MAX_REACHED)?;
+        let (marks, rest) = rest.split_at_checked(8 * count)?;
+        let (kind, content) = rest.split_first()?;
+        let kind = FrameKind::from_byte(*kind)?;
+        let reached = marks.as_chunks().0.iter().copied().collect();
+        matches!(kind, FrameKind::Packet | FrameKind::Presence).then_some(Self {
+            group,
+            audience: *audience,
+            reached,
+            kind,
+            content,
+        })
+    }
+}
+
+impl<C: AsRef<[u8]>> Message<C> {
+    /// Sends the message to the admitted peers that it has not reached. Returns its length, if there are any.
+    pub fn send(&self, shared: &Shared, links: &Links) -> Option<usize> {
+        let peers = Some(self.unreached(shared)).filter(|peers| !peers.is_empty())?;
+        let marks = self.reached.iter().copied().chain(peers.iter().map(mark));
+        let marks: Vec<Mark> = marks.take(MAX_REACHED).collect();
+        let (count, kind) = ((marks.len() as u16).to_be_bytes(), [self.kind as u8]);
+        let parts: [&[u8]; 5] =
+            [&self.audience, &count, marks.as_flattened(), &kind, self.content.as_ref()];
+        let payload: Arc<[u8]> = parts.concat().into();
+        for peer in peers {
+            let payload = Arc::clone(&payload);
+            links.send(peer, Frame { kind: FrameKind::Gossip, group: self.group, payload });
+        }
+        Some(payload.len())
+    }
+
+    fn unreached(&self, shared: &Shared) -> Vec<PeerId> {
+        let groups = shared.groups.read();
+        let alike = groups
+            .get(&self.group)
+            .filter(|member| member.door.is_guarded() && member.door.rule.tag == self.audience);
+        let peers = alike.into_iter().flat_map(|member| &member.peers);
+        peers.filter(|peer| !self.reached.contains(&mark(peer))).copied().collect()
+    }
+
+    /// Whether this node has not had the content lately.
+    pub fn is_new(&self, shared: &Shared) -> bool {
+        let digest = sha256(self.content.as_ref());
+        let mut groups = shared.groups.write();
+        groups.get_mut(&self.group).is_some_and(|member| member.seen.note(digest, Instant::now()))
+    }
+
+    /// A copy to pass on, if there is a peer that needs it.
+    pub fn onward(&self, shared: &Shared) -> Option<Onward> {
+        let (group, audience, kind) = (self.group, self.audience, self.kind);
+        (!self.unreached(shared).is_empty()).then(|| {
+            let (reached, content) = (self.reached.clone(), self.content.as_ref().to_vec());
+            Arc::new(Message { group, audience, reached, kind, content })
+        })
+    }
+}
+
+/// Publishes a content of this node, `local`. Returns false if the group's audience is not limited, and does nothing then.
+pub(crate) fn publish(
+    (shared, links): (&Shared, &Links),
+    local: &PeerId,
+    group: GroupId,
+    kind: FrameKind,
+    content: &[u8],
+) -> bool {
+    let guarded =
+        |member: &crate::LocalMember| member.door.is_guarded().then_some(member.door.rule.tag);
+    let Some(audience) = shared.groups.read().get(&group).and_then(guarded) else { return false };
+    let message = Message { group, audience, reached: [mark(local)].into(), kind, content };
+    if message.is_new(shared) {
+        match message.send(shared, links) {
+            Some(bytes) => {
+                metrics::counter!("pubsub_success_total").increment(1);
+                metrics::counter!("pubsub_out_bytes_total").increment(bytes as u64);
+            }
+            None => metrics::counter!("pubsub_failed_total").increment(1),
+        }
+    }
+    true
+}
