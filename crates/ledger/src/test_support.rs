@@ -264,6 +264,7 @@ impl GroupFixture {
             previous: self.head.1,
             timestamp: NOW,
             history: self.history.root(),
+            draw: Digest::default(),
             write_root: self.write_root.0,
             writes: self.write_root.1,
             state_root: self.state_root,

@@ -9,20 +9,22 @@
 //! | EXE-3 | Every trx is checked by the rules TRX-1 to TRX-8 (`executor/rules.rs`) against the state at the parent. So every node leaves out the same trxs. |
 //! | EXE-4 | Of several trxs with the same id the one with the lowest (TimeStamp, encoding) stays. |
 //! | EXE-5 | Of several results that end the view the one with the lowest nonce stays. The others wait. |
-//! | EXE-6 | A block takes consensus results first, then the trxs with the oldest TimeStamps, up to 900 KiB, 8192 trxs and 65536 writes. The rest stays in the pools. |
-//! | EXE-7 | Within the block the trxs are sorted by sender, in the order of the senders' key texts. The owner comes last. The trxs of one sender are sorted by TimeStamp, then by id. A result that ends the view comes last of all. |
+//! | EXE-6 | A block takes consensus results first, then the trxs with the oldest TimeStamps, up to 900 KiB, 8192 trxs and 65536 writes. The rest stays in the pools. From format 5 on the accounts take turns instead ([`order`]). |
+//! | EXE-7 | Within the block the trxs are sorted by sender, in the order of the senders' key texts. The owner comes last. The trxs of one sender are sorted by TimeStamp, then by id. A result that ends the view comes last of all. From format 5 on a draw orders the senders' accounts ([`order`]). |
 //! | EXE-8 | Executing the trxs in that order gives the write set and the result of each trx. |
 //! | EXE-9 | A COMMITTEE, PARALLEL, WRITERS or MAP_WRITE trx that the state at the parent refuses is left out up to format 3. From format 4 on it is in the block, without effect and with the reason. So is one that earlier trxs of the block have made impossible. |
 //!
 //! A decision without valid trxs makes no block. [`committee`] has additional rules for `bft`
 //! groups, and `executor/entries.rs` for block format 5. [`replay`] checks a block of other producers by the same rules.
 
+pub mod access;
 mod change;
 mod checked;
 pub mod committee;
 mod entries;
 mod execute;
 mod layout;
+pub mod order;
 pub mod parallel;
 pub mod proposal;
 mod rules;
@@ -37,13 +39,12 @@ use quorate_consensus::evidence::{Evidence, Fault};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::{Block, BlockHeader, MAX_CONTENT, MAX_TRXS, Salting};
+use quorate_ledger::block::{Block, BlockHeader, Salting};
 use quorate_ledger::changes::WriteLog;
-use quorate_ledger::format::Format;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId};
 use quorate_ledger::proto::{MapWriteBatch, Trx};
 use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::{MAX_WRITES, Maps, WriteSet};
+use quorate_ledger::state::{Maps, WriteSet};
 use quorate_ledger::trx::peek_id;
 use quorate_ledger::view::View;
 
@@ -65,6 +66,7 @@ pub use rules::{
 pub(crate) use rules::{admit_signature, open};
 
 use self::committee::Roster;
+use self::order::{BlockUsage, Order};
 use self::proposal::{Proposal, block_time};
 
 /// What the rules need to know of the ledger and the pool.
@@ -92,6 +94,8 @@ pub struct Planned {
     pub salting: Option<Salting>,
     /// The block's timestamp.
     pub timestamp: i64,
+    /// The seed of the order of the trxs; zeros before format 5.
+    pub draw: Digest,
     /// The view that follows the block, if the block ends the present one. The view's parent is set
     /// when the block's hash is known.
     pub next_view: Option<View>,
@@ -118,29 +122,6 @@ struct Candidate {
     trx: CheckedTrx,
     admitted: Arc<Admitted>,
     next_view: Option<View>,
-}
-
-impl Candidate {
-    /// EXE-6: trxs with lower values enter the block first.
-    fn urgency(&self) -> (bool, i64, TrxId) {
-        let result = matches!(self.admitted.payload, Payload::Consensus(_));
-        (!result, self.trx.trx.time_stamp, self.admitted.id)
-    }
-}
-
-/// EXE-7: the sort key of a trx within its block.
-fn place(
-    ground: &RuleContext<'_>,
-    trx: &Trx,
-    admitted: &Admitted,
-) -> (bool, bool, String, i64, TrxId) {
-    (
-        admitted.payload.ends_view(),
-        admitted.sender.is(&ground.descriptor.owner),
-        trx.sender_pubkey.clone(),
-        trx.time_stamp,
-        admitted.id,
-    )
 }
 
 /// The block before the one planned or checked.
@@ -174,7 +155,7 @@ where
     let mut faults = Faults::default();
     let mut proposals = Vec::with_capacity(batches.len());
     for (proposer, batch) in batches {
-        match Proposal::decode(batch) {
+        match Proposal::decode_in(view.format, batch) {
             Ok(proposal) => proposals.push((*proposer, proposal)),
             Err(error) => faults.add(*proposer, Fault::BadProposal, &error),
         }
@@ -206,7 +187,8 @@ where
     let included = proposals.iter().map(|(proposer, proposal)| (*proposer, proposal.trxs.len()));
     let included = included.collect();
     let evidence = faults.into_evidence();
-    Ok(Planned { included, ..assemble(ground, &position, candidates, evidence) })
+    let draw = order::draw(view.format, &parent.hash, batches);
+    Ok(Planned { included, ..assemble(ground, &position, draw, candidates, evidence) })
 }
 
 /// EXE-4: chooses among trxs with the same id.
@@ -319,9 +301,9 @@ fn admit_payload_in(
     admitted: &Admitted,
 ) -> Result<(), Refusal> {
     let (owner, sender) = (&ground.descriptor.owner, &admitted.sender);
-    let permit = |batch: &MapWriteBatch| {
-        writers::permit(owner, view, state, sender, batch)?;
-        entries::admit(ground, view, batch)
+    let permit = |own: Option<&MapWriteBatch>| {
+        access::admit_in_block(ground, view, state, sender, &admitted.payload)?;
+        own.map_or(Ok(()), |batch| entries::admit(ground, view, batch))
     };
     match &admitted.payload {
         Payload::Consensus(bundle) => change::check_new(ground, view, bundle),
@@ -330,9 +312,9 @@ fn admit_payload_in(
         }
         Payload::Parallel(item) => {
             parallel::admit(owner, view.format, state, sender, item)?;
-            parallel::own_writes(item).map_or(Ok(()), permit)
+            permit(parallel::own_writes(item))
         }
-        Payload::Maps(batch) => permit(batch),
+        Payload::Maps(batch) => permit(Some(batch)),
         Payload::Writers(item) => writers::admit(owner, view, state, sender, item),
         _ => Ok(()),
     }
@@ -342,6 +324,7 @@ fn admit_payload_in(
 fn assemble(
     ground: &RuleContext<'_>,
     position: &Position<'_>,
+    draw: Digest,
     mut candidates: Vec<Candidate>,
     evidence: Vec<Evidence>,
 ) -> Planned {
@@ -352,10 +335,7 @@ fn assemble(
     candidates.retain(|c| nonce(c).is_none() || nonce(c) == first);
     let mut requests = Requests::default();
     candidates.retain(|c| requests.is_first(&c.admitted.payload));
-    candidates.sort_by_key(Candidate::urgency);
-    let mut load = BlockUsage::new(position.view);
-    candidates.retain(|c| load.fits(c.trx.bytes.len(), &c.admitted.payload));
-    candidates.sort_by_cached_key(|c| place(ground, &c.trx.trx, &c.admitted));
+    let candidates = Order::new(ground, position.view, draw).arrange(candidates);
     let checked = candidates.iter().map(|candidate| candidate.trx.clone()).collect();
     let mut trxs = Vec::with_capacity(candidates.len());
     let mut admitted = Vec::with_capacity(candidates.len());
@@ -379,6 +359,7 @@ fn assemble(
         results,
         salting,
         timestamp,
+        draw,
         next_view,
         evidence,
         included,
@@ -397,36 +378,6 @@ impl Requests {
         let Payload::Consensus(bundle) = payload else { return true };
         let Some(req) = &bundle.req else { return false };
         self.nonces.insert(req.nonce) && self.ids.insert(req.req_id.clone())
-    }
-}
-
-/// EXE-6: how much a block has already taken.
-struct BlockUsage {
-    format: Format,
-    content: usize,
-    count: usize,
-    writes: usize,
-}
-
-impl BlockUsage {
-    fn new(view: &View) -> Self {
-        let writes = if view.protocol.elects_committees() { committee::CLOSING_WRITES } else { 0 };
-        Self { format: view.format, content: 0, count: 0, writes }
-    }
-
-    fn fits(&mut self, size: usize, payload: &Payload) -> bool {
-        let next = Self {
-            content: self.content + size,
-            count: self.count + 1,
-            writes: self.writes + payload.writes(self.format),
-            ..*self
-        };
-        let fits =
-            next.content <= MAX_CONTENT && next.count <= MAX_TRXS && next.writes <= MAX_WRITES;
-        if fits {
-            *self = next;
-        }
-        fits
     }
 }
 
@@ -505,7 +456,8 @@ where
     let (mut load, mut requests) = (BlockUsage::new(view), Requests::default());
     let mut admitted: Vec<Arc<Admitted>> = Vec::with_capacity(block.trxs.len());
     let mut next_view = None;
-    let mut last = None;
+    let draw = block.header.commitments().map(|commitments| commitments.draw);
+    let (mut order, mut last) = (Order::new(ground, view, draw.unwrap_or_default()), None);
     for (index, trx) in block.trxs.iter().enumerate() {
         let pooled = trx.id().and_then(|id| (ledger.pooled)(&id)).filter(|known| known.trx == *trx);
         let checked = match pooled.map_or_else(|| CheckedTrx::new(trx.clone(), ground.group()), Ok)
@@ -518,7 +470,7 @@ where
             Ok(judged) => judged,
             Err(refusal) => return Ok(Err(ReplayError::Trx { place: index, refusal })),
         };
-        let place = Some(place(ground, trx, &good));
+        let place = Some(order.place(trx, &good));
         if place <= last {
             return Ok(Err(ReplayError::Order));
         }

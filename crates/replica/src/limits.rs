@@ -62,6 +62,14 @@ pub const POOL_BYTES: usize = 32 * 1024 * 1024;
 /// clients.
 pub const POOL_GOSSIP_QUARTERS: usize = 3;
 
+/// A producer whose pool is full drops one of so many parts of its gossiped trxs at once (SHR-2). That takes a pass
+/// over the pool, so each arriving trx pays for so many trxs of such a pass.
+pub const POOL_TRIM_PARTS: usize = 8;
+
+/// The trxs that a node accepts from one key other than its member's fill at most one of so many parts of its pool
+/// (SHR-3): half of what gossip leaves. It refuses further ones with a time to try again.
+pub const POOL_GUEST_PARTS: usize = 8;
+
 /// How long the pool keeps a gossiped trx that is not ordered. Its sender sends it again.
 pub const POOL_VOLATILE_MS: u64 = 600_000;
 

@@ -188,7 +188,6 @@ function readPlainBody(reader: Reader, header: Header): Body {
 }
 
 function readSaltedBody(reader: Reader): Body {
-  reader.string("beacon", 0);
   const secret = reader.raw(32);
   const leaves: Uint8Array[] = [];
   const encoded = reader.list("trxs", MAX_TRXS, () => {

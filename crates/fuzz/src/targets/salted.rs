@@ -118,6 +118,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         previous: zeros,
         timestamp: 1,
         history: zeros,
+        draw: zeros,
         write_root: zeros,
         writes: 0,
         state_root: zeros,

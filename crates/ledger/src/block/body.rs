@@ -18,9 +18,9 @@ use crate::view::View;
 /// The tag of a single transaction. The other tag is that of batches, which this release refuses.
 const SINGLE: u8 = 0;
 
-/// Most bytes of a body beside its trxs: beacon, secret, two counts, and what each trx and its result add.
+/// Most bytes of a body beside its trxs: the secret, two counts, and what each trx and its result add.
 pub(super) const MAX_FRAMING: usize =
-    4 + 32 + 2 * 4 + MAX_TRXS * (1 + 4 + 32 + 4 + TrxResult::MAX_BYTES);
+    32 + 2 * 4 + MAX_TRXS * (1 + 4 + 32 + 4 + TrxResult::MAX_BYTES);
 
 /// The fields of a header of format 5 that do not follow from the block's body.
 #[derive(Clone, Copy, Debug)]
@@ -39,6 +39,8 @@ pub struct Draft<'a> {
     pub timestamp: i64,
     /// Root over all earlier blocks.
     pub history: Digest,
+    /// Seed of the order of the trxs.
+    pub draw: Digest,
     /// Root of the tree over the write records.
     pub write_root: Digest,
     /// Number of write records.
@@ -153,7 +155,7 @@ impl Block {
                 format: Some(Format::WITH_HISTORY),
                 commitments: Some(Commitments {
                     history: draft.history,
-                    draw: Digest::default(),
+                    draw: draft.draw,
                     items: count(trxs.len()),
                     runs: count(runs.len()),
                     writes: draft.writes,
@@ -200,7 +202,6 @@ impl Block {
         writer: &mut Writer,
         trx: impl Fn(&mut Writer, usize),
     ) {
-        writer.bytes(&[]);
         writer.raw(&salting.secret.0);
         writer.count(self.trxs.len());
         for (place, content) in salting.contents.iter().enumerate().take(self.trxs.len()) {
@@ -241,7 +242,6 @@ pub(crate) struct RawBody<'a> {
 
 impl<'a> RawBody<'a> {
     pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, CodecError> {
-        reader.bytes("beacon", 0)?;
         let secret = BlockSecret(reader.array()?);
         let (mut length, mut contents) = (0, Vec::new());
         let trxs = reader.list("trxs", MAX_TRXS, |reader| {

@@ -16,7 +16,7 @@ pub const HEADER_BYTES: usize = 368;
 pub struct Commitments {
     /// Root of the [history](crate::history) of all blocks before this one.
     pub history: Digest,
-    /// Seed of the order in the block. Zeros, because blocks have no beacon.
+    /// Seed of the order of the trxs.
     pub draw: Digest,
     /// Number of items. Each trx is one.
     pub items: u32,

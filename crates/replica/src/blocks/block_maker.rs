@@ -143,7 +143,8 @@ pub fn build(
     planned: Planned,
     tree: Option<StateTree>,
 ) -> Pending {
-    let Planned { trxs, checked, results, writes, timestamp, next_view, salting, .. } = planned;
+    let Planned { trxs, checked, results, writes, timestamp, draw, next_view, salting, .. } =
+        planned;
     assert!(view.format <= Format::NEWEST, "a producer knows the format of its view");
     let results = if view.format == Format::FIRST { Vec::new() } else { results };
     let checkpoint_root = tree.as_ref().map(StateTree::root).unwrap_or_default();
@@ -156,6 +157,7 @@ pub fn build(
             previous: head.hash,
             timestamp,
             history: lineage.history,
+            draw,
             write_root: writes.digest(),
             writes: u32::try_from(writes.records().len()).expect("a block has few writes"),
             state_root: checkpoint_root,

@@ -25,7 +25,7 @@ use uuid::Uuid;
 
 use crate::blocks::pool::Pool;
 use crate::executor::CheckedTrx;
-use crate::executor::proposal::Proposal;
+use crate::executor::proposal::{Entropy, Proposal, entropy};
 use crate::limits::{COMPACT_BYTES, COMPACT_WAIT_MS, MAX_COMPACT_PROPOSALS, MAX_PROPOSAL_TRXS};
 
 /// The messages of these rules.
@@ -33,7 +33,7 @@ use crate::limits::{COMPACT_BYTES, COMPACT_WAIT_MS, MAX_COMPACT_PROPOSALS, MAX_P
 pub enum CompactMessage<M> {
     /// CMP-1.
     Proposal {
-        /// The core's message, with an empty batch.
+        /// The core's message, whose batch has only the proposal's entropy, if any.
         shell: M,
         /// The leader's time, in nanoseconds since the Unix epoch.
         time_ns: i64,
@@ -76,7 +76,11 @@ impl<M: Message> CompactMessage<M> {
         let message = match reader.u8()? {
             1 => Self::Proposal {
                 shell: M::decode(reader.bytes("proposal", MAX_PROPOSAL)?)
-                    .filter(|shell| shell.fresh_batch().is_some_and(<[u8]>::is_empty))
+                    .filter(|shell| {
+                        shell
+                            .fresh_batch()
+                            .is_some_and(|batch| [0, size_of::<Entropy>()].contains(&batch.len()))
+                    })
                     .ok_or(CodecError::Invalid("proposal"))?,
                 time_ns: reader.i64()?,
                 names: reader.list("trxs", MAX_PROPOSAL_TRXS, |reader| {
@@ -154,8 +158,8 @@ impl<M: Message> CompactProposals<M> {
         message: &M,
         proposal: &Proposal<CheckedTrx>,
     ) -> Option<CompactMessage<M>> {
-        message.fresh_batch().filter(|batch| batch.len() >= COMPACT_BYTES)?;
-        let shell = message.with_batch(Vec::new())?;
+        let batch = message.fresh_batch().filter(|batch| batch.len() >= COMPACT_BYTES)?;
+        let shell = message.with_batch(entropy(batch).map(Vec::from).unwrap_or_default())?;
         if self.sent.len() == MAX_COMPACT_PROPOSALS {
             self.sent.pop_front();
         }
@@ -215,7 +219,8 @@ impl<M: Message> CompactProposals<M> {
         self.partial.retain_mut(|held| held.ask_at.is_none() || held.fill(pooled));
         let whole = |held: PartialProposal<M>| {
             let trxs: Vec<_> = held.trxs.into_iter().flatten().collect();
-            let batch = Proposal { time_ns: held.time_ns, trxs }.encode();
+            let entropy = held.shell.fresh_batch()?.first_chunk();
+            let batch = Proposal { time_ns: held.time_ns, trxs }.encode_with(entropy);
             Some((held.from, held.shell.with_batch(batch)?))
         };
         self.partial.extract_if(.., |held| held.missing.is_empty()).filter_map(whole).collect()

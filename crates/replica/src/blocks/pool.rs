@@ -9,9 +9,12 @@
 //! - *Gossiped* trxs come from other nodes. Only producers keep them, only in memory, and in at
 //!   most three quarters of the pool. They may be dropped at any time, because their senders send
 //!   them again.
+//!
+//! From block format 5 on, each account has a share of the pool ([`shares`]).
 
 mod fairness;
 mod pace;
+mod shares;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,12 +29,14 @@ use rand::RngExt;
 use rand_chacha::ChaCha20Rng;
 
 use crate::executor::CheckedTrx;
+use crate::executor::order::{Accounts, turns};
 use crate::limits::{
     POOL_BYTES, POOL_GOSSIP_QUARTERS, POOL_TRXS, POOL_VOLATILE_MS, RESEND_MAX_MS, RESEND_MS,
     WINDOW_BYTES, WINDOW_SMALL, WINDOW_TRXS,
 };
 use fairness::Fairness;
 use pace::{Arrival, Pace};
+use shares::OwnShares;
 
 /// The limits of a pool.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
@@ -168,6 +173,8 @@ pub struct Pool {
     changes: usize,
     pace: Pace,
     fairness: Fairness,
+    #[unsaved]
+    own_shares: OwnShares,
 }
 
 impl Pool {
@@ -350,7 +357,10 @@ impl Pool {
         self.bytes += trx.bytes.len();
         self.changes += usize::from(is_change(&trx));
         match kind {
-            TrxOrigin::Own { came, .. } => self.pace.add(came, trx.bytes.len()),
+            TrxOrigin::Own { came, .. } => {
+                self.pace.add(came, trx.bytes.len());
+                self.own_shares.add(&trx.sender, self.limits.weight(&trx));
+            }
             TrxOrigin::Gossiped => {
                 self.gossiped += 1;
                 self.gossiped_bytes += trx.bytes.len();
@@ -370,7 +380,10 @@ impl Pool {
         self.bytes -= size;
         self.changes -= usize::from(is_change(&entry.trx));
         match entry.kind {
-            TrxOrigin::Own { came, .. } => self.pace.remove(came, size),
+            TrxOrigin::Own { came, .. } => {
+                self.pace.remove(came, size);
+                self.own_shares.remove(&entry.trx.sender, self.limits.weight(&entry.trx));
+            }
             TrxOrigin::Gossiped => {
                 self.gossiped -= 1;
                 self.gossiped_bytes -= size;
@@ -505,32 +518,32 @@ impl Pool {
         self.order.values().map(|id| &self.entries[id].trx)
     }
 
-    /// Chooses the trxs that a leader proposes for the whole committee: all that wait, if they fit in a block. If
-    /// not, the senders take turns, so that one that has sent many trxs does not hold up the others; within a turn
-    /// the first to come is first. Trxs that had expired at `time_ns`, the time of the last block, are left out.
-    #[must_use]
-    pub fn select_in_turn(&self, time_ns: i64) -> Vec<CheckedTrx> {
-        let mut waiting: Vec<(u32, &CheckedTrx)> =
-            self.oldest().filter(|trx| !trx.trx.is_expired(time_ns)).map(|trx| (0, trx)).collect();
-        if self.fills_block() {
-            let mut chosen: BTreeMap<&str, u32> = BTreeMap::new();
-            for (turn, trx) in &mut waiting {
-                let next = chosen.entry(&trx.trx.sender_pubkey).or_default();
-                *turn = *next;
-                *next += 1;
-            }
-            waiting.sort_by_key(|(turn, _)| *turn);
-        }
-        let mut bytes = 0;
-        let mut fits = |place: usize, trx: &CheckedTrx| {
-            bytes += trx.bytes.len();
-            place == 0 || (place < WINDOW_TRXS && bytes <= WINDOW_BYTES)
+    /// The trxs that had not expired at `time_ns`, the time of the last block, in order of arrival.
+    fn unexpired(&self, time_ns: i64) -> impl Iterator<Item = &CheckedTrx> {
+        self.oldest().filter(move |trx| !trx.trx.is_expired(time_ns))
+    }
+
+    /// The trxs from which a proposal is chosen: the oldest, or with `accounts` the first of their turns (SHR-1).
+    fn window(&self, time_ns: i64, accounts: Option<Accounts<'_>>) -> Vec<&CheckedTrx> {
+        let Some(mut accounts) = accounts.filter(|_| self.fills_block()) else {
+            return fitting(self.unexpired(time_ns));
         };
-        let waiting = waiting.into_iter().enumerate();
-        waiting
-            .take_while(|(place, (_, trx))| fits(*place, trx))
-            .map(|(_, (_, trx))| trx.clone())
-            .collect()
+        let weight = |trx: &CheckedTrx| trx.bytes.len().max(WINDOW_BYTES / WINDOW_TRXS);
+        fitting(shares::in_turns(self.unexpired(time_ns).collect(), &mut accounts, weight))
+    }
+
+    /// Chooses the trxs that a leader proposes for the whole committee: all that wait, if they fit in a block. If
+    /// not, the accounts take turns, or without `accounts` the senders, so that one that has sent many trxs does not
+    /// hold up the others; within a turn the first to come is first.
+    #[must_use]
+    pub fn select_in_turn(&self, time_ns: i64, accounts: Option<Accounts<'_>>) -> Vec<CheckedTrx> {
+        if accounts.is_some() || !self.fills_block() {
+            return self.window(time_ns, accounts).into_iter().cloned().collect();
+        }
+        let turns = turns(self.unexpired(time_ns).map(|trx| (&trx.trx.sender_pubkey, 1)));
+        let mut waiting: Vec<_> = turns.into_iter().zip(self.unexpired(time_ns)).collect();
+        waiting.sort_by_key(|(turn, _)| *turn);
+        fitting(waiting.into_iter().map(|(_, trx)| trx)).into_iter().cloned().collect()
     }
 
     /// Chooses the trxs that this node proposes: the whole window if it is small. Otherwise a hash assigns
@@ -544,33 +557,28 @@ impl Pool {
         rng: &mut ChaCha20Rng,
         lot: ProposerSlot,
         time_ns: i64,
+        accounts: Option<Accounts<'_>>,
     ) -> Vec<CheckedTrx> {
-        let mut window = Vec::new();
-        let mut bytes = 0;
-        for id in self.order.values() {
-            let trx = &self.entries[id].trx;
-            if trx.trx.is_expired(time_ns) {
-                continue;
-            }
-            let full = window.len() == WINDOW_TRXS || bytes + trx.bytes.len() > WINDOW_BYTES;
-            if full && !window.is_empty() {
-                break;
-            }
-            bytes += trx.bytes.len();
-            window.push((id, trx));
-        }
-        let whole = bytes <= WINDOW_SMALL;
+        let window = self.window(time_ns, accounts);
+        let whole = window.iter().map(|trx| trx.bytes.len()).sum::<usize>() <= WINDOW_SMALL;
         let mut mine = |id| whole || lot.falls_to(id) || rng.random_ratio(1, EXTRA);
-        let drawn: Vec<CheckedTrx> = window
-            .iter()
-            .filter(|(id, _)| mine(id))
-            .map(|(_, trx)| CheckedTrx::clone(trx))
-            .collect();
+        let drawn: Vec<CheckedTrx> =
+            window.iter().filter(|trx| mine(&trx.id)).map(|trx| CheckedTrx::clone(trx)).collect();
         match window.first() {
-            Some((_, oldest)) if drawn.is_empty() => vec![CheckedTrx::clone(oldest)],
+            Some(oldest) if drawn.is_empty() => vec![CheckedTrx::clone(oldest)],
             _ => drawn,
         }
     }
+}
+
+/// As many of the first trxs as the proposals of one epoch take, and at least one.
+fn fitting<'a>(trxs: impl IntoIterator<Item = &'a CheckedTrx>) -> Vec<&'a CheckedTrx> {
+    let mut bytes = 0;
+    let fits = |(place, trx): (usize, &'a CheckedTrx)| {
+        bytes += trx.bytes.len();
+        (place == 0 || bytes <= WINDOW_BYTES).then_some(trx)
+    };
+    trxs.into_iter().take(WINDOW_TRXS).enumerate().map_while(fits).collect()
 }
 
 fn is_change(trx: &CheckedTrx) -> bool {

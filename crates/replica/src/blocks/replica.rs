@@ -49,6 +49,7 @@ use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_ledger::ids::{BlockId, GroupId, TrxId, ViewNumber};
 use quorate_ledger::state::State;
+use quorate_ledger::trx::Sender;
 use quorate_ledger::view::View;
 
 use crate::api::{Address, PeerRef};
@@ -220,13 +221,14 @@ impl<C: Core> Replica<C> {
     /// orders.
     #[must_use]
     pub fn retry_ms(&self) -> Option<u64> {
-        self.pool.backlog(self.now)
+        self.backlog_of(&Sender::Key(self.config.member.public()))
     }
 
-    /// Whether this member keeps gossiped trxs: it is a producer, and its pool has room for more.
+    /// Whether this member keeps gossiped trxs: it is a producer, and its pool has room for more or can make some (SHR-2).
     #[must_use]
     pub fn keeps_gossip(&self) -> bool {
-        self.ordering.is_producer() && self.pool.has_room_for_gossip()
+        let makes_room = self.shares_pool() && self.pool.can_trim();
+        self.ordering.is_producer() && (makes_room || self.pool.has_room_for_gossip())
     }
 
     /// Reports how full the buffers of this member are, each against its limit. Cheap enough for

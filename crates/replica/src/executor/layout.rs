@@ -29,7 +29,7 @@ use quorate_ledger::proto::{
     AnnounceItem, AnnounceType, AppConfigItem, ChainConfigItem, ChainSendTrxRuleListItem,
     ChangeConsensusResultBundle, TrxAuthMode, TrxType, UserItem,
 };
-use quorate_ledger::state::{State, Value};
+use quorate_ledger::state::{Maps, State, Value};
 use quorate_ledger::trx::Sender;
 
 /// Announced producers.
@@ -283,9 +283,9 @@ pub fn allowed(state: &State, sender: &Sender, kind: TrxType) -> bool {
     listed(state, ALLOW, sender, kind)
 }
 
-fn listed(state: &State, map: &str, sender: &Sender, kind: TrxType) -> bool {
+fn listed(state: &dyn Maps, map: &str, sender: &Sender, kind: TrxType) -> bool {
     // Finding an entry costs a hash of the sender's key, and most groups have empty lists.
-    state.len(map) > 0
+    state.range(map, &[]).next().is_some()
         && state
             .get(map, &list_key(sender))
             .is_some_and(|value| list_entry(value).rule.r#type.contains(&(kind as i32)))
@@ -295,7 +295,7 @@ fn listed(state: &State, map: &str, sender: &Sender, kind: TrxType) -> bool {
 /// deny list may not. For all others the mode of the type decides. The rule applies to the owner,
 /// too.
 #[must_use]
-pub fn permitted(state: &State, sender: &Sender, kind: TrxType) -> bool {
+pub fn permitted(state: &dyn Maps, sender: &Sender, kind: TrxType) -> bool {
     if listed(state, ALLOW, sender, kind) {
         return true;
     }
@@ -318,7 +318,7 @@ pub fn excludes_some(state: &State, kind: TrxType) -> bool {
     follows_allow_list(state, kind) || state.iter(DENY).any(denies)
 }
 
-fn follows_allow_list(state: &State, kind: TrxType) -> bool {
+fn follows_allow_list(state: &dyn Maps, kind: TrxType) -> bool {
     let mode = state.get(MODES, &(kind as i32).to_be_bytes());
     mode.is_some_and(|value| **value == [TrxAuthMode::FollowAlwList as u8])
 }

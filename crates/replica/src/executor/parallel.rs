@@ -323,7 +323,7 @@ pub fn execute(
             for outcome in outcomes.iter().filter(|outcome| outcome.height + KEPT >= next) {
                 records::save_commit(state, title, &founded.members, &member, outcome)?;
             }
-            settle(state, block, title, &mut founded)?;
+            settle(state, open, title, &mut founded)?;
         }
         Item::Member(title, subject, joins) => {
             let Some(mut founded) = Founded::read(state, title) else { return Ok(FAILED) };
@@ -331,7 +331,7 @@ pub fn execute(
                 return Ok(FAILED);
             }
             change(&mut founded, subject, *joins);
-            settle(state, block, title, &mut founded)?;
+            settle(state, open, title, &mut founded)?;
         }
         Item::Propose(title, subject, joins) => {
             if records::count_proposals(state, title) >= MAX_PROPOSALS {
@@ -341,7 +341,7 @@ pub fn execute(
                 Proposal { member: *subject, joins: *joins, by: member, votes: BTreeMap::new() };
             proposal.save(state, title, trx)?;
         }
-        Item::Vote(title, id, agrees) => return vote(state, block, title, id, member, *agrees),
+        Item::Vote(title, id, agrees) => return vote(state, open, title, id, member, *agrees),
         Item::Cancel(title, id) => Proposal::remove(state, title, id)?,
         // The members of the chain carry out this payment.
         Item::Pay(Some(title), _) => open.count(title.as_str()),
@@ -372,7 +372,7 @@ fn change(founded: &mut Founded, member: &MemberPublicKey, joins: bool) {
 /// PAR-6: counts a vote, and carries out the proposal when enough members agree.
 fn vote(
     state: &mut StateView<'_>,
-    block: BlockId,
+    open: &OpenBlock,
     title: &Title,
     id: &TrxId,
     member: MemberPublicKey,
@@ -398,7 +398,7 @@ fn vote(
     let last = !proposal.joins && founded.members.len() == 1;
     if accepted && !last && check_change(&founded, &proposal.member, proposal.joins).is_ok() {
         change(&mut founded, &proposal.member, proposal.joins);
-        settle(state, block, title, &mut founded)?;
+        settle(state, open, title, &mut founded)?;
     }
     Ok(TrxResult::Done)
 }
@@ -406,7 +406,7 @@ fn vote(
 /// PAR-5: makes all heights final that can be, and stores the record of the chain.
 fn settle(
     state: &mut StateView<'_>,
-    block: BlockId,
+    open: &OpenBlock,
     title: &Title,
     founded: &mut Founded,
 ) -> Result<(), WriteError> {
@@ -429,12 +429,12 @@ fn settle(
         }
         assets::settle(state, title, main, &outcome.results)?;
         for pending in waiting {
-            pending.complete(state, outcome.results.0.get(leading..).unwrap_or_default())?;
+            pending.complete(state, open, outcome.results.0.get(leading..).unwrap_or_default())?;
         }
         let agreed = said.iter().filter(|(_, other)| *other == outcome).map(|(member, _)| *member);
         let settled = Final {
             outcome: outcome.clone(),
-            block,
+            block: open.id,
             agreed: agreed.collect(),
             members: founded.members.iter().copied().collect(),
         };

@@ -2,8 +2,12 @@
 //! read it.
 //!
 //! ```text
-//! proposal = version kind time(8) [list of trx]      kind 0: the EMPTY mark, 1: trxs
+//! proposal = version 00 time(8)                                the EMPTY mark
+//!          | version 01 time(8) list of trx
+//!          | version 02 time(8) entropy(32) list of trx        from block format 5 on
 //! ```
+//! The EMPTY mark has no entropy (ORD-1), because `poa` sends it in clear.
+//!
 //! The time counts even in an EMPTY proposal. A block's timestamp is the median of the times in all
 //! proposals that the decision includes, so it always lies between the times of two correct
 //! producers.
@@ -11,12 +15,23 @@
 use std::sync::Arc;
 
 use quorate_ledger::codec::{CodecError, Reader, VERSION, Writer};
+use quorate_ledger::format::Format;
 use quorate_ledger::trx::MAX_TRX;
 
 use crate::limits::MAX_PROPOSAL_TRXS;
 
 const EMPTY: u8 = 0;
 const TRXS: u8 = 1;
+const WITH_ENTROPY: u8 = 2;
+
+/// The random bytes that a proposer adds to the draw of the block.
+pub type Entropy = [u8; 32];
+
+/// The entropy of an encoded proposal, if it has any.
+#[must_use]
+pub fn entropy(batch: &[u8]) -> Option<&Entropy> {
+    batch.strip_prefix(&[VERSION, WITH_ENTROPY])?.get(size_of::<i64>()..)?.first_chunk()
+}
 
 /// One producer's proposal.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -31,12 +46,23 @@ impl<B: AsRef<[u8]>> Proposal<B> {
     /// Encodes the proposal as a batch for the ordering protocol.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
+        self.encode_with(None)
+    }
+
+    /// Encodes the proposal with entropy, unless it is the EMPTY mark.
+    #[must_use]
+    pub fn encode_with(&self, entropy: Option<&Entropy>) -> Vec<u8> {
         let trxs: usize = self.trxs.iter().map(|trx| 4 + trx.as_ref().len()).sum();
-        let mut writer = Writer::with_capacity(14 + trxs);
+        let mut writer = Writer::with_capacity(46 + trxs);
         writer.u8(VERSION);
-        writer.u8(if self.trxs.is_empty() { EMPTY } else { TRXS });
+        writer.u8(if self.trxs.is_empty() {
+            EMPTY
+        } else {
+            entropy.map_or(TRXS, |_| WITH_ENTROPY)
+        });
         writer.i64(self.time_ns);
         if !self.trxs.is_empty() {
+            writer.raw(entropy.map_or(&[], Entropy::as_slice));
             writer.list(&self.trxs, |writer, trx| writer.bytes(trx.as_ref()));
         }
         writer.finish()
@@ -44,7 +70,18 @@ impl<B: AsRef<[u8]>> Proposal<B> {
 }
 
 impl<'a> Proposal<&'a [u8]> {
-    /// Reads a batch that was decided. Does not check the trxs.
+    /// Reads a batch of a view of this format. Does not check the trxs.
+    ///
+    /// # Errors
+    /// [`CodecError`] if the proposer has sent a malformed batch.
+    pub fn decode_in(format: Format, batch: &'a [u8]) -> Result<Self, CodecError> {
+        if !format.has_history() && entropy(batch).is_some() {
+            return Err(CodecError::Invalid("proposal kind"));
+        }
+        Self::decode(batch)
+    }
+
+    /// Reads a batch of any format.
     ///
     /// # Errors
     /// [`CodecError`] if the proposer has sent a malformed batch.
@@ -59,14 +96,17 @@ impl<'a> Proposal<&'a [u8]> {
         if time_ns < 0 {
             return Err(CodecError::Invalid("proposal time"));
         }
+        if kind == WITH_ENTROPY {
+            let _: Entropy = reader.array()?;
+        }
         let trxs = match kind {
             EMPTY => Vec::new(),
-            TRXS => reader.list("proposed trxs", MAX_PROPOSAL_TRXS, |reader| {
+            TRXS | WITH_ENTROPY => reader.list("proposed trxs", MAX_PROPOSAL_TRXS, |reader| {
                 reader.bytes("proposed trx", MAX_TRX)
             })?,
             _ => return Err(CodecError::Invalid("proposal kind")),
         };
-        if (kind == TRXS) == trxs.is_empty() {
+        if (kind != EMPTY) == trxs.is_empty() {
             return Err(CodecError::Invalid("proposal without trxs"));
         }
         reader.finish()?;
@@ -99,6 +139,17 @@ mod tests {
                 assert!(Proposal::decode(&bytes[..end]).is_err(), "cut at {end}");
             }
         }
+    }
+
+    #[test]
+    fn only_proposals_with_trxs_of_format_5_have_entropy() {
+        let bytes = Proposal { time_ns: 5, trxs: vec![[1]] }.encode_with(Some(&[7; 32]));
+        assert_eq!(entropy(&bytes), Some(&[7; 32]));
+        let trxs = |format| Proposal::decode_in(format, &bytes).map(|read| read.trxs);
+        assert_eq!(trxs(Format::WITH_HISTORY), Ok(vec![&[1][..]]));
+        assert!(trxs(Format::WITH_REFUSALS).is_err());
+        let empty = Proposal::<Vec<u8>> { time_ns: 5, trxs: Vec::new() };
+        assert_eq!(empty.encode_with(Some(&[7; 32])), empty.encode());
     }
 
     #[test]

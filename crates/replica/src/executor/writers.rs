@@ -2,8 +2,8 @@
 //!
 //! | line | rule |
 //! |---|---|
-//! | WRT-1 | A rule names the writers of the keys of one map that begin with a prefix. The rule with the longest prefix of a key decides; without one, the rule for all maps; without that, every member may write. The rules bind the owner, too. |
-//! | WRT-2 | A MAP_WRITE trx, or a WRITE to chains, is refused as a whole if its sender may not write one of its keys in the group. |
+//! | WRT-1 | A rule names the writers of the keys of one map that begin with a prefix. The rule with the longest prefix of a key decides; without one, the rule for all maps; without that, every member may write. The rules bind the owner, too. A rule names the map of a parallel chain as `TITLE/MAP`; without one, that for `TITLE/*` comes before that for all maps. |
+//! | WRT-2 | A MAP_WRITE trx, or a WRITE to chains, is refused as a whole if its sender may not write one of its keys ([`super::access`]). |
 //! | WRT-3 | One WRITERS trx of the owner sets or removes a rule. In a `bft` group, equal trxs of `n - f` present producers do so, too. |
 //! | WRT-4 | A producer has one vote for each map and prefix, and its latest [`MAX_RULE_VOTES`] count. A change of a rule ends all votes about it. |
 //!
@@ -13,17 +13,19 @@
 //! | `quorate.writers.votes` | producer's key (33) | its open votes, oldest first, protobuf |
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use prost::Message as _;
 use quorate_consensus::committee::Committee;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::format::Format;
-use quorate_ledger::proto::{MapWriteBatch, MapWriteOp, TrxType, WritersItem};
+use quorate_ledger::proto::{TrxType, WritersItem};
 use quorate_ledger::result::Reason;
 use quorate_ledger::state::{MAX_MAP_NAME, Maps, StateView, Value, WriteError};
-use quorate_ledger::trx::{MARKERS, Sender};
+use quorate_ledger::trx::Sender;
 use quorate_ledger::view::{MAX_COMMITTEE, View};
 
+use super::access::Target;
 use super::rules::Refusal;
 use crate::limits::{MAX_RULE_PREFIX, MAX_RULE_VOTES, MAX_RULE_WRITERS, MAX_RULES};
 
@@ -79,8 +81,8 @@ pub fn authority(owner: &MemberPublicKey, view: &View) -> String {
     }
 }
 
-/// WRT-1: the row and the encoding of the rule for a key.
-fn rule_for<'a>(state: &'a dyn Maps, map: &str, key: &[u8]) -> Option<(Vec<u8>, &'a Value)> {
+/// The row and the encoding of the rule with the longest prefix of a key, among those for this name of a map.
+fn longest<'a>(state: &'a dyn Maps, map: &str, key: &[u8]) -> Option<(Vec<u8>, &'a Value)> {
     let mut at = row(map, &key[..key.len().min(MAX_RULE_PREFIX)]);
     while at.len() > map.len() {
         if let Some(rule) = state.get(RULES, &at) {
@@ -88,8 +90,19 @@ fn rule_for<'a>(state: &'a dyn Maps, map: &str, key: &[u8]) -> Option<(Vec<u8>, 
         }
         at.pop();
     }
-    let all = row(ALL_MAPS, &[]);
-    state.get(RULES, &all).map(|rule| (all, rule))
+    None
+}
+
+/// WRT-1: the row and the encoding of the rule for a key.
+fn rule_for<'a>(state: &'a dyn Maps, target: Target<'_>) -> Option<(Vec<u8>, &'a Value)> {
+    let Target { ledger, map, key } = target;
+    let named = if ledger.is_empty() {
+        longest(state, map, key)
+    } else {
+        let of_chain = |map| longest(state, &format!("{ledger}/{map}"), key);
+        of_chain(map).or_else(|| of_chain(ALL_MAPS))
+    };
+    named.or_else(|| longest(state, ALL_MAPS, &[]))
 }
 
 fn names(rule: &WritersItem, sender: &Sender) -> bool {
@@ -99,43 +112,36 @@ fn names(rule: &WritersItem, sender: &Sender) -> bool {
     })
 }
 
-/// WRT-2: checks that a sender may write all keys of a batch.
-///
-/// # Errors
-/// [`Refusal::Writers`], whose text names the rule and the members that can change it.
-pub fn permit(
-    owner: &MemberPublicKey,
-    view: &View,
+/// A rule that does not name a sender. Its text is the subject of a sentence.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Excluded {
+    map: String,
+    prefix: String,
+}
+
+impl fmt::Display for Excluded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the rule for map {:?}", self.map)?;
+        if self.prefix.is_empty() { Ok(()) } else { write!(f, " and prefix {:?}", self.prefix) }
+    }
+}
+
+/// WRT-2: checks that the rules let a sender write all these keys.
+pub(super) fn permit<'a>(
     state: &dyn Maps,
     sender: &Sender,
-    batch: &MapWriteBatch,
-) -> Result<(), Refusal> {
+    targets: impl Iterator<Item = Target<'a>>,
+) -> Result<(), Excluded> {
     if state.range(RULES, &[]).next().is_none() {
         return Ok(());
     }
     let mut checked = BTreeSet::new();
-    for write in &batch.entries {
-        // A member that may write nothing still needs barriers for linearizable reads.
-        if write.map == MARKERS && write.op() == MapWriteOp::Delete {
-            continue;
-        }
-        let Some((at, rule)) = rule_for(state, &write.map, &write.key) else { continue };
-        if !checked.insert(at) {
-            continue;
-        }
-        let rule: WritersItem = decode(rule);
-        if !rule.everyone && !names(&rule, sender) {
-            let member = match sender {
-                Sender::Key(key) => key.to_string(),
-                Sender::Address(address) => address.clone(),
-            };
-            let (map, prefix, authority) = (rule.map, rule.prefix, authority(owner, view));
-            let keys = if prefix.is_empty() { prefix } else { format!(" and prefix {prefix:?}") };
-            let text = format!(
-                "the rule for map {map:?}{keys} does not let member {member} write; {authority} \
-                 can allow it"
-            );
-            return Err(Refusal::Writers(Reason::NotAWriter, text));
+    for (at, rule) in targets.filter_map(|target| rule_for(state, target)) {
+        if checked.insert(at) {
+            let rule: WritersItem = decode(rule);
+            if !rule.everyone && !names(&rule, sender) {
+                return Err(Excluded { map: rule.map, prefix: rule.prefix });
+            }
         }
     }
     Ok(())

@@ -188,8 +188,9 @@ async fn submit_for(
 ) -> Result<TrxId, ApiError> {
     if let Hosted::Group(group) = group {
         members::check_sender(pass, group, TrxType::Parallel, &[])?;
-        for writes in main_writes(&item) {
-            members::check_sender(pass, group, TrxType::MapWrite, &writes.entries)?;
+        for ParallelPart { title, writes } in &item.parts {
+            let writes = writes.as_ref().map_or(&[][..], |batch| &batch.entries);
+            members::check_sender_in(pass, group, TrxType::Parallel, title, writes)?;
         }
     }
     submit(group, item).await

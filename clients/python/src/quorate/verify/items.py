@@ -114,7 +114,6 @@ def read_items(data: bytes, cipher: bytes) -> tuple[Header, list[Item]]:
     """Reads a whole block."""
     reader = reader_with_history(data, "the block")
     header = Header(reader)
-    reader.require(not reader.string(), "this client does not know beacons")
     secret, leaves, trxs = reader.digest(), [], []
     for place in range(reader.number(4)):
         reader.tag("a transaction", 0)

@@ -41,14 +41,13 @@ fn the_hash_covers_every_byte_of_a_block() {
 }
 
 #[test]
-fn a_block_with_a_batch_a_beacon_or_a_second_spelling_of_its_results_is_refused() {
+fn a_block_with_a_batch_or_a_second_spelling_of_its_results_is_refused() {
     let bytes = posts().1.to_bytes();
     let changed = |at: usize, byte| {
         Block::from_bytes(&[&bytes[..at], &[byte], &bytes[at + 1..]].concat()).unwrap_err()
     };
     let body = 1 + HEADER_BYTES;
-    assert!(matches!(changed(body + 3, 1), CodecError::TooLong { what: "beacon", .. }));
-    assert_eq!(changed(body + 40, 1), CodecError::Invalid("kind of transaction"));
+    assert_eq!(changed(body + 36, 1), CodecError::Invalid("kind of transaction"));
     let (start, failed) = (&bytes[..bytes.len() - 11], &bytes[bytes.len() - 7..]);
     for second in [failed, &[0, 0, 0, 3, 0], &[0, 0, 0, 4, 1, 0, 1]] {
         let listed = [start, &[0, 0, 0, 2], failed, second].concat();

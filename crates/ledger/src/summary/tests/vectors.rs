@@ -47,6 +47,7 @@ fn a_block_has_fixed_bytes() {
         previous: filled(1),
         timestamp: 77,
         history: Frontier::from_iter((0..7).map(filled)).root(),
+        draw: filled(0),
         write_root: filled(2),
         writes: 5,
         state_root: filled(3),
@@ -63,7 +64,7 @@ fn a_block_has_fixed_bytes() {
     );
     assert_eq!(
         sha256(&block.to_bytes()).to_string(),
-        "031d971043c55fe5788d2d81fab9448d4bf1c9f63bee4d68a3648d94f8f5d69b"
+        "74b79a197f6375ac0920713f83ed80af35f7affbb15a864271b1b3c9947a486c"
     );
 }
 

@@ -5,11 +5,12 @@ use std::sync::{Arc, OnceLock};
 
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ids::BlockId;
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, TrxAuthMode};
+use quorate_ledger::proto::{MapWrite, TrxAuthMode};
 use quorate_ledger::state::State;
 use quorate_ledger::trx::{Sender, TrxType};
 use quorate_ledger::view::View;
 use quorate_replica::blocks::api::CommandError;
+use quorate_replica::executor::access::{Target, may_write};
 use quorate_replica::executor::committee::Roster;
 use quorate_replica::executor::{ChainConfig, ListEntry, USERS, chain_config, permitted, writers};
 
@@ -58,15 +59,19 @@ impl Permissions {
         permitted(&self.state, &Sender::Key(member), kind)
     }
 
-    /// Checks that the rules about writers let a member make these writes.
+    /// Checks that the lists and the rules about writers let a member make these writes to the chain with the title
+    /// `ledger`, or to the group if that is empty.
     pub fn permit_writes(
         &self,
         owner: &MemberPublicKey,
         member: MemberPublicKey,
+        ledger: &str,
         writes: &[MapWrite],
     ) -> Result<(), CommandError> {
-        let batch = MapWriteBatch { entries: writes.to_vec() };
-        Ok(writers::permit(owner, &self.view, &self.state, &Sender::Key(member), &batch)?)
+        let sender = Sender::Key(member);
+        may_write(&self.state, &sender, Target::all(ledger, writes)).map_err(|denial| {
+            denial.refusal(&writers::authority(owner, &self.view), &sender).into()
+        })
     }
 
     /// Whether only the members on the allow list may send trxs of this type.

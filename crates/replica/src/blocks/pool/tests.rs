@@ -1,7 +1,9 @@
 //! Limits, order, timers, and the choice of trxs to propose.
 
+use quorate_consensus::image::{Loader, Saver};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::Trx;
+use quorate_ledger::state::State;
 use quorate_ledger::trx::{self, TrxType};
 use rand_core::{Rng as _, SeedableRng as _};
 
@@ -89,7 +91,7 @@ fn a_gossiped_trx_can_become_own_and_keeps_its_place() {
     let (id, trx) = make(1, 10, 0);
     assert_eq!(pool.add_own(START, id, trx.clone()), Ok(Added::New));
     assert!(pool.is_own(&id));
-    assert_eq!(pool.select(&mut rng(), lot(0, 4), 0)[1], trx, "second still");
+    assert_eq!(pool.select(&mut rng(), lot(0, 4), 0, None)[1], trx, "second still");
     pool.clear_gossiped();
     assert_eq!(pool.len(), 1);
 }
@@ -217,7 +219,7 @@ fn little_is_proposed_whole_much_is_drawn() {
     }
     let mut proposed = std::collections::BTreeMap::new();
     for me in 0..10 {
-        let drawn = pool.select(&mut rng(), lot(me, 10), 0);
+        let drawn = pool.select(&mut rng(), lot(me, 10), 0, None);
         assert!(drawn.len() > 100 && drawn.len() < 250, "{} of 1,000", drawn.len());
         for trx in drawn {
             *proposed.entry(trx.id).or_insert(0) += 1;
@@ -226,17 +228,17 @@ fn little_is_proposed_whole_much_is_drawn() {
     assert_eq!(proposed.len(), 1_000, "together they propose all of it");
     assert!(proposed.values().sum::<usize>() < 1_800, "and little of it twice");
     let (one, next) = (lot(3, 10), ProposerSlot { epoch: 8, ..lot(3, 10) });
-    assert_ne!(pool.select(&mut rng(), one, 0), pool.select(&mut rng(), next, 0));
+    assert_ne!(pool.select(&mut rng(), one, 0, None), pool.select(&mut rng(), next, 0, None));
     assert_ne!(
-        pool.select(&mut rng(), one, 0),
-        pool.select(&mut ChaCha20Rng::seed_from_u64(2), one, 0),
+        pool.select(&mut rng(), one, 0, None),
+        pool.select(&mut ChaCha20Rng::seed_from_u64(2), one, 0, None),
         "what falls to others is drawn at random"
     );
     let mut few = Pool::new(PoolLimits::default());
     for number in 0..50 {
         add_own(&mut few, make(number, 200, 0)).expect("room");
     }
-    assert_eq!(few.select(&mut rng(), lot(0, 10), 0).len(), 50, "little is proposed whole");
+    assert_eq!(few.select(&mut rng(), lot(0, 10), 0, None).len(), 50, "little is proposed whole");
 }
 
 #[test]
@@ -245,7 +247,7 @@ fn the_window_is_bounded_and_skips_what_has_expired() {
     for number in 0..6_000 {
         add_own(&mut pool, make(number, 20, if number == 0 { 10 } else { 0 })).expect("room");
     }
-    let all = pool.select(&mut rng(), lot(0, 1), 20);
+    let all = pool.select(&mut rng(), lot(0, 1), 20, None);
     let bytes: usize = all.iter().map(|trx| trx.bytes.len()).sum();
     assert!(all.len() <= WINDOW_TRXS && bytes <= WINDOW_BYTES);
     assert!(!all.contains(&make(0, 20, 10).1), "the first has expired");
@@ -254,7 +256,7 @@ fn the_window_is_bounded_and_skips_what_has_expired() {
     rng().fill_bytes(&mut data);
     add_own(&mut big, make(1, data.len(), 0)).expect("room");
     add_own(&mut big, make(2, data.len(), 0)).expect("room");
-    assert_eq!(big.select(&mut rng(), lot(0, 1), 0).len(), 1, "one always goes");
+    assert_eq!(big.select(&mut rng(), lot(0, 1), 0, None).len(), 1, "one always goes");
 }
 
 #[test]
@@ -280,9 +282,63 @@ fn senders_take_turns_when_not_all_trxs_fit() {
         add(number, 1, 10_000);
     }
     let others: Vec<TrxId> = (2..6).map(|sender| add(1_000 + sender, sender, 10)).collect();
-    let proposed = pool.select_in_turn(0);
+    let proposed = pool.select_in_turn(0, None);
     let trx = |id: &TrxId| pool.get(id).expect("waits").clone();
     assert!(proposed.len() < 100, "a block does not hold them all");
     assert_eq!(proposed[0], trx(&make(0, 1, 0).0), "the first to come is the first of its turn");
     assert_eq!(proposed[1..5], others.iter().map(trx).collect::<Vec<_>>());
+}
+
+fn sent_by(sender: u64, number: u64, size: usize) -> CheckedTrx {
+    let id = TrxId(uuid::Uuid::from_u64_pair(sender, number));
+    let sender_pubkey = format!("0x{sender:040x}");
+    let trx = Trx { trx_id: id.to_string(), sender_pubkey, data: vec![7; size], ..Trx::default() };
+    CheckedTrx::assume(trx)
+}
+
+#[test]
+fn a_flood_of_large_trxs_leaves_half_of_each_proposal() {
+    let (mut pool, state) = (Pool::default(), State::new());
+    for (sender, count, size) in [(1, 50, 100_000), (2, 200, 1_000)] {
+        for trx in (0..count).map(|number| sent_by(sender, number, size)) {
+            pool.add_gossiped(START, trx.id, trx).expect("room");
+        }
+    }
+    let accounts = || Some(Accounts::new(&state));
+    for proposed in
+        [pool.select_in_turn(0, accounts()), pool.select(&mut rng(), lot(0, 1), 0, accounts())]
+    {
+        assert_eq!(proposed.iter().filter(|trx| trx.bytes.len() < 2_000).count(), 200);
+    }
+}
+
+#[test]
+fn a_guest_has_its_part_of_the_pool_and_a_backlog_is_not_held_against_others() {
+    let mut pool = small(64, 1 << 20);
+    let flood = (0..).map(|number| sent_by(1, number, 10));
+    for trx in flood.take(8) {
+        assert!(pool.has_room_for_guest(&trx));
+        pool.add_own(START, trx.id, trx).expect("room");
+    }
+    let (again, next, other) = (sent_by(1, 0, 10), sent_by(1, 8, 10), sent_by(2, 0, 10));
+    pool.add_own(START, other.id, other.clone()).expect("room");
+    let mut loaded: Pool = Loader::whole(&Saver::of(&pool).to_bytes()).expect("an image");
+    loaded.recount();
+    for pool in [&pool, &loaded] {
+        assert!(pool.has_room_for_guest(&again) && !pool.has_room_for_guest(&next));
+        assert!(pool.has_small_share(&other.sender) && !pool.has_small_share(&next.sender));
+    }
+    pool.remove(&again.id);
+    assert!(pool.has_room_for_guest(&next));
+}
+
+#[test]
+fn a_full_pool_drops_the_newest_trxs_of_the_largest_account() {
+    let (mut pool, state) = (small(64, 1 << 20), State::new());
+    let flood = (0..40).map(|number| sent_by(1, number, 10));
+    let trxs: Vec<_> = flood.chain((0..9).map(|number| sent_by(2, number, 10))).collect();
+    let added = trxs.iter().filter(|trx| pool.add_gossiped(START, trx.id, (*trx).clone()).is_ok());
+    assert_eq!((added.count(), pool.can_trim()), (48, true));
+    pool.trim(&mut Accounts::new(&state));
+    assert!(pool.oldest().eq(trxs[..34].iter().chain(&trxs[40..48])));
 }

@@ -17,6 +17,7 @@ use uuid::Builder;
 use super::dropping::Scope;
 use super::{Out, Replica};
 use crate::blocks::api::{Command, CommandError, Reply};
+use crate::executor::access::admit_writes;
 use crate::executor::users::UserError;
 use crate::executor::{self, CheckedTrx, Refusal, RuleContext};
 
@@ -66,7 +67,7 @@ impl<C: Core> Replica<C> {
                 "CONSENSUS trxs are made by a change of the consensus".to_owned(),
             )),
             Command::Submit { kind, payload } => {
-                self.refuse_in_backlog(kind)?;
+                self.refuse_in_backlog(kind, &Sender::Key(self.config.member.public()))?;
                 let trx = self.sign(env, kind, &payload)?;
                 let trx_id = self.accept(journal, trx, out)?;
                 Ok(Reply::Accepted { trx_id })
@@ -74,13 +75,15 @@ impl<C: Core> Replica<C> {
             Command::SubmitChecked(trx) => {
                 // A trx that this node has already accepted is accepted again.
                 if !self.pool.is_own(&trx.id) {
-                    self.refuse_in_backlog(trx.kind)?;
+                    self.refuse_in_backlog(trx.kind, &trx.sender)?;
                 }
                 Ok(Reply::Accepted { trx_id: self.accept(journal, trx, out)? })
             }
             Command::SubmitSigned(trx) => {
-                if trx.id().is_none_or(|id| !self.pool.is_own(&id)) {
-                    self.refuse_in_backlog(trx.trx_type().unwrap_or(TrxType::Post))?;
+                if trx.id().is_none_or(|id| !self.pool.is_own(&id))
+                    && let Some(sender) = trx.sender()
+                {
+                    self.refuse_in_backlog(trx.trx_type().unwrap_or(TrxType::Post), &sender)?;
                 }
                 let trx = CheckedTrx::new(*trx, self.group()).map_err(Refusal::from)?;
                 Ok(Reply::Accepted { trx_id: self.accept(journal, trx, out)? })
@@ -130,11 +133,22 @@ impl<C: Core> Replica<C> {
         }
     }
 
+    /// Whether each account has a share of the pool.
+    pub(super) fn shares_pool(&self) -> bool {
+        self.view().is_some_and(|view| view.format.has_history())
+    }
+
+    /// In how many milliseconds a sender should try again, if a backlog refuses its trxs (SHR-4).
+    pub(super) fn backlog_of(&self, sender: &Sender) -> Option<u64> {
+        let backlog = self.pool.backlog(self.now);
+        backlog.filter(|_| !(self.shares_pool() && self.pool.has_small_share(sender)))
+    }
+
     /// Refuses content while clients send more than the group orders. It runs before anything
     /// expensive. Announcements and the owner's settings always pass: they are few, and may be what
     /// ends the overload.
-    fn refuse_in_backlog(&self, kind: TrxType) -> Result<(), CommandError> {
-        match self.pool.backlog(self.now) {
+    fn refuse_in_backlog(&self, kind: TrxType, sender: &Sender) -> Result<(), CommandError> {
+        match self.backlog_of(sender) {
             Some(retry_ms) if matches!(kind, TrxType::Post | TrxType::MapWrite) => {
                 Err(CommandError::PoolFull { retry_ms })
             }
@@ -192,6 +206,7 @@ impl<C: Core> Replica<C> {
             return Err(CommandError::Invalid(text.to_owned()));
         }
         self.admit_payload(chain, &trx.trx, &admitted)?;
+        admit_writes(&ground, chain.view(), &chain.state, &admitted.sender, &admitted.payload)?;
         if let executor::Payload::Committee(_) = admitted.payload {
             self.succession.sent(id);
         }
@@ -214,6 +229,10 @@ impl<C: Core> Replica<C> {
             return Err(CommandError::IdTaken { is_ordered: false });
         }
         let retry_ms = chain.view().interval_ms;
+        let is_guest = self.shares_pool() && !trx.sender.is(&self.config.member.public());
+        if is_guest && !self.pool.has_room_for_guest(&trx) {
+            return Err(CommandError::PoolFull { retry_ms });
+        }
         let accepted = self.pool.accept(now, id, trx, out);
         accepted.map(|()| id).map_err(|_| CommandError::PoolFull { retry_ms })
     }

@@ -145,7 +145,7 @@ impl<C: Core> Replica<C> {
             return;
         };
         match self.judge(chain, &trx) {
-            Ok(()) => self.pool.keep_gossiped(self.now, id, trx),
+            Ok(()) => self.pool.keep_gossiped(self.now, trx, chain.accounts()),
             Err(
                 Refusal::Forbidden(_)
                 | Refusal::Committee(_)

@@ -71,6 +71,7 @@ where
             (this.change_waits_since, this.wrong_field) =
                 (saved.change_waits_since, saved.wrong_field);
         }
+        this.pool.recount();
         this.ledger.rebuild_tree();
         if let Some(chain) = this.ledger.chain() {
             this.ordering.rebuild_tree(chain);

@@ -35,6 +35,7 @@ use crate::backlog::{Backlog, period};
 use crate::blocks::api::{GroupConfig, Notice, Output};
 use crate::blocks::block_maker::{Head, Pending};
 use crate::blocks::history::Edge;
+use crate::executor::order::Accounts;
 use crate::limits::{SNAPSHOT_BACKLOG, SNAPSHOT_BLOCKS};
 use before::LedgerPrefix;
 use lineage::{Origin, edge_note};
@@ -75,6 +76,11 @@ pub(crate) struct Chain {
 }
 
 impl Chain {
+    /// The accounts that share pool and proposals; `None` before block format 5.
+    pub(super) fn accounts(&self) -> Option<Accounts<'_>> {
+        self.view().format.has_history().then(|| Accounts::new(&self.state))
+    }
+
     /// The view in force.
     pub(crate) fn view(&self) -> &Arc<View> {
         self.views.last().expect("a chain has its genesis view")

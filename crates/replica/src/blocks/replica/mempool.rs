@@ -27,6 +27,7 @@ use super::{Out, nanoseconds};
 use crate::blocks::api::{Notice, Output};
 use crate::blocks::dropped::{self, DropLog, Dropped};
 use crate::blocks::pool::{self, Added, Due, Pool, PoolFull, SendRoute};
+use crate::executor::order::Accounts;
 use crate::executor::{CheckedTrx, Refusal};
 use crate::limits::{BUSY_POOL, EARLY_BYTES, GOSSIP_PAUSE_MS, MAX_BUNDLE_TRXS, RESEND_MS};
 
@@ -253,9 +254,25 @@ impl Mempool {
         ledger.block_time().max(self.barren_ns.min(nanoseconds(now)))
     }
 
-    /// Keeps a gossiped trx if there is room. Otherwise its sender sends it again.
-    pub(super) fn keep_gossiped(&mut self, now: Time, id: TrxId, trx: CheckedTrx) {
-        let _ = self.pool.add_gossiped(now, id, trx);
+    /// Keeps a gossiped trx if there is room, or if `accounts` make some (SHR-2). Otherwise its sender sends it again.
+    pub(super) fn keep_gossiped(
+        &mut self,
+        now: Time,
+        trx: CheckedTrx,
+        accounts: Option<Accounts<'_>>,
+    ) {
+        if self.pool.add_gossiped(now, trx.id, trx.clone()).is_err()
+            && self.pool.can_trim()
+            && let Some(mut accounts) = accounts
+        {
+            self.pool.trim(&mut accounts);
+            let _ = self.pool.add_gossiped(now, trx.id, trx);
+        }
+    }
+
+    /// See [`Pool::recount`].
+    pub(super) fn recount(&mut self) {
+        self.pool.recount();
     }
 
     /// DRP-2: drops a gossiped trx, which needs no record.

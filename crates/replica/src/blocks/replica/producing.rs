@@ -20,9 +20,11 @@ use quorate_consensus::trace::Trace;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::block::Block;
 use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::format::Format;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::mutants::{Mutant, mutated};
 
+use super::ledger::Chain;
 use super::ordering::producer::Selection;
 use super::{Out, Replica, nanoseconds};
 use crate::api::PeerRef;
@@ -55,8 +57,8 @@ impl<C: Core> Replica<C> {
 }
 
 /// LED-1: why this member does not vote for the batch that a leader proposes for an epoch.
-fn unacceptable(now: Time, message: &impl Message) -> Option<String> {
-    match Proposal::decode(message.fresh_batch()?) {
+fn unacceptable(now: Time, format: Format, message: &impl Message) -> Option<String> {
+    match Proposal::decode_in(format, message.fresh_batch()?) {
         Err(error) => Some(error.to_string()),
         Ok(proposal) if proposal.trxs.is_empty() => Some("a proposal without trxs".to_owned()),
         Ok(proposal) if proposal.time_ns > nanoseconds(now.after(MAX_AHEAD_MS)) => {
@@ -76,9 +78,10 @@ impl<C: Core> Replica<C> {
         // The pool compares expiry times with the last block's time and not with this machine's
         // clock, which may be ahead of the time that the next block will get.
         let over = self.ledger.block_time();
+        let accounts = self.ledger.chain().and_then(Chain::accounts);
         let trxs = match selection {
-            Selection::Leader => self.pool.select_in_turn(over),
-            Selection::Share(lot) => self.pool.select(&mut env.rng, lot, over),
+            Selection::Leader => self.pool.select_in_turn(over, accounts),
+            Selection::Share(lot) => self.pool.select(&mut env.rng, lot, over, accounts),
         };
         self.pool.end_gossip_pause();
         self.ordering.propose(env, &Proposal { time_ns, trxs }, out);
@@ -86,7 +89,8 @@ impl<C: Core> Replica<C> {
 
     /// LED-1: gives the core a message, unless it has a batch for which this member does not vote.
     fn core_message(&mut self, env: &mut Env, from: NodeIndex, message: C::Message, out: &mut Out) {
-        match unacceptable(env.now, &message) {
+        let format = self.view().map_or(Format::FIRST, |view| view.format);
+        match unacceptable(env.now, format, &message) {
             Some(why) => {
                 out.accuse(Evidence::new(from, Fault::BadProposal, why));
             }

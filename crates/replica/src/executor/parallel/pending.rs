@@ -25,8 +25,9 @@ use quorate_ledger::parallel::{Title, deciding_chain, key};
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, ParallelPart};
 use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::{StateView, Value, WriteError, WriteSet};
-use quorate_ledger::trx::MAX_MAP_WRITES;
+use quorate_ledger::trx::{MAX_MAP_WRITES, Sender};
 
+use crate::executor::access::{Target, may_write};
 use crate::executor::execute::{evaluate, maps, set};
 use crate::limits::{MAX_PENDING_BYTES, MAX_PENDING_PER_KEY, MAX_PENDING_TRXS};
 
@@ -236,14 +237,25 @@ impl Pending {
         Some(Self { row: row.to_vec(), place, trx: *trx, sender, writes, size })
     }
 
+    /// ACC-3: whether the sender may still write all keys.
+    fn is_allowed(&self, state: &StateView<'_>) -> bool {
+        let targets = self
+            .writes
+            .iter()
+            .filter_map(|(map, key, put)| Target::new("", map, key, put.is_some()));
+        may_write(state, &Sender::Key(self.sender), targets).is_ok()
+    }
+
     /// Applies or discards the writes. `results` are the final ones of the chain's block after its
     /// transfers.
     pub(super) fn complete(
         self,
         state: &mut StateView<'_>,
+        block: &OpenBlock,
         results: &[bool],
     ) -> Result<(), WriteError> {
         let done = results.get(self.place) == Some(&true) || mutated(Mutant::ParHalfWriteStays);
+        let done = done && (!block.format.has_history() || self.is_allowed(state));
         for (map, key, value) in self.writes.iter() {
             let mut writers = Writers::of(state, map, key);
             // If the id is missing, a later write has superseded this one.

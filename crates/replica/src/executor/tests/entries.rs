@@ -135,6 +135,7 @@ fn a_follower_refuses_a_block_with_other_salts_records_or_owners() {
         previous: PARENT.hash,
         timestamp: planned.timestamp,
         history: Digest::default(),
+        draw: planned.draw,
         write_root: planned.writes.digest(),
         writes: planned.writes.records().len() as u32,
         state_root: Digest::default(),

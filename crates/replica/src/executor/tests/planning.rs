@@ -1,5 +1,8 @@
 //! EXE-1 to EXE-8: the blocks that decisions make, and the checks of other producers' blocks.
 
+use quorate_ledger::block::MAX_CONTENT;
+use quorate_ledger::state::MAX_WRITES;
+
 use super::*;
 
 #[test]

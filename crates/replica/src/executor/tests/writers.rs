@@ -91,6 +91,65 @@ fn rules_cover_the_main_part_of_a_write_to_a_chain() {
     }
 }
 
+impl Fixture {
+    fn list(&mut self, action: ActionType, denied: &MemberKey) {
+        let owner = self.owner().clone();
+        let (action, pubkey) = (action as i32, denied.public().to_string());
+        let rule =
+            ChainSendTrxRuleListItem { action, pubkey, r#type: vec![TrxType::MapWrite as i32] };
+        let mut item = ChainConfigItem {
+            group_id: self.descriptor().id.to_string(),
+            r#type: ChainConfigType::UpdDnyList as i32,
+            data: rule.encode_to_vec(),
+            ..ChainConfigItem::default()
+        };
+        sign_chain_config(&owner, &mut item);
+        self.order(&owner, TrxType::ChainConfig, &item.encode_to_vec());
+    }
+}
+
+#[test]
+fn lists_and_rules_cover_every_ledger_in_format_5_and_a_node_applies_them_in_format_4() {
+    for format in [Format::WITH_REFUSALS, Format::WITH_HISTORY] {
+        let ((mut world, owner), bob) = (group(), member(1));
+        world.view.format = format;
+        let item =
+            ParallelItem { group_id: world.descriptor().id.to_string(), ..Default::default() };
+        let (action, title) = (ParallelAction::Create as i32, "store".to_owned());
+        let create = ParallelItem { action, title, empty_block_interval: 4, ..item.clone() };
+        world.order(&owner, TrxType::Parallel, &create.encode_to_vec());
+        let expect = |world: &mut Fixture, parts: &[(&str, &str)], allowed: bool| {
+            let part = |(title, map): &(&str, &str)| ParallelPart {
+                title: (*title).into(),
+                writes: Some(puts(map, &["k"])),
+            };
+            let (action, parts) = (ParallelAction::Write as i32, parts.iter().map(part).collect());
+            let write = ParallelItem { action, parts, ..item.clone() };
+            let trx = world.trx(&bob, TrxType::Parallel, &write.encode_to_vec());
+            let Admitted { sender, payload, .. } = world.admit(&trx).expect("a good trx");
+            let at_node =
+                access::admit_writes(&world.ground(), &world.view, &world.state, &sender, &payload);
+            assert_eq!(at_node.is_ok(), allowed, "{write:?}");
+            let in_block = if allowed || !format.has_history() { DONE } else { REFUSED };
+            assert_eq!(world.plan(&[&[trx]]).results.first().copied(), in_block, "{write:?}");
+        };
+        world.list(ActionType::Add, &bob);
+        expect(&mut world, &[("", "orders"), ("store", "x")], false);
+        expect(&mut world, &[("store", "x")], false);
+        world.list(ActionType::Remove, &bob);
+        for (map, writer, x, y) in [
+            ("x", &owner, true, true),
+            ("*", &owner, false, false),
+            ("store/*", &bob, true, true),
+            ("store/x", &owner, false, true),
+        ] {
+            world.set_rule(&owner, &rule(map, "", Some(writer)));
+            expect(&mut world, &[("store", "x")], x);
+            expect(&mut world, &[("store", "y")], y);
+        }
+    }
+}
+
 #[test]
 fn equal_votes_of_present_producers_change_a_rule() {
     let ((mut world, _), keys) = (group(), [1, 2, 3, 4, 5].map(member));

@@ -91,6 +91,20 @@ pub fn check_sender(
     kind: TrxType,
     writes: &[MapWrite],
 ) -> Result<(), CommandError> {
+    check_sender_in(pass, group, kind, "", writes)
+}
+
+/// [`check_sender`] for writes to the parallel chain with the title `ledger`, or to the group if that is empty.
+///
+/// # Errors
+/// The same.
+pub fn check_sender_in(
+    pass: &Authorization,
+    group: &Group,
+    kind: TrxType,
+    ledger: &str,
+    writes: &[MapWrite],
+) -> Result<(), CommandError> {
     let holder = pass.grant().and_then(|grant| grant.holder.as_ref());
     let Some(holder) = holder.filter(|holder| holder.group == group.id()) else { return Ok(()) };
     let (Ok(member), Some(permissions)) = (holder.member.parse(), group.permissions()) else {
@@ -101,7 +115,7 @@ pub fn check_sender(
         let why = format!("{kind} trxs are not allowed for the member of this token");
         return Err(CommandError::Forbidden(why));
     }
-    permissions.permit_writes(&group.descriptor().owner, member, writes)
+    permissions.permit_writes(&group.descriptor().owner, member, ledger, writes)
 }
 
 /// Revokes the tokens of removed members, so that they stay invalid if the group admits the member again. Never

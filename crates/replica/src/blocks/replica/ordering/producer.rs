@@ -364,7 +364,8 @@ impl<C: Core> Ordering<C> {
         };
         *proposed_at = Some(env.now);
         let compact = (view.format >= Format::WITH_REFUSALS).then_some(proposal);
-        let step = core.step(env, Event::Propose(proposal.encode()));
+        let entropy = view.format.has_history().then(|| rand::RngExt::random(&mut env.rng));
+        let step = core.step(env, Event::Propose(proposal.encode_with(entropy.as_ref())));
         self.absorb(step, compact, out);
     }
 

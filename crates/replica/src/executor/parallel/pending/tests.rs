@@ -6,12 +6,13 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::block::BlockSecret;
 use quorate_ledger::parallel::derive::{MainBlock, MainTrx, Rules};
 use quorate_ledger::parallel::{Item, Payment, Point};
-use quorate_ledger::proto::MapWriteOp;
+use quorate_ledger::proto::{MapWriteOp, TrxAuthMode, TrxType};
 use quorate_ledger::sealed::open_stored;
 use quorate_ledger::state::{Recorder, State};
 use quorate_ledger::trx::Sender;
 
 use super::*;
+use crate::executor::layout;
 use crate::executor::parallel::{admit, execute, founded, writes};
 use crate::parallel::chain::Chain;
 
@@ -246,4 +247,22 @@ fn waiting_writes_cross_an_upgrade_are_never_in_clear_and_share_no_version() {
     });
     let expected = [(3, 4, b"second secret".to_vec()), (2, 4, b"waited".to_vec())];
     assert_eq!(released.collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn from_format_5_on_a_write_does_not_outlast_its_senders_right() {
+    for (format, is_written) in [(Format::WITH_REFUSALS, true), (Format::WITH_HISTORY, false)] {
+        let mut group = Group::new(Format::WITH_REFUSALS);
+        assert_eq!(group.block([depends("a", true, vec![put("k", "1")])]), [DONE]);
+        let mut lists = WriteSet::new();
+        let (kind, mode) = (TrxType::MapWrite as i32, TrxAuthMode::FollowAlwList as u8);
+        lists.put(layout::MODES, kind.to_be_bytes(), [mode]).unwrap();
+        group.state.apply(&lists);
+        group.format = format;
+        group.commit("a");
+        assert_eq!(
+            (group.state.get("m", b"k").is_some(), group.has_pending()),
+            (is_written, false)
+        );
+    }
 }

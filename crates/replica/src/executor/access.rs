@@ -1,0 +1,158 @@
+//! Decides whether a sender may write a key of the group or of one of its parallel chains.
+//!
+//! | line | rule |
+//! |---|---|
+//! | ACC-1 | A sender may write a key if it has not been removed, is in a closed group a member other than a reader, may send MAP_WRITE trxs (TRX-4), and if the rule for the key names it (WRT-1). That holds for each ledger and each kind of trx. |
+//! | ACC-2 | From block format 5 on, every node checks all writes of a trx at its place in the block, and refuses the trx as a whole. |
+//! | ACC-3 | It checks writes that have waited for a chain (PAR-9) again at the place that releases them. If the sender may no longer write one of them, it discards all. The chain keeps its part, which was allowed at its own place. |
+//! | ACC-4 | Blocks of format 4 check only WRT-1, and only for the group's own maps. In all formats a node accepts no trx from its clients that breaks ACC-1. |
+
+use quorate_ledger::govern::{self, Role, maps::MEMBERS};
+use quorate_ledger::parallel::Item;
+use quorate_ledger::proto::{MapWrite, MapWriteOp, TrxType};
+use quorate_ledger::result::Reason;
+use quorate_ledger::state::Maps;
+use quorate_ledger::trx::{MARKERS, Sender};
+use quorate_ledger::view::View;
+
+use super::layout;
+use super::rules::{Payload, Refusal, RuleContext};
+use super::writers::{self, Excluded};
+
+/// A key that a trx puts or deletes.
+#[derive(Clone, Copy, Debug)]
+pub struct Target<'a> {
+    /// The title of its chain; empty for the group's own maps.
+    pub ledger: &'a str,
+    /// The name of the map.
+    pub map: &'a str,
+    /// The key.
+    pub key: &'a [u8],
+}
+
+impl<'a> Target<'a> {
+    /// `None` for a barrier of linearizable reads, which a member that may write nothing still needs.
+    pub(super) fn new(ledger: &'a str, map: &'a str, key: &'a [u8], puts: bool) -> Option<Self> {
+        (puts || map != MARKERS).then_some(Self { ledger, map, key })
+    }
+
+    /// The keys of these writes to one ledger.
+    pub fn all(ledger: &'a str, writes: &'a [MapWrite]) -> impl Iterator<Item = Self> {
+        writes.iter().filter_map(move |write| {
+            Self::new(ledger, &write.map, &write.key, write.op() != MapWriteOp::Delete)
+        })
+    }
+
+    /// The keys that a trx writes in all ledgers.
+    fn of(payload: &'a Payload) -> impl Iterator<Item = Self> {
+        let (parts, single) = match payload {
+            Payload::Maps(batch) => (&[][..], Some(("", batch))),
+            Payload::Parallel(item) => match &**item {
+                Item::Write(parts) => (&parts[..], None),
+                Item::Deposit(title, _, batch) => (&[][..], Some((title.as_str(), batch))),
+                _ => (&[][..], None),
+            },
+            _ => (&[][..], None),
+        };
+        let parts = parts.iter().filter_map(|part| Some((&part.title[..], part.writes.as_ref()?)));
+        parts.chain(single).flat_map(|(ledger, batch)| Self::all(ledger, &batch.entries))
+    }
+}
+
+/// Why a sender may not write.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Denial {
+    /// It was removed, or the group is closed and has not admitted it.
+    NotAMember,
+    /// It is a reader of a closed group.
+    Reader,
+    /// The owner's lists keep it from all maps.
+    Listed,
+    /// A rule about writers does not name it.
+    Rule(Excluded),
+}
+
+impl Denial {
+    /// The refusal of a trx of `sender`, whose text says who can allow the write.
+    #[must_use]
+    pub fn refusal(self, authority: &str, sender: &Sender) -> Refusal {
+        let member = match sender {
+            Sender::Key(key) => key.to_string(),
+            Sender::Address(address) => address.clone(),
+        };
+        let reason = if self == Self::NotAMember { Reason::NotAMember } else { Reason::NotAWriter };
+        let text = match self {
+            Self::NotAMember => format!("{member} is no member of the group"),
+            Self::Reader => format!("member {member} is a reader; {authority} can let it write"),
+            Self::Listed => {
+                format!("the lists for MAP_WRITE do not let member {member} write to any map")
+            }
+            Self::Rule(rule) => {
+                format!("{rule} does not let member {member} write; {authority} can allow it")
+            }
+        };
+        Refusal::Writers(reason, text)
+    }
+}
+
+/// ACC-1: checks that a sender may write all these keys in `state`.
+pub fn may_write<'a>(
+    state: &dyn Maps,
+    sender: &Sender,
+    targets: impl IntoIterator<Item = Target<'a>>,
+) -> Result<(), Denial> {
+    let mut targets = targets.into_iter().peekable();
+    if targets.peek().is_none() {
+        return Ok(());
+    }
+    check_standing(state, sender)?;
+    if !layout::permitted(state, sender, TrxType::MapWrite) {
+        return Err(Denial::Listed);
+    }
+    writers::permit(state, sender, targets).map_err(Denial::Rule)
+}
+
+fn check_standing(state: &dyn Maps, sender: &Sender) -> Result<(), Denial> {
+    // An address takes a hash to find, and most groups list no members. A closed group lists at least one.
+    if state.range(MEMBERS, &[]).next().is_none() {
+        return Ok(());
+    }
+    match govern::standing(state, &govern::address_of(sender)) {
+        Some(standing) if standing.removed.is_some() => Err(Denial::NotAMember),
+        Some(standing) if standing.role != Role::Reader => Ok(()),
+        _ if !govern::is_closed(state) => Ok(()),
+        Some(_) => Err(Denial::Reader),
+        None => Err(Denial::NotAMember),
+    }
+}
+
+/// ACC-1 for all writes of a trx.
+pub fn admit_writes(
+    ground: &RuleContext<'_>,
+    view: &View,
+    state: &dyn Maps,
+    sender: &Sender,
+    payload: &Payload,
+) -> Result<(), Refusal> {
+    may_write(state, sender, Target::of(payload)).map_err(|why| refuse(ground, view, sender, why))
+}
+
+/// ACC-2, ACC-4: what blocks of the view's format check.
+pub(super) fn admit_in_block(
+    ground: &RuleContext<'_>,
+    view: &View,
+    state: &dyn Maps,
+    sender: &Sender,
+    payload: &Payload,
+) -> Result<(), Refusal> {
+    if view.format.has_history() {
+        return admit_writes(ground, view, state, sender, payload);
+    }
+    let own = Target::of(payload).filter(|target| target.ledger.is_empty());
+    writers::permit(state, sender, own)
+        .map_err(|rule| refuse(ground, view, sender, Denial::Rule(rule)))
+}
+
+fn refuse(ground: &RuleContext<'_>, view: &View, sender: &Sender, denial: Denial) -> Refusal {
+    denial.refusal(&writers::authority(&ground.descriptor.owner, view), sender)
+}

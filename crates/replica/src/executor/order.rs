@@ -1,0 +1,197 @@
+//! Which trxs enter a full block, and their order in it.
+//!
+//! | line | rule |
+//! |---|---|
+//! | ORD-1 | From block format 5 on, each proposal with trxs has fresh random bytes. The block's *draw* is a hash over these and the parent's hash. Only producers can compute it; for all others the certificate vouches for it. |
+//! | ORD-2 | The block has the accounts in the order of a hash of draw and account. The accounts are those of the state at the parent. |
+//! | ORD-3 | If not all trxs fit, consensus results enter first. Then the account that has used the least of the block adds its oldest trx, again and again. An account whose next trx does not fit adds no more. |
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_crypto::hash::{Digest, Hasher};
+use quorate_crypto::threshold::NodeIndex;
+use quorate_ledger::block::{MAX_CONTENT, MAX_TRXS};
+use quorate_ledger::format::Format;
+use quorate_ledger::govern;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::proto::Trx;
+use quorate_ledger::state::entry::Address;
+use quorate_ledger::state::{MAX_WRITES, Maps};
+use quorate_ledger::trx::Sender;
+use quorate_ledger::view::View;
+
+use super::rules::{Admitted, Payload, RuleContext};
+use super::{Candidate, committee, proposal};
+
+/// ORD-1: the draw of the block after `previous` that these proposals make; zeros before format 5.
+pub(super) fn draw(
+    format: Format,
+    previous: &Digest,
+    batches: &BTreeMap<NodeIndex, Vec<u8>>,
+) -> Digest {
+    if !format.has_history() {
+        return Digest::default();
+    }
+    let entropies = batches.values().filter_map(|batch| proposal::entropy(batch));
+    let hasher = Hasher::new("quorate.draw.v5").field(&previous.0);
+    entropies.fold(hasher, |hasher, entropy| hasher.field(entropy)).finish()
+}
+
+/// The accounts of senders in one state. Each takes a hash to find, and few senders have many trxs.
+pub struct Accounts<'a> {
+    state: &'a dyn Maps,
+    known: BTreeMap<Sender, Address>,
+}
+
+impl<'a> Accounts<'a> {
+    /// The accounts in `state`.
+    #[must_use]
+    pub const fn new(state: &'a dyn Maps) -> Self {
+        Self { state, known: BTreeMap::new() }
+    }
+
+    /// The account of a sender.
+    pub fn of(&mut self, sender: &Sender) -> Address {
+        if let Some(account) = self.known.get(sender) {
+            return *account;
+        }
+        let account = govern::account(self.state, &govern::address_of(sender));
+        self.known.insert(sender.clone(), account);
+        account
+    }
+}
+
+/// For each weight, the sum of the earlier ones of its account. Sorted by this, the accounts take turns: each gets
+/// the same weight, whatever the sizes of its trxs, and the first trx of each comes before any second one.
+pub(crate) fn turns<A: Ord>(weights: impl IntoIterator<Item = (A, usize)>) -> Vec<usize> {
+    let mut sums: BTreeMap<A, usize> = BTreeMap::new();
+    let before = |(account, weight)| {
+        let sum = sums.entry(account).or_default();
+        std::mem::replace(sum, *sum + weight)
+    };
+    weights.into_iter().map(before).collect()
+}
+
+/// What places the trxs of one sender among those of others.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Rank {
+    /// EXE-7.
+    Listed { is_owner: bool, key: String },
+    /// ORD-2.
+    Drawn(Digest),
+}
+
+/// The sort key of a trx within its block.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Place {
+    ends_view: bool,
+    rank: Rank,
+    time: i64,
+    id: TrxId,
+}
+
+/// The order of one block.
+pub(super) struct Order<'a> {
+    ground: RuleContext<'a>,
+    view: &'a View,
+    draw: Digest,
+    accounts: Accounts<'a>,
+    ranks: BTreeMap<Address, Digest>,
+}
+
+impl<'a> Order<'a> {
+    pub(super) fn new(ground: &RuleContext<'a>, view: &'a View, draw: Digest) -> Self {
+        let accounts = Accounts::new(ground.state);
+        Self { ground: *ground, view, draw, accounts, ranks: BTreeMap::new() }
+    }
+
+    /// EXE-7 and ORD-2.
+    pub(super) fn place(&mut self, trx: &Trx, admitted: &Admitted) -> Place {
+        let rank = if self.view.format.has_history() {
+            let account = self.accounts.of(&admitted.sender);
+            let rank =
+                || Hasher::new("quorate.rank.v5").field(&self.draw.0).field(&account).finish();
+            Rank::Drawn(*self.ranks.entry(account).or_insert_with(rank))
+        } else {
+            let is_owner = admitted.sender.is(&self.ground.descriptor.owner);
+            Rank::Listed { is_owner, key: trx.sender_pubkey.clone() }
+        };
+        let ends_view = admitted.payload.ends_view();
+        Place { ends_view, rank, time: trx.time_stamp, id: admitted.id }
+    }
+
+    /// The candidates that the block takes, in their order.
+    pub(super) fn arrange(&mut self, mut candidates: Vec<Candidate>) -> Vec<Candidate> {
+        let mut load = BlockUsage::new(self.view);
+        if !self.view.format.has_history() {
+            candidates.sort_by_key(|c| (!is_result(c), c.trx.trx.time_stamp, c.admitted.id));
+            candidates.retain(|c| load.fits(c.trx.bytes.len(), &c.admitted.payload));
+        } else if !candidates.iter().all(|c| load.fits(c.trx.bytes.len(), &c.admitted.payload)) {
+            candidates = self.in_turns(candidates);
+        }
+        candidates.sort_by_cached_key(|c| self.place(&c.trx.trx, &c.admitted));
+        candidates
+    }
+
+    /// ORD-3.
+    fn in_turns(&mut self, mut candidates: Vec<Candidate>) -> Vec<Candidate> {
+        candidates.sort_by_cached_key(|c| self.place(&c.trx.trx, &c.admitted));
+        let mut load = BlockUsage::new(self.view);
+        let accounts: Vec<_> =
+            candidates.iter().map(|c| self.accounts.of(&c.admitted.sender)).collect();
+        let weights =
+            candidates.iter().map(|c| load.weight(c.trx.bytes.len(), &c.admitted.payload));
+        let turns = turns(accounts.iter().zip(weights));
+        let mut queue: Vec<_> = turns.into_iter().zip(accounts).zip(candidates).collect();
+        queue.sort_by_key(|((turn, _), c)| (!is_result(c), *turn));
+        let mut ended = BTreeSet::new();
+        queue.retain(|((_, account), c)| {
+            let fits =
+                !ended.contains(account) && load.fits(c.trx.bytes.len(), &c.admitted.payload);
+            ended.extend((!fits).then_some(*account));
+            fits
+        });
+        queue.into_iter().map(|(_, candidate)| candidate).collect()
+    }
+}
+
+fn is_result(candidate: &Candidate) -> bool {
+    matches!(candidate.admitted.payload, Payload::Consensus(_))
+}
+
+/// EXE-6: how much a block has already taken.
+pub(super) struct BlockUsage {
+    format: Format,
+    content: usize,
+    count: usize,
+    writes: usize,
+}
+
+impl BlockUsage {
+    pub(super) fn new(view: &View) -> Self {
+        let writes = if view.protocol.elects_committees() { committee::CLOSING_WRITES } else { 0 };
+        Self { format: view.format, content: 0, count: 0, writes }
+    }
+
+    /// The largest part that a trx takes of any limit of a block, as bytes of its content.
+    fn weight(&self, size: usize, payload: &Payload) -> usize {
+        let writes = payload.writes(self.format) * (MAX_CONTENT / MAX_WRITES);
+        size.max(writes).max(MAX_CONTENT / MAX_TRXS)
+    }
+
+    /// Counts a trx, if it fits.
+    pub(super) fn fits(&mut self, size: usize, payload: &Payload) -> bool {
+        let next = Self {
+            content: self.content + size,
+            count: self.count + 1,
+            writes: self.writes + payload.writes(self.format),
+            ..*self
+        };
+        let fits =
+            next.content <= MAX_CONTENT && next.count <= MAX_TRXS && next.writes <= MAX_WRITES;
+        if fits {
+            *self = next;
+        }
+        fits
+    }
+}

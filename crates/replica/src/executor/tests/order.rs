@@ -1,0 +1,62 @@
+//! The draw, and the turns in a full block: ORD-1 to ORD-3.
+
+use super::*;
+
+fn group() -> Fixture {
+    let mut world = world();
+    world.view.format = Format::WITH_HISTORY;
+    world
+}
+
+impl Fixture {
+    /// The block of two proposals: a faulty producer's, whose entropy is always the same, and one with `entropy`.
+    fn draw_with(&self, trxs: &[Trx], entropy: u8) -> Planned {
+        let trxs: Vec<_> = trxs.iter().map(Trx::encode_to_vec).collect();
+        let proposal = Proposal { time_ns: NOW, trxs };
+        let batches = (0..).map(NodeIndex).zip([0, entropy]);
+        self.plan_raw(
+            &batches.map(|(by, byte)| (by, proposal.encode_with(Some(&[byte; 32])))).collect(),
+        )
+    }
+}
+
+#[test]
+fn neither_a_key_nor_a_time_nor_the_ownership_wins_a_race() {
+    let mut world = group();
+    let keys = [world.owner().clone(), member(1), member(2)];
+    let trxs = [0, 1, 2].map(|at| world.trx_at(&keys[at], TrxType::Post, b"{}", NOW + at as i64));
+    let mut wins = [0; 3];
+    for entropy in 0..60 {
+        let first = world.draw_with(&trxs, entropy).trxs.remove(0);
+        wins[trxs.iter().position(|trx| *trx == first).expect("one of them")] += 1;
+    }
+    assert!(wins.iter().all(|wins| *wins >= 10), "{wins:?}");
+}
+
+#[test]
+fn a_follower_refuses_an_order_that_is_not_that_of_the_draw() {
+    let mut world = group();
+    let trxs = [1, 2, 3, 4].map(|number| world.post(&member(number)));
+    let planned = world.draw_with(&trxs, 0);
+    let other =
+        (1..).map(|byte| world.draw_with(&trxs, byte)).find(|other| other.trxs != planned.trxs);
+    let replay = |planned: &Planned| world.replay(&world.block(planned)).err();
+    assert_ne!(replay(&planned), Some(ReplayError::Order));
+    let draw = other.expect("another order").draw;
+    assert_eq!(replay(&Planned { draw, ..planned }), Some(ReplayError::Order));
+}
+
+#[test]
+fn older_and_larger_trxs_take_no_more_than_their_share_of_a_full_block() {
+    let mut world = group();
+    let mut send = |sender, count, size, stamp: i64| -> Vec<Trx> {
+        let stamps = stamp..stamp + count;
+        stamps.map(|at| world.trx_at(&member(sender), TrxType::Post, &vec![0; size], at)).collect()
+    };
+    let (flood, small) = (send(1, 10, 100_000, 1), send(2, 40, 5_000, NOW));
+    let taken = world.draw_with(&[flood.clone(), small.clone()].concat(), 0).trxs;
+    let of = |sent: &[Trx]| -> Vec<Trx> {
+        taken.iter().filter(|trx| sent.contains(trx)).cloned().collect()
+    };
+    assert!(of(&small) == small && of(&flood) == flood[..7]);
+}
