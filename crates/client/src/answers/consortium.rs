@@ -2,8 +2,10 @@
 
 #![allow(missing_docs, reason = "a field has a comment where its name and type do not say it all")]
 
+mod file;
 mod members;
 mod proposals;
+mod shown;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,8 +13,10 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+pub use self::file::ProposalFile;
 pub use self::members::*;
 pub use self::proposals::*;
+pub use self::shown::name_in;
 
 /// The names of members, by key.
 pub type Names = BTreeMap<String, String>;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use quorate_crypto::hash::Digest;
+use quorate_ledger::govern::maps::PROPOSALS;
 use quorate_ledger::state::entry::MAPS;
 use quorate_ledger::trx::MARKERS;
 use serde::{Deserialize, Serialize};
@@ -110,6 +111,9 @@ pub enum EventKind {
     Post,
     /// A key has got another value, or was deleted.
     Write,
+    /// A proposal of the owners has been stored, has got votes, or has ended. The data are a
+    /// [`ProposalEvent`](crate::answers::consortium::ProposalEvent).
+    Proposal,
     /// All events of a block or transaction have been reported.
     Block,
     /// The node lacks some blocks.
@@ -129,13 +133,14 @@ pub enum EventKind {
 }
 
 impl EventKind {
-    /// The kinds that a [`Filter`] can ask for.
+    /// The kinds that a [`Filter`] can ask for, besides [`Self::Proposal`], which is another form of some writes.
     pub const SELECTABLE: [Self; 3] = [Self::Post, Self::Write, Self::Block];
 
     /// The kind with a name.
     #[must_use]
     pub fn named(name: &str) -> Self {
         let more = [
+            Self::Proposal,
             Self::Missing,
             Self::State,
             Self::StateEnd,
@@ -153,6 +158,7 @@ impl EventKind {
         match self {
             Self::Post => "post",
             Self::Write => "write",
+            Self::Proposal => "proposal",
             Self::Block => "block",
             Self::Missing => "missing",
             Self::State => "state",
@@ -226,12 +232,21 @@ impl Filter {
         if self.kinds.is_empty() {
             return kind == EventKind::Write || (kind == EventKind::Post && self.map.is_none());
         }
-        self.kinds.contains(&kind)
+        self.kinds.contains(&kind) || (kind == EventKind::Write && self.wants_proposals())
+    }
+
+    /// Whether writes to the map of proposals are wanted as [`EventKind::Proposal`].
+    #[must_use]
+    pub fn wants_proposals(&self) -> bool {
+        self.kinds.contains(&EventKind::Proposal)
     }
 
     /// Whether changes of a key are wanted.
     #[must_use]
     pub fn wants_key(&self, map: &str, key: &[u8]) -> bool {
+        if self.wants_proposals() && map != PROPOSALS && !self.kinds.contains(&EventKind::Write) {
+            return false;
+        }
         let named = self.map.as_deref().map_or(!is_hidden(map), |wanted| wanted == map);
         named
             && key.starts_with(&self.prefix)

@@ -1,11 +1,9 @@
 //! Proposals of the owners, and votes on them.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::NamedKey;
+use super::{NamedKey, ProposalFile};
 
 /// What the answer of an owner's path gains if the act is not carried out directly.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -107,7 +105,7 @@ pub struct Proposal {
     pub votes: Vec<ProposalVote>,
     /// How many owners have approved it.
     pub approvals: usize,
-    /// How many owners must approve it. Of an ended proposal: the threshold in force now.
+    /// How many owners must approve it.
     pub threshold: usize,
     /// While it is open: the owners that have not voted.
     pub missing: Vec<NamedKey>,
@@ -138,24 +136,22 @@ pub struct ProposalVote {
     pub stored: bool,
 }
 
-/// A proposal with votes, as a file that owners sign without a node.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
-pub struct ProposalFile {
-    /// `quorate.proposal.v5`.
-    pub kind: String,
-    pub group_id: String,
-    /// In base64. The first key that signs a draft, which has no votes, becomes its proposer.
-    pub proposal: String,
-    /// Each in base64.
-    pub votes: Vec<String>,
-    /// The members' names by key, as the node says. No signature covers them, so show the keys too.
-    #[serde(default)]
-    pub names: BTreeMap<String, String>,
-}
-
-impl ProposalFile {
-    /// The value of `kind`.
-    pub const KIND: &str = "quorate.proposal.v5";
+/// The data of a stream's event `proposal`: a proposal as a block has left it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ProposalEvent {
+    pub proposal_id: String,
+    pub status: ProposalStatus,
+    /// Why it has failed.
+    pub reason: Option<String>,
+    pub proposer: NamedKey,
+    pub words: Vec<String>,
+    pub memo: String,
+    /// RFC 3339.
+    pub expires_at: String,
+    pub votes: Vec<ProposalVote>,
+    /// The block's time, in nanoseconds since 1970.
+    pub time: Option<String>,
 }
 
 /// Votes that wait for their block.

@@ -1,0 +1,32 @@
+//! The file for owners whose keys are offline, as answers and requests carry it.
+
+use std::collections::BTreeMap;
+
+use quorate_ledger::govern::{self, FileError};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A proposal with its votes, as a file that owners sign without a node.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ProposalFile {
+    /// `quorate.proposal.v5`.
+    pub kind: String,
+    /// The proposal and its votes, in base64. The first key that signs a draft becomes its proposer.
+    pub proposal: String,
+    /// The members' names by key. No signature covers them.
+    pub names: BTreeMap<String, String>,
+}
+
+impl ProposalFile {
+    /// Decodes it, and checks its votes.
+    pub fn decode(&self) -> Result<govern::ProposalFile, FileError> {
+        govern::ProposalFile::read(&serde_json::to_vec(self).map_err(|_| FileError::Kind)?)
+    }
+}
+
+impl From<&govern::ProposalFile> for ProposalFile {
+    fn from(file: &govern::ProposalFile) -> Self {
+        serde_json::from_value(file.to_json()).expect("both types have the same JSON")
+    }
+}

@@ -1,0 +1,68 @@
+//! Makes answers of what the ledger has. Names come from a state; an empty one has none.
+
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::govern::{self, Role, Status, Vote};
+use quorate_ledger::state::Maps;
+use quorate_ledger::trx::Sender;
+
+use super::{MemberRole, NamedKey, ProposalStatus, ProposalVote, Verdict};
+
+/// The name of the member with a key or address, as transactions and answers write them.
+#[must_use]
+pub fn name_in(state: &dyn Maps, sender: &str) -> Option<String> {
+    // Most groups have no names, and reading a key takes arithmetic on a curve.
+    state.range(govern::maps::MEMBERS, &[]).next()?;
+    govern::name_of(state, &govern::address_of(&Sender::parse(sender)?))
+}
+
+impl NamedKey {
+    /// A key with the name that it has in `state`.
+    #[must_use]
+    pub fn of(state: &dyn Maps, key: &MemberPublicKey) -> Self {
+        Self { key: key.to_string(), name: govern::name_of(state, &key.address()) }
+    }
+}
+
+impl ProposalVote {
+    /// A vote with the name that its key has in `state`.
+    #[must_use]
+    pub fn of(state: &dyn Maps, vote: &Vote, stored: bool) -> Self {
+        Self { voter: NamedKey::of(state, &vote.key), verdict: vote.verdict.into(), stored }
+    }
+}
+
+impl ProposalStatus {
+    /// A status of the ledger, and why the proposal has failed.
+    #[must_use]
+    pub fn of(status: Status) -> (Self, Option<String>) {
+        match status {
+            Status::Open => (Self::Open, None),
+            Status::Done => (Self::Done, None),
+            Status::Rejected => (Self::Rejected, None),
+            Status::Withdrawn => (Self::Withdrawn, None),
+            Status::Failed(failure) => (Self::Failed, Some(failure.to_string())),
+        }
+    }
+}
+
+impl From<govern::Verdict> for Verdict {
+    fn from(verdict: govern::Verdict) -> Self {
+        match verdict {
+            govern::Verdict::Approve => Self::Approve,
+            govern::Verdict::Reject => Self::Reject,
+            govern::Verdict::Withdraw => Self::Withdraw,
+            govern::Verdict::Accept => Self::Accept,
+        }
+    }
+}
+
+impl From<Role> for MemberRole {
+    fn from(role: Role) -> Self {
+        match role {
+            Role::Partner => Self::Partner,
+            Role::Writer => Self::Writer,
+            Role::Reader => Self::Reader,
+            Role::Application => Self::Application,
+        }
+    }
+}
