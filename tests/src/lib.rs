@@ -29,6 +29,7 @@
 //! | `strangers` | anchors and the proofs of block format 5, against an owner, a node and an auditor that try more |
 //! | `committee` | groups with a leader, whose committee changes by votes |
 //! | `conformance` | other projects' Raft scenarios and age files (`make test-conformance`) |
+//! | `consortium` | groups that several firms own: invitations, proposals, removals, quotas, and a partner that tries more |
 //! | `database` | the key-value API in groups of all kinds: conditions, encryption, writers, and its tutorial |
 //! | `disk` | the data directory: full, limited in size, and searched for secrets |
 //! | `documents` | links and commands of the documents |

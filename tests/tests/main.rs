@@ -15,6 +15,7 @@ mod clocks;
 mod commands;
 mod committee;
 mod conformance;
+mod consortium;
 mod database;
 mod dev_run;
 mod disk;

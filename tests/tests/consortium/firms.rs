@@ -1,0 +1,143 @@
+//! Founds a consortium by the commands that its users type.
+
+use quorate_tests::prelude::*;
+
+/// The names of the members whose nodes are `p1`, `p2` and so on.
+const NAMES: [&str; 6] = ["Alice GmbH", "Bob Ltd", "Carol SA", "Dave Inc", "Erin AB", "Frank Oy"];
+
+/// The name under which [`Consortium::admit`] invites a node.
+pub fn name_of(node: &str) -> &'static str {
+    NAMES[node[1..].parse::<usize>().expect("a node is named p1, p2 and so on") - 1]
+}
+
+/// The words of a command line. Single quotes keep spaces in a word.
+fn arguments(line: &str) -> Vec<&str> {
+    let parts = line.split('\'').enumerate();
+    parts
+        .flat_map(
+            |(at, part)| if at % 2 == 1 { vec![part] } else { part.split_whitespace().collect() },
+        )
+        .collect()
+}
+
+/// A text field of a command's object.
+#[track_caller]
+pub fn field<'a>(object: &'a Value, name: &str) -> &'a str {
+    object[name].as_str().unwrap_or_else(|| panic!("no {name} in {object}"))
+}
+
+/// The nodes `p1`.. and their group `trade`, which commands also find in `QUORATE_GROUP`.
+pub struct Consortium {
+    pub net: Net,
+    /// The group's id.
+    pub id: String,
+    /// The nodes that [`Self::admit`] has made partners, after the founder `p1`.
+    pub partners: Vec<String>,
+}
+
+impl Consortium {
+    /// Starts `nodes` nodes. The first `partners` of them order and own the group, and the others are not in it.
+    pub async fn found(partners: usize, nodes: usize) -> Self {
+        let mut firms = Self::create(nodes, "--consortium --as 'Alice GmbH'").await;
+        for n in 2..=partners {
+            firms.admit(&format!("p{n}"), "partner").await;
+        }
+        firms
+    }
+
+    /// Starts the nodes, and lets `p1` create the group with these flags.
+    pub async fn create(nodes: usize, flags: &str) -> Self {
+        let mut firms =
+            Self { net: peers(nodes).await, id: String::new(), partners: vec!["p1".to_owned()] };
+        firms.id =
+            field(&firms.at("p1", &format!("group create --name trade {flags}")), "group_id")
+                .to_owned();
+        firms
+    }
+
+    /// Lets the first partner invite a node, a majority approve that, and the node join.
+    pub async fn admit(&mut self, node: &str, role: &str) {
+        let line = format!("group invite trade --name '{}' --role {role}", name_of(node));
+        let invited = self.agree(&line);
+        self.at(node, &format!("group join {}", field(&invited, "invitation")));
+        if role == "partner" {
+            self.partners.push(node.to_owned());
+        }
+        self.level(&[node]).await;
+    }
+
+    /// Lets the first partner run a command of the owner, and a majority approve its proposal. Returns the object of
+    /// that command.
+    #[track_caller]
+    pub fn agree(&self, line: &str) -> Value {
+        let proposed = self.at(&self.partners[0], line);
+        for partner in &self.partners[1..=self.partners.len() / 2] {
+            self.approve(partner, &proposed);
+        }
+        let id = field(&proposed, "proposal_id");
+        self.at(
+            &self.partners[0],
+            &format!("proposal show trade {id} --wait --timeout {}", LIMIT.as_secs()),
+        );
+        proposed
+    }
+
+    /// Lets a node approve the proposal that a command has made.
+    #[track_caller]
+    pub fn approve(&self, node: &str, proposed: &Value) -> Value {
+        self.at(node, &format!("proposal approve trade {}", field(proposed, "proposal_id")))
+    }
+
+    /// A command for a node, whose output is for people.
+    pub fn command(&self, node: &str, line: &str) -> Command {
+        let mut command = program(&arguments(line));
+        command.env("QUORATE_API", self.net.url(node)).env("QUORATE_GROUP", "trade");
+        command.current_dir(self.net.dir()).stdin(Stdio::null());
+        command
+    }
+
+    fn in_json(&self, node: &str, line: &str) -> Output {
+        self.command(node, line).env("QUORATE_OUTPUT", "json").output().expect("the program starts")
+    }
+
+    /// The object of a command that must succeed.
+    #[track_caller]
+    pub fn at(&self, node: &str, line: &str) -> Value {
+        let output = self.in_json(node, line);
+        assert!(output.status.success(), "{node}: {line}: {output:?}");
+        json_of(&output)
+    }
+
+    /// The message of a command that must fail.
+    #[track_caller]
+    pub fn refused(&self, node: &str, line: &str) -> String {
+        let output = self.in_json(node, line);
+        assert!(!output.status.success(), "{node}: {line}: {output:?}");
+        field(&json_of(&output)["error"], "message").to_owned()
+    }
+
+    /// Standard output and standard error of a command, whether it succeeds or not.
+    pub fn read(&self, node: &str, line: &str) -> String {
+        let output = self.command(node, line).output().expect("the program starts");
+        output.printed() + &output.errors()
+    }
+
+    /// The key of a node's member.
+    pub async fn key(&self, node: &str) -> String {
+        self.net.api(node).group(&self.id).await.expect("the node has the group").user_pubkey
+    }
+
+    /// Waits until the partners and these nodes have the highest block that one of them has now.
+    pub async fn level(&self, others: &[&str]) {
+        let nodes = self.partners.iter().map(String::as_str).chain(others.iter().copied());
+        let apis = Vec::from_iter(nodes.map(|node| self.net.api(node)));
+        let mut head = None;
+        for api in &apis {
+            head = head.max(status_of(api, &self.id).await["head"].as_u64());
+        }
+        for api in &apis {
+            status_when(api, &self.id, "the last block", |status| status["head"].as_u64() >= head)
+                .await;
+        }
+    }
+}
