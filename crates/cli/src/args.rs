@@ -4,6 +4,7 @@ mod backup;
 mod bench;
 mod cft;
 mod committee;
+mod consortium;
 mod group;
 mod import;
 mod incident;
@@ -30,6 +31,10 @@ pub use self::backup::{BackupArgs, BackupLedgers, RestoreArgs};
 pub use self::bench::{BenchCommand, KvArgs, KvSystem, KvWire, LedgerArgs, LoadArgs, StateArgs};
 pub use self::cft::{ChangeFlags, MemberCommand, RecoverArgs};
 pub use self::committee::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};
+pub use self::consortium::{
+    ApplicationCommand, CloseArgs, MembersCommand, OwnerFlags, OwnersArgs, OwnersCommand,
+    ProposalCommand, Quota, SignArgs, Threshold, VoteArgs, WaitFlags,
+};
 pub use self::group::{
     AnnounceArgs, AnnounceAs, BlockCommand, ChangeArgs, ConsensusCommand, GroupCommand,
     SeedCommand, TrxCommand, TrxListArgs, UserArgs, UserCommand,
@@ -120,9 +125,12 @@ pub enum Command {
     /// List, add and remove the peers of a node.
     #[command(subcommand)]
     Peer(PeerCommand),
-    /// Create, join, show and leave groups.
+    /// Create, join, show and leave groups; their members and owners.
     #[command(subcommand)]
     Group(GroupCommand),
+    /// Read and approve what the owners of a group propose.
+    #[command(subcommand)]
+    Proposal(ProposalCommand),
     /// Post to a group and read its ordered transactions.
     #[command(subcommand)]
     Trx(TrxCommand),
@@ -159,7 +167,7 @@ pub enum Command {
     Recover(RecoverArgs),
     /// Announce this node's member of a group as producer or user.
     Announce(AnnounceArgs),
-    /// Manage the keystore of a node.
+    /// Manage the keystore of a node, and make keys that belong to none.
     #[command(subcommand)]
     Keys(KeysCommand),
     /// Give other machines and web pages access to a node, and see what they have done.

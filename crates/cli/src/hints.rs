@@ -79,7 +79,9 @@ impl From<ApiError> for CliError {
 fn hint_for_code(status: u16, code: &str) -> Option<&'static str> {
     Some(match code {
         "group_not_found" => "`quorate group list` shows the groups of the node",
-        "not_owner" => "name the owner's node with --api URL",
+        "not_owner" => {
+            "name an owner's node with --api URL, or write a draft for offline owners with --out FILE; `quorate group owners show GROUP` lists the owners"
+        }
         "already_joined" => "the node is in the group already; `quorate group list` shows it",
         _ if status == 401 => {
             "give a token of that node with --token or QUORATE_TOKEN; `quorate token create \
@@ -108,6 +110,15 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
         Cause::NotAWriter => {
             "`quorate kv writers list` shows the rules, and `quorate kv writers set` changes them"
         }
+        Cause::UnknownMember | Cause::NameTaken | Cause::NotAMember => {
+            "`quorate group members GROUP` lists the members and invitations"
+        }
+        Cause::UnknownProposal | Cause::ProposalEnded | Cause::AlreadyVoted => {
+            "`quorate proposal list GROUP --all` shows the proposals"
+        }
+        Cause::OverQuota => {
+            "delete keys that this member has written, or ask the owners for `quorate group quota GROUP SIZE --member NAME`"
+        }
         Cause::NoSuchKey => "`quorate kv list MAP` lists the keys of a map",
         Cause::UnknownToken => "`quorate token list` shows the tokens",
         // The node's own hints serve users of commands, too.
@@ -115,14 +126,7 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
         | Cause::TrxIdTaken
         | Cause::Pruned
         | Cause::ConditionTooLarge
-        | Cause::UnknownMember
-        | Cause::NameTaken
-        | Cause::UnknownProposal
-        | Cause::ProposalEnded
-        | Cause::AlreadyVoted
-        | Cause::InvalidAct
-        | Cause::NotAMember
-        | Cause::OverQuota => {
+        | Cause::InvalidAct => {
             return None;
         }
         Cause::BodyTooLarge => {

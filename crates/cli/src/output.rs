@@ -143,10 +143,17 @@ pub fn text<'a>(value: &'a Value, key: &str) -> &'a str {
     value.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// Untrusted text without any control character, so that it cannot add lines of its own.
+/// Whether a terminal would act on a character instead of showing it: a control character, a line break, or a mark that
+/// reorders the text around it.
+#[must_use]
+pub fn is_obeyed(c: char) -> bool {
+    c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Untrusted text without such characters, so that it cannot add lines of its own.
 #[must_use]
 pub fn inline(text: &str) -> String {
-    text.replace(char::is_control, "\u{fffd}")
+    text.replace(is_obeyed, "\u{fffd}")
 }
 
 /// A value that may be missing, for a table or a sentence.

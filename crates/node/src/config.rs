@@ -20,7 +20,7 @@ use reqwest::Url;
 use serde::{Serialize, Serializer};
 use toml::Value;
 
-pub use self::readers::millis;
+pub use self::readers::{millis, size};
 use self::table::ROWS;
 pub use self::table::{
     ApiConfig, ArchiveConfig, FilesCleanup, IncidentConfig, KeystoreConfig, LogConfig,

@@ -5,6 +5,9 @@ use quorate_tests::prelude::*;
 /// The names of the members whose nodes are `p1`, `p2` and so on.
 const NAMES: [&str; 6] = ["Alice GmbH", "Bob Ltd", "Carol SA", "Dave Inc", "Erin AB", "Frank Oy"];
 
+/// The flag with which a command waits as long as [`LIMIT`].
+pub const PATIENT: &str = "--timeout 120";
+
 /// The name under which [`Consortium::admit`] invites a node.
 pub fn name_of(node: &str) -> &'static str {
     NAMES[node[1..].parse::<usize>().expect("a node is named p1, p2 and so on") - 1]
@@ -59,7 +62,7 @@ impl Consortium {
     pub async fn admit(&mut self, node: &str, role: &str) {
         let line = format!("group invite trade --name '{}' --role {role}", name_of(node));
         let invited = self.agree(&line);
-        self.at(node, &format!("group join {}", field(&invited, "invitation")));
+        self.at(node, &format!("group join {} {PATIENT}", field(&invited, "invitation")));
         if role == "partner" {
             self.partners.push(node.to_owned());
         }
@@ -75,17 +78,17 @@ impl Consortium {
             self.approve(partner, &proposed);
         }
         let id = field(&proposed, "proposal_id");
-        self.at(
-            &self.partners[0],
-            &format!("proposal show trade {id} --wait --timeout {}", LIMIT.as_secs()),
-        );
+        self.at(&self.partners[0], &format!("proposal show trade {id} --wait {PATIENT}"));
         proposed
     }
 
     /// Lets a node approve the proposal that a command has made.
     #[track_caller]
     pub fn approve(&self, node: &str, proposed: &Value) -> Value {
-        self.at(node, &format!("proposal approve trade {}", field(proposed, "proposal_id")))
+        self.at(
+            node,
+            &format!("proposal approve trade {} {PATIENT}", field(proposed, "proposal_id")),
+        )
     }
 
     /// A command for a node, whose output is for people.

@@ -2,6 +2,8 @@
 
 use clap::{Args, Subcommand, ValueEnum};
 
+use super::OwnerFlags;
+
 /// `quorate committee`.
 #[derive(Debug, Subcommand)]
 pub enum CommitteeCommand {
@@ -14,18 +16,24 @@ pub enum CommitteeCommand {
     Add {
         /// Id or name of the group.
         group: String,
-        /// Key of the member.
+        /// Name or key of the member.
         member: String,
         /// The member's chance of being chosen, relative to a member of weight 1.
         #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=16))]
         weight: u32,
+        /// For the case that the owners must approve this.
+        #[command(flatten)]
+        flags: OwnerFlags,
     },
     /// Vote to exclude a member.
     Remove {
         /// Id or name of the group.
         group: String,
-        /// Key of the member.
+        /// Name or key of the member.
         member: String,
+        /// For the case that the owners must approve this.
+        #[command(flatten)]
+        flags: OwnerFlags,
     },
     /// Withdraw this node's member from the eligible members. Needs no votes.
     Leave {
@@ -61,6 +69,9 @@ pub struct CommitteeSettings {
     /// Who may admit a new member, besides the committee by its votes.
     #[arg(long, value_enum)]
     pub admission: Option<AdmissionPolicy>,
+    /// For the case that the owners must approve this.
+    #[command(flatten)]
+    pub flags: OwnerFlags,
 }
 
 /// Who may admit a new member.
@@ -68,7 +79,7 @@ pub struct CommitteeSettings {
 pub enum AdmissionPolicy {
     /// Only the votes of the committee.
     Votes,
-    /// Also the owner of the group, alone.
+    /// Also the owners of the group.
     Owner,
     /// Also the member itself, if the group's allow list lets it send COMMITTEE trxs.
     AllowList,

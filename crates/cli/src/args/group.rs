@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand, ValueEnum};
 use quorate_ledger::format::Format;
 
-use super::ProofFlags;
+use super::{MembersCommand, OwnerFlags, ProofFlags};
 
 /// `quorate group`.
 #[derive(Debug, Subcommand)]
@@ -15,12 +15,20 @@ pub enum GroupCommand {
         /// Name, 2 to 100 characters.
         #[arg(long)]
         name: String,
+        /// Found a group for several parties: bft, block format 5, closed, and owned by a majority of its partners.
+        /// `quorate group invite` admits the others.
+        #[arg(long, requires = "founder")]
+        consortium: bool,
+        /// The name of this node's member, the consortium's first partner.
+        #[arg(long = "as", value_name = "NAME", requires = "consortium")]
+        founder: Option<String>,
         /// A label by which applications find their groups, 4 to 20 characters.
         #[arg(long, default_value = "quorate")]
         app_key: String,
         /// How the group is ordered: by producers without a leader (poa), by a committee with a leader (bft), or
         /// by nodes of one operator (cft).
         #[arg(long, default_value = "poa", value_parser = ["poa", "bft", "cft"])]
+        #[arg(default_value_if("consortium", "true", "bft"))]
         consensus: String,
         /// Encrypt posts to the owner and to the users that it approves (`quorate group user`). Not for cft.
         #[arg(long)]
@@ -34,16 +42,24 @@ pub enum GroupCommand {
         #[arg(long, value_name = "NUMBER")]
         block_format: Option<u8>,
     },
-    /// Join a group by its seed URL.
+    /// Join a group by its seed URL or by an invitation. With an invitation the command waits until the owners have
+    /// approved it and the group can be used.
     Join {
-        /// The seed URL (`rum://seed?...`), a file with it, or `-` for standard input. Other users of this machine can
+        /// The seed URL or invitation (`rum://seed?...`), a file with it, or `-` for standard input. Other users of this machine can
         /// read the arguments of a command.
         seed: String,
         /// Take the group's state from other nodes instead of executing all its blocks. This is quick also if
         /// the ledger is long, but the node lacks the earlier posts. It can be a producer from block format 4 on.
         #[arg(long)]
         from_checkpoint: bool,
+        /// How long to wait with an invitation, in seconds. Default: until it expires. The node goes on without
+        /// the command.
+        #[arg(long, value_name = "SECONDS")]
+        timeout: Option<u64>,
     },
+    /// Members, owners and quotas.
+    #[command(flatten)]
+    Consortium(MembersCommand),
     /// Print the seed URL of a group.
     Seed {
         /// Id or name of the group.
@@ -74,7 +90,7 @@ pub enum GroupCommand {
     /// Show and change who can read the posts of a private group.
     #[command(subcommand)]
     User(UserCommand),
-    /// Raise a `poa` or `bft` group to the newest block format (only on the owner's node). All producers must
+    /// Raise a `poa` or `bft` group to the newest block format (on an owner's node). All producers must
     /// run, and no command takes it back. Members with an earlier release get no further blocks, and its verifying
     /// clients accept no further answers, until they are updated.
     Upgrade {
@@ -120,10 +136,10 @@ pub enum GroupCommand {
 /// `quorate group user`.
 #[derive(Debug, Subcommand)]
 pub enum UserCommand {
-    /// Let a member read the posts from now on (only on the owner's node). The member announces itself first:
+    /// Let a member read the posts from now on (on an owner's node). The member announces itself first:
     /// `quorate announce GROUP --as user`.
     Add(UserArgs),
-    /// Keep a user from reading later posts (only on the owner's node).
+    /// Keep a user from reading later posts (on an owner's node).
     Remove(UserArgs),
     /// List the approved users, and the members that ask to be approved.
     List {
@@ -137,17 +153,11 @@ pub enum UserCommand {
 pub struct UserArgs {
     /// Id or name of the group.
     pub group: String,
-    /// Public key of the member; `quorate group user list` shows it.
+    /// Name or key of the member; `quorate group user list` shows it.
     pub user: String,
-    /// Free text, which everybody in the group can read.
-    #[arg(long, default_value = "")]
-    pub memo: String,
-    /// Wait until the change is in a block. Posts made after that have the new readers.
-    #[arg(long)]
-    pub wait: bool,
-    /// How long to wait, in seconds.
-    #[arg(long, default_value_t = 60)]
-    pub timeout: u64,
+    /// With --wait, posts made after the command have the new readers.
+    #[command(flatten)]
+    pub flags: OwnerFlags,
 }
 
 /// `quorate trx`.
@@ -238,9 +248,9 @@ pub enum ConsensusCommand {
         /// Id or name of the group.
         group: String,
     },
-    /// Change the producers, protocol or epoch length of a group (only on the owner's node).
+    /// Change the producers, protocol or epoch length of a group (on an owner's node).
     Change(ChangeArgs),
-    /// Give all producers new keys, so that a restored one can vote again (only on the owner's node). All
+    /// Give all producers new keys, so that a restored one can vote again (on an owner's node). All
     /// producers must run. Committee, protocol, epoch length and block format stay.
     Renew {
         /// Id or name of the group.
@@ -271,14 +281,14 @@ pub enum ConsensusCommand {
 pub struct ChangeArgs {
     /// Id or name of the group.
     pub group: String,
-    /// Public key of a producer of the new committee (repeat, in the order of the committee). Without it the
+    /// Name or key of a producer of the new committee (repeat, in the order of the committee). Without it the
     /// committee stays.
     #[arg(long, value_name = "KEY")]
     pub producer: Vec<String>,
-    /// Public key of a producer that joins the present committee (repeat for several).
+    /// Name or key of a producer that joins the present committee (repeat for several).
     #[arg(long, value_name = "KEY", conflicts_with = "producer")]
     pub add: Vec<String>,
-    /// Public key of a producer that leaves the present committee (repeat for several).
+    /// Name or key of a producer that leaves the present committee (repeat for several).
     #[arg(long, value_name = "KEY", conflicts_with = "producer")]
     pub remove: Vec<String>,
     /// First epoch of the new committee.

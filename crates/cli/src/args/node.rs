@@ -67,6 +67,14 @@ pub struct RunArgs {
 /// `quorate keys`.
 #[derive(Debug, Subcommand)]
 pub enum KeysCommand {
+    /// Make a key that belongs to no node, and print its public key: for an owner that signs offline.
+    Create {
+        /// The file to write, which must not exist.
+        file: PathBuf,
+        /// File with the password that encrypts the key; otherwise the command asks for it on the terminal.
+        #[arg(long, value_name = "FILE")]
+        password_file: Option<PathBuf>,
+    },
     /// List the keys in a node's keystore, never their secrets.
     List(KeystoreArgs),
     /// Check that the password opens every key.

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+use super::OwnerFlags;
+
 /// `quorate para`.
 #[derive(Debug, Subcommand)]
 pub enum ParaCommand {
@@ -19,7 +21,7 @@ pub enum ParaCommand {
         /// Title of the chain.
         chain: String,
     },
-    /// Create a parallel chain. Only the group's owner can.
+    /// Create a parallel chain. Only the group's owners can.
     Create(ParaCreate),
     /// Follow a chain on this node without being a member.
     Follow {
@@ -142,12 +144,15 @@ pub struct ParaCreate {
     pub group: String,
     /// Title of the chain: lower-case letters, digits and hyphens.
     pub chain: String,
-    /// Key of an initial member (repeat for several). Default: this node's key.
+    /// Name or key of an initial member (repeat for several). Default: this node's key.
     #[arg(long = "member", value_name = "KEY")]
     pub members: Vec<String>,
     /// The chain makes an empty block after this many blocks of the group without a trx for it.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..))]
     pub empty_block_interval: u32,
+    /// For the case that the owners must approve this.
+    #[command(flatten)]
+    pub flags: OwnerFlags,
 }
 
 /// Flags of `para stream`.
@@ -177,9 +182,9 @@ pub struct ParaStream {
 /// `quorate para member`.
 #[derive(Debug, Subcommand)]
 pub enum ParaMember {
-    /// Add a member. Only the group's owner can.
+    /// Add a member. Only the group's owners can.
     Add(ParaSubject),
-    /// Remove a member. Only the group's owner can.
+    /// Remove a member. Only the group's owners can.
     Remove(ParaSubject),
     /// Propose a member, for the members to vote on.
     Join(ParaProposed),
@@ -211,8 +216,15 @@ pub enum ParaMember {
 /// `quorate para asset`.
 #[derive(Debug, Subcommand)]
 pub enum ParaAsset {
-    /// Issue an amount of an asset. Only the group's owner can.
-    Issue(ParaAmount),
+    /// Issue an amount of an asset. Only the group's owners can.
+    Issue {
+        /// What is issued, and to whom.
+        #[command(flatten)]
+        on: ParaAmount,
+        /// For the case that the owners must approve this.
+        #[command(flatten)]
+        flags: OwnerFlags,
+    },
     /// Pay another member, in the group or with --chain in a chain.
     Pay(ParaAmount),
     /// Move an amount of an asset from the group to a chain.
@@ -225,7 +237,7 @@ pub enum ParaAsset {
         group: String,
         /// Name of the asset.
         asset: String,
-        /// Key of the member; without it: this node's.
+        /// Name or key of the member; without it: this node's.
         member: Option<String>,
     },
 }
@@ -240,7 +252,7 @@ pub struct ParaAmount {
     /// The amount, in whole units.
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     pub amount: u64,
-    /// Key of the receiver; without it: this node's.
+    /// Name or key of the receiver; without it: this node's.
     #[arg(long, value_name = "KEY")]
     pub to: Option<String>,
     /// Title of the chain.
@@ -255,8 +267,11 @@ pub struct ParaSubject {
     pub group: String,
     /// Title of the chain.
     pub chain: String,
-    /// Key of the member.
+    /// Name or key of the member.
     pub member: String,
+    /// For the case that the owners must approve this.
+    #[command(flatten)]
+    pub flags: OwnerFlags,
 }
 
 /// Arguments that name a member of a chain, by default this node's.
@@ -266,6 +281,6 @@ pub struct ParaProposed {
     pub group: String,
     /// Title of the chain.
     pub chain: String,
-    /// Key of the member; without it: this node's.
+    /// Name or key of the member; without it: this node's.
     pub member: Option<String>,
 }

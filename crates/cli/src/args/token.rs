@@ -61,7 +61,7 @@ pub struct CreateTokenArgs {
     /// A group to which a token of the role read, post or node gives access (repeat for several).
     #[arg(long = "for-group", value_name = "GROUP")]
     pub groups: Vec<String>,
-    /// The member that owns the token: a key, or in a cft group a node's id. The token becomes
+    /// The member that owns the token: a name or key, or in a cft group a node's id. The token becomes
     /// invalid when the group removes or denies this member.
     #[arg(long, value_name = "KEY", conflicts_with = "data_dir")]
     pub member: Option<String>,

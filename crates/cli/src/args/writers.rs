@@ -2,6 +2,8 @@
 
 use clap::{ArgGroup, Args, Subcommand};
 
+use super::OwnerFlags;
+
 /// The keys that a rule covers.
 #[derive(Args, Clone, Debug)]
 pub struct RuleArgs {
@@ -13,12 +15,13 @@ pub struct RuleArgs {
     /// Id or name of the group.
     #[arg(long, value_name = "GROUP", env = "QUORATE_GROUP")]
     pub group: String,
-    /// How long to wait for the block, in seconds.
-    #[arg(long, default_value_t = 30)]
-    pub timeout: u64,
+    /// The command always waits for the block of a direct change.
+    #[command(flatten)]
+    pub flags: OwnerFlags,
 }
 
-/// The owner changes a rule alone. On a producer of a `bft` group the same command is a vote.
+/// An owner changes a rule, or proposes that to the others. Where one owner can act alone, the same command on
+/// another producer of a `bft` group is a vote.
 #[derive(Debug, Subcommand)]
 pub enum WritersCommand {
     /// Show the rules, and the open votes about them.
@@ -27,13 +30,13 @@ pub enum WritersCommand {
         #[arg(long, value_name = "GROUP", env = "QUORATE_GROUP")]
         group: String,
     },
-    /// Name all writers of a map or prefix. On a producer of a bft group this is a vote.
+    /// Name all writers of a map or prefix: as an owner, or by the vote of a producer of a bft group.
     #[command(group(ArgGroup::new("who").required(true)))]
     Set {
         /// Which keys.
         #[command(flatten)]
         rule: RuleArgs,
-        /// The key of a member that may write (repeat for several).
+        /// Name or key of a member that may write (repeat for several).
         #[arg(long, value_name = "KEY", group = "who")]
         member: Vec<String>,
         /// Let all members write, as an exception to a wider rule.

@@ -4,34 +4,49 @@ use quorate_client::Api;
 use quorate_client::answers::own::{Committee, CommitteeMember, CommitteeVote};
 use serde_json::json;
 
-use crate::args::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};
+use super::{names, proposal};
+use crate::args::{AdmissionPolicy, CommitteeCommand, CommitteeSettings, OwnerFlags};
 use crate::error::Result;
 use crate::output::{Report, or_blank, table};
 
 pub async fn run(api: &Api, command: CommitteeCommand) -> Result<Report> {
-    let (group, body) = match command {
+    let only = |group, action| (group, json!({ "action": action }), OwnerFlags::default());
+    let (group, body, flags) = match command {
         CommitteeCommand::Show { group } => return list(api, &group).await,
-        CommitteeCommand::Add { group, member, weight } => {
-            (group, json!({ "action": "add", "member": member, "weight": weight }))
+        CommitteeCommand::Add { group, member, weight, flags } => {
+            (group, json!({ "action": "add", "member": member, "weight": weight }), flags)
         }
-        CommitteeCommand::Remove { group, member } => {
-            (group, json!({ "action": "remove", "member": member }))
+        CommitteeCommand::Remove { group, member, flags } => {
+            (group, json!({ "action": "remove", "member": member }), flags)
         }
-        CommitteeCommand::Leave { group } => (group, json!({ "action": "leave" })),
-        CommitteeCommand::Rotate { group } => (group, json!({ "action": "rotate" })),
-        CommitteeCommand::Cancel { group } => (group, json!({ "action": "cancel" })),
-        CommitteeCommand::Set(CommitteeSettings { group, faulty, rotate_after, admission }) => {
+        CommitteeCommand::Leave { group } => only(group, "leave"),
+        CommitteeCommand::Rotate { group } => only(group, "rotate"),
+        CommitteeCommand::Cancel { group } => only(group, "cancel"),
+        CommitteeCommand::Set(CommitteeSettings {
+            group,
+            faulty,
+            rotate_after,
+            admission,
+            flags,
+        }) => {
             let body = json!({
                 "action": "settings",
                 "faulty": faulty,
                 "rotate_after": rotate_after,
                 "admission": admission.map(AdmissionPolicy::name),
             });
-            (group, body)
+            (group, body, flags)
         }
     };
+    let body = proposal::options(api, &group, &flags).await?.added_to(body);
     let vote: CommitteeVote = api.post(&format!("/api/v1/group/{group}/committee"), &body).await?;
+    if let Some(report) = proposal::outcome(api, &group, &vote, &flags).await? {
+        return Ok(report);
+    }
     let trx = &vote.trx_id;
+    if flags.waiting.wait {
+        super::trx::ordered(api, &group, trx, flags.waiting.for_block()).await?;
+    }
     let human =
         format!("said by trx {trx}; `quorate committee show {group}` shows what comes of it");
     Ok(Report::new(json!(vote), human))
@@ -39,7 +54,8 @@ pub async fn run(api: &Api, command: CommitteeCommand) -> Result<Report> {
 
 async fn list(api: &Api, group: &str) -> Result<Report> {
     let committee = api.committee(group).await?;
-    let Committee { view, members, rotate_after, admission, votes_needed, .. } = committee.answer;
+    let Committee { view, members, rotate_after, admission, votes_needed, names, .. } =
+        committee.answer;
     let mut rows =
         table(["member", "weight", "orders", "next committee", "vote"]).with_ids(&["member"]);
     for CommitteeMember { member, weight, place, elected, key_named, vote } in members {
@@ -51,7 +67,13 @@ async fn list(api: &Api, group: &str) -> Result<Report> {
         };
         // Equal votes have equal ids, so a prefix is enough to compare them.
         let vote = format!("{:.8}", or_blank(vote));
-        rows.add_row([member, weight.to_string(), place, next.to_owned(), vote]);
+        rows.add_row([
+            names::of(&names, &member),
+            weight.to_string(),
+            place,
+            next.to_owned(),
+            vote,
+        ]);
     }
     let interval = match rotate_after {
         0 => "on request".to_owned(),

@@ -16,8 +16,8 @@ use quorate_ledger::trx::MARKERS;
 use quorate_replica::blocks::change::limits::MAX_ATTEMPT_TICKS;
 use serde_json::{Value, json};
 
-use super::standing;
 use super::trx::write_json;
+use super::{names, standing};
 use crate::args::{ChangeArgs, ConsensusCommand};
 use crate::error::{CliError, Result};
 use crate::output::{Report, inline, or_blank, plain, print_note, spinner, table};
@@ -57,7 +57,11 @@ async fn show_current(api: &Api, group: &str) -> Result<Report> {
     for (n, producer) in now.producers.iter().enumerate() {
         let proof =
             if producer.proof_trx_id.is_empty() { "genesis" } else { &producer.proof_trx_id };
-        rows.add_row([&n.to_string(), &producer.producer_pubkey, &inline(proof)]);
+        rows.add_row([
+            &n.to_string(),
+            &names::of(&now.names, &producer.producer_pubkey),
+            &inline(proof),
+        ]);
     }
     let mut human = format!(
         "{rows}\nepoch {} every {} ms, block {}, by request {}",
@@ -87,7 +91,7 @@ async fn show_current(api: &Api, group: &str) -> Result<Report> {
         value[field] = status.json[field].clone();
     }
     value["last_change"] = last.json;
-    Ok(Report::new(value, human))
+    Ok(Report::new(value, names::in_text(&status.names, &human)))
 }
 
 /// The format of the group's blocks. A node that does not report it knows only the first.

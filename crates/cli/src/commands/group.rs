@@ -1,19 +1,33 @@
 //! `quorate group`.
 
 use quorate_client::Api;
+use quorate_client::answers::own::GroupStatus;
 use quorate_client::answers::quorum::{CreatedGroup, GroupInfo, UnopenedGroup};
 use quorate_ledger::format::Format;
 use serde_json::json;
 
-use crate::args::GroupCommand;
-use crate::commands::{checkpoint, consensus, join, leave, peer, standing, users};
+use crate::args::{self, GroupCommand};
+use crate::commands::{
+    checkpoint, consensus, consortium, join, leave, names, peer, standing, users,
+};
 use crate::error::{CliError, Result};
 use crate::output::{Report, inline, plain, print_note, table};
 
-pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
-    match command {
-        GroupCommand::Create { name, app_key, consensus, private, no_chain_url, block_format } => {
-            let body = json!({
+/// Runs the command; `None` if it has already printed its output.
+pub async fn run(api: &Api, command: GroupCommand, format: args::Format) -> Result<Option<Report>> {
+    let report = match command {
+        GroupCommand::Consortium(command) => return consortium::run(api, command, format).await,
+        GroupCommand::Create {
+            name,
+            consortium: _,
+            founder,
+            app_key,
+            consensus,
+            private,
+            no_chain_url,
+            block_format,
+        } => {
+            let mut body = json!({
                 "group_name": name,
                 "consensus_type": consensus,
                 "encryption_type": if private { "private" } else { "public" },
@@ -21,6 +35,10 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
                 "include_chain_url": !no_chain_url,
                 "block_format": block_format,
             });
+            if let Some(founder) = founder {
+                (body["consortium"], body["member_name"]) = (true.into(), founder.as_str().into());
+                return founded(api.post("/api/v1/group", &body).await?, &founder).map(Some);
+            }
             let created: CreatedGroup = api.post("/api/v1/group", &body).await?;
             let CreatedGroup { group_id: group, seed, .. } = &created;
             let mut human =
@@ -38,8 +56,8 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
             }
             Ok(Report::new(json!(created), human))
         }
-        GroupCommand::Join { seed, from_checkpoint } => {
-            join::run(api, &seed, from_checkpoint).await
+        GroupCommand::Join { seed, from_checkpoint, timeout } => {
+            join::run(api, &seed, from_checkpoint, timeout).await
         }
         GroupCommand::Seed { group, no_chain_url } => {
             let seed = api.seed(&group, !no_chain_url).await?;
@@ -59,7 +77,24 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
             Ok(Report::new(json!(pruned), human))
         }
         GroupCommand::Leave { group, clear, yes } => leave::run(api, &group, clear, yes).await,
+    };
+    report.map(Some)
+}
+
+/// The report of `group create --consortium`.
+fn founded(created: CreatedGroup, founder: &str) -> Result<Report> {
+    let group = &created.group_id;
+    if created.proposed.proposal_id.is_none() {
+        return Err(CliError::failed(format!(
+            "the node's release knows no consortia, and has made the open group {group}"
+        ))
+        .hint(format!("update the node, after `quorate group leave {group} --clear`")));
     }
+    let human = format!(
+        "created group {group}\nit is closed, and {founder} is its only partner so far; invite each further one with\n  \
+         quorate group invite {group} --name NAME --role partner"
+    );
+    Ok(Report::new(json!(created), human))
 }
 
 /// Prints only the anchor on standard output, so that scripts can take it.
@@ -90,6 +125,7 @@ async fn status(api: &Api, group: &str, check: bool, strict: bool) -> Result<Rep
         absent.retain(|member| member.group_id == status.group_id);
     }
     let human = standing::status(&status, &health, absent.as_deref().unwrap_or_default());
+    let human = names::in_text(&status.names, &human);
     let fails = (check && !health.works) || (strict && health.state != "ok");
     let mut status = status.json;
     (status["works"], status["unreachable"]) = (json!(health.works), json!(absent));
@@ -107,12 +143,13 @@ async fn list(api: &Api) -> Result<Report> {
     let mut rows =
         table(["group", "name", "kind", "block", "role", "key"]).with_ids(&["group", "key"]);
     for group in &groups.groups {
+        let status = api.status(&group.group_id).await.ok().map(|status| status.answer);
         rows.add_row([
             group.group_id.clone(),
             inline(&group.group_name),
-            kind(api, group).await,
+            kind(group, status.as_ref()),
             group.currt_top_block.to_string(),
-            if group.owner_pubkey == group.user_pubkey { "owner" } else { "member" }.to_owned(),
+            role(group, status.as_ref()).to_owned(),
             group.user_pubkey.clone(),
         ]);
     }
@@ -125,11 +162,23 @@ async fn list(api: &Api) -> Result<Report> {
     Ok(Report::new(groups.json, human + &unopened))
 }
 
+/// What this node's member is in a group.
+fn role(group: &GroupInfo, status: Option<&GroupStatus>) -> &'static str {
+    let owns = status.map_or(group.owner_pubkey == group.user_pubkey, |status| status.owner);
+    let membership = status.and_then(|status| status.membership.as_ref());
+    match membership.map(|own| (own.removed, own.role, own.closed)) {
+        Some((true, ..)) => "removed",
+        Some((_, Some(role), _)) => role.name(),
+        _ if owns => "owner",
+        Some((_, None, true)) => "none",
+        _ => "member",
+    }
+}
+
 /// How a group is ordered now, and whether it is private.
-async fn kind(api: &Api, group: &GroupInfo) -> String {
+fn kind(group: &GroupInfo, status: Option<&GroupStatus>) -> String {
     // `consensus_type` is the protocol with which the group began.
-    let status = api.status(&group.group_id).await.ok();
-    let protocol = status.as_ref().and_then(|status| status.blocks()?.protocol.as_ref());
+    let protocol = status.and_then(|status| status.blocks()?.protocol.as_ref());
     let private = group.encryption_type == "PRIVATE";
     plain(protocol.unwrap_or(&group.consensus_type)).to_lowercase()
         + if private { " private" } else { "" }
@@ -140,6 +189,6 @@ fn unopened(UnopenedGroup { group_id, group_name, reason, .. }: &UnopenedGroup) 
     format!(
         "\nnot open: {group_id} {}\n  {reason}\n  mend the cause and `quorate group join SEED`, or `quorate \
          group leave {group_id} --clear`",
-        group_name.as_deref().unwrap_or_default(),
+        inline(group_name.as_deref().unwrap_or_default()),
     )
 }

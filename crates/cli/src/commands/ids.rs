@@ -3,6 +3,7 @@
 
 mod arguments;
 mod groups;
+mod members;
 
 use std::collections::BTreeSet;
 
@@ -19,34 +20,25 @@ const SHORTEST: usize = 4;
 const UUID: usize = 36;
 /// Length of a peer's id.
 const PEER: usize = 52;
-/// Length of a member's key.
-const KEY: usize = 44;
 /// Number of recent posts that are searched for a trx id prefix: the most that one request returns.
 const NEWEST_POSTS: usize = 1000;
 
-/// Completes the ids of a command.
+/// Completes the ids of a command, and returns that of its group.
 ///
 /// # Errors
 /// If a prefix is ambiguous, or the node does not answer.
-pub async fn complete(api: &Api, command: &mut Command) -> Result<()> {
+pub async fn complete(api: &Api, command: &mut Command) -> Result<Option<String>> {
     if let Command::Peer(PeerCommand::Remove { peer }) = command
         && (SHORTEST..PEER).contains(&peer.len())
     {
         let peers = api.peers().await?.answer.peers;
-        return one_of("peers", peer, peers.iter().filter_map(|one| one.reach.peer_id.as_deref()));
+        one_of("peers", peer, peers.iter().filter_map(|one| one.reach.peer_id.as_deref()))?;
     }
     groups::complete_stored(command)?;
     let mut named = groups_of(command);
     groups::complete(api, &mut named).await?;
-    let Some(group) = named.first().map(|group| group.to_string()) else { return Ok(()) };
-    let mut keys = keys_of(command);
-    keys.retain(|key| (SHORTEST..KEY).contains(&key.len()));
-    if !keys.is_empty() {
-        let known = members(api, &group).await?;
-        for key in keys {
-            one_of("members", key, known.iter().map(String::as_str))?;
-        }
-    }
+    let Some(group) = named.first().map(|group| group.to_string()) else { return Ok(None) };
+    members::complete(api, &group, keys_of(command)).await?;
     match command {
         Command::Trx(
             TrxCommand::Get { trx, .. } | TrxCommand::List(TrxListArgs { start: Some(trx), .. }),
@@ -65,7 +57,7 @@ pub async fn complete(api: &Api, command: &mut Command) -> Result<()> {
         }
         _ => {}
     }
-    Ok(())
+    Ok(Some(group))
 }
 
 fn is_beginning_of_uuid(text: &str) -> bool {
@@ -77,7 +69,11 @@ fn is_beginning_of_uuid(text: &str) -> bool {
 ///
 /// # Errors
 /// If several ids have this prefix.
-fn one_of<'a>(what: &str, given: &mut String, known: impl Iterator<Item = &'a str>) -> Result<()> {
+pub fn one_of<'a>(
+    what: &str,
+    given: &mut String,
+    known: impl Iterator<Item = &'a str>,
+) -> Result<()> {
     let fitting: BTreeSet<&str> = known.filter(|id| id.starts_with(given.as_str())).collect();
     match fitting.len() {
         0 => {}
@@ -90,20 +86,6 @@ fn one_of<'a>(what: &str, given: &mut String, known: impl Iterator<Item = &'a st
         }
     }
     Ok(())
-}
-
-/// The member keys that the node knows in a group: its own, the owner's, and those of announced
-/// members, producers, and present or past peers.
-async fn members(api: &Api, group: &str) -> Result<BTreeSet<String>> {
-    let own = api.group(group).await?;
-    let mut known = BTreeSet::from([own.owner_pubkey, own.user_pubkey]);
-    // These requests fail for a `cft` group, which has no producers.
-    known.extend(api.announced_producers(group).await.unwrap_or_default());
-    known.extend(api.announced_users(group).await.unwrap_or_default());
-    known.extend(api.consensus(group).await.map(|now| now.keys()).unwrap_or_default());
-    let members = api.peers().await?.answer.members.into_iter();
-    known.extend(members.filter(|one| one.group_id == group).map(|one| one.member));
-    Ok(known)
 }
 
 #[cfg(test)]

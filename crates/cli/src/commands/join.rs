@@ -1,13 +1,16 @@
 //! `quorate group join`.
 
+mod invited;
+
 use std::cell::Cell;
 use std::time::Duration;
 
 use quorate_client::Api;
+use quorate_ledger::invitation::InvitationTicket;
 use serde_json::json;
 
 use crate::commands::peer;
-use crate::error::Result;
+use crate::error::{CliError, Result};
 use crate::output::{Report, inline, spinner};
 use crate::wait::{Polled, until};
 
@@ -20,13 +23,30 @@ const HINT: &str = "nobody of the group was reached yet; the node goes on trying
                     it prints when it starts, and give it to `quorate peer add`; `quorate peer list` \
                     says who is missing, and why";
 
-pub async fn run(api: &Api, seed: &str, from_checkpoint: bool) -> Result<Report> {
-    let answer = api.join_group(&super::seed::url_of(seed)?, from_checkpoint).await?;
+pub async fn run(
+    api: &Api,
+    seed: &str,
+    from_checkpoint: bool,
+    timeout: Option<u64>,
+) -> Result<Report> {
+    let seed = super::seed::url_of(seed)?;
+    let ticket = InvitationTicket::of(&seed).map_err(|error| {
+        CliError::usage(error.to_string()).hint("copy the invitation to its last character")
+    })?;
+    let answer = api.join_group(&seed, from_checkpoint).await?;
+    if ticket.is_some() {
+        return invited::wait(api, &answer, timeout.map(Duration::from_secs)).await;
+    }
     let (mut joined, group, name) = (json!(answer), answer.group_id, inline(&answer.group_name));
     let mut human = format!("joined group {group} ({name}) as {}", answer.user_pubkey);
     let wait = spinner("looking for the group's nodes");
     let peers = reached(api, &group).await;
     wait.finish_and_clear();
+    if let Some(refusal) =
+        api.status(&group).await.ok().and_then(|status| invited::refusal(&status))
+    {
+        return Err(refusal);
+    }
     joined["peers"] = json!(peers);
     // The owner may be the group's only member, and then needs no peers.
     let owner = answer.owner_pubkey == answer.user_pubkey;
@@ -60,6 +80,9 @@ async fn reached(api: &Api, group: &str) -> usize {
     let look = || async {
         let status = api.status(group).await.ok();
         peers.set(status.as_ref().map_or(0, |status| status.peers));
+        if status.as_ref().is_some_and(|status| invited::refusal(status).is_some()) {
+            return Polled::Done(());
+        }
         // A new `cft` node is not ready until an operator adds it, so do not wait for that.
         let usable = status.is_some_and(|status| status.ready || status.cft().is_some());
         if peers.get() > 0 && usable { Polled::Done(()) } else { Polled::NotYet(String::new()) }

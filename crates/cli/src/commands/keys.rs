@@ -1,5 +1,7 @@
 //! `quorate keys`: manages the keystore of a node without printing its secrets.
 
+pub mod file;
+
 use std::io::IsTerminal as _;
 use std::path::Path;
 use std::sync::Arc;
@@ -17,6 +19,9 @@ use crate::output::{Report, print_note, table};
 
 pub fn run(command: KeysCommand) -> Result<Report> {
     match command {
+        KeysCommand::Create { file, password_file } => {
+            file::create(&file, password_file.as_deref())
+        }
         KeysCommand::List(args) => list(&args),
         KeysCommand::Check(args) => check(&args),
         KeysCommand::ChangePassword { keystore, new_password_file } => {
@@ -41,7 +46,7 @@ pub fn password(config: &NodeConfig) -> Result<Secret> {
             let asked = if Keystore::is_made(&dir) {
                 ask(&format!("password of the keystore {}: ", dir.display()))
             } else {
-                ask_for_new(&dir.display().to_string())
+                ask_for_new(&format!("the keystore {}", dir.display()))
             };
             asked.map(Secret::new)
         }
@@ -64,9 +69,9 @@ pub fn has_terminal() -> bool {
     std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
 
-fn ask_for_new(dir: &str) -> Result<String> {
+fn ask_for_new(what: &str) -> Result<String> {
     for _ in 0..ATTEMPTS {
-        let first = ask(&format!("new password for the keystore {dir}: "))?;
+        let first = ask(&format!("new password for {what}: "))?;
         if ask("the same again: ")? == first {
             return Ok(first);
         }
@@ -141,7 +146,7 @@ fn change_password(args: &KeystoreArgs, file: Option<&Path>) -> Result<Report> {
     let new = match file {
         Some(file) => password_in(file).map_err(|e| CliError::usage(e.to_string()))?,
         None if has_terminal() => {
-            Secret::new(ask_for_new(&config.keystore_dir().display().to_string())?)
+            Secret::new(ask_for_new(&format!("the keystore {}", config.keystore_dir().display()))?)
         }
         None => {
             return Err(CliError::usage(

@@ -15,7 +15,7 @@ use serde_json::value::RawValue;
 use super::idempotency::Key;
 use crate::args::{Format, KvCommand, WriteFlags};
 use crate::error::{CliError, ErrorKind, Result};
-use crate::output::{Report, print_line, table};
+use crate::output::{Report, inline, print_line, table};
 
 /// Runs the command; `None` if it has already printed its output.
 pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option<Report>> {
@@ -276,7 +276,7 @@ fn proven(
 
 /// Bytes of other members as text without control characters.
 pub(super) fn cell(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).replace(char::is_control, "\u{fffd}")
+    inline(&String::from_utf8_lossy(bytes))
 }
 
 pub(super) fn list(map: &str, listed: &Listed) -> Report {

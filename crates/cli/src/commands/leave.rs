@@ -12,8 +12,9 @@ use crate::error::Result;
 use crate::output::{Report, print_note};
 
 pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Report> {
-    if let Some(warning) = consequence(api, group, clear).await {
-        print_note(&warning);
+    let warnings = [ownership(api, group).await, consequence(api, group, clear).await];
+    if warnings.iter().any(Option::is_some) {
+        warnings.iter().flatten().for_each(|warning| print_note(warning));
         // Ask only on a terminal, so that scripts do not block.
         let asks = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
         if asks && !yes {
@@ -24,9 +25,38 @@ pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Repor
     if clear {
         api.clear_group(group).await?;
     }
-    let left = json!({ "group_id": left.group_id, "cleared": clear });
+    let mut left = json!(left);
+    left["cleared"] = clear.into();
     let rest = if clear { "and removed its data" } else { "its data stays" };
     Ok(Report::new(left, format!("left group {group}; {rest}")))
+}
+
+/// The warning for a node whose member is an owner.
+async fn ownership(api: &Api, group: &str) -> Option<String> {
+    let status =
+        api.status(group).await.ok().filter(|status| status.owner && status.cft().is_none())?;
+    // Before block format 5 the founder is the only owner.
+    let (all, needed) =
+        api.owners(group).await.map_or((1, 1), |now| (now.owners.len(), now.threshold));
+    let name = status.membership.as_ref().and_then(|own| own.name.as_ref());
+    let first = match name {
+        _ if status.membership.is_none() => {
+            format!("quorate group upgrade {group}; quorate group owners set {group} --owner KEY")
+        }
+        Some(name) if all > 1 => format!("quorate group remove {group} {name:?} --wait"),
+        _ => format!("quorate group owners set {group} --owner KEY ... --wait"),
+    };
+    Some(format!("{}\n  to hand the ownership over first:\n  {first}", owners_lose(all, needed)))
+}
+
+/// The warning for one of `all` owners, of whom `needed` approve an act.
+fn owners_lose(all: usize, needed: usize) -> String {
+    let after = match all.saturating_sub(1) {
+        0 => "the only owner of the group: without it nobody can change the owners, admit members or set rules".to_owned(),
+        others if others < needed => format!("one of {all} owners, and all of them are needed: without it no proposal passes"),
+        others => format!("one of {all} owners: its key still counts, and a proposal then needs {needed} of the other {others}"),
+    };
+    format!("warning: this node is {after}")
 }
 
 /// The warning for a group that depends on this node; `None` if it does not, or if a request fails.
@@ -35,13 +65,15 @@ async fn consequence(api: &Api, group: &str, clear: bool) -> Option<String> {
         return service_loses(api, group, &cft.node_id).await;
     }
     let own = api.group(group).await.ok()?.user_pubkey;
-    let producers = api.consensus(group).await.ok()?.keys();
+    let now = api.consensus(group).await.ok()?;
+    let producers = now.keys();
     producers.contains(&own).then(|| {
         let rest: Vec<&String> = producers.iter().filter(|key| **key != own).collect();
         let mut warning = group_loses(producers.len() as u64);
-        if !rest.is_empty() {
+        // A member with a name is taken out by `group remove`.
+        if !rest.is_empty() && !now.names.contains_key(&own) {
             warning.push_str(
-                "\n  to take it out first, on the owner's node:\n  quorate consensus change ",
+                "\n  to take it out first, on an owner's node:\n  quorate consensus change ",
             );
             warning.push_str(group);
             rest.iter().for_each(|key| warning.push_str(&format!(" --producer {key}")));

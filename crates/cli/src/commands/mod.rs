@@ -2,6 +2,7 @@
 //! that says what to do.
 
 mod announce;
+mod application;
 mod archive;
 mod backup;
 pub(crate) mod block;
@@ -10,6 +11,7 @@ mod changes;
 mod checkpoint;
 mod committee;
 pub(crate) mod consensus;
+mod consortium;
 mod doctor;
 mod group;
 mod idempotency;
@@ -22,10 +24,12 @@ mod kv;
 mod leave;
 mod manual;
 mod member;
+mod names;
 mod node;
 pub mod para;
 mod peer;
 mod proof_file;
+mod proposal;
 mod recover;
 pub mod seed;
 #[doc(hidden)]
@@ -53,9 +57,16 @@ use crate::{cluster, dev, programs};
 /// # Errors
 /// The command's error, whose kind sets the exit code.
 pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
+    let api = Api::new(&cli.global.api, cli.global.token.clone());
+    let group = ids::complete(&api, &mut cli.command).await?;
+    match (dispatch(api.clone(), cli).await, group) {
+        (Err(error), Some(group)) => Err(names::in_error(&api, &group, error).await),
+        (result, _) => result,
+    }
+}
+
+async fn dispatch(api: Api, cli: Cli) -> Result<Option<Report>> {
     let global = &cli.global;
-    let api = Api::new(&global.api, global.token.clone());
-    ids::complete(&api, &mut cli.command).await?;
     let report = match cli.command {
         Command::Node(command) => return node::run(&api, command, global.output).await,
         Command::Bootstrap(command) => return node::bootstrap(command, global.output).await,
@@ -69,7 +80,8 @@ pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
             return node::as_quorum(&args, NodeKind::Bootstrap, true, global.output).await;
         }
         Command::Peer(command) => peer::run(&api, command).await?,
-        Command::Group(command) => group::run(&api, command).await?,
+        Command::Group(command) => return group::run(&api, command, global.output).await,
+        Command::Proposal(command) => proposal::run(&api, command).await?,
         Command::Trx(command) => trx::run(&api, command, global.output).await?,
         Command::Block(command) => block::run(&api, command).await?,
         Command::Committee(command) => committee::run(&api, command).await?,

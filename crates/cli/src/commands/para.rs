@@ -16,8 +16,8 @@ use quorate_ledger::proofs::{CftFinalFile, FinalFile};
 use serde_json::{Value, json};
 
 use super::block::views_file;
-use super::proof_file;
-use crate::args::{Format, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember};
+use super::{names, proof_file, proposal};
+use crate::args::{Format, OwnerFlags, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember};
 use crate::error::{CliError, Result};
 use crate::output::{Report, or_blank, table};
 use crate::wait::{Polled, until};
@@ -30,14 +30,14 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
         }
         ParaCommand::List { group } => list(api, &group).await,
         ParaCommand::Status { group, chain } => status(api, &group, &chain).await,
-        ParaCommand::Create(ParaCreate { group, chain, members, empty_block_interval }) => {
+        ParaCommand::Create(ParaCreate { group, chain, members, empty_block_interval, flags }) => {
             let body = json!({
                 "action": "create",
                 "title": chain,
                 "members": members,
                 "empty_block_interval": empty_block_interval,
             });
-            change(api, &group, &chain, body).await
+            change(api, &group, &chain, body, &flags).await
         }
         ParaCommand::Follow { group, chain } => {
             execute(api, &group, &chain, "follow", &format!("follows {chain}")).await
@@ -199,13 +199,14 @@ fn escaped(text: &str) -> String {
 }
 
 async fn asset(api: &Api, command: ParaAsset) -> Result<Report> {
-    let (action, on) = match command {
-        ParaAsset::Issue(on) => ("issue", on),
-        ParaAsset::Pay(on) => ("pay", on),
-        ParaAsset::Deposit(on) => ("deposit", on),
-        ParaAsset::Withdraw(on) => ("withdraw", on),
+    let (action, on, flags) = match command {
+        ParaAsset::Issue { on, flags } => ("issue", on, flags),
+        ParaAsset::Pay(on) => ("pay", on, OwnerFlags::default()),
+        ParaAsset::Deposit(on) => ("deposit", on, OwnerFlags::default()),
+        ParaAsset::Withdraw(on) => ("withdraw", on, OwnerFlags::default()),
         ParaAsset::Balance { group, asset, member } => {
-            let member = member.map_or_else(String::new, |member| format!("?member={member}"));
+            let member =
+                member.map_or_else(String::new, |member| format!("?member={}", escaped(&member)));
             let path = format!("/api/v1/group/{group}/assets/{asset}{member}");
             let balance: Balance = api.get(&path).await?;
             let mut rows = table(["where", &asset]);
@@ -224,7 +225,12 @@ async fn asset(api: &Api, command: ParaAsset) -> Result<Report> {
         "to": to,
         "title": chain,
     });
+    let body = proposal::options(api, &group, &flags).await?.added_to(body);
     let answer: AssetMovement = api.post(&format!("/api/v1/group/{group}/assets"), &body).await?;
+    if let Some(report) = proposal::outcome(api, &group, &answer, &flags).await? {
+        return Ok(report);
+    }
+    wait_for_block(api, &group, Some(&answer.trx_id), &flags).await?;
     let human = format!(
         "accepted as trx {}; `quorate para asset balance {group} {asset}` shows what comes of it",
         answer.trx_id
@@ -243,6 +249,10 @@ async fn execute(api: &Api, group: &str, chain: &str, action: &str, does: &str) 
 
 async fn member(api: &Api, command: ParaMember) -> Result<Report> {
     let about = |action, member| json!({ "action": action, "member": member });
+    let flags = match &command {
+        ParaMember::Add(on) | ParaMember::Remove(on) => on.flags.clone(),
+        _ => OwnerFlags::default(),
+    };
     let (group, chain, mut body) = match command {
         ParaMember::Add(on) => (on.group, on.chain, about("add", Some(on.member))),
         ParaMember::Remove(on) => (on.group, on.chain, about("remove", Some(on.member))),
@@ -256,11 +266,38 @@ async fn member(api: &Api, command: ParaMember) -> Result<Report> {
         }
     };
     body["title"] = chain.clone().into();
-    change(api, &group, &chain, body).await
+    change(api, &group, &chain, body, &flags).await
 }
 
-async fn change(api: &Api, group: &str, chain: &str, body: Value) -> Result<Report> {
+/// With `--wait`, waits until a trx has taken effect in the main group.
+async fn wait_for_block(
+    api: &Api,
+    group: &str,
+    trx: Option<&str>,
+    flags: &OwnerFlags,
+) -> Result<()> {
+    // A `cft` group has committed the trx before it answers.
+    if let Some(trx) = trx.filter(|_| flags.waiting.wait)
+        && api.status(group).await?.cft().is_none()
+    {
+        super::trx::ordered(api, group, trx, flags.waiting.for_block()).await?;
+    }
+    Ok(())
+}
+
+async fn change(
+    api: &Api,
+    group: &str,
+    chain: &str,
+    body: Value,
+    flags: &OwnerFlags,
+) -> Result<Report> {
+    let body = proposal::options(api, group, flags).await?.added_to(body);
     let answer: ChainChange = api.post(&path(group), &body).await?;
+    if let Some(report) = proposal::outcome(api, group, &answer, flags).await? {
+        return Ok(report);
+    }
+    wait_for_block(api, group, answer.trx_id.as_deref(), flags).await?;
     let human = format!(
         "said by trx {}; `quorate para status {group} {chain}` shows what comes of it",
         or_blank(answer.trx_id.as_ref())
@@ -286,11 +323,12 @@ async fn list(api: &Api, group: &str) -> Result<Report> {
 async fn status(api: &Api, group: &str, chain: &str) -> Result<Report> {
     let found = api.chain(group, chain).await?;
     let ChainDetails { chain, next, proposals } = found.answer;
+    let names = names::fetch(api, group).await;
     let mut rows = table(["member", "result"]).with_ids(&["member"]);
     for member in chain.members {
         let said = next.commits.iter().find(|commit| commit.member == member);
         let result = format!("{:.16}", said.map_or("nothing yet", |said| &said.outcome.hash));
-        rows.add_row([member, result]);
+        rows.add_row([names::of(&names, &member), result]);
     }
     let settled = match chain.r#final {
         Some(last) => format!("height {} is final", last.height),
@@ -307,7 +345,7 @@ async fn status(api: &Api, group: &str, chain: &str) -> Result<Report> {
     let mut human =
         format!("{rows}\n{settled}; the results above are for height {}\n{here}", next.height);
     for ChainProposal { proposal, member, joins, r#for: votes, against, .. } in proposals {
-        let change = if joins { "joins" } else { "quits" };
+        let (member, change) = (names::of(&names, &member), if joins { "joins" } else { "quits" });
         human +=
             &format!("\nproposal {proposal}: {member} {change}; {votes} for, {against} against");
     }

@@ -1,11 +1,12 @@
 //! Prints the node's judgement of a group's health, in `group status`, `consensus show` and `member list`.
 
+use quorate_client::answers::consortium::Membership;
 use quorate_client::answers::operations::KnownMember;
 use quorate_client::answers::own::{GroupStatus, Health, KindStatus, Level, Standstill, Voters};
 use quorate_node::health::{Facts, Kind, Wait, judge};
 
-use super::peer;
-use crate::output::{or_blank, plain};
+use super::{consortium, peer};
+use crate::output::{count, inline, or_blank, plain};
 
 /// A number of seconds in units that people read easily.
 pub fn duration(seconds: u64) -> String {
@@ -91,6 +92,23 @@ pub fn findings(
     plain(&lines)
 }
 
+/// What this node's member is in its group. Each line begins with a line break.
+fn membership(own: &Membership, group: &str) -> String {
+    let mut lines = String::new();
+    if let (Some(name), Some(role), false) = (&own.name, own.role, own.removed) {
+        let usage = consortium::usage(own.usage, own.quota);
+        lines +=
+            &format!("\nthis node is the {} {}, and stores {usage}", role.name(), inline(name));
+    }
+    if own.proposals_open > 0 {
+        let (open, waiting) = (count(own.proposals_open as u64, "proposal"), own.proposals_waiting);
+        lines += &format!(
+            "\n{open} open, {waiting} for this node's vote: `quorate proposal list {group}`"
+        );
+    }
+    lines
+}
+
 /// The text of `group status`.
 pub fn status(status: &GroupStatus, health: &Health, absent: &[KnownMember]) -> String {
     let GroupStatus { group_id, head, view, peers, .. } = status;
@@ -124,6 +142,13 @@ pub fn status(status: &GroupStatus, health: &Health, absent: &[KnownMember]) -> 
     if let Some((leader, blocks)) = status.leader.as_ref().zip(status.blocks()) {
         lines += &format!("\nleader: {leader}, regency {}", or_blank(blocks.regency));
     }
+    // A finding may say the same.
+    let admission = status.blocks().and_then(|blocks| blocks.admission.as_ref());
+    let admission = admission.filter(|admission| {
+        !health.findings.iter().any(|finding| finding.message.contains(&admission.message))
+    });
+    lines.extend(admission.map(|admission| format!("\n{}", inline(&admission.message))));
+    lines.extend(status.membership.as_ref().map(|own| membership(own, group_id)));
     lines
         + &findings(Some(health), status.waiting_for.as_ref(), absent)
         + &super::witness::status_lines(status)

@@ -14,7 +14,7 @@ use super::seed::verified;
 use super::trx::{UNREADABLE, describe};
 use crate::args::{Format, ParaStream, Selection, ShowArgs, StreamArgs};
 use crate::error::{CliError, Result};
-use crate::output::{one_line, print_line, print_note};
+use crate::output::{is_obeyed, one_line, print_line, print_note};
 
 /// The selection that the flags name, with a verified seed.
 pub(super) fn selected(flags: Selection) -> Result<stream::Selection> {
@@ -222,7 +222,7 @@ fn human(event: &Event, map: Option<&str>) -> Option<String> {
             let post: Post<'_> = event.read().unwrap_or_default();
             let content = post.content.map(ToString::to_string);
             let content = shown(content, post.content_base64, post.unreadable);
-            format!("{place}  post of {}: {content}", post.sender)
+            format!("{place}  post of {}: {content}", post.sender_name.unwrap_or(post.sender))
         }
         // A note has already said what is missing.
         EventKind::StateEnd | EventKind::Missing => return None,
@@ -248,9 +248,10 @@ fn origin(write: &Write) -> Option<String> {
         (None, None) => write.before_unknown.then(|| "value before unknown".to_owned())?,
         (text, base64) => format!("was {}", shown(text.flatten(), base64, write.before_unreadable)),
     };
-    let Origin { trx_id, sender, caller, time, .. } = write.origin.clone().unwrap_or_default();
+    let Origin { trx_id, sender, sender_name, caller, time } =
+        write.origin.clone().unwrap_or_default();
     let time = time.and_then(|time| time.parse().ok()).map(date);
-    let sender = sender.map(|sender| match caller {
+    let sender = sender_name.or(sender).map(|sender| match caller {
         Some(caller) => format!("by {caller} at node {sender}"),
         None => format!("by {sender}"),
     });
@@ -261,7 +262,6 @@ fn origin(write: &Write) -> Option<String> {
 
 /// Escapes control characters, so that text from nodes and members can neither control the terminal nor add lines.
 fn visible(text: &str) -> String {
-    let shown =
-        |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
+    let shown = |c: char| if is_obeyed(c) { c.escape_default().to_string() } else { c.to_string() };
     text.chars().map(shown).collect()
 }

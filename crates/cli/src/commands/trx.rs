@@ -270,11 +270,17 @@ async fn list(api: &Api, args: &TrxListArgs, format: Format) -> Result<Report> {
         .with_ids(&["trx", "sender"])
         .with_times(&["sent", "block"]);
     let mut trxs = Vec::new();
-    for shown @ ShownTrx { trx, block_id, .. } in &found {
+    for shown @ ShownTrx { trx, block_id, sender_name, .. } in &found {
         let time = if trx.time_stamp == 0 { String::new() } else { utc(trx.time_stamp) };
         let block = block_id.map(|id| id.to_string()).unwrap_or_default();
         let (post, text) = Post::read(shown);
-        rows.add_row([inline(&trx.trx_id), time, block, inline(&trx.sender_pubkey), text]);
+        rows.add_row([
+            inline(&trx.trx_id),
+            time,
+            block,
+            inline(sender_name.as_ref().unwrap_or(&trx.sender_pubkey)),
+            text,
+        ]);
         trxs.push(post);
     }
     let mut human = if rows.is_empty() { "no posts".to_owned() } else { rows.to_string() };

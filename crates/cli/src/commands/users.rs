@@ -1,11 +1,10 @@
 //! `quorate group user`: manages the readers of a private group.
 
-use std::time::Duration;
-
 use quorate_client::Api;
 use quorate_client::answers::own::{UserChange, Users};
 use serde_json::json;
 
+use super::{names, proposal};
 use crate::args::{UserArgs, UserCommand};
 use crate::error::{CliError, Result};
 use crate::output::{Report, inline, table};
@@ -19,13 +18,18 @@ pub async fn run(api: &Api, command: UserCommand) -> Result<Report> {
 }
 
 async fn change(api: &Api, args: UserArgs, add: bool) -> Result<Report> {
-    let UserArgs { group, user, memo, wait, timeout } = args;
+    let UserArgs { group, user, flags } = args;
+    let wait = flags.waiting.wait;
     let action = if add { "add" } else { "remove" };
-    let body = json!({ "group_id": group, "user_pubkey": user, "action": action, "memo": memo });
+    let body = json!({ "group_id": group, "user_pubkey": user, "action": action, "memo": "" });
+    let body = proposal::options(api, &group, &flags).await?.added_to(body);
     let answer: UserChange = api.post("/api/v1/group/upduser", &body).await?;
-    let trx = &answer.trx_id;
+    if let Some(report) = proposal::outcome(api, &group, &answer, &flags).await? {
+        return Ok(report);
+    }
+    let (trx, user) = (&answer.trx_id, names::of(&names::fetch(api, &group).await, &user));
     if wait {
-        super::trx::ordered(api, &group, trx, Duration::from_secs(timeout)).await?;
+        super::trx::ordered(api, &group, trx, flags.waiting.for_block()).await?;
         if is_approved(&api.users(&group).await?, &answer.user_pubkey) != add {
             let why = format!("trx {trx} is in a block and has changed nothing");
             return Err(CliError::failed(why)
@@ -50,18 +54,32 @@ fn is_approved(users: &Users, key: &str) -> bool {
 
 async fn list(api: &Api, group: &str) -> Result<Report> {
     let users = api.users(group).await?;
-    let owner = api.group(group).await?.owner_pubkey;
+    let (names, founder) = (names::fetch(api, group).await, api.group(group).await?.owner_pubkey);
+    // A node of an earlier release lacks this path, and there the founder is the only owner.
+    let owners = api
+        .owners(group)
+        .await
+        .map(|now| Vec::from_iter(now.answer.owners.into_iter().map(|owner| owner.key)));
+    let owners = owners.unwrap_or_else(|_| vec![founder]);
     let announced = api.announced_users(group).await?;
-    let asking: Vec<String> =
-        announced.into_iter().filter(|key| *key != owner && !is_approved(&users, key)).collect();
+    let asking: Vec<String> = announced
+        .into_iter()
+        .filter(|key| !owners.contains(key) && !is_approved(&users, key))
+        .collect();
     let mut rows = table(["member", "reads posts", "memo"]).with_ids(&["member"]);
-    rows.add_row([owner.clone(), "owner".to_owned(), String::new()]);
+    for owner in &owners {
+        rows.add_row([names::of(&names, owner), "owner".to_owned(), String::new()]);
+    }
     for user in &users.users {
-        rows.add_row([user.user_pubkey.clone(), "approved".to_owned(), inline(&user.memo)]);
+        rows.add_row([
+            names::of(&names, &user.user_pubkey),
+            "approved".to_owned(),
+            inline(&user.memo),
+        ]);
     }
     for key in &asking {
-        rows.add_row([key.clone(), "asks".to_owned(), String::new()]);
+        rows.add_row([names::of(&names, key), "asks".to_owned(), String::new()]);
     }
-    let value = json!({ "owner": owner, "users": users.users, "asking": asking });
+    let value = json!({ "owner": owners.first(), "owners": owners, "users": users.users, "asking": asking });
     Ok(Report::new(value, rows.to_string()))
 }

@@ -1,13 +1,11 @@
 //! `quorate kv writers`: shows and changes which members may write which keys.
 
-use std::time::Duration;
-
 use quorate_client::Api;
 use quorate_client::answers::Received;
-use quorate_client::answers::own::Writers;
-use quorate_client::answers::quorum::AcceptedTrx;
+use quorate_client::answers::own::{Writers, WritersChange};
 use serde_json::{Value, json};
 
+use super::{names, proposal};
 use crate::args::{RuleArgs, WritersCommand};
 use crate::error::{CliError, Result};
 use crate::output::{Report, or_blank, table};
@@ -36,10 +34,15 @@ pub async fn run(api: &Api, command: WritersCommand) -> Result<Report> {
 
 /// Orders a change or a vote, and shows the rules after its block.
 async fn change(api: &Api, rule: RuleArgs, mut body: Value) -> Result<Report> {
-    let RuleArgs { map, prefix, group, timeout } = rule;
+    let RuleArgs { map, prefix, group, flags } = rule;
     (body["map"], body["prefix"]) = (map.into(), prefix.unwrap_or_default().into());
-    let AcceptedTrx { trx_id } = api.post(&format!("/api/v1/group/{group}/writers"), &body).await?;
-    super::trx::ordered(api, &group, &trx_id, Duration::from_secs(timeout)).await?;
+    let body = proposal::options(api, &group, &flags).await?.added_to(body);
+    let answer: WritersChange = api.post(&format!("/api/v1/group/{group}/writers"), &body).await?;
+    if let Some(report) = proposal::outcome(api, &group, &answer, &flags).await? {
+        return Ok(report);
+    }
+    let trx_id = answer.trx_id;
+    super::trx::ordered(api, &group, &trx_id, flags.waiting.for_block()).await?;
     let mut now = api.writers(&group).await?;
     now.json["trx_id"] = trx_id.into();
     Ok(report(now))
@@ -53,14 +56,15 @@ fn report(now: Received<Writers>) -> Report {
         (&vote.rule, vote.remove, state)
     });
     for (rule, remove, state) in in_force.chain(open) {
-        let mut writers: Vec<&str> = rule.writers.iter().map(String::as_str).collect();
+        let mut writers: Vec<String> =
+            rule.writers.iter().map(|key| names::of(&now.names, key)).collect();
         if remove {
-            writers.push("(no rule)");
+            writers.push("(no rule)".to_owned());
         } else if writers.is_empty() {
-            writers.push(if rule.everyone { "everyone" } else { "none" });
+            writers.push(if rule.everyone { "everyone" } else { "none" }.to_owned());
         }
         let [map, prefix] = [&rule.map, &rule.prefix].map(|text| super::kv::cell(text.as_bytes()));
-        writers.into_iter().for_each(|writer| rows.add_row([&*map, &prefix, writer, &state]));
+        writers.iter().for_each(|writer| rows.add_row([&map, &prefix, writer, &state]));
     }
     let human = if rows.is_empty() {
         "no rules: every member may write".to_owned()

@@ -152,7 +152,8 @@ pub fn millis(text: &str) -> Option<u64> {
 }
 
 /// The bytes of a size with a unit. The units are powers of 1024.
-fn size(text: &str) -> Option<u64> {
+#[must_use]
+pub fn size(text: &str) -> Option<u64> {
     let (number, unit) = quantity(text)?;
     let power = match unit {
         "" | "B" => 0,

@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::unanswered;
+use crate::commands::names;
 use crate::error::Result;
 use crate::output::{Report, inline, show, table, utc};
 
@@ -67,7 +68,7 @@ pub async fn run(api: &Api, group: &str) -> Result<Report> {
     }
     changes.append(&mut elections);
     compare(&mut changes);
-    let human = render(&changes) + &silent;
+    let human = names::in_text(&names::fetch(api, group).await, &(render(&changes) + &silent));
     Ok(Report::new(json!({ "proofs": proofs, "changes": changes }), human))
 }
 

@@ -3,13 +3,14 @@
 use std::path::Path;
 
 use crate::args::{
-    AnnounceArgs, BlockCommand, ChangeArgs, ChangeFlags, Command, CommitteeCommand,
-    CommitteeSettings, ConsensusCommand, CreateTokenArgs, GroupCommand, HistoryArgs, ImportCommand,
-    ImportPostsArgs, IncidentArgs, KvCommand, LedgerCommand, MemberCommand, NatsArgs, ParaAmount,
-    ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject,
-    PostgresArgs, RecoverArgs, RestoreArgs, RevokeTokenArgs, RuleArgs, ShowArgs, SinkArgs,
+    AnnounceArgs, ApplicationCommand, BlockCommand, ChangeArgs, ChangeFlags, CloseArgs, Command,
+    CommitteeCommand, CommitteeSettings, ConsensusCommand, CreateTokenArgs, GroupCommand,
+    HistoryArgs, ImportCommand, ImportPostsArgs, IncidentArgs, KvCommand, LedgerCommand,
+    MemberCommand, MembersCommand, NatsArgs, OwnersArgs, OwnersCommand, ParaAmount, ParaAsset,
+    ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject, PostgresArgs,
+    ProposalCommand, RecoverArgs, RestoreArgs, RevokeTokenArgs, RuleArgs, ShowArgs, SinkArgs,
     SinkCommand, StreamArgs, TokenCommand, TokenPlace, TrxCommand, TrxListArgs, TxCommand,
-    UserArgs, UserCommand, VerifyCommand, VerifyHistoryArgs, WatchArgs, WitnessCommand,
+    UserArgs, UserCommand, VerifyCommand, VerifyHistoryArgs, VoteArgs, WatchArgs, WitnessCommand,
     WitnessPair, WriteFlags, WritersCommand,
 };
 
@@ -28,7 +29,29 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
                 | UserCommand::Remove(UserArgs { group, .. })
                 | UserCommand::List { group },
             )
+            | GroupCommand::Consortium(
+                MembersCommand::Invite { group, .. }
+                | MembersCommand::Members { group }
+                | MembersCommand::Remove { group, .. }
+                | MembersCommand::Role { group, .. }
+                | MembersCommand::Owners(
+                    OwnersCommand::Show { group } | OwnersCommand::Set(OwnersArgs { group, .. }),
+                )
+                | MembersCommand::Close(CloseArgs { group, .. })
+                | MembersCommand::Quota { group, .. }
+                | MembersCommand::Application(
+                    ApplicationCommand::Add { group, .. }
+                    | ApplicationCommand::Remove { group, .. },
+                ),
+            )
             | GroupCommand::Leave { group, .. },
+        )
+        | Command::Proposal(
+            ProposalCommand::List { group, .. }
+            | ProposalCommand::Show { group, .. }
+            | ProposalCommand::Approve(VoteArgs { group, .. })
+            | ProposalCommand::Reject(VoteArgs { group, .. })
+            | ProposalCommand::Withdraw(VoteArgs { group, .. }),
         )
         | Command::Trx(
             TrxCommand::Post { group, .. }
@@ -78,7 +101,7 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
                 | ParaMember::Cancel { group, .. },
             )
             | ParaCommand::Asset(
-                ParaAsset::Issue(ParaAmount { group, .. })
+                ParaAsset::Issue { on: ParaAmount { group, .. }, .. }
                 | ParaAsset::Pay(ParaAmount { group, .. })
                 | ParaAsset::Deposit(ParaAmount { group, .. })
                 | ParaAsset::Withdraw(ParaAmount { group, .. })
@@ -170,7 +193,18 @@ pub fn keys_of(command: &mut Command) -> Vec<&mut String> {
     match command {
         Command::Consensus(ConsensusCommand::Change(ChangeArgs {
             producer, add, remove, ..
-        })) => producer.iter_mut().chain(add).chain(remove).collect(),
+        }))
+        | Command::Group(GroupCommand::Consortium(MembersCommand::Owners(OwnersCommand::Set(
+            OwnersArgs { owner: producer, add, remove, .. },
+        )))) => producer.iter_mut().chain(add).chain(remove).collect(),
+        Command::Group(GroupCommand::Consortium(MembersCommand::Close(CloseArgs {
+            partner,
+            writer,
+            reader,
+            ..
+        }))) => {
+            partner.iter_mut().chain(writer).chain(reader).map(|stays| &mut stays.key).collect()
+        }
         Command::Para(ParaCommand::Create(ParaCreate { members, .. }))
         | Command::Kv(KvCommand::Writers(WritersCommand::Set { member: members, .. })) => {
             members.iter_mut().collect()
@@ -178,6 +212,11 @@ pub fn keys_of(command: &mut Command) -> Vec<&mut String> {
         Command::Group(GroupCommand::User(
             UserCommand::Add(UserArgs { user: member, .. })
             | UserCommand::Remove(UserArgs { user: member, .. }),
+        ))
+        | Command::Group(GroupCommand::Consortium(
+            MembersCommand::Remove { member, .. }
+            | MembersCommand::Role { member, .. }
+            | MembersCommand::Quota { member: Some(member), .. },
         ))
         | Command::Token(TokenCommand::Create(CreateTokenArgs { member: Some(member), .. }))
         | Command::Committee(
@@ -190,7 +229,7 @@ pub fn keys_of(command: &mut Command) -> Vec<&mut String> {
             | ParaMember::Quit(ParaProposed { member: Some(member), .. }),
         ))
         | Command::Para(ParaCommand::Asset(
-            ParaAsset::Issue(ParaAmount { to: Some(member), .. })
+            ParaAsset::Issue { on: ParaAmount { to: Some(member), .. }, .. }
             | ParaAsset::Pay(ParaAmount { to: Some(member), .. })
             | ParaAsset::Deposit(ParaAmount { to: Some(member), .. })
             | ParaAsset::Withdraw(ParaAmount { to: Some(member), .. })
@@ -215,7 +254,10 @@ mod tests {
         let is_group = |arg: &clap::Arg| arg.get_id() == "group";
         for arg in command.get_arguments().filter(|arg| arg.is_required_set() || is_group(arg)) {
             line.extend(arg.get_long().map(|flag| format!("--{flag}")));
-            line.push(if is_group(arg) { "trade" } else { "1" }.to_owned());
+            line.push(match arg.get_possible_values().first() {
+                Some(value) => value.get_name().to_owned(),
+                None => if is_group(arg) { "trade" } else { "1" }.to_owned(),
+            });
         }
         found.extend(command.get_arguments().any(is_group).then_some(line));
         found
@@ -224,8 +266,14 @@ mod tests {
     #[test]
     fn every_command_with_a_group_takes_its_name() {
         // Some commands need one of several flags.
-        let further: [&[&str]; 5] =
-            [&[], &["--everyone"], &["--in", "1"], &["--expected", "1"], &["--producers"]];
+        let further: [&[&str]; 6] = [
+            &[],
+            &["--everyone"],
+            &["--in", "1"],
+            &["--expected", "1"],
+            &["--producers"],
+            &["--key-file", "1"],
+        ];
         let lines = lines(&Cli::command(), &[]);
         assert!(lines.len() > 60);
         for line in lines {

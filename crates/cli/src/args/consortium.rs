@@ -1,0 +1,331 @@
+//! Commands for groups that several parties own: members, owners and proposals.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::{ArgGroup, Args, Subcommand};
+use quorate_client::answers::consortium::MemberRole;
+use quorate_client::calls::consortium::Admission;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_node::config::{millis, size};
+
+/// How long a command waits.
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub struct WaitFlags {
+    /// Wait for the result. If other owners must approve a proposal, wait until that has ended.
+    #[arg(long)]
+    pub wait: bool,
+    /// How long to wait, in seconds. Default: 60 for a block, and for a proposal until it expires.
+    #[arg(long, value_name = "SECONDS")]
+    pub timeout: Option<u64>,
+}
+
+impl WaitFlags {
+    /// How long to wait for a block.
+    #[must_use]
+    pub fn for_block(self) -> Duration {
+        Duration::from_secs(self.timeout.unwrap_or(60))
+    }
+}
+
+/// Flags of every command that needs the group's owners.
+#[derive(Args, Clone, Debug, Default)]
+pub struct OwnerFlags {
+    /// How long the command waits.
+    #[command(flatten)]
+    pub waiting: WaitFlags,
+    /// Free text, which everybody in the group can read.
+    #[arg(long)]
+    pub memo: Option<String>,
+    /// When a proposal expires: after `90min`, `12h`, or at most `30d`. Default: `7d`.
+    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    pub expires_in: Option<u64>,
+    /// Send nothing, and write the proposal to a file for `quorate proposal sign`. This node need not be an owner's.
+    #[arg(long, value_name = "FILE", conflicts_with = "wait")]
+    pub out: Option<PathBuf>,
+}
+
+fn seconds(text: &str) -> Result<u64, String> {
+    let days = text.strip_suffix('d').and_then(|days| days.parse::<u32>().ok());
+    let seconds = days.map(|days| u64::from(days) * 86_400).or_else(|| Some(millis(text)? / 1000));
+    seconds
+        .filter(|seconds| *seconds > 0)
+        .ok_or_else(|| "give a time such as `90s`, `90min`, `12h` or `7d`".to_owned())
+}
+
+/// The roles of members, with a line of help for each.
+fn roles() -> impl TypedValueParser<Value = MemberRole> {
+    const ROLES: [(MemberRole, &str); 3] = [
+        (MemberRole::Partner, "reads, writes, orders blocks and approves proposals"),
+        (MemberRole::Writer, "reads and writes"),
+        (MemberRole::Reader, "reads"),
+    ];
+    PossibleValuesParser::new(ROLES.map(|(role, help)| PossibleValue::new(role.name()).help(help)))
+        .map(|name| {
+            ROLES.into_iter().find(|(role, _)| role.name() == name).expect("the name of a role").0
+        })
+}
+
+/// The commands of `quorate group` for members and owners. They need block format 5.
+#[derive(Debug, Subcommand)]
+pub enum MembersCommand {
+    /// Invite a member, and print the text for its `quorate group join`. The text is a secret. It admits one key,
+    /// once the owners have approved it.
+    Invite {
+        /// Id or name of the group.
+        group: String,
+        /// The member's name: ASCII letters, digits, `.`, `-`, `&` and single spaces.
+        #[arg(long)]
+        name: String,
+        /// What the member may do.
+        #[arg(long, value_parser = roles())]
+        role: MemberRole,
+        /// Admit only this key, which a waiting `group join` prints. Otherwise anybody who has the text can use it,
+        /// also the inviter.
+        #[arg(long)]
+        key: Option<MemberPublicKey>,
+        /// The proposal.
+        #[command(flatten)]
+        flags: OwnerFlags,
+    },
+    /// List the members of a group with their roles and quotas, and the open invitations.
+    Members {
+        /// Id or name of the group.
+        group: String,
+    },
+    /// Put a member out, also as owner and producer. The others get a new group key.
+    Remove {
+        /// Id or name of the group.
+        group: String,
+        /// Name or key of the member.
+        member: String,
+        /// The proposal.
+        #[command(flatten)]
+        flags: OwnerFlags,
+    },
+    /// Give a member another role.
+    Role {
+        /// Id or name of the group.
+        group: String,
+        /// Name or key of the member.
+        member: String,
+        /// What the member may do.
+        #[arg(value_parser = roles())]
+        role: MemberRole,
+        /// Admit a key that has announced itself, under this name.
+        #[arg(long)]
+        name: Option<String>,
+        /// The proposal.
+        #[command(flatten)]
+        flags: OwnerFlags,
+    },
+    /// Show, share and hand over the ownership of a group.
+    #[command(subcommand)]
+    Owners(OwnersCommand),
+    /// Close a group, so that only its members read and write. They get a new group key, and the seed admits nobody.
+    Close(CloseArgs),
+    /// Show or set how many bytes of the state a member may fill.
+    Quota {
+        /// Id or name of the group.
+        group: String,
+        /// The quota, such as `500MB`, or `none` to remove it. Without it the command shows the quotas.
+        #[arg(value_parser = quota)]
+        size: Option<Quota>,
+        /// Name or key of the member. Without it: all members that have no quota of their own.
+        #[arg(long, requires = "size")]
+        member: Option<String>,
+        /// The proposal.
+        #[command(flatten)]
+        flags: OwnerFlags,
+    },
+    /// Register and remove the applications of this node's member, which sign their writes with keys of their own.
+    #[command(subcommand)]
+    Application(ApplicationCommand),
+}
+
+/// A number of bytes; `None` removes the quota.
+#[derive(Clone, Copy, Debug)]
+pub struct Quota(pub Option<u64>);
+
+fn quota(text: &str) -> Result<Quota, String> {
+    if text == "none" {
+        return Ok(Quota(None));
+    }
+    let bytes = size(&text.replace("iB", "B"))
+        .ok_or("give a size such as `500MB` (B, KB, MB, GB, TB), or `none`")?;
+    Ok(Quota(Some(bytes)))
+}
+
+/// `quorate group close`. Each key must have announced itself, as every producer has.
+#[derive(Args, Clone, Debug)]
+pub struct CloseArgs {
+    /// Id or name of the group.
+    pub group: String,
+    /// A key that stays as partner (repeat for several). Every producer must be one.
+    #[arg(long, value_name = "NAME=KEY", value_parser = |text: &str| admission(text, MemberRole::Partner))]
+    pub partner: Vec<Admission>,
+    /// A key that stays as writer. It must have announced itself: `quorate announce GROUP --as user`.
+    #[arg(long, value_name = "NAME=KEY", value_parser = |text: &str| admission(text, MemberRole::Writer))]
+    pub writer: Vec<Admission>,
+    /// A key that stays as reader. It must have announced itself, too.
+    #[arg(long, value_name = "NAME=KEY", value_parser = |text: &str| admission(text, MemberRole::Reader))]
+    pub reader: Vec<Admission>,
+    /// The proposal.
+    #[command(flatten)]
+    pub flags: OwnerFlags,
+}
+
+fn admission(text: &str, role: MemberRole) -> Result<Admission, String> {
+    let (name, key) =
+        text.split_once('=').ok_or("give the name and the key, as in \"Bob Ltd=A7x3...\"")?;
+    Ok(Admission { key: key.to_owned(), name: name.to_owned(), role })
+}
+
+/// `quorate group owners`.
+#[derive(Debug, Subcommand)]
+pub enum OwnersCommand {
+    /// Show the owners, and how many of them must approve an act.
+    Show {
+        /// Id or name of the group.
+        group: String,
+    },
+    /// Name the owners, or change how many must approve. Enough of the new owners must agree, too.
+    Set(OwnersArgs),
+}
+
+/// Flags of `group owners set`.
+#[derive(Args, Clone, Debug)]
+#[command(group(ArgGroup::new("what").required(true).multiple(true)))]
+pub struct OwnersArgs {
+    /// Id or name of the group.
+    pub group: String,
+    /// Name or key of one of all future owners (repeat for several). `quorate keys create` makes an offline key.
+    #[arg(long, value_name = "MEMBER", group = "what")]
+    pub owner: Vec<String>,
+    /// The present producers become the owners, with those of --owner.
+    #[arg(long, group = "what")]
+    pub producers: bool,
+    /// Name or key of an owner that joins the present ones (repeat for several).
+    #[arg(long, value_name = "MEMBER", group = "what", conflicts_with_all = ["owner", "producers"])]
+    pub add: Vec<String>,
+    /// Name or key of an owner that leaves the present ones (repeat for several).
+    #[arg(long, value_name = "MEMBER", group = "what", conflicts_with_all = ["owner", "producers"])]
+    pub remove: Vec<String>,
+    /// How many owners must approve an act: a number, or `majority` for always more than half. That is the default,
+    /// but --add and --remove keep a number above 1.
+    #[arg(long, value_name = "NUMBER", group = "what", value_parser = threshold)]
+    pub threshold: Option<Threshold>,
+    /// The proposal.
+    #[command(flatten)]
+    pub flags: OwnerFlags,
+}
+
+/// A number of owners; `None` is always more than half.
+#[derive(Clone, Copy, Debug)]
+pub struct Threshold(pub Option<u16>);
+
+fn threshold(text: &str) -> Result<Threshold, &'static str> {
+    match text.parse() {
+        Ok(number @ 1..) => Ok(Threshold(Some(number))),
+        _ if text == "majority" => Ok(Threshold(None)),
+        _ => Err("give a number from 1 on, or `majority`"),
+    }
+}
+
+/// `quorate group application`.
+#[derive(Debug, Subcommand)]
+pub enum ApplicationCommand {
+    /// Let an application write as SPONSOR/NAME. It uses the quota of this node's member, and ends with it.
+    #[command(group(ArgGroup::new("consent").required(true).args(["key_file", "key"])))]
+    Add {
+        /// Id or name of the group.
+        group: String,
+        /// The application's name.
+        name: String,
+        /// The application's key, which signs its consent: the file that a client's `Signer` has saved.
+        #[arg(long, value_name = "FILE")]
+        key_file: Option<PathBuf>,
+        /// The public key of an application that keeps its secret key.
+        #[arg(long, requires = "signature")]
+        key: Option<MemberPublicKey>,
+        /// The consent that its client has signed, in hexadecimal.
+        #[arg(long, value_name = "HEX", requires = "key")]
+        signature: Option<String>,
+    },
+    /// Remove an application. What it has signed stays valid.
+    Remove {
+        /// Id or name of the group.
+        group: String,
+        /// The application's name.
+        name: String,
+    },
+}
+
+/// `quorate proposal`.
+#[derive(Debug, Subcommand)]
+pub enum ProposalCommand {
+    /// List the open proposals of a group.
+    List {
+        /// Id or name of the group.
+        group: String,
+        /// Also those that have ended. The group keeps them until their expiry.
+        #[arg(long)]
+        all: bool,
+        /// Print only their ids.
+        #[arg(long)]
+        ids: bool,
+    },
+    /// Show what a proposal does, and who has voted. With --wait the command fails unless it takes effect.
+    Show {
+        /// Id or name of the group.
+        group: String,
+        /// The proposal's id, or its first digits.
+        proposal: String,
+        /// Write it to a file for `quorate proposal sign`.
+        #[arg(long, value_name = "FILE")]
+        out: Option<PathBuf>,
+        /// How long the command waits.
+        #[command(flatten)]
+        waiting: WaitFlags,
+    },
+    /// Approve a proposal, or agree to become an owner by it. With a file: hand in the votes that it has.
+    Approve(VoteArgs),
+    /// Vote against a proposal. It ends when too few owners are left to approve it.
+    Reject(VoteArgs),
+    /// Take back a proposal of this node's member.
+    Withdraw(VoteArgs),
+    /// Show what the proposal in a file does, and add the vote of an offline key to the file. This needs no node.
+    Sign(SignArgs),
+}
+
+/// Arguments of a vote.
+#[derive(Args, Clone, Debug)]
+pub struct VoteArgs {
+    /// Id or name of the group.
+    pub group: String,
+    /// The proposal's id, or its first digits. Or a file of `quorate proposal sign`: then this node does not vote.
+    pub proposal: String,
+    /// How long the command waits.
+    #[command(flatten)]
+    pub waiting: WaitFlags,
+}
+
+/// Flags of `proposal sign`.
+#[derive(Args, Clone, Debug)]
+pub struct SignArgs {
+    /// A file of `quorate proposal show --out`, or of an owner's command with --out.
+    pub file: PathBuf,
+    /// The key: a file of `quorate keys create`.
+    #[arg(long, value_name = "FILE")]
+    pub key_file: PathBuf,
+    /// File with the key's password; otherwise the command asks for it on the terminal.
+    #[arg(long, value_name = "FILE")]
+    pub password_file: Option<PathBuf>,
+    /// Vote against the proposal.
+    #[arg(long, group = "verdict")]
+    pub reject: bool,
+    /// Take back a proposal of this key.
+    #[arg(long, group = "verdict")]
+    pub withdraw: bool,
+}

@@ -1,0 +1,52 @@
+//! `quorate group application`.
+
+use quorate_client::Api;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::govern::{Application, Name};
+use quorate_ledger::ids::GroupId;
+
+use super::keys;
+use crate::args::{ApplicationCommand, WaitFlags};
+use crate::error::{CliError, Result};
+use crate::output::{Report, inline};
+
+pub async fn run(api: &Api, command: ApplicationCommand) -> Result<Report> {
+    let (group, change, done) = match command {
+        ApplicationCommand::Add { group, name, key_file, key, signature } => {
+            let (key, signature) = match (key_file, key.zip(signature)) {
+                (Some(path), _) => {
+                    let (id, sponsor) = sponsor(api, &group).await?;
+                    let name =
+                        name.parse::<Name>().map_err(|error| CliError::usage(error.to_string()))?;
+                    let key = keys::file::open(&path, None)?;
+                    let consent = Application::sign(id, &sponsor.address(), &key, name);
+                    (consent.key, hex::encode(consent.signature))
+                }
+                (None, given) => {
+                    given.expect("clap demands a key file, or a key with its signature")
+                }
+            };
+            let change =
+                api.register_application(&group, &name, &key.to_string(), &signature).await?;
+            (group, change, "registered")
+        }
+        ApplicationCommand::Remove { group, name } => {
+            let change = api.remove_application(&group, &name).await?;
+            (group, change, "removed")
+        }
+    };
+    super::trx::ordered(api, &group, &change.trx_id, WaitFlags::default().for_block()).await?;
+    let human = format!(
+        "{done} the application {} with the key {}",
+        inline(&change.name),
+        inline(&change.key)
+    );
+    Ok(Report::new(change.json, human))
+}
+
+/// The group, and the key of this node's member in it.
+async fn sponsor(api: &Api, group: &str) -> Result<(GroupId, MemberPublicKey)> {
+    let own = api.group(group).await?;
+    let parsed = own.group_id.parse().ok().zip(own.user_pubkey.parse().ok());
+    parsed.ok_or_else(|| CliError::failed("the node names no member key of its own in this group"))
+}

@@ -1,0 +1,219 @@
+//! The commands of `quorate group` for members, owners and quotas.
+
+use quorate_client::Api;
+use quorate_client::answers::Received;
+use quorate_client::answers::consortium::{Member, MemberRole, Members, Owners};
+use quorate_client::calls::consortium::{Admission, NewOwners};
+
+use super::proposal::{made, options};
+use crate::args::{CloseArgs, Format, MembersCommand, OwnersArgs, OwnersCommand, Quota, Threshold};
+use crate::error::{CliError, Result};
+use crate::output::{Report, inline, or_blank, print_line, print_note, table};
+
+/// Runs the command; `None` if it has already printed its output.
+pub async fn run(api: &Api, command: MembersCommand, format: Format) -> Result<Option<Report>> {
+    let report = match command {
+        MembersCommand::Invite { group, name, role, key, flags } => {
+            let (key, options) =
+                (key.map(|key| key.to_string()), options(api, &group, &flags).await?);
+            let invited = api.invite(&group, &name, role, key.as_deref(), &options).await?;
+            if format == Format::Human {
+                // Standard output has the invitation alone, for a pipe or a file.
+                print_line(&inline(&invited.invitation));
+                print_note(&format!(
+                    "this invitation is a secret; {name} gives it to `quorate group join -`"
+                ));
+                print_note(&made(api, &group, &invited.json, &flags).await?.human);
+                return Ok(None);
+            }
+            made(api, &group, &invited.json, &flags).await?
+        }
+        MembersCommand::Members { group } | MembersCommand::Quota { group, size: None, .. } => {
+            let Received { answer, json } = api.group_members(&group).await?;
+            Report::new(json, members(&answer))
+        }
+        MembersCommand::Remove { group, member, flags } => {
+            let act =
+                api.remove_member(&group, &member, &options(api, &group, &flags).await?).await?;
+            made(api, &group, &act.json, &flags).await?
+        }
+        MembersCommand::Role { group, member, role, name, flags } => {
+            let options = options(api, &group, &flags).await?;
+            let act = match name {
+                Some(name) => {
+                    api.admit_member(&group, &Admission { key: member, name, role }, &options)
+                        .await?
+                }
+                None => api.set_role(&group, &member, role, &options).await?,
+            };
+            made(api, &group, &act.json, &flags).await?
+        }
+        MembersCommand::Owners(OwnersCommand::Show { group }) => {
+            let Received { answer, json } = api.owners(&group).await?;
+            let mut rows = table(["owner", "key"]).with_ids(&["key"]);
+            answer.owners.iter().for_each(|owner| {
+                rows.add_row([or_blank(owner.name.as_ref()), inline(&owner.key)])
+            });
+            Report::new(json, format!("{rows}\n{}", threshold(&answer)))
+        }
+        MembersCommand::Owners(OwnersCommand::Set(args)) => {
+            let (group, flags) = (&args.group, &args.flags);
+            let owners = new_owners(&api.owners(group).await?.answer, &args)?;
+            let act = api.set_owners(group, &owners, &options(api, group, flags).await?).await?;
+            made(api, group, &act.json, flags).await?
+        }
+        MembersCommand::Close(CloseArgs { group, partner, writer, reader, flags }) => {
+            let options = options(api, &group, &flags).await?;
+            let act =
+                api.close_group(&group, &[partner, writer, reader].concat(), &options).await?;
+            made(api, &group, &act.json, &flags).await?
+        }
+        MembersCommand::Quota { group, size: Some(Quota(bytes)), member, flags } => {
+            let options = options(api, &group, &flags).await?;
+            let act = api.set_quota(&group, member.as_deref(), bytes, &options).await?;
+            made(api, &group, &act.json, &flags).await?
+        }
+        MembersCommand::Application(command) => super::application::run(api, command).await?,
+    };
+    Ok(Some(report))
+}
+
+/// The owners that are listed, or the present ones with the named changes.
+fn new_owners(now: &Owners, args: &OwnersArgs) -> Result<NewOwners> {
+    let given = args.threshold.map(|Threshold(number)| number);
+    if args.producers || !args.owner.is_empty() {
+        return Ok(NewOwners {
+            owners: args.owner.clone(),
+            producers: args.producers,
+            threshold: given.flatten(),
+        });
+    }
+    let mut owners = Vec::from_iter(now.owners.iter().map(|owner| owner.key.clone()));
+    let hint = format!("`quorate group owners show {}` lists them", args.group);
+    if let Some(key) = args.remove.iter().find(|key| !owners.contains(key)) {
+        return Err(CliError::usage(format!("{key} is no owner of the group")).hint(hint));
+    }
+    if let Some(key) = args.add.iter().find(|key| owners.contains(key)) {
+        return Err(CliError::usage(format!("{key} is an owner already")).hint(hint));
+    }
+    owners.retain(|key| !args.remove.contains(key));
+    owners.extend(args.add.iter().cloned());
+    // With a threshold of 1 each of the owners could take the group from the others.
+    let kept = u16::try_from(now.threshold).ok().filter(|number| !now.majority && *number > 1);
+    Ok(NewOwners { owners, producers: false, threshold: given.unwrap_or(kept) })
+}
+
+/// How many owners an act needs, as a sentence.
+pub fn threshold(owners: &Owners) -> String {
+    match (owners.owners.len(), owners.threshold) {
+        (1, _) => "the only owner acts alone".to_owned(),
+        (all, 1) => format!("each of the {all} owners can act alone, also against the others"),
+        (all, needed) if owners.majority => {
+            format!("more than half of the owners must approve an act: now {needed} of {all}")
+        }
+        (all, needed) => format!("{needed} of the {all} owners must approve an act"),
+    }
+}
+
+/// A number of bytes in the largest unit of which it has one.
+pub fn size(bytes: u64) -> String {
+    let unit = (bytes.max(1).ilog2() / 10).min(4);
+    let amount = format!("{:.1}", bytes as f64 / f64::from(1024_u16).powi(unit as i32));
+    format!(
+        "{} {}",
+        amount.trim_end_matches(".0"),
+        ["B", "KiB", "MiB", "GiB", "TiB"][unit as usize]
+    )
+}
+
+/// How much of the state a member fills, and may fill.
+pub fn usage(usage: u64, quota: Option<u64>) -> String {
+    quota.map_or_else(|| size(usage), |quota| format!("{} of {}", size(usage), size(quota)))
+}
+
+/// A table of the members, and the open invitations.
+pub fn members(group: &Members) -> String {
+    let mut rows = table(["member", "role", "owns", "orders", "stores", "key"])
+        .with_ids(&["key"])
+        .with_times(&["member", "stores"]);
+    for member in &group.members {
+        let Member { name, role, owner, producer, own, removed, .. } = member;
+        let name = or_blank(name.as_ref()) + if *own { " (this node)" } else { "" };
+        let stores = if *role == Some(MemberRole::Application) {
+            String::new()
+        } else {
+            usage(member.usage, member.quota)
+        };
+        let role = removed.map_or_else(
+            || or_blank(role.map(MemberRole::name)),
+            |block| format!("removed in block {block}"),
+        );
+        let [owns, orders] = [owner, producer].map(|is| if *is { "yes" } else { "" }.to_owned());
+        rows.add_row([
+            name.trim_start().to_owned(),
+            role,
+            owns,
+            orders,
+            stores,
+            inline(&member.key),
+        ]);
+    }
+    let who = if group.closed {
+        "closed: only members read and write"
+    } else {
+        "open: whoever has the seed reads and writes"
+    };
+    let quota = group.default_quota.map_or_else(|| "none".to_owned(), size);
+    let mut text = format!("{rows}\nthe group is {who}; default quota: {quota}");
+    for invitation in &group.invitations {
+        let (name, role, until) =
+            (inline(&invitation.name), invitation.role.name(), inline(&invitation.expires_at));
+        let whom =
+            invitation.key.as_deref().map_or_else(|| "whoever has its text".to_owned(), inline);
+        text += &format!("\ninvited until {until}: {name} as {role}, for {whom}");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+    use quorate_client::answers::consortium::NamedKey;
+
+    use super::*;
+    use crate::args::{Cli, Command, GroupCommand};
+
+    #[test]
+    fn sharing_the_ownership_gives_no_owner_all_of_it() {
+        let new = |keys: &[&str], threshold, flags: &str| {
+            let owners =
+                keys.iter().map(|key| NamedKey { key: (*key).to_owned(), name: None }).collect();
+            let now =
+                Owners { group_id: String::new(), owners, threshold, majority: false, own: true };
+            let line = format!("quorate group owners set G {flags}");
+            let Command::Group(GroupCommand::Consortium(MembersCommand::Owners(
+                OwnersCommand::Set(args),
+            ))) = Cli::parse_from(line.split(' ')).command
+            else {
+                panic!("another command");
+            };
+            new_owners(&now, &args).ok().map(|new| (new.owners.concat(), new.threshold))
+        };
+        assert_eq!(new(&["a"], 1, "--add b"), Some(("ab".to_owned(), None)));
+        assert_eq!(
+            new(&["a", "b", "c"], 3, "--add d --remove a"),
+            Some(("bcd".to_owned(), Some(3)))
+        );
+        assert_eq!(new(&["a", "b"], 2, "--threshold majority"), Some(("ab".to_owned(), None)));
+        assert_eq!(new(&["a", "b"], 2, "--owner c"), Some(("c".to_owned(), None)));
+        assert_eq!(new(&["a", "b"], 2, "--remove c"), None);
+    }
+
+    #[test]
+    fn sizes_are_short() {
+        assert_eq!(
+            [0, 1000, 1536, 10 << 20, 256 << 20].map(size),
+            ["0 B", "1000 B", "1.5 KiB", "10 MiB", "256 MiB"]
+        );
+    }
+}

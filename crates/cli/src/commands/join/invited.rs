@@ -1,0 +1,108 @@
+//! `quorate group join` with an invitation: waits until the member is admitted, and can do what its role allows.
+
+use std::time::Duration;
+
+use quorate_client::Api;
+use quorate_client::answers::consortium::MemberRole;
+use quorate_client::answers::own::{AdmissionState, GroupStatus};
+use quorate_client::answers::quorum::JoinedGroup;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::{HINT, LIMIT};
+use crate::commands::consortium;
+use crate::error::{CliError, Result};
+use crate::output::{Report, inline, or_blank, print_note};
+
+/// Polling interval. An approval can take days.
+const INTERVAL: Duration = Duration::from_millis(200);
+/// How long a step lasts before the command says what it waits for.
+const QUIET: Duration = Duration::from_secs(1);
+
+/// The error for a node that the group will not admit.
+pub fn refusal(status: &GroupStatus) -> Option<CliError> {
+    let admission = status.blocks()?.admission.as_ref().filter(|admission| admission.failed)?;
+    let group = &status.group_id;
+    let hint = format!(
+        "join again with a new invitation, or forget the group with `quorate group leave {group} --clear`"
+    );
+    let fields =
+        json!({ "group_id": group, "user_pubkey": admission.member, "reason": admission.state });
+    Some(CliError::failed(inline(&admission.message)).hint(hint).with(fields))
+}
+
+/// What the join waits for; `None` if the group can be used.
+async fn obstacle(api: &Api, status: &GroupStatus, waited: Duration) -> Result<Option<String>> {
+    let group = &status.group_id;
+    if let Some(admission) = status.blocks().and_then(|blocks| blocks.admission.as_ref()) {
+        let message = inline(&admission.message);
+        return Ok(Some(match (admission.state, &admission.proposal_id) {
+            (AdmissionState::Connecting, _) if waited > LIMIT => HINT.to_owned(),
+            (AdmissionState::WaitsForApproval, Some(id)) => format!(
+                "{message}\n  an owner approves with: quorate proposal approve {group} {}\n  this node's key: {}",
+                inline(id),
+                inline(&admission.member)
+            ),
+            _ => message,
+        }));
+    }
+    let role = status.membership.as_ref().and_then(|own| own.role);
+    if !status.ready || status.syncing || role.is_none() {
+        return Ok(Some("this node fetches the group's ledger".to_owned()));
+    }
+    if role != Some(MemberRole::Partner) || status.producing {
+        return Ok(None);
+    }
+    // A committee has 3f + 1 members, so it may have no place for this partner.
+    let (own, roster) = (api.group(group).await?.user_pubkey, api.committee(group).await?.answer);
+    let is_due = roster
+        .members
+        .iter()
+        .any(|one| one.member == own && (one.elected == Some(true) || one.place.is_some()));
+    Ok(is_due
+        .then(|| "this node is admitted, and waits for its place among the producers".to_owned()))
+}
+
+pub async fn wait(api: &Api, joined: &JoinedGroup, limit: Option<Duration>) -> Result<Report> {
+    let (group, began) = (&joined.group_id, Instant::now());
+    let (mut said, mut since) = (String::new(), began);
+    let mut last = String::new();
+    loop {
+        let status = api.status(group).await?;
+        if let Some(refusal) = refusal(&status) {
+            return Err(refusal);
+        }
+        let Some(obstacle) = obstacle(api, &status, began.elapsed()).await? else { break };
+        if limit.is_some_and(|limit| began.elapsed() >= limit) {
+            return Err(CliError::failed(format!("the join has not ended in time: {obstacle}"))
+                .hint("the node goes on without this command; repeat it to wait again")
+                .with(json!({ "group_id": group, "user_pubkey": joined.user_pubkey })));
+        }
+        if obstacle != last {
+            (last, since) = (obstacle, Instant::now());
+        } else if last != said && since.elapsed() >= QUIET {
+            print_note(&last);
+            said.clone_from(&last);
+        }
+        sleep(INTERVAL).await;
+    }
+    // What was approved before the join stands, so the newcomer should see it.
+    let (members, owners) = (api.group_members(group).await?, api.owners(group).await?);
+    let own = members.members.iter().find(|member| member.own);
+    let (name, role) = (own.and_then(|own| own.name.as_ref()), own.and_then(|own| own.role));
+    let human = format!(
+        "joined group {group} ({}) as the {} {}\n{}\n{}",
+        inline(&joined.group_name),
+        or_blank(role.map(MemberRole::name)),
+        or_blank(name),
+        consortium::members(&members),
+        consortium::threshold(&owners),
+    );
+    let mut value = json!(joined);
+    (value["name"], value["role"]) = (json!(name), json!(role));
+    (value["members"], value["invitations"]) = (json!(members.members), json!(members.invitations));
+    (value["owners"], value["threshold"]) = (json!(owners.owners), json!(owners.threshold));
+    (value["peers"], value["anchor"]) =
+        (json!(api.status(group).await?.peers), json!(api.anchor(group).await?.anchor));
+    Ok(Report::new(value, human))
+}

@@ -1,0 +1,97 @@
+//! Proposals as files, for owners whose keys are on no node.
+
+use std::path::Path;
+
+use quorate_client::answers::consortium::{ProposalFile, Verdict};
+use quorate_ledger::govern::{self, FileError, Names};
+use quorate_node::config::text;
+use serde_json::json;
+
+use crate::args::SignArgs;
+use crate::commands::keys;
+use crate::commands::trx::write_json;
+use crate::error::{CliError, Result};
+use crate::output::{Report, print_note, utc};
+
+/// Writes the file of a node's answer, and says what to do with it.
+pub fn write(path: &Path, file: Option<&ProposalFile>, group: &str) -> Result<()> {
+    let file =
+        file.ok_or_else(|| CliError::failed("the node's answer has no file of the proposal"))?;
+    // A slip of the hand must not cost a key, or votes that were collected.
+    if path.exists() {
+        return Err(CliError::usage(format!("{} exists", path.display()))
+            .hint("name another file with --out"));
+    }
+    write_json(path, file)?;
+    let path = path.display();
+    print_note(&format!(
+        "wrote {path}; an owner signs it without a node, and any member hands it in:\n  \
+         quorate proposal sign {path} --key-file KEY\n  quorate proposal approve {group} {path}"
+    ));
+    Ok(())
+}
+
+fn read(path: &Path) -> Result<govern::ProposalFile> {
+    let text = text::read(path).map_err(|error| CliError::file("read", path, &error))?;
+    govern::ProposalFile::read(text.as_bytes())
+        .map_err(|error| CliError::usage(format!("{}: {error}", path.display())))
+}
+
+/// A file that the command for this verdict hands in. It must have such a vote.
+pub fn read_for(path: &Path, verdict: Verdict) -> Result<ProposalFile> {
+    let file = read(path)?;
+    let fits = |vote: &govern::Vote| match vote.verdict {
+        govern::Verdict::Approve | govern::Verdict::Accept => verdict == Verdict::Approve,
+        govern::Verdict::Reject => verdict == Verdict::Reject,
+        govern::Verdict::Withdraw => verdict == Verdict::Withdraw,
+    };
+    if !file.record.votes.iter().any(fits) {
+        let (path, verdict) = (path.display(), verdict.name());
+        return Err(CliError::usage(format!("no key has signed {path} to {verdict} its proposal"))
+            .hint(format!("`quorate proposal sign {path} --key-file KEY` adds a vote; this node votes if you give the proposal's id")));
+    }
+    serde_json::from_value(file.to_json()).map_err(|error| CliError::failed(error.to_string()))
+}
+
+/// What the proposal in a file does, and who has voted. All of it but the names follows from the signed bytes.
+fn words(file: &govern::ProposalFile) -> String {
+    let (proposal, names) = (&file.record.proposal, Names::Claimed(&file.names));
+    let mut text = match file.record.votes[..] {
+        [] => "a draft, which its first signer proposes".to_owned(),
+        _ => format!("proposal {} of {}", proposal.digest(), names.key(&proposal.proposer)),
+    };
+    text += &format!("\nfor group {}, until {}", proposal.group, utc(proposal.expiry));
+    text += &super::text::acts(&file.words(), &proposal.memo);
+    for vote in &file.record.votes {
+        text += &format!(
+            "\nvote of {}: {}",
+            names.key(&vote.key),
+            json!(vote.verdict).as_str().unwrap_or_default()
+        );
+    }
+    text + "\nno signature covers the names of members in this file: compare the keys"
+}
+
+/// `quorate proposal sign`. It shows the words before it asks for the password.
+pub fn sign(args: &SignArgs) -> Result<Report> {
+    let mut file = read(&args.file)?;
+    print_note(&words(&file));
+    let key = keys::file::open(&args.key_file, args.password_file.as_deref())?;
+    let (verdict, command) = match (args.reject, args.withdraw) {
+        (true, _) => (govern::Verdict::Reject, "reject"),
+        (_, true) => (govern::Verdict::Withdraw, "withdraw"),
+        _ => (govern::Verdict::Approve, "approve"),
+    };
+    let refused = |error: FileError| {
+        CliError::failed(format!("key {} cannot {command} this proposal: {error}", key.public()))
+    };
+    let vote = file.sign(&key, verdict).map_err(refused)?;
+    write_json(&args.file, &file.to_json())?;
+    let (group, id) = (file.record.proposal.group, file.record.proposal.digest().to_string());
+    let human = format!(
+        "signed proposal {id}; any member hands the file in with\n  quorate proposal {command} {group} {}",
+        args.file.display()
+    );
+    let value = json!({ "group_id": group, "proposal_id": id, "key": vote.key, "verdict": vote.verdict, "words": file.words(), "file": args.file });
+    Ok(Report::new(value, human))
+}

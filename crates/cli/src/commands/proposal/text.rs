@@ -1,0 +1,105 @@
+//! Proposals in words. The group stands in the printed commands as its id, because a name may fit another group on
+//! the reader's node.
+
+use quorate_client::answers::consortium::{NamedKey, Proposal, ProposalStatus, Verdict};
+
+use crate::output::{count, inline, table};
+
+fn listed<'a>(keys: impl IntoIterator<Item = &'a NamedKey>) -> String {
+    inline(&Vec::from_iter(keys.into_iter().map(ToString::to_string)).join(", "))
+}
+
+/// How far a proposal is, and for whom it waits.
+pub fn status(proposal: &Proposal) -> String {
+    let Proposal { approvals, threshold, missing, missing_acceptances, .. } = proposal;
+    let voters = |verdict| {
+        listed(proposal.votes.iter().filter(|vote| vote.verdict == verdict).map(|vote| &vote.voter))
+    };
+    match proposal.status {
+        ProposalStatus::Open if approvals < threshold => {
+            format!(
+                "open, with {approvals} of {}; not voted: {}",
+                count(*threshold as u64, "approval"),
+                listed(missing)
+            )
+        }
+        ProposalStatus::Open if !missing_acceptances.is_empty() => {
+            format!("open until enough of the new owners agree: {}", listed(missing_acceptances))
+        }
+        ProposalStatus::Open => "approved, and waits for its block".to_owned(),
+        ProposalStatus::Rejected => format!("rejected by {}", voters(Verdict::Reject)),
+        ProposalStatus::Failed => {
+            format!("failed: {}", inline(proposal.reason.as_deref().unwrap_or_default()))
+        }
+        ended => ended.name().to_owned(),
+    }
+}
+
+/// The lines that say what a proposal does. Each begins with a line break.
+pub fn acts(words: &[String], memo: &str) -> String {
+    let mut lines: String = words.iter().map(|act| format!("\n  * {}", inline(act))).collect();
+    if !memo.is_empty() {
+        lines += &format!("\nthe proposer's memo, which binds nobody: {memo:?}");
+    }
+    lines
+}
+
+/// What a proposal does, who has voted, and the command for those who have not.
+pub fn whole(proposal: &Proposal, group: &str) -> String {
+    let (id, proposer) = (inline(&proposal.proposal_id), listed([&proposal.proposer]));
+    let mut text = format!("proposal {id} of {proposer}{}", acts(&proposal.words, &proposal.memo));
+    for (verdict, label) in [
+        (Verdict::Approve, "approved"),
+        (Verdict::Accept, "accepted"),
+        (Verdict::Reject, "opposed"),
+    ] {
+        let voters = listed(
+            proposal.votes.iter().filter(|vote| vote.verdict == verdict).map(|vote| &vote.voter),
+        );
+        if !voters.is_empty() {
+            text += &format!("\n{label} by {voters}");
+        }
+    }
+    text += &format!("\nstatus: {}", status(proposal));
+    if proposal.status != ProposalStatus::Open {
+        return text;
+    }
+    if !proposal.stored || proposal.votes.iter().any(|vote| !vote.stored) {
+        text += &format!(
+            "\nnot all of this is in a block yet; `quorate group status {group}` shows whether a producer is missing"
+        );
+    }
+    if proposal.approvals < proposal.threshold || !proposal.missing_acceptances.is_empty() {
+        let until = inline(&proposal.expires_at);
+        text += &format!(
+            "\nuntil {until} they can approve it, each on its own node:\n  quorate proposal approve {group} {id}"
+        );
+    }
+    text
+}
+
+/// A table of proposals. It leaves out so many `ended` ones.
+pub fn list(proposals: &[&Proposal], ended: usize, group: &str) -> String {
+    let mut rows =
+        table(["proposal", "by", "what it does", "status"]).with_ids(&["proposal", "by"]);
+    for proposal in proposals {
+        let words = Vec::from_iter(proposal.words.iter().map(|act| inline(act))).join("\n");
+        rows.add_row([
+            inline(&proposal.proposal_id),
+            listed([&proposal.proposer]),
+            words,
+            status(proposal),
+        ]);
+    }
+    let mut text =
+        if rows.is_empty() { "no proposal is open".to_owned() } else { rows.to_string() };
+    if ended > 0 {
+        text += &format!("\n--all also shows the {} that ended", count(ended as u64, "proposal"));
+    }
+    if proposals.iter().any(|proposal| proposal.waits_for_this_node()) {
+        text += &format!(
+            "\nthis node can vote: `quorate proposal approve {group} PROPOSAL`, or `reject`"
+        );
+    }
+    text
+}
