@@ -36,6 +36,7 @@
 //! | [`invitation`] | the text of an invitation: a seed, a secret key and addresses of members |
 //! | [`audience`] | whom the nodes of a group serve, and what a peer proves |
 //! | [`post`] | decrypting posts, and which of them are JSON |
+//! | [`keyring`] | format 5: the generations of a group's key, and their wraps for members |
 //! | [`sealed`] | encrypted values of maps |
 //! | [`state`] | named maps, write sets, and the Merkle tree over a state |
 //! | [`value_proof`] | proof that a key has a value, or none, after a block |
@@ -67,6 +68,7 @@ pub mod history;
 pub mod ids;
 pub mod invitation;
 pub mod json;
+pub mod keyring;
 pub mod limits;
 pub mod merkle;
 pub mod mutants;

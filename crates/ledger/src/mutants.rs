@@ -273,6 +273,11 @@ mutants! {
         /// The group key of a removal never comes into force.
         GovernOldKeyStays,
     }
+    /// Those of the generations of a group's key.
+    KEYS {
+        /// A node gives its keys to a member that is removed.
+        KeysForRemoved,
+    }
     /// Those of parallel chains.
     PARALLEL {
         /// Parallel chains: what one member has committed becomes final, not what most have.

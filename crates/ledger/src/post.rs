@@ -4,39 +4,40 @@
 //! text of a post and never convert it to a [`serde_json::Value`], which cannot hold all that JSON
 //! allows: half of a surrogate pair, or a number of any size.
 
-use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::recipient::{self, EncryptKey};
 use serde_json::value::RawValue;
 
 use crate::group::{Encryption, GroupDescriptor};
+use crate::ids::BlockId;
+use crate::keyring::KeyRing;
 use crate::limits::MAX_POST_DEPTH;
-use crate::trx;
 
 /// The key that decrypts posts.
 #[derive(Clone, Debug)]
 pub enum Opener {
-    /// The group's key. Every node that has the seed can read the posts.
-    Group(SymmetricKey),
+    /// The group's keys. Every member can read the posts.
+    Group(KeyRing),
     /// The member's key. It can read only the posts that were encrypted to this member.
     Member(EncryptKey),
 }
 
 impl Opener {
-    /// The key that decrypts the posts of a group for the member with this encryption key.
+    /// The key that decrypts the posts of a group for the member with this ring and encryption key.
     #[must_use]
-    pub fn new(group: &GroupDescriptor, member: &EncryptKey) -> Self {
+    pub fn new(group: &GroupDescriptor, keys: KeyRing, member: &EncryptKey) -> Self {
         match group.encryption {
-            Encryption::Public => Self::Group(group.cipher_key.clone()),
+            Encryption::Public => Self::Group(keys),
             Encryption::Private => Self::Member(member.clone()),
         }
     }
 
-    /// The content of a post with this data. `None` if the key does not open it.
+    /// The content of a post with this data, which is in `block` or else still waits. `None` if the key does not open it.
     #[must_use]
-    pub fn open(&self, data: &[u8]) -> Option<Vec<u8>> {
-        match self {
-            Self::Group(key) => trx::decrypt_payload(key, data).ok(),
-            Self::Member(key) => recipient::decrypt_with(key, data).ok(),
+    pub fn open(&self, block: Option<BlockId>, data: &[u8]) -> Option<Vec<u8>> {
+        match (self, block) {
+            (Self::Group(keys), Some(block)) => keys.open(block, data),
+            (Self::Group(keys), None) => keys.open_any(data).map(|(_, content)| content),
+            (Self::Member(key), _) => recipient::decrypt_with(key, data).ok(),
         }
     }
 }

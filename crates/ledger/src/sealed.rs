@@ -20,10 +20,13 @@ use quorate_crypto::hash::Hasher;
 use quorate_crypto::mac::MacKey;
 use quorate_crypto::recipient::{self, EncryptKey, EncryptPublicKey, RecipientError};
 
-use crate::state::entry::open_held;
+use crate::keyring::{Generation, Generations, sealing_key};
+use crate::state::entry::{held_generation, open_held};
 
 const FOR_GROUP: &[u8] = b"\0qv\x01";
 const FOR_READERS: &[u8] = b"\0qv\x02";
+/// Begins a value that waits in a system map, under a generation after 0.
+const WAITING: &[u8] = b"\0qv\x04";
 
 /// Whether nodes encrypt the values that they write to this map.
 #[must_use]
@@ -90,14 +93,39 @@ pub fn open<'a>(
 /// can be the sealed value of an entry.
 #[must_use]
 pub fn open_stored<'a>(
-    cipher: &SymmetricKey,
+    keys: &dyn Generations,
     own: Option<&EncryptKey>,
     map: &str,
     key: &[u8],
     stored: &'a [u8],
 ) -> Option<Cow<'a, [u8]>> {
-    let held = is_encrypted(map).then(|| open_held(cipher, map, key, stored)).flatten();
-    held.map(Cow::Owned).or_else(|| open(cipher, own, map, key, stored))
+    let held = is_encrypted(map).then(|| open_held(keys, map, key, stored)).flatten();
+    let lacks_key = || held_generation(stored).is_some_and(|it| keys.key(it).is_none());
+    if held.is_none() && is_encrypted(map) && lacks_key() {
+        return None;
+    }
+    held.map(Cow::Owned).or_else(|| open(keys.key(Generation::SEED)?, own, map, key, stored))
+}
+
+/// Encrypts a value that waits in a system map, with the key in force.
+pub(crate) fn seal_waiting(keys: &dyn Generations, map: &str, key: &[u8], value: &[u8]) -> Vec<u8> {
+    let sealed = seal(sealing_key(keys), map, key, value);
+    match keys.in_force() {
+        Generation::SEED => sealed,
+        later => [WAITING, &later.to_array(), &sealed].concat(),
+    }
+}
+
+/// The plaintext of what [`seal_waiting`] has made for this place; `None` for all other bytes.
+pub(crate) fn open_waiting(
+    keys: &dyn Generations,
+    map: &str,
+    key: &[u8],
+    stored: &[u8],
+) -> Option<Vec<u8>> {
+    let later = stored.strip_prefix(WAITING).and_then(Generation::split);
+    let (generation, sealed) = later.unwrap_or((Generation::SEED, stored));
+    open_for_group(keys.key(generation)?, map, key, sealed)
 }
 
 /// The plaintext of what [`seal`] has made for this place; `None` for all other bytes.

@@ -25,7 +25,6 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use compact_str::CompactString;
-use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::{Digest, Hasher};
 
 use self::entry::Entry;
@@ -37,6 +36,7 @@ use self::small_map::SmallMap;
 pub use self::tree::{StateTree, WrongState};
 use crate::changes::{Author, WriteLog};
 use crate::codec::{Canonical, CodecError, Reader, VERSION, VERSION_WITH_HISTORY, Writer};
+use crate::keyring::{Generation, Generations};
 pub use crate::limits::{MAX_ENTRIES, MAX_KEY, MAX_MAP_NAME, MAX_VALUE, MAX_WRITES};
 use crate::sealed;
 
@@ -490,8 +490,8 @@ pub struct StateView<'a> {
     base: &'a dyn Maps,
     writes: WriteSet,
     log: Option<WriteLog>,
-    /// The group's key, if the base has sealed entries and the writes are plain.
-    cipher: Option<&'a SymmetricKey>,
+    /// The group's keys, if the base has sealed entries and the writes are plain.
+    keys: Option<&'a dyn Generations>,
 }
 
 impl Maps for StateView<'_> {
@@ -512,7 +512,7 @@ impl<'a> StateView<'a> {
     /// A view of `base` without writes.
     #[must_use]
     pub const fn new(base: &'a dyn Maps) -> Self {
-        Self { base, writes: WriteSet::new(), log: None, cipher: None }
+        Self { base, writes: WriteSet::new(), log: None, keys: None }
     }
 
     /// A view of `base` that also logs every write.
@@ -523,8 +523,8 @@ impl<'a> StateView<'a> {
 
     /// A logged view of a state with entries. A [`Recorder`] seals what is written to it.
     #[must_use]
-    pub fn opening(base: &'a State, cipher: &'a SymmetricKey) -> Self {
-        Self { cipher: Some(cipher), ..Self::logged(base) }
+    pub fn opening(base: &'a State, keys: &'a dyn Generations) -> Self {
+        Self { keys: Some(keys), ..Self::logged(base) }
     }
 
     /// The value of a key as conditions compare it: opened, if the view is [`Self::opening`].
@@ -534,23 +534,31 @@ impl<'a> StateView<'a> {
             return written.map(|value| Cow::Borrowed(&**value));
         }
         let stored = self.base.get(map, key)?;
-        let cipher = self.cipher.filter(|_| sealed::is_encrypted(map));
-        let opened = cipher.and_then(|cipher| entry::open_held(cipher, map, key, stored));
+        let keys = self.keys.filter(|_| sealed::is_encrypted(map));
+        let opened = keys.and_then(|keys| entry::open_held(keys, map, key, stored));
         Some(opened.map_or(Cow::Borrowed(&**stored), Cow::Owned))
     }
 
     /// A writer's value as this view takes it: without the writer's seal, if the view is [`Self::opening`].
     #[must_use]
     pub fn unsealed<'v>(&self, map: &str, key: &[u8], value: &'v [u8]) -> Cow<'v, [u8]> {
-        let opened = self.cipher.and_then(|cipher| sealed::open_for_group(cipher, map, key, value));
+        let seed_key = self.keys.and_then(|keys| keys.key(Generation::SEED));
+        let opened = seed_key.and_then(|cipher| sealed::open_for_group(cipher, map, key, value));
         opened.map_or(Cow::Borrowed(value), Cow::Owned)
     }
 
-    /// The reverse of [`Self::unsealed`], for a value that waits in a system map, which is not encrypted.
+    /// A value as it waits in a system map, which is not encrypted.
     #[must_use]
     pub fn resealed(&self, map: &str, key: &[u8], value: &Value) -> Value {
-        let cipher = self.cipher.filter(|_| sealed::is_encrypted(map));
-        cipher.map_or_else(|| value.clone(), |cipher| sealed::seal(cipher, map, key, value).into())
+        let keys = self.keys.filter(|_| sealed::is_encrypted(map));
+        keys.map_or_else(|| value.clone(), |it| sealed::seal_waiting(it, map, key, value).into())
+    }
+
+    /// The reverse of [`Self::resealed`].
+    #[must_use]
+    pub fn released(&self, map: &str, key: &[u8], value: &Value) -> Value {
+        let opened = self.keys.and_then(|keys| sealed::open_waiting(keys, map, key, value));
+        opened.map_or_else(|| value.clone(), Value::from)
     }
 
     /// The value of a key.

@@ -384,11 +384,14 @@ impl ViewLink {
         if !trx.sender().is_some_and(|sender| sender.is(owner)) {
             return wrong("the trx is not the owner's");
         }
-        let Ok(payload) = decrypt_payload(cipher, &trx.data) else {
-            return wrong("the trx does not open with the group's cipher key");
-        };
-        if ChangeConsensusResultBundle::read(&payload).as_ref() != Ok(&self.bundle) {
-            return wrong("the trx carries another proof");
+        // A block of format 5 may be sealed under a generation that no seed has. Its header names the whole view.
+        if !header.format().has_history() {
+            let Ok(payload) = decrypt_payload(cipher, &trx.data) else {
+                return wrong("the trx does not open with the group's cipher key");
+            };
+            if ChangeConsensusResultBundle::read(&payload).as_ref() != Ok(&self.bundle) {
+                return wrong("the trx carries another proof");
+            }
         }
         let change = |error| ChainError::Change { view, error };
         let verified =

@@ -8,6 +8,7 @@
 //! <dir>/service-<gid>.key node key of one `cft` group, and the secrets that its service gave this
 //! node
 //! <dir>/producer-<gid>.key keys of a view without which a group can order nothing
+//! <dir>/generations-<gid>.key the generations of one group's key after that of its seed
 //! ```
 //! All files but the first are encrypted with AES-256-GCM under the master key, with the file name
 //! as associated data. So a start takes one scrypt however many groups there are, and no file can
@@ -31,6 +32,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::{NodeConfig, Secret, text};
 
 mod backup;
+mod generations;
 mod import;
 mod notes;
 mod producer;

@@ -62,18 +62,18 @@ impl StreamedLedger {
         }
     }
 
-    /// Decrypts its values with this node's keys.
+    /// Decrypts the values that it has now with this node's keys. Later entries may need later keys.
     #[must_use]
     pub fn value_opener(&self) -> ValueOpener {
-        let Self::Group(group @ Hosted::Group(_)) = self else { return ValueOpener::default() };
-        ValueOpener::new(group.descriptor().cipher_key.clone(), Some(group.keys().encrypt.clone()))
+        let Self::Group(Hosted::Group(group)) = self else { return ValueOpener::default() };
+        ValueOpener::new(group.key_ring(), Some(group.keys().encrypt.clone()))
     }
 
     /// Discloses the values that this node's keys open; `None` for a ledger without entries.
     #[must_use]
     pub fn discloser(&self) -> Option<Discloser> {
-        let Self::Group(group @ Hosted::Group(_)) = self else { return None };
-        Some(Discloser::new(&group.descriptor().cipher_key, Some(&group.keys().encrypt)))
+        let Self::Group(Hosted::Group(group)) = self else { return None };
+        Some(Discloser::new(&group.key_ring(), Some(&group.keys().encrypt)))
     }
 
     /// Whether both are the same open ledger. A group that the node has opened again is another one.

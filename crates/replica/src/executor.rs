@@ -23,6 +23,7 @@ mod checked;
 pub mod committee;
 mod entries;
 mod execute;
+mod generations;
 mod layout;
 pub mod order;
 pub mod parallel;

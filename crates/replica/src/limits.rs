@@ -196,6 +196,12 @@ pub const HISTORY_STEP: usize = 1_024;
 
 /// Most tiles of the history in one question, in one answer, and in one turn's check of the disk: 512 KiB.
 pub const MAX_FETCH_TILES: usize = 32;
+/// Most generations of the group's key in one question or answer. Each costs both sides a key exchange.
+pub const MAX_FETCH_KEYS: usize = 16;
+/// The first pause between two questions for keys, in milliseconds.
+pub const KEYS_MS: u64 = 250;
+/// The longest such pause. A removed member asks for ever.
+pub const KEYS_LATEST_MS: u64 = 8_000;
 
 /// Pause between two such turns, in milliseconds. A node then checks the hashes of 400,000 blocks in a second, with a
 /// small share of one processor.

@@ -114,4 +114,6 @@ pub enum Cause {
     NotAMember,
     /// The write would take its member above its quota.
     OverQuota,
+    /// The trx is not encrypted with the generation of the group's key that is in force.
+    OldKeyGeneration,
 }

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::ccf::Transaction;
 use quorate_ledger::cft::stamp::Stamp;
 use quorate_ledger::changes::{Author, Before, BlockWrites, KeyChange};
+use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::post::{self, Opener};
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::sealed;
@@ -20,8 +20,8 @@ use quorate_ledger::state::{Key, MapName, Value};
 use super::data::{Origin, Post, Write};
 use super::{Event, EventKind, Filter, Offset, is_hidden};
 
-fn post_event(offset: Offset, trx: &Trx, opener: Option<&Opener>) -> Event {
-    let plain = opener.and_then(|opener| opener.open(&trx.data));
+fn post_event(block: &Block, offset: Offset, trx: &Trx, opener: Option<&Opener>) -> Event {
+    let plain = opener.and_then(|opener| opener.open(Some(block.header.id), &trx.data));
     let content = plain.as_deref().and_then(post::json);
     let bytes = || STANDARD.encode(plain.as_deref().unwrap_or(&trx.data));
     let post = Post {
@@ -59,7 +59,7 @@ pub fn posts(block: &Block, opener: Option<&Opener>, filter: &Filter, from: Offs
     let posts = offsets.zip(posts_of(block));
     posts
         .filter(|(offset, _)| *offset > from && filter.wants(EventKind::Post))
-        .map(|(offset, trx)| post_event(offset, trx, opener))
+        .map(|(offset, trx)| post_event(block, offset, trx, opener))
         .collect()
 }
 
@@ -81,13 +81,13 @@ pub struct Change {
 
 /// Decrypts the values of a `poa` or `bft` group. The default takes all values as plain.
 #[derive(Clone, Debug, Default)]
-pub struct ValueOpener(Option<(SymmetricKey, Option<EncryptKey>)>);
+pub struct ValueOpener(Option<(KeyRing, Option<EncryptKey>)>);
 
 impl ValueOpener {
-    /// With the group's key, and with a member's own key if the reader has one.
+    /// With the group's key or [`KeyRing`], and with a member's own key if the reader has one.
     #[must_use]
-    pub const fn new(cipher: SymmetricKey, own: Option<EncryptKey>) -> Self {
-        Self(Some((cipher, own)))
+    pub fn new(keys: impl Into<KeyRing>, own: Option<EncryptKey>) -> Self {
+        Self(Some((keys.into(), own)))
     }
 
     /// The data of a `state` event, or of a `write` event without what only that has.
@@ -102,7 +102,7 @@ impl ValueOpener {
 
     fn show(&self, map: &str, key: &[u8], stored: &[u8]) -> Shown {
         let plain = match &self.0 {
-            Some((cipher, own)) => sealed::open_stored(cipher, own.as_ref(), map, key, stored),
+            Some((keys, own)) => sealed::open_stored(keys, own.as_ref(), map, key, stored),
             None => Some(Cow::Borrowed(stored)),
         };
         let closed =

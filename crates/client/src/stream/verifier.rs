@@ -147,7 +147,7 @@ impl BlockVerifier {
         }
         let place = Offset::start(from)?;
         let public = seed.group.encryption == Encryption::Public;
-        let opener = public.then(|| Opener::Group(seed.group.cipher_key.clone()));
+        let opener = public.then(|| Opener::Group(seed.group.cipher_key.clone().into()));
         let trust = Trust { allow_takeover: selection.allow_takeover, ..Trust::seed(seed) };
         let mut trail = Trail::new(seed.group.id, trust, &[]);
         // A node of another group or history is refused at once, also if no block ever comes.

@@ -18,6 +18,7 @@ use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
 use quorate_ledger::heads::{Heads, SignedHead};
 use quorate_ledger::history::Frontier;
 use quorate_ledger::ids::{BlockId, Day, Epoch, GroupId, TrxId, ViewNumber};
+use quorate_ledger::keyring::Generation;
 use quorate_ledger::parallel::derive::{ChainTrx, MainBlock, MainTrx, Moved, Rules, Tip};
 use quorate_ledger::parallel::{Outcome, Point, Results, Title};
 use quorate_ledger::proto::{
@@ -48,6 +49,7 @@ macro_rules! fields {
 
 fields! {
     BlockId { 0 } Day { 0 } Digest { 0 } Epoch { 0 } Format { 0 } GroupId { 0 } NodeIndex { 0 }
+    Generation { 0 }
     TrxId { 0 } ViewNumber { 0 } ViewPublicKey { 0 } ViewSignature { 0 }
     Credential { member, has_key }
     Dealing { commitment, evaluation }

@@ -60,7 +60,8 @@ fn state_after(input: &[u8]) -> Option<State> {
         Format(Format::WITH_REFUSALS.0 - (kind >> 2 & 3)).max(view.protocol.first_format());
     for (number, part) in (0..).zip(parts(trxs)) {
         let Some(trx) = transaction(&descriptor, number, part) else { continue };
-        let ground = RuleContext { descriptor: &descriptor, state: &state };
+        let ground =
+            RuleContext { descriptor: &descriptor, state: &state, keys: &descriptor.cipher_key };
         let ledger = LedgerLookup::<Infallible> { pooled: &|_| None, packaged: &|_| Ok(false) };
         let (id, epoch) = (BlockId(100 + u64::from(number)), Epoch(100));
         let parent = || Parent { id, timestamp: NOW_NS, hash: Digest::default() };

@@ -6,6 +6,7 @@ use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::{Digest, sha256, sha256_concat};
 use quorate_crypto::mac::MacKey;
 
+use crate::keyring::{Generation, Generations, sealing_key};
 use crate::proto::{Trx, TrxType};
 use crate::trx::decrypt_payload;
 
@@ -28,6 +29,19 @@ impl BlockSecret {
         let digests: Vec<u8> = trx_digests.into_iter().flat_map(|digest| digest.0).collect();
         let parts: [&[u8]; 3] = [&previous.0, &timestamp.to_be_bytes(), &sha256(&digests).0];
         Self(MacKey::new(group_key.as_bytes()).derive("block", &parts))
+    }
+
+    /// The secret for the salts of contents and entries. A block has `S` in clear, so with salts from `S` a removed
+    /// member that gets the block could test guesses of what it has sealed.
+    ///
+    /// # Panics
+    /// If the key in force is not held.
+    #[must_use]
+    pub fn for_contents(&self, keys: &dyn Generations) -> Self {
+        match keys.in_force() {
+            Generation::SEED => *self,
+            _ => Self(MacKey::new(&sealing_key(keys).0).derive("salts", &[&self.0])),
+        }
     }
 
     /// The key of the block's salts.
@@ -73,20 +87,25 @@ pub struct Salting {
 
 impl Salting {
     /// Derives the secret, and decrypts each trx for its content.
+    ///
+    /// # Panics
+    /// If the key in force is not held.
     #[must_use]
     pub fn derive(
-        group_key: &SymmetricKey,
+        keys: &dyn Generations,
         is_private: bool,
         (previous, timestamp): (&Digest, i64),
         trxs: &[Trx],
     ) -> Self {
+        let group_key = sealing_key(keys);
         let secret =
             BlockSecret::derive(group_key, previous, timestamp, trxs.iter().map(Trx::digest));
+        let salts = secret.for_contents(keys);
         let content = |(place, trx): (u32, &Trx)| {
             let is_age_file = is_private && trx.trx_type() == Some(TrxType::Post);
             let plaintext =
                 (!is_age_file).then(|| decrypt_payload(group_key, &trx.data).ok())??;
-            Some(secret.content(place, &plaintext))
+            Some(salts.content(place, &plaintext))
         };
         let contents = (0..).zip(trxs).map(content).map(Option::unwrap_or_default).collect();
         Self { secret, contents }

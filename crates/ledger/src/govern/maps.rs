@@ -14,12 +14,12 @@ use crate::trx::Sender;
 
 /// The key in [`GROUP`] that a closed group has.
 pub const CLOSED: &[u8] = b"closed";
-/// The key in [`GROUP`] of the generation of the group key that is in force.
-pub const GENERATION: &[u8] = b"generation";
 /// The key in [`GROUP`] of the [`ApprovedChange`].
 pub const CHANGE: &[u8] = b"change";
 /// A [`WrappedKey`] for each generation (4) from 1 on.
 pub const KEYS: &str = "quorate.keys";
+/// The first block (8) of each generation (4) from 1 on that has come into force.
+pub const GENERATIONS: &str = "quorate.generations";
 /// A [`Member`] for each address.
 pub const MEMBERS: &str = "quorate.members";
 /// The address for each [skeleton](Name::skeleton) that a member has or had.
@@ -90,8 +90,8 @@ pub fn is_closed(state: &dyn Maps) -> bool {
 /// The generation of the group key under which the next block is made.
 #[must_use]
 pub fn generation(state: &dyn Maps) -> u32 {
-    let stored = state.get(GROUP, GENERATION).and_then(|value| value.first_chunk().copied());
-    stored.map_or(0, u32::from_be_bytes)
+    let last = state.range(GENERATIONS, &[]).last();
+    last.and_then(|(key, _)| key.first_chunk().copied()).map_or(0, u32::from_be_bytes)
 }
 
 /// The last generation that a proposal has made. It is not in force while a removed member orders.

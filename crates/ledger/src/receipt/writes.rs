@@ -22,7 +22,7 @@ pub enum NoWrites {
     /// It is of a type without map writes, or writes only to parallel chains.
     #[error("the trx has no writes to the group's maps")]
     NoMapWrites,
-    /// The verifier lacks the group's key, or has a wrong one.
+    /// The verifier lacks the group's key, or has a wrong one or another generation.
     #[error("the group's key does not open the trx")]
     Unreadable,
     /// Its writes wait for the result of this parallel chain, which a later block records.

@@ -16,6 +16,7 @@ use super::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, Value};
 use crate::block::Salt;
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::ids::BlockId;
+use crate::keyring::{Generation, Generations, KeyRing};
 use crate::sealed;
 
 /// The system map with a [`MapCount`] for each other map.
@@ -32,12 +33,12 @@ pub type Address = [u8; 20];
 
 /// Bytes of salt, version, payer and kind.
 const HEAD: usize = 16 + 12 + 20 + 1;
-/// The generation of the group key that the seed has.
-const FIRST_GENERATION: [u8; 4] = [0; 4];
+/// Bytes of the generation with which a sealed value begins.
+const GENERATION: usize = 4;
 /// Begins the form in which readers of a state get a sealed value. The salt and the entry's rest follow.
 const HELD: &[u8] = b"\0qv\x03";
 /// Longest entry, in bytes.
-pub const MAX_STATE_ENTRY: usize = HEAD + 4 + COMMITTED_OVERHEAD + MAX_VALUE;
+pub const MAX_STATE_ENTRY: usize = HEAD + GENERATION + COMMITTED_OVERHEAD + MAX_VALUE;
 
 /// Where in the ledger a key was written. Its text is `BLOCK.PLACE`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -155,9 +156,14 @@ impl Entry {
     }
 
     /// The rest of an entry that seals a value. A salt must serve one value only.
-    pub(super) fn seal(group: &MacKey, key_hash: &Digest, salt: &Salt, value: &[u8]) -> Value {
+    pub(super) fn seal(
+        (generation, group): &(Generation, MacKey),
+        key_hash: &Digest,
+        salt: &Salt,
+        value: &[u8],
+    ) -> Value {
         let sealed = cipher::seal_committed(&value_key(group, key_hash, salt), value);
-        [&FIRST_GENERATION[..], &sealed[..]].concat().into()
+        [&generation.to_array()[..], &sealed[..]].concat().into()
     }
 
     /// How it has its value.
@@ -202,7 +208,7 @@ impl Entry {
         let kind = match (reader.u8()?, reader.remaining()) {
             (0, 0) => Kind::Tombstone,
             (1, _) => Kind::Plain,
-            (2, length) if length >= FIRST_GENERATION.len() + COMMITTED_OVERHEAD => Kind::Sealed,
+            (2, length) if length >= GENERATION + COMMITTED_OVERHEAD => Kind::Sealed,
             (3, _) if sealed::is_for_readers(&bytes[HEAD..]) => Kind::ForReaders,
             _ => return Err(CodecError::Invalid("kind of entry")),
         };
@@ -227,44 +233,59 @@ impl Entry {
     }
 }
 
+/// The salt, generation and sealed text of a value in the form of [`Entry::stored`].
+fn split_held(held: &[u8]) -> Option<(&Salt, Generation, &[u8])> {
+    let (salt, rest) = held.strip_prefix(HELD)?.split_first_chunk()?;
+    Generation::split(rest).map(|(generation, text)| (salt, generation, text))
+}
+
+/// The generation of a sealed value in the form of [`Entry::stored`]; `None` for other bytes.
+pub(crate) fn held_generation(held: &[u8]) -> Option<Generation> {
+    split_held(held).map(|(_, generation, _)| generation)
+}
+
 /// The plaintext of a sealed value in the form of [`Entry::stored`]; `None` for other bytes.
 pub(crate) fn open_held(
-    group: &SymmetricKey,
+    keys: &dyn Generations,
     map: &str,
     key: &[u8],
     held: &[u8],
 ) -> Option<Vec<u8>> {
-    let (salt, rest) = held.strip_prefix(HELD)?.split_first_chunk()?;
-    let own = value_key(&MacKey::new(&group.0), &key_hash(map, key), salt);
-    cipher::open_committed(&own, rest.strip_prefix(&FIRST_GENERATION[..])?).ok()
+    let (salt, generation, text) = split_held(held)?;
+    let own = value_key(&MacKey::new(&keys.key(generation)?.0), &key_hash(map, key), salt);
+    cipher::open_committed(&own, text).ok()
 }
 
 /// The keys with which a node discloses values.
 #[derive(Clone, Debug)]
 pub struct Discloser {
-    group: MacKey,
+    keys: KeyRing,
     own: Option<EncryptKey>,
 }
 
 impl Discloser {
-    /// With the group's key, and with a member's own key for the values of a private group.
+    /// With the group's keys, and with a member's own key for the values of a private group.
     #[must_use]
-    pub fn new(group: &SymmetricKey, own: Option<&EncryptKey>) -> Self {
-        Self { group: MacKey::new(&group.0), own: own.cloned() }
+    pub fn new(keys: &(impl Clone + Into<KeyRing>), own: Option<&EncryptKey>) -> Self {
+        Self { keys: keys.clone().into(), own: own.cloned() }
     }
 
     /// An entry with the key that opens it and nothing else. That is empty if these keys do not open the value.
     #[must_use]
     pub fn show(&self, map: &str, key: &[u8], entry: &Entry) -> ShownEntry {
         let disclosed = match entry.kind {
-            Kind::Sealed if entry.rest().starts_with(&FIRST_GENERATION) => {
-                value_key(&self.group, &key_hash(map, key), &entry.salt).0.to_vec()
+            Kind::Sealed => {
+                let group = held_generation(&entry.held).and_then(|it| self.keys.key(it));
+                let own = |group: &SymmetricKey| {
+                    value_key(&MacKey::new(&group.0), &key_hash(map, key), &entry.salt).0.to_vec()
+                };
+                group.map(own).unwrap_or_default()
             }
             Kind::ForReaders => {
                 let file_key = |own| sealed::file_key(own, map, key, &entry.held);
                 self.own.as_ref().and_then(file_key).map(Vec::from).unwrap_or_default()
             }
-            Kind::Sealed | Kind::Tombstone | Kind::Plain => Vec::new(),
+            Kind::Tombstone | Kind::Plain => Vec::new(),
         };
         ShownEntry { disclosed, ..ShownEntry::closed(map, key, entry.clone()) }
     }
@@ -304,9 +325,8 @@ impl ShownEntry {
             (Kind::Plain, true) => return Ok(Opened::Value(entry.held.clone())),
             (Kind::Sealed | Kind::ForReaders, true) => return Ok(Opened::Closed),
             (Kind::Tombstone | Kind::Plain, false) => None,
-            (Kind::Sealed, false) => SymmetricKey::from_slice(disclosed).and_then(|own| {
-                cipher::open_committed(&own, entry.rest().get(FIRST_GENERATION.len()..)?).ok()
-            }),
+            (Kind::Sealed, false) => SymmetricKey::from_slice(disclosed)
+                .and_then(|own| cipher::open_committed(&own, entry.rest().get(GENERATION..)?).ok()),
             (Kind::ForReaders, false) => <[u8; 16]>::try_from(&disclosed[..])
                 .ok()
                 .and_then(|file_key| sealed::open_with_file_key(&file_key, map, key, &entry.held)),

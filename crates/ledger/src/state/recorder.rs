@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::mac::MacKey;
 
@@ -16,6 +15,7 @@ use super::{Key, MapName, SYSTEM, State, Value, WriteSet};
 use crate::block::BlockSecret;
 use crate::changes::{self, Author, WriteLog};
 use crate::ids::{BlockId, TrxId};
+use crate::keyring::{Generation, Generations, sealing_key};
 use crate::sealed::{self, is_encrypted};
 use crate::trx::Sender;
 
@@ -27,8 +27,8 @@ const NOBODY: Address = [0; 20];
 pub struct Recorder<'a> {
     block: BlockId,
     secret: MacKey,
-    cipher: &'a SymmetricKey,
-    group: MacKey,
+    keys: &'a dyn Generations,
+    group: (Generation, MacKey),
     private: bool,
 }
 
@@ -40,15 +40,16 @@ struct Counted {
 }
 
 impl<'a> Recorder<'a> {
-    /// For the block with this id and secret, in a group with this key.
+    /// For the block with this id and secret, in a group with these keys.
     #[must_use]
     pub fn new(
         block: BlockId,
         secret: &BlockSecret,
-        cipher: &'a SymmetricKey,
+        keys: &'a dyn Generations,
         private: bool,
     ) -> Self {
-        Self { block, secret: secret.key(), cipher, group: MacKey::new(&cipher.0), private }
+        let group = (keys.in_force(), MacKey::new(&sealing_key(keys).0));
+        Self { block, secret: secret.for_contents(keys).key(), keys, group, private }
     }
 
     /// A key gets one entry for each version, so no salt, and no key that follows from it, serves two values.
@@ -83,7 +84,8 @@ impl<'a> Recorder<'a> {
         };
         for map in state.maps().filter(|map| ![GROUP, MAPS].contains(map)) {
             for (key, value) in state.iter(map) {
-                let opened = sealed::open_for_group(self.cipher, map, key, value);
+                let seed_key = self.keys.key(Generation::SEED);
+                let opened = seed_key.and_then(|it| sealed::open_for_group(it, map, key, value));
                 add(map, key, opened.map_or_else(|| value.clone(), Value::from));
             }
             let count = MapCount { count: state.len(map) as u64, forgotten: Version::NONE };

@@ -237,7 +237,8 @@ fn replay(
     documents: &[u8],
 ) -> Option<Replay<Ordering>> {
     let seed = Seed::parse(&Files::new(half, keystore, None).read(group).ok()??.seed).ok()?;
-    Replay::new(seed.group, GenesisDocuments::from_bytes(documents).ok()?).ok()
+    let keys = keystore.key_ring(&seed.group).ok()?;
+    Replay::new(seed.group, keys, GenesisDocuments::from_bytes(documents).ok()?).ok()
 }
 
 /// A ledger that is being written.

@@ -5,6 +5,7 @@
 //! queue of their own, behind the other packets. When the queue for commands or queries is full,
 //! further ones are refused.
 
+mod generations;
 mod keeper;
 mod lag;
 mod limit;
@@ -68,6 +69,7 @@ use crate::dropped::Drops;
 use crate::groups::parallel::Followers;
 use crate::keystore::{GroupKeys, Keystore, KeystoreError};
 use crate::limits::{MAX_EPOCHS, MAX_EVENTS, MAX_LEADERS};
+use generations::GenerationStore;
 use keeper::ProducerKeyStore;
 pub(crate) use lag::Lag;
 pub(crate) use limit::Retention;
@@ -107,7 +109,7 @@ pub type Ledger<'a> = BlockLedger<'a, Ordering, GroupStore<RealDisk>>;
 /// Takes the work for a group's thread, and has what is needed to check packets before.
 pub struct Port {
     host: Arc<Host<BlockWorker>>,
-    descriptor: GroupDescriptor,
+    author: Arc<Author>,
     context: ArcSwap<VerifyContext>,
     permissions: ArcSwapOption<Permissions>,
     unreached: ArcSwapOption<UnreachedAnchor>,
@@ -132,15 +134,14 @@ pub struct Port {
 const NOT_BEHIND: u64 = u64::MAX;
 
 impl Port {
-    fn new(descriptor: GroupDescriptor) -> Self {
-        let group = descriptor.id;
+    fn new(group: GroupId, author: Arc<Author>) -> Self {
         let recent = Arc::new(Recent::default());
         let checked = Arc::clone(&recent);
         let known: VerifiedLookup = Arc::new(move |digest| checked.contains(digest));
         let context = VerifyContext { group, views: Vec::new(), known: Some(known) };
         Self {
             host: Host::new(LIMITS),
-            descriptor,
+            author,
             context: ArcSwap::from_pointee(context),
             permissions: ArcSwapOption::empty(),
             unreached: ArcSwapOption::empty(),
@@ -209,7 +210,7 @@ impl Port {
 
     /// Opens the payload of a trx on the calling thread.
     pub(crate) fn prepare(&self, trx: &CheckedTrx) {
-        trx.prepare(&self.descriptor);
+        self.author.prepare(trx);
     }
 
     /// Fails while this node's clients send more than the group orders.
@@ -398,12 +399,14 @@ impl Group {
             source => GroupError::Store { group, source },
         };
         let (mut store, mut recovered) = GroupStore::open(disk, options()).map_err(damaged)?;
+        let generations = GenerationStore::new(Arc::clone(&opening.keystore), group)?;
         let mut keeper = ProducerKeyStore::new(opening.keystore, group)?;
         if keeper.give_back(&mut store, &recovered).map_err(|error| damaged(error.into()))? {
             (store, recovered) = GroupStore::open(store.into_disk(), options()).map_err(damaged)?;
         }
         store.write_snapshots_aside(RealDisk::existing(&opening.dir));
         keeper.begin()?;
+        generations.give_back(&mut recovered);
         let config = GroupConfig {
             descriptor: opening.descriptor.clone(),
             member: opening.keys.member.clone(),
@@ -419,7 +422,8 @@ impl Group {
         if let Some(sink) = opening.recording {
             driver.record(sink);
         }
-        let port = Arc::new(Port::new(opening.descriptor.clone()));
+        let author = Arc::clone(driver.replica().author());
+        let port = Arc::new(Port::new(group, Arc::clone(&author)));
         let unreached = opening.anchor.map(|anchor| UnreachedAnchor { anchor, is_refuted: false });
         port.unreached.store(unreached.map(Arc::new));
         // The first turn tells who leads.
@@ -427,7 +431,6 @@ impl Group {
         let live = Live { status, stalled: None };
         quorate_p2p::clocks::check_block(group, live.status.last_update);
         let live = Arc::new(ArcSwap::from_pointee(live));
-        let author = Arc::clone(driver.replica().author());
         let mut worker = BlockWorker {
             group,
             label: group.to_string(),
@@ -437,6 +440,7 @@ impl Group {
             live: Arc::clone(&live),
             network: opening.network,
             keeper,
+            generations,
             events: opening.events,
             drops: opening.drops,
             lag: opening.lag,
@@ -661,6 +665,7 @@ struct BlockWorker {
     live: Arc<ArcSwap<Live>>,
     network: Network,
     keeper: ProducerKeyStore,
+    generations: GenerationStore,
     events: broadcast::Sender<Committed>,
     drops: Drops,
     lag: Arc<Lag>,
@@ -712,6 +717,7 @@ impl Worker for BlockWorker {
 impl BlockWorker {
     fn dispatch(&mut self, turn: TurnOutput) {
         self.keeper.follow(&self.driver);
+        self.generations.follow(self.port.author.key_ring());
         // Before the outputs, so that a removed member's streams do not get the blocks of this turn.
         self.publish_permissions();
         self.compare_with_anchor();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
+use quorate_ledger::keyring::KeyRing;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::keys::KeyIndex;
 use tokio::sync::Mutex;
@@ -47,6 +48,15 @@ impl Hosted {
         match self {
             Self::Group(group) => group.keys(),
             Self::Cft(cft) => cft.keys(),
+        }
+    }
+
+    /// The generations of the group's key that this node holds now. A `cft` group has only that of its seed.
+    #[must_use]
+    pub fn key_ring(&self) -> KeyRing {
+        match self {
+            Self::Group(group) => group.key_ring(),
+            Self::Cft(cft) => cft.descriptor().cipher_key.clone().into(),
         }
     }
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_crypto::hash::Digest;
+use quorate_ledger::block::Block;
 use quorate_ledger::ccf::maps::IDEMPOTENCY;
-use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, GroupId, TrxId};
+use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::proto::{Trx, TrxType};
-use quorate_ledger::trx::decrypt_payload;
 use quorate_ledger::witness::{Head, RECORDS, Record, record_key};
 use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::cft::api::{Caller, Command, TxStatus};
@@ -61,19 +61,20 @@ impl News {
         }
     }
 
-    fn of_trx(group: &GroupDescriptor, trx: &Trx) -> Self {
+    fn of_trx(keys: &KeyRing, block: &Block, trx: &Trx) -> Self {
         match trx.trx_type() {
             Some(TrxType::Committee) => Self::Nothing,
-            Some(TrxType::Post) => decrypt_payload(&group.cipher_key, &trx.data)
+            Some(TrxType::Post) => keys
+                .open(block.header.id, &trx.data)
                 .map_or(Self::Content, |post| Self::of_value(&post)),
             _ => Self::Content,
         }
     }
 
-    fn of_entry(group: &GroupDescriptor, entry: &FinalEntry) -> Self {
+    fn of_entry(keys: &KeyRing, entry: &FinalEntry) -> Self {
         let most = match entry {
             FinalEntry::Block { block, .. } => {
-                block.trxs.iter().map(|trx| Self::of_trx(group, trx)).max()
+                block.trxs.iter().map(|trx| Self::of_trx(keys, block, trx)).max()
             }
             FinalEntry::Transaction { transaction, .. } => {
                 let of_write = transaction.writes.iter().map(|(map, _, value)| match value {
@@ -193,7 +194,7 @@ impl Poster {
         while news < News::Content {
             match cursor.next_entry().await {
                 Ok(Some(entry)) if entry.number() <= last => {
-                    news = news.max(News::of_entry(group.descriptor(), &entry));
+                    news = news.max(News::of_entry(&group.key_ring(), &entry));
                 }
                 Ok(_) => break,
                 Err(error) if is_missing(&error) => news = News::Content,

@@ -6,7 +6,6 @@ use quorate_crypto::hash::{Digest, sha256};
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::stored::posts;
-use quorate_ledger::trx::decrypt_payload;
 use quorate_ledger::witness::{RECORDS, Record};
 
 use super::height;
@@ -59,13 +58,14 @@ impl RecordReader {
             }
             let blocks = group.read(move |ledger| ledger.stored(BlockId(read + 1))).await?;
             read += blocks.len() as u64;
-            let key = group.descriptor().cipher_key.clone();
+            let keys = group.key_ring();
             let found = tokio::task::spawn_blocking(move || {
-                let all = blocks.iter().flat_map(|stored| posts(&stored.block).unwrap_or_default());
-                let long = all.filter_map(|post| {
-                    post.trx().ok().filter(|trx| trx.data.len() >= SHORTEST_RECORD)
+                let all = blocks.iter().flat_map(|stored| {
+                    let posts = posts(&stored.block).unwrap_or_default().into_iter();
+                    posts.filter_map(|post| Some((stored.id, post.trx().ok()?)))
                 });
-                long.filter_map(|trx| Record::read(&decrypt_payload(&key, &trx.data).ok()?))
+                let long = all.filter(|(_, trx)| trx.data.len() >= SHORTEST_RECORD);
+                long.filter_map(|(block, trx)| Record::read(&keys.open(block, &trx.data)?))
                     .collect::<Vec<_>>()
             });
             records.extend(found.await.map_err(|_| AskError::Stopped)?);

@@ -15,6 +15,7 @@ use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::heads::{Heads, Nonce};
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::keyring::{Generation, KeyRing, Recipient};
 use quorate_ledger::proto;
 use quorate_ledger::summary::CharterError;
 use quorate_ledger::view::{Protocol, View};
@@ -48,6 +49,19 @@ pub struct GroupConfig {
 }
 
 impl GroupConfig {
+    /// This node's member, as the wraps of the group's key name it.
+    pub(crate) fn recipient(&self) -> Recipient {
+        let (group, address) = (self.descriptor.id, self.member.public().address());
+        Recipient { group, address, key: self.encrypt.clone() }
+    }
+
+    /// The ring with which this member begins. `stored` is its [secret](KeyRing::to_secret).
+    pub(crate) fn key_ring(&self, stored: &[u8]) -> KeyRing {
+        let mut ring = KeyRing::from(self.descriptor.cipher_key.clone());
+        ring.add_secret(stored);
+        ring.with_recipient(self.recipient())
+    }
+
     /// Whether this node's member owns the group.
     pub(crate) fn is_owner(&self) -> bool {
         self.member.public() == self.descriptor.owner
@@ -235,6 +249,9 @@ pub enum CommandError {
         /// Whether it is a block that has the id.
         is_ordered: bool,
     },
+    /// The trx is not encrypted with the generation of the group's key that is in force.
+    #[error("{}", crate::executor::Refusal::OtherKey(*.0))]
+    OtherKey(Generation),
     /// The seed with which this node has joined contradicts the group.
     #[error(transparent)]
     WrongSeed(#[from] CharterError),
@@ -333,6 +350,8 @@ pub struct GroupStatus {
     pub lacks_ids: u64,
     /// Of up to how many blocks this node still lacks the hashes, which proofs of format 5 and an upgrade to it need.
     pub lacks_hashes: u64,
+    /// A generation of the group's key without which this node executes no further block.
+    pub lacks_key: Option<Generation>,
     /// What the seed with which this node has joined says against the group. The node then sends no trx.
     pub wrong_seed: Option<CharterError>,
     /// Last certified block.

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{PoisonError, RwLock};
 
 use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberKey;
@@ -13,12 +14,13 @@ use quorate_crypto::recipient::{self, EncryptPublicKey, RecipientError};
 use quorate_ledger::batch;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::{Day, TrxId};
+use quorate_ledger::keyring::{Generations as _, KeyRing};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{self, MAX_TRX_DATA, TrxError, TrxType};
 use rand_core::CryptoRng;
 
 use crate::blocks::api::{CommandError, GroupConfig};
-use crate::executor::CheckedTrx;
+use crate::executor::{CheckedTrx, Refusal};
 use crate::limits::{DATING_NS, ID_DAYS};
 
 /// An encrypted trx that lacks only its signature.
@@ -44,6 +46,9 @@ pub struct Author {
     last_stamp: AtomicI64,
     /// Trxs that are made before this time get dated ids.
     dates_until: AtomicI64,
+    /// The ring of the replica's ledger. Only the replica writes it.
+    #[unsaved]
+    keys: RwLock<KeyRing>,
 }
 
 impl Author {
@@ -54,7 +59,23 @@ impl Author {
             encrypt: config.encrypt.public(),
             last_stamp: AtomicI64::new(0),
             dates_until: AtomicI64::new(0),
+            keys: RwLock::new(config.key_ring(&[])),
         }
+    }
+
+    /// The group's keys. They are at least as new as any block that the replica has reported.
+    #[must_use]
+    pub fn key_ring(&self) -> KeyRing {
+        self.keys.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn set_key_ring(&self, keys: KeyRing) {
+        *self.keys.write().unwrap_or_else(PoisonError::into_inner) = keys;
+    }
+
+    /// Opens the payload of a trx on the calling thread, with the key in force.
+    pub fn prepare(&self, trx: &CheckedTrx) {
+        trx.prepare(&self.descriptor, &self.key_ring());
     }
 
     /// The TimeStamp of the next trx: `now_ns`, or just after that of the last trx if that is
@@ -123,7 +144,7 @@ impl Author {
     ///
     /// # Errors
     /// [`CommandError::Invalid`] if no ledger holds this type, or if the payload is too long or cannot
-    /// be encrypted to the users.
+    /// be encrypted to the users. [`CommandError::Stalled`] while this node lacks the key in force.
     pub fn draft(
         &self,
         rng: &mut impl CryptoRng,
@@ -147,7 +168,9 @@ impl Author {
         let data = if self.is_private(kind) {
             self.encrypt_to(readers, payload)?
         } else {
-            trx::encrypt_payload(&self.descriptor.cipher_key, rng, payload)
+            let keys = self.key_ring();
+            let key = keys.key_in_force().ok_or(Refusal::NoKey(keys.in_force()))?;
+            trx::encrypt_payload(key, rng, payload)
         };
         let (length, limit) = (data.len(), MAX_TRX_DATA);
         if length > limit {
@@ -175,7 +198,7 @@ impl Author {
         let mut trxs: Vec<Trx> = drafts.into_iter().map(|draft| draft.0).collect();
         batch::sign(&self.member, &mut trxs);
         let trxs = trxs.into_iter().map(CheckedTrx::assume);
-        trxs.inspect(|trx| trx.prepare(&self.descriptor)).collect()
+        trxs.inspect(|trx| self.prepare(trx)).collect()
     }
 }
 

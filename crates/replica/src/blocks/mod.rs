@@ -33,6 +33,6 @@ pub mod wire;
 
 pub use machine::{BlockDriver, Blocks};
 pub use replica::{
-    Assumed, AuditError, HistoryCheck, HistoryError, LastWord, OpenError, Replay, Replica,
-    audit_state, genesis_note, genesis_of, returned,
+    Assumed, AuditError, HistoryCheck, HistoryError, KEYS_SECRET, LastWord, OpenError, Replay,
+    Replica, audit_state, genesis_note, genesis_of, returned,
 };

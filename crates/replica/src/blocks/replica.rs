@@ -24,6 +24,7 @@ pub(crate) mod genesis;
 mod handover;
 mod heads;
 mod image;
+mod keys;
 mod ledger;
 mod mempool;
 mod ordering;
@@ -32,6 +33,7 @@ mod producing;
 mod pruning;
 mod recovery;
 mod replay;
+mod resealing;
 mod seed;
 mod serving;
 pub(crate) mod succession;
@@ -62,6 +64,7 @@ use backfill::Backfill;
 use changing::Changing;
 use earlier_ids::IdFetch;
 use heads::FreshHeads;
+use keys::KeyKeeper;
 use ledger::Ledger;
 use mempool::Mempool;
 use ordering::Ordering;
@@ -71,6 +74,7 @@ use sync::Syncer;
 use waiting::Watch;
 
 pub use genesis::{genesis_note, genesis_of};
+pub use keys::KEYS_SECRET;
 pub(crate) use ledger::Chain;
 pub use ledger::audit::{AuditError, audit_state};
 pub use ledger::history::{HistoryCheck, HistoryError};
@@ -94,6 +98,8 @@ pub struct Replica<C: Core> {
     backfill: Backfill,
     #[unsaved]
     fresh: FreshHeads,
+    #[unsaved]
+    keeper: KeyKeeper,
     /// TKO-1: since when the owner's CONSENSUS trx waits in a view that it can take over.
     #[unsaved]
     change_waits_since: Option<Time>,
@@ -147,6 +153,7 @@ impl<C: Core> Replica<C> {
             first: self.ledger.first(),
             lacks_ids: self.ledger.missing_ids().map_or(0, |(first, last)| last.0 + 1 - first.0),
             lacks_hashes: self.backfill.lacking(self.ledger.head_id()),
+            lacks_key: self.lacks_key(),
             wrong_seed: self.wrong_seed(),
             head: BlockId(0),
             head_hash,
@@ -245,7 +252,7 @@ impl<C: Core> Replica<C> {
     }
 
     pub(crate) fn ground<'a>(config: &'a GroupConfig, chain: &'a Chain) -> RuleContext<'a> {
-        RuleContext { descriptor: &config.descriptor, state: &chain.state }
+        RuleContext { descriptor: &config.descriptor, state: &chain.state, keys: &chain.keys }
     }
 
     /// The time for a trx that this member signs, in nanoseconds. It is never before the last
@@ -366,6 +373,7 @@ impl<C: Core> Replica<C> {
             Inbound::FetchOffer(by)
             | Inbound::FetchIds { by, .. }
             | Inbound::FetchTiles { by, .. }
+            | Inbound::FetchKeys { by, .. }
             | Inbound::FetchSegment { by, .. }
                 if !self.may_fetch(by) =>
             {
@@ -388,6 +396,8 @@ impl<C: Core> Replica<C> {
             Inbound::Ids(page) => self.id_page(*page.into_inner(), out),
             Inbound::FetchTiles { ids, .. } => self.serve_tiles(journal, peer, &ids, out),
             Inbound::Tiles(tiles) => self.take_tiles(journal, peer, &tiles, out),
+            Inbound::FetchKeys { question, .. } => self.serve_keys(env, peer, &question, out),
+            Inbound::Keys(wraps) => self.take_wraps(env, &wraps, out),
             Inbound::FetchSignedHead(question) => self.serve_signed_head(peer, &question, out),
             Inbound::SignedHead(question, head) => self.fresh.receive(&question, head.into_inner()),
             Inbound::FetchSegment { block, index, .. } => {
@@ -404,6 +414,9 @@ impl<C: Core> Replica<C> {
     /// A peer has connected. This node tells the peer its head and asks for what it lacks.
     fn connected(&mut self, peer: &PeerRef, out: &mut Out) {
         self.pool.hurry(self.now);
+        if self.keeper.is_asking() {
+            self.keeper.suggest(self.now, peer);
+        }
         self.sync.met(peer, self.ledger.head_id(), out);
         self.send_head(peer, out);
         if let Some(chain) = self.ledger.chain() {
@@ -458,7 +471,11 @@ impl<C: Core> Replica<C> {
         // A download that ends or fails lets the next line ask for blocks in the same turn.
         self.fetch_state(env, out);
         // The head moves no more, so this node asks for no block that it has.
-        self.sync.fetch_blocks(env.now, self.ledger.head_id(), out);
+        if self.lacks_key().is_none() {
+            self.sync.fetch_blocks(env.now, self.ledger.head_id(), out);
+        }
+        // That head, or the state above, may have named a key that this node lacks.
+        self.fetch_keys(env, out);
         // The question names the view and the day of that head.
         self.fetch_ids(out);
         // Both depend on the head and the view with which the turn ends.
@@ -483,7 +500,8 @@ impl<C: Core> Replica<C> {
             self.backfill.wake(),
             self.fresh.wake(),
             self.pool.gossip_due(),
-            self.sync.wake(self.now),
+            self.keeper.wake(),
+            self.sync.wake(self.now).filter(|_| self.lacks_key().is_none()),
             self.ordering.wake(self.now, &self.pool, self.backlog()),
             // A handover that is overdue waits for another event, not for a time.
             self.handover_due().filter(|at| *at > self.now),

@@ -20,6 +20,8 @@
 //! tiles     = list of (level(1) index(8) hashes digests)   of the tree over the block hashes
 //! fetch signed head = view(8) nonce(32)
 //! signed head = view(8) nonce(32) sender(2) height(8) time(8) signature(64)    by the view key
+//! fetch keys = member(33) list of generation(4)
+//! keys      = list of (generation(4) wrap(92))             for the member that has asked
 //! ```
 //! Numbers are big-endian, lists and strings follow their length ([`quorate_ledger::codec`]). All
 //! committee messages of one turn for one receiver travel in one frame, so they are signed once.
@@ -32,6 +34,7 @@
 mod error;
 mod history;
 mod joining;
+mod keys;
 mod packet;
 mod status;
 
@@ -64,6 +67,7 @@ pub use self::joining::{
     IdPage, IdRange, Offer, encode_fetch_ids, encode_fetch_links, encode_fetch_offer,
     encode_fetch_segment, encode_ids, encode_links, encode_offer, encode_segment, encode_states,
 };
+pub use self::keys::{KeyQuestion, Wraps, encode_fetch_keys, encode_keys};
 pub use self::packet::Packet;
 use self::packet::Signer;
 pub use self::status::{HEARD_ASKED, HEARD_MASK, Spoken, Status};
@@ -105,6 +109,8 @@ const KIND_FETCH_TILES: u8 = 18;
 const KIND_TILES: u8 = 19;
 const KIND_FETCH_SIGNED_HEAD: u8 = 20;
 const KIND_SIGNED_HEAD: u8 = 21;
+const KIND_FETCH_KEYS: u8 = 24;
+const KIND_KEYS: u8 = 25;
 /// Trxs that may have batch signatures. Earlier releases ignore this kind; they would blame the sender of
 /// such trxs in [`KIND_TRXS`].
 const KIND_BATCHED_TRXS: u8 = 32;
@@ -335,6 +341,15 @@ pub enum Inbound<M> {
     FetchSignedHead(HeadQuestion),
     /// The answer of a producer.
     SignedHead(HeadQuestion, Verified<SignedHead>),
+    /// A peer asks for generations of the group's key.
+    FetchKeys {
+        /// Which, and for whom.
+        question: KeyQuestion,
+        /// The peer's member: see [`Inbound::asked_by`].
+        by: Option<MemberPublicKey>,
+    },
+    /// Wraps for this member. The replica checks them.
+    Keys(Wraps),
 }
 
 impl<M> Inbound<M> {
@@ -345,6 +360,7 @@ impl<M> Inbound<M> {
         | Self::FetchOffer(by)
         | Self::FetchIds { by, .. }
         | Self::FetchTiles { by, .. }
+        | Self::FetchKeys { by, .. }
         | Self::FetchSegment { by, .. } = self
         {
             *by = member();
@@ -486,6 +502,8 @@ fn check<M: Message>(
         KIND_TILES => history::tiles(&mut reader)?,
         KIND_FETCH_SIGNED_HEAD => Inbound::FetchSignedHead(HeadQuestion::read(&mut reader)?),
         KIND_SIGNED_HEAD => history::signed_head(&mut reader, context)?,
+        KIND_FETCH_KEYS => keys::fetch_keys(&mut reader)?,
+        KIND_KEYS => keys::keys(&mut reader)?,
         other => return Err(PacketError::Kind(other)),
     };
     reader.finish()?;

@@ -13,6 +13,7 @@ use quorate_ledger::codec::decode_message;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{GroupId, TrxId};
+use quorate_ledger::keyring::{Generation, Generations};
 use quorate_ledger::merkle::leaf_hash;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{self, MAX_TRX, Sender, TrxError, TrxType};
@@ -42,7 +43,8 @@ pub struct DecodedTrx {
     pub kind: TrxType,
     /// Its sender.
     pub sender: Sender,
-    opened: OnceLock<Arc<Admitted>>,
+    /// The payload under one generation. Data can be made to open under two, so it says nothing about another.
+    opened: OnceLock<(Generation, Arc<Admitted>)>,
 }
 
 impl Deref for CheckedTrx {
@@ -99,21 +101,26 @@ impl CheckedTrx {
     }
 
     /// TRX-6 and TRX-7: decrypts, decodes and checks the payload, or returns the result of an earlier call.
-    pub(crate) fn open(&self, group: &GroupDescriptor) -> Result<Arc<Admitted>, Refusal> {
-        if let Some(admitted) = self.opened.get() {
+    pub(crate) fn open(
+        &self,
+        group: &GroupDescriptor,
+        keys: &dyn Generations,
+    ) -> Result<Arc<Admitted>, Refusal> {
+        let in_force = keys.in_force();
+        if let Some((_, admitted)) = self.opened.get().filter(|(under, _)| *under == in_force) {
             return Ok(Arc::clone(admitted));
         }
-        let admitted = Arc::new(executor::open(group, self)?);
+        let admitted = Arc::new(executor::open(group, keys, self)?);
         if admitted.payload.writes(Format::FIRST) * BYTES_PER_WRITE <= self.bytes.len() {
-            self.opened.get_or_init(|| Arc::clone(&admitted));
+            self.opened.get_or_init(|| (in_force, Arc::clone(&admitted)));
         }
         Ok(admitted)
     }
 
     /// Opens the payload on the calling thread, so that the group's thread need not. The replica reports
     /// a wrong payload when it gets the trx.
-    pub fn prepare(&self, group: &GroupDescriptor) {
-        let _ = self.open(group);
+    pub fn prepare(&self, group: &GroupDescriptor, keys: &dyn Generations) {
+        let _ = self.open(group, keys);
     }
 }
 

@@ -89,10 +89,10 @@ impl<'a> Entering<'a> {
         trxs: &[Trx],
     ) -> Option<Self> {
         position.view.format.has_history().then(|| {
-            let (cipher, private) = (&ground.descriptor.cipher_key, ground.private());
+            let (keys, private) = (ground.keys, ground.private());
             let salting =
-                Salting::derive(cipher, private, (&position.previous, position.timestamp), trxs);
-            let recorder = Recorder::new(position.block, &salting.secret, cipher, private);
+                Salting::derive(keys, private, (&position.previous, position.timestamp), trxs);
+            let recorder = Recorder::new(position.block, &salting.secret, keys, private);
             let converted = (!ground.state.has_entries()).then(|| recorder.convert(ground.state));
             Self { ground: *ground, salting, recorder, converted }
         })
@@ -104,7 +104,7 @@ impl<'a> Entering<'a> {
 
     /// ENT-2: the state in which the trxs run.
     pub(super) fn view(&self) -> StateView<'_> {
-        StateView::opening(self.base(), &self.ground.descriptor.cipher_key)
+        StateView::opening(self.base(), self.ground.keys)
     }
 
     /// ENT-1 and ENT-3. `ends` has the mark of the log after each trx.

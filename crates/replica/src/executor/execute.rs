@@ -22,7 +22,7 @@ use super::committee::{self, Position};
 use super::entries::Entering;
 use super::layout::{self, Proof, ViewEntry};
 use super::rules::{Admitted, Payload, RuleContext};
-use super::{admit_payload_in, parallel, users, writers};
+use super::{admit_payload_in, generations, parallel, users, writers};
 
 /// The result of executing the trxs of a block.
 #[derive(Clone, PartialEq, Debug)]
@@ -119,6 +119,8 @@ pub fn execute<'a>(
     }
     let next_view = committee::close(ground, &mut state, position, change);
     let next_view = next_view.expect("the rules keep writes within the limits of the state");
+    generations::close(&mut state, position, change, next_view.as_ref())
+        .expect("the rules keep writes within the limits of the state");
     let (writes, log) = state.into_logged();
     let Some(entering) = entering else {
         return Executed { writes, log, results, next_view, salting: None };

@@ -21,7 +21,7 @@ use quorate_ledger::trx::Sender;
 use quorate_ledger::view::View;
 
 use super::rules::{Admitted, Payload, RuleContext};
-use super::{Candidate, committee, proposal};
+use super::{Candidate, committee, generations, proposal};
 
 /// ORD-1: the draw of the block after `previous` that these proposals make; zeros before format 5.
 pub(super) fn draw(
@@ -170,6 +170,7 @@ pub(super) struct BlockUsage {
 impl BlockUsage {
     pub(super) fn new(view: &View) -> Self {
         let writes = if view.protocol.elects_committees() { committee::CLOSING_WRITES } else { 0 };
+        let writes = writes + usize::from(view.format.has_history()) * generations::WRITES;
         Self { format: view.format, content: 0, count: 0, writes }
     }
 

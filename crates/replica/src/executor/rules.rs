@@ -7,7 +7,7 @@
 //! | TRX-3 | no trx of this id is on the ledger |
 //! | TRX-4 | the permission rule allows its sender this type |
 //! | TRX-5 | only the owner sends CONSENSUS, USER, CHAIN_CONFIG, APP_CONFIG |
-//! | TRX-6 | its payload opens with the group's key, decodes in its canonical form and is of this group. A post of a private group is an age file instead |
+//! | TRX-6 | its payload opens with the generation of the group's key that is in force, decodes in its canonical form and is of this group. A post of a private group is an age file instead |
 //! | TRX-7 | the signatures inside it are right: an ANNOUNCE by its announcer, who is the sender; settings by the owner; a CONSENSUS result by all who took part |
 //! | TRX-8 | from format 4 on: its id, if [dated](TrxId::dated), has not expired on the day of the block's timestamp |
 //!
@@ -23,6 +23,7 @@ use quorate_ledger::codec::decode_message;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::{Day, GroupId, TrxId};
+use quorate_ledger::keyring::{Generation, Generations};
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AppConfigItem, AppConfigType, ChainConfigItem, ChainConfigType,
     ChainSendTrxRuleListItem, ChangeConsensusResultBundle, CommitteeItem, MapWriteBatch,
@@ -65,6 +66,15 @@ pub enum Refusal {
         /// Detail.
         why: String,
     },
+    /// TRX-6, where the group has had several keys. The sender may have known only an earlier one.
+    #[error(
+        "trx is not encrypted with generation {0} of the group's key, which is in force; encrypt it with that, and \
+         send it again under the same id"
+    )]
+    OtherKey(Generation),
+    /// This node cannot judge the trx yet. It executes no block meanwhile.
+    #[error("this node lacks generation {0} of the group's key, and asks other members for it")]
+    NoKey(Generation),
     /// The committee does not allow this now, but may have allowed it when the trx was made.
     #[error("{0}")]
     Committee(Reason),
@@ -114,6 +124,8 @@ pub struct RuleContext<'a> {
     pub descriptor: &'a GroupDescriptor,
     /// Certified state at the parent.
     pub state: &'a State,
+    /// The group's keys, as that state has them in force.
+    pub keys: &'a dyn Generations,
 }
 
 impl RuleContext<'_> {
@@ -215,12 +227,16 @@ pub fn admit(
         return Err(Refusal::Expired);
     }
     permit(ground, &trx.sender, trx.kind)?;
-    trx.open(ground.descriptor)
+    trx.open(ground.descriptor, ground.keys)
 }
 
 /// TRX-6 and TRX-7, which read no state.
-pub(crate) fn open(descriptor: &GroupDescriptor, trx: &CheckedTrx) -> Result<Admitted, Refusal> {
-    let ground = &RuleContext { descriptor, state: &State::new() };
+pub(crate) fn open(
+    descriptor: &GroupDescriptor,
+    keys: &dyn Generations,
+    trx: &CheckedTrx,
+) -> Result<Admitted, Refusal> {
+    let ground = &RuleContext { descriptor, state: &State::new(), keys };
     let payload = read_payload(ground, &trx.trx, trx.kind)?;
     verify_payload(ground, &trx.sender, &payload)?;
     Ok(Admitted { id: trx.id, sender: trx.sender.clone(), payload })
@@ -269,7 +285,7 @@ fn wrong(kind: TrxType, why: impl Into<String>) -> Refusal {
 /// TRX-6: decrypts and decodes.
 ///
 /// # Errors
-/// [`Refusal::Payload`].
+/// [`Refusal::Payload`], [`Refusal::OtherKey`], [`Refusal::NoKey`].
 pub fn read_payload(
     ground: &RuleContext<'_>,
     trx: &Trx,
@@ -284,8 +300,12 @@ pub fn read_payload(
             Err(wrong(kind, "posts of a private group are encrypted with age to its users"))
         };
     }
-    let plain = trx::decrypt_payload(&ground.descriptor.cipher_key, &trx.data)
-        .map_err(|_| wrong(kind, "it does not open with the group's key"))?;
+    let generation = ground.keys.in_force();
+    let key = ground.keys.key_in_force().ok_or(Refusal::NoKey(generation))?;
+    let plain = trx::decrypt_payload(key, &trx.data).map_err(|_| match generation {
+        Generation::SEED => wrong(kind, "it does not open with the group's key"),
+        later => Refusal::OtherKey(later),
+    })?;
     let max = plain.len();
     let bad = |_| wrong(kind, "it does not decode");
     Ok(match kind {

@@ -76,7 +76,8 @@ impl Fixture {
     }
 
     fn ground(&self) -> RuleContext<'_> {
-        RuleContext { descriptor: self.descriptor(), state: &self.state }
+        let descriptor = self.descriptor();
+        RuleContext { descriptor, state: &self.state, keys: &descriptor.cipher_key }
     }
 
     fn fresh(&self) -> TrxId {

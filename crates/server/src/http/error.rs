@@ -347,6 +347,9 @@ impl From<CommandError> for ApiError {
             },
             CommandError::WrongSeed(_) => Self::new(StatusCode::CONFLICT, "wrong_seed", message)
                 .hint("nothing was sent; leave the group, clear its data, and join it with the true seed"),
+            CommandError::OtherKey(_) => Self::invalid(message)
+                .cause(Cause::OldKeyGeneration)
+                .hint("GET /api/v1/group/{group_id}/keys has the key in force"),
             CommandError::NotFresh(_) => Self::unavailable("not_fresh", message).retry(1),
             CommandError::NotReady => Self::unavailable("not_ready", message)
                 .hint("the node is looking for members of the group; check its peers"),

@@ -44,7 +44,7 @@ pub async fn written(
     match group.read(move |ledger| ledger.written(id)).await {
         Ok(mut written) => {
             // Files for other members carry this answer, so it opens nothing that only readers may see.
-            let discloser = Discloser::new(&group.descriptor().cipher_key, None);
+            let discloser = Discloser::new(&group.key_ring(), None);
             written.writes = written.writes.disclosed(&discloser);
             Ok(Json(BlockWrites {
                 encoded: Encoded::new(&written),

@@ -18,12 +18,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt as _;
 use quorate_client::answers::own::{DecidedEpoch, Epochs, IncludedProposal, Leaders};
-use quorate_client::stream::changes::{self, Change, ValueOpener};
+use quorate_client::stream::changes::{self, Change};
 use quorate_client::stream::data::{BlockEnd, End, Failure, Gap};
 use quorate_client::stream::{Event, EventKind, Filter, Offset};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::changes::Before;
 use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::group::Encryption;
 use quorate_ledger::post::Opener;
 use quorate_ledger::state::WriteSet;
 use quorate_node::groups::{AskError, Hosted};
@@ -227,15 +228,13 @@ pub async fn serve_filtered(
     let is_event_source =
         reopened || headers.get(header::ACCEPT).is_some_and(|kind| kind == "text/event-stream");
     let (sender, mut parts) = mpsc::channel(MAX_STREAM_PARTS);
-    let opener = Opener::new(group.descriptor(), &group.keys().encrypt);
     let until = if follow { u64::MAX } else { ledger.head() };
     let mut telling = StreamState {
         ctx,
         pass,
-        values: ledger.value_opener(),
         looked_up: BTreeMap::new(),
         ledger,
-        opener,
+        group: group.clone(),
         filter,
         proof,
         sends_state: state,
@@ -306,9 +305,8 @@ struct StreamState {
     ctx: Context,
     pass: Authorization,
     ledger: StreamedLedger,
-    /// Decrypts posts.
-    opener: Opener,
-    values: ValueOpener,
+    /// The group of the ledger. Its keys can change with each entry.
+    group: Hosted,
     /// The values before some of the next writes.
     looked_up: BTreeMap<Offset, Before>,
     filter: Filter,
@@ -413,8 +411,8 @@ impl StreamState {
     ) -> Result<(), ReaderGone> {
         let from = self.from;
         if self.filter.wants(EventKind::Post) && entry.has_posts() {
-            let (entry, filter, opener) =
-                (Arc::clone(&entry), self.filter.clone(), self.opener.clone());
+            let (entry, filter, group) = (Arc::clone(&entry), self.filter.clone(), &self.group);
+            let opener = Opener::new(group.descriptor(), group.key_ring(), &group.keys().encrypt);
             let posts = self.decrypting(move || match &entry.entry {
                 FinalEntry::Block { block, .. } => {
                     changes::posts(block, Some(&opener), &filter, from)
@@ -460,7 +458,7 @@ impl StreamState {
                 }
                 rest = &rest[1..];
             }
-            let values = self.values.clone();
+            let values = self.ledger.value_opener();
             let events = move || some.iter().map(|change| change.event(&values)).collect();
             let events = self.decrypting(events).await?;
             self.tell_events(events).await?;
@@ -509,9 +507,9 @@ impl StreamState {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ReaderGone> {
-        match self.opener {
-            Opener::Group(_) => Ok(work()),
-            Opener::Member(_) => tokio::task::spawn_blocking(work).await.map_err(|_| ReaderGone),
+        match self.group.descriptor().encryption {
+            Encryption::Public => Ok(work()),
+            Encryption::Private => tokio::task::spawn_blocking(work).await.map_err(|_| ReaderGone),
         }
     }
 
@@ -585,7 +583,7 @@ impl StreamState {
             for (key, value) in contents.iter(&map) {
                 if self.filter.wants_key(&map, key) {
                     let (map, key, value) = (map.clone(), key.to_vec(), value.clone());
-                    let values = self.values.clone();
+                    let values = self.ledger.value_opener();
                     let data =
                         self.decrypting(move || values.row(&map, &key, Some(&value))).await?;
                     // Only the last of these events has an id. If the connection is lost before, the client

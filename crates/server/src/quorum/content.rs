@@ -68,15 +68,15 @@ async fn check_repetition(
     error: AskError,
 ) -> Result<(), ApiError> {
     let earlier = idempotency::earlier_trx(group, id, error).await;
-    let trx = match earlier.map_err(|error| ApiError::of_submission(error, id))? {
-        Progress::Waiting(trx) => *trx,
-        Progress::Ordered(block, place) => block.trxs[place].clone(),
+    let (block, trx) = match earlier.map_err(|error| ApiError::of_submission(error, id))? {
+        Progress::Waiting(trx) => (None, *trx),
+        Progress::Ordered(block, place) => (Some(block.header.id), block.trxs[place].clone()),
         _ => return Err(missing::pruned_trx(group, id).key_reused(id)),
     };
-    let opener = Opener::new(group.descriptor(), &group.keys().encrypt);
+    let opener = Opener::new(group.descriptor(), group.key_ring(), &group.keys().encrypt);
     let is_post = trx.trx_type() == Some(TrxType::Post);
     // A post of a private group takes a key exchange for each reader.
-    let opened = tokio::task::spawn_blocking(move || opener.open(&trx.data)).await;
+    let opened = tokio::task::spawn_blocking(move || opener.open(block, &trx.data)).await;
     let why = match opened.map_err(|_| ApiError::of_submission(AskError::Stopped, id))? {
         Some(earlier) if is_post && earlier == content => return Ok(()),
         None if is_post => "content that this node cannot read",

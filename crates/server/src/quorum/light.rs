@@ -14,7 +14,7 @@ use quorate_client::answers::quorum::{
 };
 use quorate_crypto::hash::Hasher;
 use quorate_ledger::proto::{AnnounceItem, AnnounceType, Trx};
-use quorate_ledger::trx::{TrxType, decrypt_payload};
+use quorate_ledger::trx::TrxType;
 use quorate_node::groups::blocks::Group;
 use quorate_node::node::NodeError;
 use serde_json::{Value, json};
@@ -105,7 +105,7 @@ pub async fn announce(
         return Err(needs_own_trx());
     }
     let trx = signed(&group, TrxType::Announce, &input)?;
-    let plain = decrypt_payload(&group.descriptor().cipher_key, &trx.data).ok();
+    let plain = group.key_ring().open_any(&trx.data).map(|(_, plain)| plain);
     let item = plain.and_then(|plain| AnnounceItem::decode(plain.as_slice()).ok());
     let item = item.ok_or_else(|| {
         ApiError::invalid("data must be an AnnounceItem, encrypted with the group's cipher key")

@@ -52,7 +52,8 @@ impl States {
     /// If its writes or the resulting state do not match its header.
     pub fn ordered(&mut self, view: &View, block: &Block) -> Result<(), Violation> {
         let id = block.header.id;
-        let ground = RuleContext { descriptor: &self.descriptor, state: &self.state };
+        let descriptor = &self.descriptor;
+        let ground = RuleContext { descriptor, state: &self.state, keys: &descriptor.cipher_key };
         let (writes, _) = executor::redo(&ground, view, block)
             .map_err(|error| Violation::new("state_digest", format!("block {id}: {error}")))?;
         self.state.apply(&writes);

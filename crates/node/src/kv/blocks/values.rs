@@ -13,7 +13,7 @@ use quorate_ledger::group::Encryption;
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use quorate_ledger::sealed::{self, is_encrypted};
 use quorate_ledger::state::{State, Value};
-use quorate_ledger::trx::{MAX_MAP_WRITES, MAX_TRX_DATA, decrypt_payload, read_map_writes};
+use quorate_ledger::trx::{MAX_MAP_WRITES, MAX_TRX_DATA, read_map_writes};
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::kv::{Code, Op, OpResult};
 
@@ -44,7 +44,7 @@ fn own_key(group: &Group) -> Option<&EncryptKey> {
 }
 
 fn plaintext<'a>(group: &Group, map: &str, key: &[u8], stored: &'a [u8]) -> Option<Cow<'a, [u8]>> {
-    sealed::open_stored(&group.descriptor().cipher_key, own_key(group), map, key, stored)
+    sealed::open_stored(&group.key_ring(), own_key(group), map, key, stored)
 }
 
 /// Decrypts a stored value with the keys of this node.
@@ -254,7 +254,7 @@ pub async fn match_conditions(
 /// The payload of a MAP_WRITE trx; `None` for other trxs.
 pub fn payload_of(group: &Group, trx: &Trx) -> Option<Vec<u8>> {
     trx.trx_type().filter(|kind| *kind == TrxType::MapWrite)?;
-    decrypt_payload(&group.descriptor().cipher_key, &trx.data).ok()
+    group.key_ring().open_any(&trx.data).map(|(_, payload)| payload)
 }
 
 /// Whether a payload has these entries when its values are decrypted.

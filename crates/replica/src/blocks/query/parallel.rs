@@ -18,7 +18,7 @@ use quorate_ledger::trx::Sender;
 use super::{BlockLedger, block};
 use crate::api::QueryError;
 use crate::blocks::replica::{Chain, Replica};
-use crate::executor::{self, Payload};
+use crate::executor::{self, Payload, RuleContext};
 use crate::limits::MAX_BLOCKS;
 use crate::parallel::{ChainRecord, MainGroup, MainHeights, MainLedger, standing};
 
@@ -29,7 +29,12 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// See [`BlockLedger`].
     pub fn main(&self) -> Result<impl MainLedger + use<'a, C, J>, QueryError> {
         let (replica, journal) = (self.replica, self.journal);
-        Ok(Main { replica, journal, chain: self.chain()?, head: self.status.head })
+        let (chain, head) = (self.chain()?, self.status.head);
+        // A chain would take a trx that does not open for one that is not its own.
+        if chain.keys.lacks_up_to(head).is_some() {
+            return Err(QueryError::NotReady);
+        }
+        Ok(Main { replica, journal, chain, head })
     }
 }
 
@@ -90,7 +95,8 @@ impl<C: Core, J: Journal<Error: Display>> MainGroup for Main<'_, C, J> {
 impl<C: Core> Replica<C> {
     /// The part of a block that a parallel chain needs.
     fn main_block(&self, chain: &Chain, title: &Title, block: Block) -> MainBlock {
-        let ground = Self::ground(&self.config, chain);
+        let keys = &chain.keys.at(block.header.id);
+        let ground = RuleContext { keys, ..Self::ground(&self.config, chain) };
         let item = |trx: &Trx| match trx.trx_type() {
             Some(kind @ TrxType::Parallel) => match executor::read_payload(&ground, trx, kind) {
                 Ok(Payload::Parallel(item)) => Some(*item),

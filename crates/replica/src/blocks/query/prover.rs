@@ -207,6 +207,10 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         let (header, material) = self.material(&question.subject)?;
         let route = self.route(&question, header)?;
         let material = if route.more { Material::Block } else { material };
-        self.add_links(Draft { route, material, keys: Keys::of(&self.replica.config) })
+        self.add_links(Draft {
+            route,
+            material,
+            keys: Keys::of(&self.replica.config, self.chain()?.keys.clone()),
+        })
     }
 }

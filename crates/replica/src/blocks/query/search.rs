@@ -57,14 +57,14 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     /// # Errors
     /// See [`BlockLedger`].
     pub fn search(&self, wanted: SearchCriteria) -> Result<Search, QueryError> {
-        self.chain()?;
+        let keys = self.chain()?.keys.clone();
         let config = &self.replica.config;
         Ok(Search {
             start: wanted.start.map(|trx| self.place(trx)).transpose()?,
             wanted: SearchCriteria { num: wanted.num.min(MAX_CONTENT), ..wanted },
             first: self.status.first,
             head: self.status.head,
-            opener: Opener::new(&config.descriptor, &config.encrypt),
+            opener: Opener::new(&config.descriptor, keys, &config.encrypt),
         })
     }
 }
@@ -126,7 +126,7 @@ impl Search {
                 let trx = post.trx().map_err(storage)?;
                 // Posts for others count, too. Otherwise a member who can read none would search the
                 // whole ledger for each page.
-                let content = self.opener.open(&trx.data);
+                let content = self.opener.open(Some(at), &trx.data);
                 found.push((at, (trx, content)));
             }
             id = if reverse { BlockId(at.0 - 1) } else { at.next() };

@@ -81,10 +81,11 @@ impl<C: Core> Replica<C> {
         }
     }
 
-    /// IDS-4, HIS-5, TKO-3. A producer that was restored from a backup has its seat before it has ids and hashes.
+    /// IDS-4, HIS-5, TKO-3, KEY-2. A producer that was restored from a backup has its seat before it has ids and hashes.
     pub(super) fn may_make_block(&self) -> bool {
         let Some(chain) = self.ledger.chain() else { return false };
         self.ledger.missing_ids().is_none()
+            && chain.keys.lacks().is_none()
             && (chain.origin.is_none() || chain.edge.is_some())
             && !chain.is_being_taken_over()
     }
@@ -165,6 +166,7 @@ impl<C: Core> Replica<C> {
         let Pending { block, writes, next_view, .. } = pending;
         self.sync.progress(env.now, head.id);
         self.pool.remove_ordered(env.now, &block, out);
+        self.follow_keys(env, out);
         let certificate = Arc::new(certificate);
         out.output(Output::Notice(Notice::Committed { block: Arc::clone(&block), certificate }));
         if next_view.is_some() {

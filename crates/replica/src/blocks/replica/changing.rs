@@ -152,7 +152,8 @@ impl<C: Core> Replica<C> {
 
     fn results_in(&self, block: &Block) -> Vec<ChangeConsensusResultBundle> {
         let Some(chain) = self.ledger.chain() else { return Vec::new() };
-        let ground = Self::ground(&self.config, chain);
+        let keys = &chain.keys.at(block.header.id);
+        let ground = executor::RuleContext { keys, ..Self::ground(&self.config, chain) };
         let results = block.trxs.iter().filter(|t| t.trx_type() == Some(TrxType::Consensus));
         results
             .filter_map(|trx| match executor::read_payload(&ground, trx, TrxType::Consensus) {

@@ -32,6 +32,8 @@ impl From<Refusal> for CommandError {
     fn from(refusal: Refusal) -> Self {
         match refusal {
             Refusal::NotOwner => Self::NotOwner,
+            Refusal::OtherKey(generation) => Self::OtherKey(generation),
+            Refusal::NoKey(_) => Self::Stalled(refusal.to_string()),
             Refusal::Forbidden(_) => Self::Forbidden(refusal.to_string()),
             Refusal::Writers(Reason::NotAWriter, why) => Self::NotAWriter(why),
             other => Self::Invalid(other.to_string()),
@@ -77,6 +79,8 @@ impl<C: Core> Replica<C> {
                 if !self.pool.is_own(&trx.id) {
                     self.refuse_in_backlog(trx.kind, &trx.sender)?;
                 }
+                // The key may have changed since another thread has sealed it.
+                let trx = self.under_key_in_force(env, trx);
                 Ok(Reply::Accepted { trx_id: self.accept(journal, trx, out)? })
             }
             Command::SubmitSigned(trx) => {
@@ -207,6 +211,7 @@ impl<C: Core> Replica<C> {
         }
         self.admit_payload(chain, &trx.trx, &admitted)?;
         admit_writes(&ground, chain.view(), &chain.state, &admitted.sender, &admitted.payload)?;
+        self.check_wraps(chain, &trx)?;
         if let executor::Payload::Committee(_) = admitted.payload {
             self.succession.sent(id);
         }
@@ -276,7 +281,9 @@ impl<C: Core> Replica<C> {
         }
         let descriptor = &self.config.descriptor;
         let payload = bundle.encode_to_vec();
-        let data = trx::encrypt_payload(&descriptor.cipher_key, &mut env.rng, &payload);
+        // While this node lacks the key in force, the result waits under the one before (KEY-6).
+        let Some((.., key)) = chain.keys.used().next_back() else { return };
+        let data = trx::encrypt_payload(key, &mut env.rng, &payload);
         let expires = trx::expiry(now);
         let kind = TrxType::Consensus;
         let trx = trx::build(&self.config.member, descriptor.id, kind, data, id, now, expires);

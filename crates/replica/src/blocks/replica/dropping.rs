@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use quorate_consensus::core::{Core, Time};
 use quorate_consensus::image::Image;
 use quorate_ledger::ids::TrxId;
+use quorate_ledger::keyring::{GENERATIONS, Generation, Generations as _};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::state::entry::MAPS;
@@ -30,14 +31,15 @@ pub(super) enum Scope {
     Time,
     /// Maps of the system have changed: trxs whose payload the rules compare with them.
     System,
-    /// Permissions have changed: any trx.
+    /// Permissions or the key in force have changed: any trx.
     All,
 }
 
 impl Scope {
     fn of(writes: &WriteSet) -> Self {
         let system = writes.iter().filter(|(map, ..)| map.starts_with(SYSTEM) && *map != MAPS);
-        let scope = |map| if executor::holds_permissions(map) { Self::All } else { Self::System };
+        let is_for_all = |map| executor::holds_permissions(map) || map == GENERATIONS;
+        let scope = |map| if is_for_all(map) { Self::All } else { Self::System };
         system.map(|(map, ..)| scope(map)).max().unwrap_or(Self::Time)
     }
 }
@@ -81,6 +83,13 @@ impl<C: Core> Replica<C> {
             // This node signs expired trxs of its own member again.
             if trx.is_expired(time) && !(own && self.can_sign(trx)) {
                 return Some(Refusal::Expired);
+            }
+            if scope > Scope::Time
+                && chain.keys.in_force() > Generation::SEED
+                && let Err(refusal) = checked.open(ground.descriptor, ground.keys)
+            {
+                // KEY-6 has sealed those of its own member again, so they are ahead of a ledger that was cut back.
+                return (!(own && self.can_sign(trx))).then_some(refusal);
             }
             match checked.kind {
                 TrxType::Committee | TrxType::Parallel | TrxType::Consensus | TrxType::Writers
@@ -130,9 +139,12 @@ impl<C: Core> Replica<C> {
         if early.is_empty() {
             return;
         }
+        // A trx that is sealed again keeps its TimeStamp.
+        let has_new_key = writes.iter().any(|(map, ..)| map == GENERATIONS);
         let ordered: BTreeSet<TrxId> = trxs.iter().filter_map(Trx::id).collect();
         for (came, id, trx) in early {
-            if trx.trx.time_stamp >= self.ledger.block_time() && !ordered.contains(&id) {
+            let may_be_due = has_new_key || trx.trx.time_stamp >= self.ledger.block_time();
+            if may_be_due && !ordered.contains(&id) {
                 self.offer(came, id, trx);
             }
         }
@@ -148,6 +160,7 @@ impl<C: Core> Replica<C> {
             Ok(()) => self.pool.keep_gossiped(self.now, trx, chain.accounts()),
             Err(
                 Refusal::Forbidden(_)
+                | Refusal::OtherKey(_)
                 | Refusal::Committee(_)
                 | Refusal::Parallel(..)
                 | Refusal::Writers(..),
@@ -160,6 +173,9 @@ impl<C: Core> Replica<C> {
 
     /// DRP-3: drops the own trxs that the rules refuse, unless this node lacks blocks.
     pub(super) fn drop_refused(&mut self, out: &mut Out) {
+        if self.lacks_key().is_some() {
+            return;
+        }
         let head = self.ledger.head_id();
         let waits = |since: Time| {
             let behind = if self.ordering.is_producer() {

@@ -31,6 +31,8 @@ enum BlockVerdict {
     Ahead(BlockId),
     /// The block could not be checked now, because the journal cannot be read.
     Unread(String),
+    /// This node lacks a key that the block needs (KEY-2).
+    Sealed(BlockId),
     /// The block is wrong.
     Wrong(String),
 }
@@ -56,6 +58,13 @@ impl<C: Core> Replica<C> {
                 BlockVerdict::Ahead(id) => {
                     let head = self.ledger.head_id();
                     self.sync.claim(peer, id, head);
+                    ahead = true;
+                    break;
+                }
+                BlockVerdict::Sealed(id) => {
+                    // The peer has executed the block, so it has the key. It is asked for the block again afterwards.
+                    self.keeper.suggest(env.now, peer);
+                    self.sync.claim(peer, id, self.ledger.head_id());
                     ahead = true;
                     break;
                 }
@@ -120,6 +129,9 @@ impl<C: Core> Replica<C> {
         if id > chain.head.id.next() {
             return BlockVerdict::Ahead(id);
         }
+        if chain.keys.lacks().is_some() {
+            return BlockVerdict::Sealed(id);
+        }
         let certificate = match Certificate::from_bytes(certificate) {
             Ok(certificate) => certificate,
             Err(error) => return BlockVerdict::Wrong(error.to_string()),
@@ -177,7 +189,7 @@ impl<C: Core> Replica<C> {
     ) -> Result<Result<(Pending, WriteLog), String>, J::Error> {
         let (chain, id) = (self.ledger.chain().expect("a block follows a chain"), block.header.id);
         let replayed = executor::replay::<C::Generation, _>(
-            &RuleContext { descriptor, state: &chain.state },
+            &RuleContext { descriptor, state: &chain.state, keys: &chain.keys },
             chain.view(),
             chain.head.parent(),
             &block,

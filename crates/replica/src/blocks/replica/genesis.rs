@@ -72,7 +72,8 @@ impl<C: Core> Replica<C> {
         if self.ledger.chain().is_some() {
             return;
         }
-        match Chain::new::<C::Generation>(&self.config.descriptor, documents) {
+        let keys = self.config.key_ring(self.keeper.stored());
+        match Chain::new::<C::Generation>(&self.config.descriptor, keys, documents) {
             Err(error) => {
                 let text = format!("genesis documents of a peer are wrong: {error}");
                 out.trace(Trace::said("GENESIS", text));
@@ -89,6 +90,7 @@ impl<C: Core> Replica<C> {
 
     /// Begins to use the group. At first this member only follows it.
     pub(super) fn ready(&mut self, env: &mut Env, out: &mut Out) {
+        self.follow_keys(env, out);
         let step = self.restore_change(env, Vec::new(), &BTreeMap::new());
         let chain = self.ledger.chain().expect("called with a chain");
         self.sync = Syncer::new(env.now, &self.config, Some(chain));

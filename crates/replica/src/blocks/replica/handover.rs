@@ -78,7 +78,7 @@ impl<C: Core> Replica<C> {
         now: Time,
         journal: &J,
     ) -> Option<(Decision, Planned)> {
-        let (_, me) = self.ordering.seat()?;
+        let (_, me) = self.ordering.seat().filter(|_| self.lacks_key().is_none())?;
         for id in self.pool.own().filter(|id| self.is_consensus(id)) {
             let Some(trx) = self.pool.get(id) else { continue };
             let proposal = Proposal { time_ns: nanoseconds(now), trxs: vec![trx.bytes.clone()] };

@@ -13,6 +13,7 @@ use quorate_ledger::ids::{BlockId, Epoch};
 use super::Replica;
 use super::backfill::Backfill;
 use super::heads::FreshHeads;
+use super::keys::KeyKeeper;
 use super::ledger::lineage::Origin;
 use crate::blocks::history::Edge;
 
@@ -29,6 +30,7 @@ struct Supplement {
     fresh: FreshHeads,
     change_waits_since: Option<Time>,
     wrong_field: Option<&'static str>,
+    keeper: KeyKeeper,
 }
 
 impl<C: Core> Replica<C>
@@ -39,7 +41,8 @@ where
     pub(crate) fn image(&self) -> Saver {
         let (mut image, chain) = (Saver::of(self), self.ledger.chain());
         let has_voted = self.ordering.voted() > BlockId(0);
-        if self.needed_history().is_some() || self.wrong_field.is_some() || has_voted {
+        let has_history = self.needed_history().is_some() || !self.keeper.stored().is_empty();
+        if has_history || self.wrong_field.is_some() || has_voted {
             let origin = chain.and_then(|chain| chain.origin);
             let supplement = Supplement {
                 origin,
@@ -53,6 +56,7 @@ where
                 fresh: self.fresh.clone(),
                 change_waits_since: self.change_waits_since,
                 wrong_field: self.wrong_field,
+                keeper: self.keeper.clone(),
             };
             supplement.save(&mut image);
         }
@@ -67,11 +71,14 @@ where
             this.ledger.load_lineage(saved.origin, saved.edge, saved.certificate);
             this.ordering.load_voting(saved.remembered, saved.unfiled);
             this.ordering.has_voted_for(saved.voted);
+            this.keeper = saved.keeper;
             (this.backfill, this.fresh) = (saved.backfill, saved.fresh);
             (this.change_waits_since, this.wrong_field) =
                 (saved.change_waits_since, saved.wrong_field);
         }
         this.pool.recount();
+        let keys = this.ledger.load_keys(this.config.key_ring(this.keeper.stored()));
+        this.author.set_key_ring(keys);
         this.ledger.rebuild_tree();
         if let Some(chain) = this.ledger.chain() {
             this.ordering.rebuild_tree(chain);

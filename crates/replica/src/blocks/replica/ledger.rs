@@ -24,6 +24,7 @@ use quorate_ledger::changes::{BlockWrites, WriteLog};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::keyring::{GENERATIONS, Generation, KEYS, KeyRing, Wrap};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::{State, StateTree, WriteSet, WrongState};
 use quorate_ledger::summary;
@@ -73,6 +74,9 @@ pub(crate) struct Chain {
     /// The certificate of the head, if that has format 5.
     #[unsaved]
     pub(crate) certificate: Option<Arc<Certificate>>,
+    /// The group's keys that this member holds. The ring has followed the state.
+    #[unsaved]
+    pub(crate) keys: KeyRing,
 }
 
 impl Chain {
@@ -136,6 +140,9 @@ impl Chain {
         tree: Option<StateTree>,
     ) -> Vec<Record> {
         self.state.apply(writes);
+        if writes.iter().any(|(map, ..)| map == KEYS || map == GENERATIONS) {
+            self.keys.follow(&self.state);
+        }
         self.tree = tree;
         self.header = Some(header.clone());
         self.head = Head::after(header, hash, next_view.is_some());
@@ -174,6 +181,7 @@ impl Chain {
         self.head = Head::after(&block.header, block.hash(), ends_view);
         self.views = views;
         self.backlog = Backlog::after(&state);
+        self.keys.follow(&state);
         self.state = state;
         self.tree = tree;
         self.header = Some(block.header.clone());
@@ -276,6 +284,20 @@ impl Ledger {
             let root = chain.header.as_ref().and_then(BlockHeader::state_root);
             chain.tree = root.map(|_| StateTree::of(&chain.state));
         }
+    }
+
+    /// Gives the chain its ring, which an image leaves out. Returns the ring as it is then.
+    pub(super) fn load_keys(&mut self, mut keys: KeyRing) -> KeyRing {
+        if let Some(chain) = &mut self.chain {
+            keys.follow(&chain.state);
+            chain.keys = keys.clone();
+        }
+        keys
+    }
+
+    /// See [`KeyRing::take`].
+    pub(super) fn take_key(&mut self, generation: Generation, wrap: &Wrap) -> bool {
+        self.chain.as_mut().is_some_and(|chain| chain.keys.take(generation, wrap))
     }
 
     /// The last certified block; 0 if there is none.

@@ -17,7 +17,8 @@ use quorate_crypto::view::ViewKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::{Epoch, ViewNumber};
+use quorate_ledger::ids::{BlockId, Epoch, ViewNumber};
+use quorate_ledger::keyring::Generation;
 use quorate_ledger::view::View;
 
 use super::backfill::Backfill;
@@ -27,6 +28,7 @@ use super::dropping::Scope;
 use super::earlier_ids::IdFetch;
 use super::genesis::{self, GENESIS_NOTE};
 use super::heads::FreshHeads;
+use super::keys::{KEYS_SECRET, KeyKeeper};
 use super::ledger::lineage::EDGE_NOTE;
 use super::ledger::{Chain, Ledger, PENDING_NOTE};
 use super::mempool::Mempool;
@@ -56,6 +58,14 @@ pub enum OpenError {
     /// The genesis documents could not be made, or do not verify.
     #[error("genesis documents: {0}")]
     Documents(String),
+    /// A block cannot be executed without a generation of the group's key.
+    #[error("block {block} cannot be executed without generation {generation} of the group's key")]
+    NoKey {
+        /// The block.
+        block: BlockId,
+        /// The first generation that is lacking.
+        generation: Generation,
+    },
     /// Only the owner's node can create the group.
     #[error("only the owner's key can create the group")]
     NotOwner,
@@ -211,6 +221,7 @@ impl<C: Core> Replica<C> {
         let Recovered { snapshot, last_block, last_certificate, notes, secrets, amnesia } =
             recovered;
         let mut sorted = Sorted { secrets, amnesia, ..Sorted::new(notes) };
+        let keeper = KeyKeeper::new(sorted.secrets.remove(KEYS_SECRET).unwrap_or_default());
         let mut created = None;
         let documents = match &sorted.genesis {
             Some(bytes) => Some(
@@ -234,14 +245,15 @@ impl<C: Core> Replica<C> {
             // fetches the documents from peers like a new node, and also the blocks; the journal
             // skips those that it has. It may still have the keys of a view, which came from a
             // backup.
-            let mut this = Self::new(env.now, config, ledger, pool, None);
+            let mut this = Self::new(env.now, config, ledger, pool, None, keeper);
             this.unreached = Unreached::find(&sorted, None);
             this.sync.fetch_genesis(env.now, &mut out);
             return Ok((this, out));
         };
         let descriptor = &config.descriptor;
-        let chain = Chain::new::<C::Generation>(descriptor, documents)
-            .map_err(|error| OpenError::Documents(error.to_string()))?;
+        let chain =
+            Chain::new::<C::Generation>(descriptor, config.key_ring(keeper.stored()), documents)
+                .map_err(|error| OpenError::Documents(error.to_string()))?;
         let due = ledger.recover::<C::Generation, J>(
             &config,
             journal,
@@ -271,7 +283,7 @@ impl<C: Core> Replica<C> {
             (None, Some(note)) => ledger.unfiled::<C::Generation>(descriptor, note)?,
             (pending, _) => pending,
         };
-        let mut this = Self::new(env.now, config, ledger, pool, pending);
+        let mut this = Self::new(env.now, config, ledger, pool, pending, keeper);
         this.backfill = Backfill::restore(sorted.edge.as_deref());
         if let Some(voted) = sorted.pending.as_ref().and_then(|note| Block::peek(note).ok()) {
             this.ordering.has_voted_for(voted.id);
@@ -300,6 +312,7 @@ impl<C: Core> Replica<C> {
         ledger: Ledger,
         pool: Mempool,
         pending: Option<Pending>,
+        keeper: KeyKeeper,
     ) -> Self {
         Self {
             ordering: Ordering::new(&config, pending),
@@ -308,6 +321,7 @@ impl<C: Core> Replica<C> {
             id_fetch: IdFetch::default(),
             backfill: Backfill::default(),
             fresh: FreshHeads::default(),
+            keeper,
             change_waits_since: None,
             wrong_field: None,
             changing: Changing::new(),
@@ -356,6 +370,7 @@ impl<C: Core> Replica<C> {
         out.output(Output::Notice(Notice::Ready));
         self.ledger.announce_views(out);
         self.pool.restore(env.now, &self.ledger, journal, sorted.pool, out)?;
+        self.follow_keys(env, out);
         self.succession = Succession::restore(&sorted.secrets, &self.pool);
         let step = self.restore_change(env, sorted.change, &sorted.secrets);
         self.changed(env, step, out);

@@ -6,6 +6,7 @@ use quorate_consensus::core::Core;
 use quorate_ledger::block::Block;
 use quorate_ledger::changes::BlockWrites;
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
+use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::view::View;
 
 use super::ledger::Chain;
@@ -26,9 +27,10 @@ impl<C: Core> Replay<C> {
     /// [`OpenError::Documents`] if the documents are not those of this group.
     pub fn new(
         descriptor: GroupDescriptor,
+        keys: KeyRing,
         documents: GenesisDocuments,
     ) -> Result<Self, OpenError> {
-        let chain = Chain::new::<C::Generation>(&descriptor, documents)
+        let chain = Chain::new::<C::Generation>(&descriptor, keys, documents)
             .map_err(|error| OpenError::Documents(error.to_string()))?;
         Ok(Self { descriptor, chain, core: PhantomData })
     }
@@ -43,6 +45,7 @@ impl<C: Core> Replay<C> {
     ///
     /// # Errors
     /// [`OpenError::Damaged`] if it is not the next one, or writes something else than its header says.
+    /// [`OpenError::NoKey`] if the ring lacks a key.
     pub fn execute(&mut self, block: &Block) -> Result<BlockWrites, OpenError> {
         self.chain.replay::<C::Generation>(&self.descriptor, block)
     }

@@ -9,7 +9,7 @@
 //! | `quorate.parallel.pending` | title, 0, block id (8), place after the block's transfers (4) | trx id (16), sender (33), [`WriteSet`] |
 //! | `quorate.parallel.pending.keys` | hash of map and key | ids of the trxs that may still write the key, oldest first |
 //!
-//! These maps are not encrypted, so from format 5 on the values of encrypted maps wait under the writer's kind of seal.
+//! These maps are not encrypted, so from format 5 on the values of encrypted maps wait under a seal of the key in force.
 
 use std::collections::BTreeMap;
 use std::ops::Add;
@@ -262,7 +262,7 @@ impl Pending {
             let Some(at) = writers.ids.iter().position(|id| *id == self.trx) else { continue };
             if done {
                 let mark = state.mark();
-                let value = value.map(|value| Value::from(&*state.unsealed(map, key, value)));
+                let value = value.map(|value| state.released(map, key, value));
                 set(state, map, key, value.as_ref())?;
                 state.attribute(mark, || Author {
                     trx: uuid::Uuid::from_bytes(self.trx).to_string(),

@@ -4,7 +4,6 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Journal};
-use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::recipient::{self, EncryptKey};
 use quorate_ledger::block::{Block, BlockHeader};
 use quorate_ledger::certificate::Certificate;
@@ -12,13 +11,14 @@ use quorate_ledger::changes::BlockWrites;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::proofs::proof::{Claim, ItemClaim, WriteClaim};
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::receipt::Receipt;
 use quorate_ledger::sealed;
 use quorate_ledger::state::entry::{Discloser, Version};
 use quorate_ledger::state::{SYSTEM, State, StateTree, check_write};
-use quorate_ledger::trx::{decrypt_payload, read_map_writes};
+use quorate_ledger::trx::read_map_writes;
 
 use super::super::{BlockLedger, block_bytes, certificate, storage};
 use super::{ProveError, Subject};
@@ -37,28 +37,31 @@ pub(super) enum Material {
 
 /// The keys with which this node's member reads.
 pub(super) struct Keys {
-    group: SymmetricKey,
+    group: KeyRing,
     /// Only in a private group.
     own: Option<EncryptKey>,
 }
 
 impl Keys {
-    pub(super) fn of(config: &GroupConfig) -> Self {
+    pub(super) fn of(config: &GroupConfig, group: KeyRing) -> Self {
         let is_private = config.descriptor.encryption == Encryption::Private;
         let own = is_private.then(|| config.encrypt.clone());
-        Self { group: config.descriptor.cipher_key.clone(), own }
+        Self { group, own }
     }
 
     fn discloser(&self) -> Discloser {
         Discloser::new(&self.group, self.own.as_ref())
     }
 
-    /// What opens a trx whose content has this salt, as far as this member can read it.
-    fn disclose(&self, trx: &Trx, salt: &[u8]) -> Vec<Vec<u8>> {
+    /// What opens the trx at a place of a block, as far as this member can read it.
+    fn disclose(&self, trx: &Trx, block: &Block, place: u32) -> Vec<Vec<u8>> {
         if let (Some(own), Some(TrxType::Post)) = (&self.own, trx.trx_type()) {
             return recipient::file_key(own, &trx.data).into_iter().map(Vec::from).collect();
         }
-        let Ok(plaintext) = decrypt_payload(&self.group, &trx.data) else { return Vec::new() };
+        let keys = self.group.at(block.header.id);
+        let opened = self.group.open(block.header.id, &trx.data).zip(block.salting.as_ref());
+        let Some((plaintext, salting)) = opened else { return Vec::new() };
+        let salt = salting.secret.for_contents(&keys).content_salt(place);
         let mut file_keys = Vec::new();
         if let (Some(own), Some(TrxType::MapWrite)) = (&self.own, trx.trx_type()) {
             let writes = read_map_writes(&plaintext).unwrap_or_default().entries;
@@ -204,14 +207,13 @@ fn item(block: &Block, id: TrxId, secrets: &Keys) -> Option<ItemClaim> {
     let index = block.trxs.iter().position(|trx| trx.id() == Some(id))?;
     let place = u32::try_from(index).ok()?;
     let (leaf, (run_index, run, run_path)) = (block.trx_leaf(place)?, block.run_of(place)?);
-    let salt = block.salting.as_ref()?.secret.content_salt(place);
     Some(ItemClaim {
         index: place,
         path: block.trx_tree().proof(index)?,
         run_index,
         run,
         run_path,
-        disclosed: secrets.disclose(&leaf.trx, &salt),
+        disclosed: secrets.disclose(&leaf.trx, block, place),
         leaf,
     })
 }

@@ -68,7 +68,8 @@ impl<G: KeyGeneration> HistoryCheck<G> {
     /// # Errors
     /// If the documents are not those of this group.
     pub fn new(group: &GroupDescriptor, documents: GenesisDocuments) -> Result<Self, HistoryError> {
-        let chain = Chain::new::<G>(group, documents).map_err(|error| wrong(BlockId(0), error))?;
+        let chain = Chain::new::<G>(group, group.cipher_key.clone().into(), documents);
+        let chain = chain.map_err(|error| wrong(BlockId(0), error))?;
         let (views, next) = (vec![View::clone(chain.view())], (BlockId(1), Some(chain.head.hash)));
         let before_upgrade = chain.origin.is_none().then(|| vec![chain.head.hash]);
         Ok(Self {

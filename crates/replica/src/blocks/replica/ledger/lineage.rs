@@ -84,8 +84,12 @@ impl Chain {
         if self.origin.is_none() {
             return Some(Lineage::default());
         }
-        let owners =
-            executor::next_owners(&RuleContext { descriptor, state: &self.state }).digest();
+        let owners = executor::next_owners(&RuleContext {
+            descriptor,
+            state: &self.state,
+            keys: &self.keys,
+        })
+        .digest();
         Some(Lineage {
             history: self.edge.as_ref()?.root(),
             owners,

@@ -11,6 +11,7 @@ use quorate_ledger::changes::{BlockWrites, WriteLog};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::{DocumentsError, GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::{BlockId, Epoch};
+use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::state::{State, StateTree, WriteSet, WrongState};
 use quorate_ledger::view::View;
 
@@ -25,6 +26,7 @@ impl Chain {
     /// The ledger that begins with these documents, after verifying them.
     pub(in crate::blocks::replica) fn new<G: KeyGeneration>(
         descriptor: &GroupDescriptor,
+        keys: KeyRing,
         documents: GenesisDocuments,
     ) -> Result<Self, DocumentsError> {
         let genesis = &descriptor.genesis;
@@ -42,6 +44,7 @@ impl Chain {
             origin: None,
             edge: None,
             certificate: None,
+            keys,
         };
         chain.find_origin();
         Ok(chain)
@@ -63,6 +66,8 @@ impl Chain {
     /// Extends the chain by this member's blocks up to `last`. It builds the tree once, at the end:
     /// the last root covers the whole state, and each block's write set is checked by its digest.
     /// Also returns the record of the last state that was due among these blocks.
+    ///
+    /// It ends early if this member has lost a key. The replica then goes on as if damage had cut its ledger back.
     fn replay_to<G: KeyGeneration, J: Journal<Error: Display>>(
         mut self,
         config: &GroupConfig,
@@ -70,7 +75,7 @@ impl Chain {
         last: BlockId,
     ) -> Result<(Self, Option<Record>), OpenError> {
         let mut due = None;
-        while self.head.id < last {
+        while self.head.id < last && self.keys.lacks().is_none() {
             let block = read_block(journal, self.head.id.next())?;
             let (writes, _, next_view) = self.redo::<G>(&config.descriptor, &block)?;
             self.extend(&block.header, block.hash(), &writes, next_view, None);
@@ -95,7 +100,10 @@ impl Chain {
         if block.header.previous != self.head.hash || id != self.head.id.next() {
             return Err(damaged(format!("block {id} does not follow the one before it")));
         }
-        let ground = executor::RuleContext { descriptor, state: &self.state };
+        if let Some(generation) = self.keys.lacks() {
+            return Err(OpenError::NoKey { block: id, generation });
+        }
+        let ground = executor::RuleContext { descriptor, state: &self.state, keys: &self.keys };
         let (writes, log) = executor::redo(&ground, self.view(), block)
             .map_err(|error| damaged(format!("block {id}: {error}")))?;
         let made = writes.iter().any(|(map, _, _)| map == executor::VIEWS);
@@ -202,7 +210,7 @@ impl Ledger {
         let chain = self.chain.as_ref().expect("blocks follow a chain");
         let block = Block::from_bytes(note)
             .map_err(|error| damaged(format!("the block that waits for votes: {error}")))?;
-        if block.header.previous != chain.head.hash {
+        if block.header.previous != chain.head.hash || chain.keys.lacks().is_some() {
             return Ok(None);
         }
         let (writes, log, next_view) = chain.redo::<G>(descriptor, &block)?;
@@ -220,7 +228,8 @@ impl Ledger {
         last_block: BlockId,
         last_certificate: BlockId,
     ) -> Result<Option<Pending>, OpenError> {
-        if last_block == last_certificate {
+        let lacks_key = self.chain.as_ref().is_some_and(|chain| chain.keys.lacks().is_some());
+        if last_block == last_certificate || lacks_key {
             return Ok(None);
         }
         if last_block < last_certificate {
@@ -298,7 +307,7 @@ fn derive<G: KeyGeneration>(
     let wrong = |why: String| damaged(format!("view {number}: {why}"));
     let proof = executor::proof(state, entry.nonce)
         .ok_or_else(|| wrong("its proof is missing".to_owned()))?;
-    let ground = executor::RuleContext { descriptor, state };
+    let ground = executor::RuleContext { descriptor, state, keys: &descriptor.cipher_key };
     let bundle = &proof.bundle;
     let view = executor::next_view::<G>(&ground, previous, bundle, &entry.trx_id)
         .map_err(|error| wrong(error.to_string()))?;

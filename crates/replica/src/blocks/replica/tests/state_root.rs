@@ -80,7 +80,8 @@ fn a_certified_block_with_a_wrong_root_is_refused_when_fetched_or_replayed() {
     assert_eq!(node.evidence.iter().filter(|fault| fault.detail.contains("root")).count(), 3);
 
     let documents = Arc::unwrap_or_clone(node.ledger().genesis().expect("known"));
-    let replay = Replay::<crate::testing::Core>::new(node.config.descriptor.clone(), documents);
+    let (group, keys) = (node.config.descriptor.clone(), node.config.key_ring(&[]));
+    let replay = Replay::<crate::testing::Core>::new(group, keys, documents);
     let mut replay = replay.expect("the documents hold");
     for (_, earlier) in &node.committed {
         replay.execute(earlier).expect("a good block");

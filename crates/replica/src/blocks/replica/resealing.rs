@@ -1,0 +1,49 @@
+//! Moves the waiting trxs of this node's member to the key in force (KEY-6).
+
+use quorate_consensus::core::{Core, Env};
+use quorate_consensus::trace::Trace;
+use quorate_ledger::batch;
+use quorate_ledger::keyring::{Generation, Generations as _};
+use quorate_ledger::proto::Trx;
+use quorate_ledger::trx::encrypt_payload;
+
+use super::{Out, Replica};
+use crate::blocks::pool::SendRoute;
+use crate::executor::{CheckedTrx, Refusal};
+
+impl<C: Core> Replica<C> {
+    /// An own trx with its data under the key in force, and no valid signature. `None` unless it is under an earlier
+    /// key. A pool keeps the copy with the later TimeStamp, and one nanosecond keeps the order of the sender's trxs.
+    fn resealed(&self, env: &mut Env, old: &CheckedTrx) -> Option<Trx> {
+        let keys = &self.ledger.chain()?.keys;
+        let is_stale = keys.in_force() > Generation::SEED
+            && matches!(old.open(&self.config.descriptor, keys), Err(Refusal::OtherKey(_)))
+            && self.can_sign(&old.trx);
+        let (_, payload) = is_stale.then(|| keys.open_any(&old.trx.data))??;
+        let data = encrypt_payload(keys.key_in_force()?, &mut env.rng, &payload);
+        Some(Trx { data, time_stamp: old.trx.time_stamp.saturating_add(1), ..old.trx.clone() })
+    }
+
+    /// The trx itself, or a copy under the key in force if it is this member's and under an earlier one.
+    pub(super) fn under_key_in_force(&self, env: &mut Env, trx: CheckedTrx) -> CheckedTrx {
+        let Some(mut copy) = self.resealed(env, &trx) else { return trx };
+        batch::sign(&self.config.member, std::slice::from_mut(&mut copy));
+        CheckedTrx::assume(copy)
+    }
+
+    /// Seals and signs again what waits. The ledger takes an id once, so no trx takes effect twice.
+    pub(super) fn reseal_pool(&mut self, env: &mut Env, out: &mut Out) {
+        let stale = self.pool.waiting().filter_map(|(trx, _)| self.resealed(env, trx));
+        // A full pool would take seconds with a signature for each trx. Some readers check only single ones.
+        let (mut shared, mut single): (Vec<Trx>, Vec<Trx>) = stale.partition(Trx::is_batched);
+        batch::sign(&self.config.member, &mut shared);
+        single.chunks_mut(1).for_each(|alone| batch::sign(&self.config.member, alone));
+        let count = shared.len() + single.len();
+        for trx in single.into_iter().chain(shared).map(CheckedTrx::assume) {
+            self.pool.renew(env.now, trx.id, trx, SendRoute::Gossip, out);
+        }
+        if count > 0 {
+            out.trace(Trace::said("KEY-6", format!("seals {count} waiting trxs again")));
+        }
+    }
+}
