@@ -1,3 +1,9 @@
 //! Consortia of real nodes: what their partners can do together, and what no single one can.
 
+mod closed;
 pub mod firms;
+mod founder;
+mod handover;
+mod invitations;
+mod offline;
+mod writes;

@@ -1,5 +1,7 @@
 //! Founds a consortium by the commands that its users type.
 
+use std::collections::BTreeSet;
+
 use quorate_tests::prelude::*;
 
 /// The names of the members whose nodes are `p1`, `p2` and so on.
@@ -128,6 +130,17 @@ impl Consortium {
     /// The key of a node's member.
     pub async fn key(&self, node: &str) -> String {
         self.net.api(node).group(&self.id).await.expect("the node has the group").user_pubkey
+    }
+
+    /// Waits until a node's producers are the members of these nodes.
+    pub async fn ordered_by(&self, node: &str, producers: &[&str]) {
+        let mut keys = BTreeSet::new();
+        for producer in producers {
+            keys.insert(self.key(producer).await);
+        }
+        let api = self.net.api(node);
+        let now = async || api.consensus(&self.id).await.map(|now| BTreeSet::from_iter(now.keys()));
+        wait_ok("the producers", now, |now| *now == keys).await;
     }
 
     /// Waits until the partners and these nodes have the highest block that one of them has now.
