@@ -125,6 +125,7 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
         Cause::SuspendedToken
         | Cause::TrxIdTaken
         | Cause::Pruned
+        | Cause::OldKeyGeneration
         | Cause::ConditionTooLarge
         | Cause::InvalidAct => {
             return None;
