@@ -15,15 +15,18 @@
 //! | EXE-9 | A COMMITTEE, PARALLEL, WRITERS or MAP_WRITE trx that the state at the parent refuses is left out up to format 3. From format 4 on it is in the block, without effect and with the reason. So is one that earlier trxs of the block have made impossible. |
 //!
 //! A decision without valid trxs makes no block. [`committee`] has additional rules for `bft`
-//! groups, and `executor/entries.rs` for block format 5. [`replay`] checks a block of other producers by the same rules.
+//! groups, and `executor/entries.rs`, [`gate`] and [`govern`] for block format 5. [`replay`] checks a block of other producers by the same rules.
 
 pub mod access;
+pub mod authority;
 mod change;
 mod checked;
 pub mod committee;
 mod entries;
 mod execute;
+pub mod gate;
 mod generations;
+pub mod govern;
 mod layout;
 pub mod order;
 pub mod parallel;
@@ -52,7 +55,7 @@ use quorate_ledger::view::View;
 pub use change::{admit_result, next_view};
 pub use checked::{CheckedTrx, DecodedTrx};
 pub use committee::Position;
-pub use entries::{charter, next_owners, owners};
+pub use entries::{charter, next_owners, owners, owners_after};
 pub(crate) use execute::maps;
 pub use execute::{Executed, execute, genesis_state};
 pub use layout::{
@@ -66,7 +69,6 @@ pub use rules::{
 };
 pub(crate) use rules::{admit_signature, open};
 
-use self::committee::Roster;
 use self::order::{BlockUsage, Order};
 use self::proposal::{Proposal, block_time};
 
@@ -301,22 +303,27 @@ fn admit_payload_in(
     timestamp: i64,
     admitted: &Admitted,
 ) -> Result<(), Refusal> {
-    let (owner, sender) = (&ground.descriptor.owner, &admitted.sender);
+    let sender = &admitted.sender;
+    if view.format.has_history() {
+        gate::admit(ground, state, sender, &admitted.payload)?;
+    }
+    let decides = || gate::owners(ground, state).acts_alone(sender);
     let permit = |own: Option<&MapWriteBatch>| {
         access::admit_in_block(ground, view, state, sender, &admitted.payload)?;
         own.map_or(Ok(()), |batch| entries::admit(ground, view, batch))
     };
     match &admitted.payload {
         Payload::Consensus(bundle) => change::check_new(ground, view, bundle),
-        Payload::Committee(item) => {
-            committee::admit(ground, &Roster::of(state, view), view, timestamp, sender, item)
-        }
+        Payload::Committee(item) => committee::admit(ground, state, view, timestamp, sender, item),
         Payload::Parallel(item) => {
-            parallel::admit(owner, view.format, state, sender, item)?;
+            parallel::admit(decides, view.format, state, sender, item)?;
             permit(parallel::own_writes(item))
         }
         Payload::Maps(batch) => permit(Some(batch)),
-        Payload::Writers(item) => writers::admit(owner, view, state, sender, item),
+        Payload::Writers(item) => writers::admit(decides(), view, state, sender, item),
+        Payload::Govern(message) => {
+            govern::trial(ground, state, (view, timestamp), sender, message).map(drop)
+        }
         _ => Ok(()),
     }
 }
@@ -514,7 +521,8 @@ fn compare(
     {
         return Err(ReplayError::Writes);
     }
-    if commitments.is_some_and(|commitments| commitments.owners != next_owners(ground).digest()) {
+    let owners = || owners_after(next_owners(ground).digest(), &executed.writes);
+    if commitments.is_some_and(|commitments| commitments.owners != owners()) {
         return Err(ReplayError::Owners);
     }
     if block.header.roots.is_some() && executed.results != block.results {

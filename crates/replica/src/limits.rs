@@ -379,3 +379,7 @@ pub const TURNS_PER_MEMORY: u64 = 4;
 /// How long a member records nothing after its sink has lost entries, in milliseconds. Each new attempt costs an
 /// image of the memory.
 pub const RECORDING_PAUSE_MS: u64 = 5_000;
+
+/// Most writes of the acts of one proposal. Each vote reserves as many in its block, which therefore has at most seven.
+/// Three changes of the members of parallel chains fit.
+pub const MAX_PROPOSAL_WRITES: usize = 8192;

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use quorate_crypto::member::{MemberPublicKey, is_address};
+
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::limits::MAX_MEMBER_NAME;
 
@@ -14,7 +16,7 @@ pub struct Name(String);
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
     "a name has up to {MAX_MEMBER_NAME} ASCII letters, digits, '.', '-', '&' and single inner \
-     spaces, and at least one letter or digit"
+     spaces, begins with a letter or digit, and is no key or address"
 )]
 pub struct NameError;
 
@@ -51,7 +53,9 @@ impl FromStr for Name {
         let fits = |byte: u8| byte.is_ascii_alphanumeric() || b".-&".contains(&byte);
         let is_name = text.len() <= MAX_MEMBER_NAME
             && text.split(' ').all(|word| !word.is_empty() && word.bytes().all(fits))
-            && text.bytes().any(|byte| byte.is_ascii_alphanumeric());
+            && text.starts_with(|first: char| first.is_ascii_alphanumeric())
+            && text.parse::<MemberPublicKey>().is_err()
+            && !is_address(text);
         if is_name { Ok(Self(text.to_owned())) } else { Err(NameError) }
     }
 }

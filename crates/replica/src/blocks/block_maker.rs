@@ -122,7 +122,7 @@ impl Pending {
 pub struct Lineage {
     /// The root over the hashes of all earlier blocks.
     pub history: Digest,
-    /// The digest of the owners' record.
+    /// The digest of the owners' record before the block.
     pub owners: Digest,
     /// The last block that a takeover has made; 0 if none.
     pub last_takeover: BlockId,
@@ -162,7 +162,7 @@ pub fn build(
             writes: u32::try_from(writes.records().len()).expect("a block has few writes"),
             state_root: checkpoint_root,
             next_view: next_view.as_ref(),
-            owners: lineage.owners,
+            owners: crate::executor::owners_after(lineage.owners, &writes),
             last_view_change: head.last_view_change,
             last_takeover: lineage.last_takeover,
         };

@@ -193,7 +193,7 @@ pub fn execute(
     check_own(&item)?;
     let maps = Named(ReadState::Head(store));
     let owner = owner(&maps)?;
-    let admitted = parallel::admit(&owner, RULES, &maps, &sender, &item)
+    let admitted = parallel::admit(|| sender.is(&owner), RULES, &maps, &sender, &item)
         .and_then(|()| parallel::check_main_blocks(&item, |id| hash_of(&maps, id)));
     admitted.map_err(|refusal| {
         let code = match refusal {

@@ -7,7 +7,6 @@
 //! | ACC-3 | It checks writes that have waited for a chain (PAR-9) again at the place that releases them. If the sender may no longer write one of them, it discards all. The chain keeps its part, which was allowed at its own place. |
 //! | ACC-4 | Blocks of format 4 check only WRT-1, and only for the group's own maps. In all formats a node accepts no trx from its clients that breaks ACC-1. |
 
-use quorate_ledger::govern::{self, Role, maps::MEMBERS};
 use quorate_ledger::parallel::Item;
 use quorate_ledger::proto::{MapWrite, MapWriteOp, TrxType};
 use quorate_ledger::result::Reason;
@@ -15,9 +14,9 @@ use quorate_ledger::state::Maps;
 use quorate_ledger::trx::{MARKERS, Sender};
 use quorate_ledger::view::View;
 
-use super::layout;
 use super::rules::{Payload, Refusal, RuleContext};
 use super::writers::{self, Excluded};
+use super::{gate, layout};
 
 /// A key that a trx puts or deletes.
 #[derive(Clone, Copy, Debug)]
@@ -64,7 +63,7 @@ impl<'a> Target<'a> {
 pub enum Denial {
     /// It was removed, or the group is closed and has not admitted it.
     NotAMember,
-    /// It is a reader of a closed group.
+    /// It is a reader, or the application of one.
     Reader,
     /// The owner's lists keep it from all maps.
     Listed,
@@ -105,25 +104,14 @@ pub fn may_write<'a>(
     if targets.peek().is_none() {
         return Ok(());
     }
-    check_standing(state, sender)?;
+    gate::may_send(state, sender, TrxType::MapWrite).map_err(|reason| match reason {
+        Reason::WrongRole => Denial::Reader,
+        _ => Denial::NotAMember,
+    })?;
     if !layout::permitted(state, sender, TrxType::MapWrite) {
         return Err(Denial::Listed);
     }
     writers::permit(state, sender, targets).map_err(Denial::Rule)
-}
-
-fn check_standing(state: &dyn Maps, sender: &Sender) -> Result<(), Denial> {
-    // An address takes a hash to find, and most groups list no members. A closed group lists at least one.
-    if state.range(MEMBERS, &[]).next().is_none() {
-        return Ok(());
-    }
-    match govern::standing(state, &govern::address_of(sender)) {
-        Some(standing) if standing.removed.is_some() => Err(Denial::NotAMember),
-        Some(standing) if standing.role != Role::Reader => Ok(()),
-        _ if !govern::is_closed(state) => Ok(()),
-        Some(_) => Err(Denial::Reader),
-        None => Err(Denial::NotAMember),
-    }
 }
 
 /// ACC-1 for all writes of a trx.
@@ -154,5 +142,5 @@ pub(super) fn admit_in_block(
 }
 
 fn refuse(ground: &RuleContext<'_>, view: &View, sender: &Sender, denial: Denial) -> Refusal {
-    denial.refusal(&writers::authority(&ground.descriptor.owner, view), sender)
+    denial.refusal(&writers::authority(&ground.descriptor.owner, ground.state, view), sender)
 }

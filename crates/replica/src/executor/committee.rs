@@ -10,11 +10,14 @@
 //! | COM-6 | If a key is missing after [`KEY_PATIENCE_NS`], any producer can have the committee elected anew without the members whose keys are missing, unless too few members would be left. |
 //! | COM-7 | From format 4 on, `n - f` producers can call off an election, unless it replaces a producer that is no member any more. The blocks until the next rotation count from then. |
 //! | COM-8 | A consensus change by the owner keeps members, weights and settings if the next view is of `bft` and format 4 or later, and all present producers know that format. Otherwise it resets them. |
+//! | COM-9 | From format 5 on, an approved proposal does what the votes would. A partner needs no announcement, and a key that may not order is not added. The roster follows the owners' decisions about members. |
 //!
 //! Everything is derived from the ledger, so all nodes find the same committee. The producers erase
 //! their keys of the old view when its last block is certified. A certificate takes `2f + 1`
 //! signatures, so even if `f + 1` of these keys leak later, nobody can make another end of the old
 //! view.
+
+mod decree;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,6 +29,7 @@ use quorate_crypto::view::ViewPublicKey;
 use quorate_ledger::change::verify_bundle;
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::format::Format;
+use quorate_ledger::govern::{self, Role};
 use quorate_ledger::ids::{BlockId, Epoch};
 use quorate_ledger::proto::{
     Admission, ChangeConsensusResultBundle, CommitteeAction, CommitteeItem, TrxType,
@@ -36,6 +40,8 @@ use quorate_ledger::state::{Maps, State, StateView, Value, WriteError};
 use quorate_ledger::trx::Sender;
 use quorate_ledger::view::{MAX_COMMITTEE, Producer, View};
 
+pub(super) use self::decree::{decree, follow_members};
+use super::gate;
 use super::layout::{self, ViewEntry};
 use super::rules::{Refusal, RuleContext};
 use crate::fields::read_ascending;
@@ -288,6 +294,7 @@ fn check_fields(action: CommitteeAction, item: &CommitteeItem) -> Result<(), Ref
 /// COM-3: whether one trx of this sender is enough.
 fn decides_alone(
     ground: &RuleContext<'_>,
+    state: &dyn Maps,
     roster: &Roster,
     sender: &Sender,
     item: &CommitteeItem,
@@ -295,7 +302,9 @@ fn decides_alone(
     let itself = subject(item).is_ok_and(|member| sender.is(&member));
     match (action(item), roster.admission) {
         (Ok(CommitteeAction::Remove), _) => itself,
-        (Ok(CommitteeAction::Add), Admission::Owner) => sender.is(&ground.descriptor.owner),
+        (Ok(CommitteeAction::Add), Admission::Owner) => {
+            gate::owners(ground, state).acts_alone(sender)
+        }
         (Ok(CommitteeAction::Add), Admission::AllowList) => {
             itself && layout::allowed(ground.state, sender, TrxType::Committee)
         }
@@ -303,14 +312,14 @@ fn decides_alone(
     }
 }
 
-/// COM-1 to COM-7: checks a trx against a roster, and the announcements at the parent.
+/// COM-1 to COM-7: checks a trx against the roster and the members in `state`, and the announcements at the parent.
 ///
 /// # Errors
 /// [`Refusal::Payload`] for what is never allowed, [`Refusal::Committee`] for what may have been
 /// allowed when the trx was made.
 pub fn admit(
     ground: &RuleContext<'_>,
-    roster: &Roster,
+    state: &dyn Maps,
     view: &View,
     timestamp: i64,
     sender: &Sender,
@@ -327,13 +336,34 @@ pub fn admit(
     if item.view != view.number.0 {
         return Err(Refusal::Committee(Reason::OtherView));
     }
-    let votes = view.index_of(&member).is_some();
-    match action {
-        CommitteeAction::Key => return admit_key(roster, view, &member, item),
+    let roster = &Roster::of(state, view);
+    if action == CommitteeAction::Key {
+        return admit_key(roster, view, &member, item);
+    }
+    check_possible(ground, state, (roster, view, timestamp), item)?;
+    if view.index_of(&member).is_none() && !decides_alone(ground, state, roster, sender, item) {
+        return Err(Refusal::Committee(Reason::NotAProducer));
+    }
+    Ok(())
+}
+
+/// Whether the roster of a view allows an action at this time, whoever asks for it.
+fn check_possible(
+    ground: &RuleContext<'_>,
+    state: &dyn Maps,
+    (roster, view, timestamp): (&Roster, &View, i64),
+    item: &CommitteeItem,
+) -> Result<(), Refusal> {
+    match action(item)? {
         CommitteeAction::Add => {
             let subject = subject(item)?;
+            if !govern::may_order(state, &subject) {
+                return Err(Refusal::Committee(Reason::NotAPartner));
+            }
+            let role = govern::standing(state, &subject.address()).map(|standing| standing.role);
             if layout::announced_producer(ground.state, &subject).is_none()
-                && subject != ground.descriptor.owner
+                && role != Some(Role::Partner)
+                && !gate::owners(ground, state).contains(&subject)
             {
                 return Err(Refusal::Committee(Reason::NotAnnounced));
             }
@@ -358,7 +388,7 @@ pub fn admit(
             }
             _ => {}
         },
-        CommitteeAction::Settings => {}
+        CommitteeAction::Settings | CommitteeAction::Key => {}
         CommitteeAction::Cancel => {
             if view.format < Format::WITH_REFUSALS {
                 return Err(Refusal::Committee(Reason::OldFormat));
@@ -371,9 +401,6 @@ pub fn admit(
                 return Err(Refusal::Committee(Reason::ElectionNeeded));
             }
         }
-    }
-    if !votes && !decides_alone(ground, roster, sender, item) {
-        return Err(Refusal::Committee(Reason::NotAProducer));
     }
     Ok(())
 }
@@ -426,7 +453,7 @@ pub(super) fn execute(
     let agreed =
         roster.votes.values().filter(|other| **other == vote).count() >= committee.correct();
     if agreed
-        || decides_alone(ground, &roster, sender, item)
+        || decides_alone(ground, state, &roster, sender, item)
         || (action == CommitteeAction::Rotate && overdue)
     {
         roster.votes.retain(|_, other| *other != vote);

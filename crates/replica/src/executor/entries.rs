@@ -7,6 +7,7 @@
 //! | ENT-3 | After the last trx every node seals the values, and makes a record of each write ([`Recorder`]). |
 //! | ENT-4 | In a private group a trx is refused as a whole if one of its values for an encrypted map is not encrypted to the readers. |
 
+use quorate_crypto::hash::Digest;
 use quorate_ledger::block::Salting;
 use quorate_ledger::certificate::Owners;
 use quorate_ledger::change::Contract;
@@ -24,27 +25,33 @@ use super::committee::Position;
 use super::layout;
 use super::rules::{Refusal, RuleContext};
 
-fn read<T: Canonical>(state: &State, key: &[u8]) -> Option<T> {
-    let bytes = [&[VERSION_WITH_HISTORY][..], &state.get(GROUP, key)?[..]].concat();
-    T::from_bytes(&bytes).ok()
+fn decode<T: Canonical>(value: &[u8]) -> Option<T> {
+    T::from_bytes(&[&[VERSION_WITH_HISTORY][..], value].concat()).ok()
 }
 
 /// The group's charter. An upgraded group has it from its first block of format 5 on.
 #[must_use]
 pub fn charter(state: &State) -> Option<Charter> {
-    read(state, CHARTER)
+    decode(state.get(GROUP, CHARTER)?)
 }
 
 /// The owners' record; `None` before the first block of format 5.
 #[must_use]
 pub fn owners(state: &State) -> Option<Owners> {
-    read(state, OWNERS)
+    quorate_ledger::govern::owners(state)
 }
 
-/// The owners' record after the next block of format 5. No trx changes it.
+/// The owners that decide in the next block of format 5.
 #[must_use]
 pub fn next_owners(ground: &RuleContext<'_>) -> Owners {
-    owners(ground.state).unwrap_or_else(|| Owners::founder(ground.descriptor.owner))
+    super::gate::owners(ground, ground.state)
+}
+
+/// The digest of the owners' record after a block with these writes, for its header.
+#[must_use]
+pub fn owners_after(before: Digest, writes: &WriteSet) -> Digest {
+    let written = writes.get(GROUP, OWNERS).flatten().and_then(|value| decode::<Owners>(value));
+    written.map_or(before, |owners| owners.digest())
 }
 
 /// No signature covers the protocol in a seed, so members may disagree on it. They agree on the genesis proof.
@@ -113,7 +120,6 @@ impl<'a> Entering<'a> {
             let charter =
                 charter(self.ground.state).unwrap_or_else(|| charter_of_upgraded(&self.ground));
             log.push(GROUP, CHARTER, Some(charter.to_bare_bytes().into()));
-            log.push(GROUP, OWNERS, Some(next_owners(&self.ground).to_bare_bytes().into()));
         }
         let (writes, log) = self.recorder.record(self.base(), log, ends);
         (writes.with_converted(self.converted), log, self.salting)

@@ -9,8 +9,8 @@ use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::proto::{
-    ActionType, AnnounceItem, AnnounceType, AppConfigItem, ChangeConsensusResultBundle, MapWrite,
-    MapWriteBatch, MapWriteOp, Trx,
+    ActionType, AnnounceItem, AnnounceType, ChangeConsensusResultBundle, MapWrite, MapWriteBatch,
+    MapWriteOp, Trx, TrxType,
 };
 use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::entry::{CHARTER, GROUP};
@@ -22,7 +22,7 @@ use super::committee::{self, Position};
 use super::entries::Entering;
 use super::layout::{self, Proof, ViewEntry};
 use super::rules::{Admitted, Payload, RuleContext};
-use super::{admit_payload_in, generations, parallel, users, writers};
+use super::{admit_payload_in, gate, generations, govern, parallel, users, writers};
 
 /// The result of executing the trxs of a block.
 #[derive(Clone, PartialEq, Debug)]
@@ -80,28 +80,23 @@ pub fn execute<'a>(
             Payload::User(item) => {
                 users::execute(&mut state, item, &trx.trx_id).map(|became| result = became)
             }
-            Payload::Mode { mode, .. } => {
-                let value = [u8::try_from(mode.mode).unwrap_or_default()];
-                state.put(layout::MODES, mode.r#type.to_be_bytes(), value)
+            Payload::Mode { .. } | Payload::List { .. } | Payload::App(_) => {
+                setting(&mut state, &admitted.payload)
             }
-            Payload::List { allow, rule, item } => {
-                let map = if *allow { layout::ALLOW } else { layout::DENY };
-                let key = Sender::parse(&rule.pubkey)
-                    .map(|sender| layout::list_key(&sender))
-                    .expect("the rules checked the key");
-                if rule.action == ActionType::Remove as i32 {
-                    state.delete(map, key)
-                } else {
-                    state.put(map, key, item.encode_to_vec())
+            Payload::Govern(message) => {
+                let trx = (&admitted.id, &admitted.sender);
+                if let Err(refusal) = govern::execute(ground, &mut state, position, trx, message) {
+                    let reason = refusal.recorded_at_its_place(position.view.format);
+                    result = TrxResult::Refused { reason: reason.unwrap_or(Reason::InvalidAct) };
                 }
+                Ok(())
             }
-            Payload::App(item) => app(&mut state, item),
             Payload::Maps(batch) => {
                 parallel::write_now(&mut state, batch).map(|became| result = became)
             }
             Payload::Writers(item) => {
-                let owner = &ground.descriptor.owner;
-                writers::execute(owner, position.view, &mut state, &admitted.sender, item)
+                let decides = gate::owners(ground, &state).acts_alone(&admitted.sender);
+                writers::execute(decides, position.view, &mut state, &admitted.sender, item)
             }
             Payload::Committee(item) => {
                 committee::execute(ground, &mut state, position, &admitted.sender, item)
@@ -120,6 +115,7 @@ pub fn execute<'a>(
     let next_view = committee::close(ground, &mut state, position, change);
     let next_view = next_view.expect("the rules keep writes within the limits of the state");
     generations::close(&mut state, position, change, next_view.as_ref())
+        .and_then(|()| govern::close(ground, &mut state, position))
         .expect("the rules keep writes within the limits of the state");
     let (writes, log) = state.into_logged();
     let Some(entering) = entering else {
@@ -140,8 +136,12 @@ fn refusal(
     if view.format < Format::WITH_REFUSALS {
         return None;
     }
+    // The execution of a GOVERN trx is its check.
+    if let Payload::Govern(_) = admitted.payload {
+        return gate::may_send(state, &admitted.sender, TrxType::Govern).err();
+    }
     let admit = |state: &dyn Maps| admit_payload_in(state, ground, view, timestamp, admitted);
-    admit(ground.state).and_then(|()| admit(state)).err()?.recorded_in(view.format)
+    admit(ground.state).and_then(|()| admit(state)).err()?.recorded_at_its_place(view.format)
 }
 
 /// The state after block 0: it has the owner's announcement, the genesis proof and view 0. If that has format 5,
@@ -198,12 +198,27 @@ fn consensus(
     Ok(())
 }
 
-fn app(state: &mut StateView<'_>, item: &AppConfigItem) -> Result<(), WriteError> {
-    let key = item.name.as_bytes();
-    if item.action == ActionType::Remove as i32 {
-        state.delete(layout::APP, key)
+/// Writes a permission mode, an entry of a list or an application setting. Other payloads write nothing.
+pub(super) fn setting(state: &mut StateView<'_>, payload: &Payload) -> Result<(), WriteError> {
+    let (map, key, action, value) = match payload {
+        Payload::Mode { mode, .. } => {
+            let value = [u8::try_from(mode.mode).unwrap_or_default()];
+            return state.put(layout::MODES, mode.r#type.to_be_bytes(), value);
+        }
+        Payload::List { allow, rule, item } => {
+            let map = if *allow { layout::ALLOW } else { layout::DENY };
+            let sender = Sender::parse(&rule.pubkey).expect("the rules checked the key");
+            (map, layout::list_key(&sender), rule.action, item.encode_to_vec())
+        }
+        Payload::App(item) => {
+            (layout::APP, item.name.clone().into_bytes(), item.action, item.encode_to_vec())
+        }
+        _ => return Ok(()),
+    };
+    if action == ActionType::Remove as i32 {
+        state.delete(map, key)
     } else {
-        state.put(layout::APP, key, item.encode_to_vec())
+        state.put(map, key, value)
     }
 }
 

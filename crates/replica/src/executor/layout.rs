@@ -18,12 +18,14 @@
 //! | `quorate.parallel.proposals` | title, 0, trx id (16) | a change of the members that waits for votes ([`super::parallel::Proposal`]) |
 //! | `quorate.views` | view number (8) | id of the block that ended the view before (8), nonce (8), id text of the CONSENSUS trx |
 //!
-//! Numbers are big-endian. Names that begin with `quorate.` are reserved: MAP_WRITE trxs write to
+//! [`maps`] has those about owners and members. Numbers are big-endian. Names that begin with `quorate.` are reserved: MAP_WRITE trxs write to
 //! other maps. Entries of the permission lists are stored by address, because a member may sign
 //! with its key or with its address.
 
 use prost::Message as _;
 use quorate_crypto::member::MemberPublicKey;
+pub use quorate_ledger::govern::maps::{ALLOW, APP, DENY, MODES, USERS, list_key};
+use quorate_ledger::govern::{self, maps};
 use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::proto::{
     AnnounceItem, AnnounceType, AppConfigItem, ChainConfigItem, ChainSendTrxRuleListItem,
@@ -36,16 +38,6 @@ use quorate_ledger::trx::Sender;
 pub const ANNOUNCED_PRODUCERS: &str = "quorate.announced.producers";
 /// Announced users.
 pub const ANNOUNCED_USERS: &str = "quorate.announced.users";
-/// Approved users.
-pub const USERS: &str = "quorate.users";
-/// Permission modes.
-pub const MODES: &str = "quorate.chain.modes";
-/// Allow list.
-pub const ALLOW: &str = "quorate.chain.allow";
-/// Deny list.
-pub const DENY: &str = "quorate.chain.deny";
-/// Application settings.
-pub const APP: &str = "quorate.app";
 /// Results of consensus changes.
 pub const PROOFS: &str = "quorate.proofs";
 /// Known requests.
@@ -221,15 +213,6 @@ fn number(bytes: &[u8]) -> Option<u64> {
     bytes.try_into().ok().map(u64::from_be_bytes)
 }
 
-/// The key under which the permission lists store a sender.
-#[must_use]
-pub fn list_key(sender: &Sender) -> Vec<u8> {
-    match sender {
-        Sender::Key(key) => key.eth_address().to_ascii_lowercase().into_bytes(),
-        Sender::Address(address) => address.to_ascii_lowercase().into_bytes(),
-    }
-}
-
 /// A member's entry in a permission list.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ListEntry {
@@ -293,9 +276,18 @@ fn listed(state: &dyn Maps, map: &str, sender: &Sender, kind: TrxType) -> bool {
 
 /// The permission rule. A sender in the allow list may send the trx type. Otherwise a sender in the
 /// deny list may not. For all others the mode of the type decides. The rule applies to the owner,
-/// too.
+/// too. An application also needs its sponsor's permission, or else a new key would undo the deny list.
 #[must_use]
 pub fn permitted(state: &dyn Maps, sender: &Sender, kind: TrxType) -> bool {
+    let sponsor = || {
+        state.range(maps::MEMBERS, &[]).next()?;
+        let sponsor = govern::standing(state, &govern::address_of(sender))?.sponsor?;
+        Some(Sender::Key(govern::member(state, &sponsor)?.key))
+    };
+    lists_permit(state, sender, kind) && sponsor().is_none_or(|it| lists_permit(state, &it, kind))
+}
+
+fn lists_permit(state: &dyn Maps, sender: &Sender, kind: TrxType) -> bool {
     if listed(state, ALLOW, sender, kind) {
         return true;
     }
@@ -305,10 +297,10 @@ pub fn permitted(state: &dyn Maps, sender: &Sender, kind: TrxType) -> bool {
     !follows_allow_list(state, kind)
 }
 
-/// Whether [`permitted`] reads this map.
+/// Whether TRX-4 or TRX-5 reads this map.
 #[must_use]
 pub fn holds_permissions(map: &str) -> bool {
-    [MODES, ALLOW, DENY].contains(&map)
+    [MODES, ALLOW, DENY, maps::MEMBERS, maps::GROUP].contains(&map)
 }
 
 /// Whether the lists or the mode of a trx type exclude anybody.

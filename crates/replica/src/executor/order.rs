@@ -171,6 +171,8 @@ impl BlockUsage {
     pub(super) fn new(view: &View) -> Self {
         let writes = if view.protocol.elects_committees() { committee::CLOSING_WRITES } else { 0 };
         let writes = writes + usize::from(view.format.has_history()) * generations::WRITES;
+        let writes =
+            writes + if view.format.has_history() { super::govern::CLOSING_WRITES } else { 0 };
         Self { format: view.format, content: 0, count: 0, writes }
     }
 

@@ -95,13 +95,13 @@ pub(super) fn writes(item: &Item, format: Format) -> usize {
     }
 }
 
-/// PAR-1 to PAR-6: checks a trx against the state at the parent.
+/// PAR-1 to PAR-6: checks a trx against the state at the parent. `is_owner` says whether it has the owners' consent.
 ///
 /// # Errors
 /// [`Refusal::Payload`] for what is never allowed, [`Refusal::Parallel`] for what may have been
 /// allowed when the trx was made.
 pub fn admit(
-    owner: &MemberPublicKey,
+    is_owner: impl Fn() -> bool,
     format: Format,
     state: &dyn Maps,
     sender: &Sender,
@@ -118,7 +118,6 @@ pub fn admit(
         ));
     }
     let member = member_of(sender)?;
-    let owner = member == *owner;
     let known = |title: &Title| {
         founded(state, title)
             .ok_or_else(|| late(Reason::NoSuchChain, format!("there is no parallel chain {title}")))
@@ -142,7 +141,7 @@ pub fn admit(
             }
         }
         Item::Create { title, .. } => {
-            if !owner {
+            if !is_owner() {
                 return Err(Refusal::NotOwner);
             }
             if founded(state, title).is_some() {
@@ -159,7 +158,7 @@ pub fn admit(
             }
         }
         Item::Member(title, subject, joins) => {
-            if !owner {
+            if !is_owner() {
                 return Err(Refusal::NotOwner);
             }
             check_change(&known(title)?, subject, *joins)?;
@@ -181,7 +180,7 @@ pub fn admit(
             Proposal::read(&StateView::new(state), title, proposal)
                 .ok_or_else(|| late(Reason::NoSuchProposal, "no such proposal waits"))?;
         }
-        Item::Issue(_) if !owner => return Err(Refusal::NotOwner),
+        Item::Issue(_) if !is_owner() => return Err(Refusal::NotOwner),
         Item::Issue(_) => {}
         Item::Pay(Some(title), _) | Item::Withdraw(title, _) => drop(known(title)?),
         Item::Pay(None, payment) => check_balance(state, &member, payment)?,

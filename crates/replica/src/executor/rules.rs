@@ -5,10 +5,10 @@
 //! | TRX-1 | version, group, id, type, sizes, sender and signature are right ([`trx::check`]); a batch signature needs block format 4 |
 //! | TRX-2 | it has not expired at the block's timestamp (0: never expires) |
 //! | TRX-3 | no trx of this id is on the ledger |
-//! | TRX-4 | the permission rule allows its sender this type |
-//! | TRX-5 | only the owner sends CONSENSUS, USER, CHAIN_CONFIG, APP_CONFIG |
+//! | TRX-4 | the permission rule, and from format 5 on its membership, allow its sender this type |
+//! | TRX-5 | only an owner that may act alone sends USER, CHAIN_CONFIG and APP_CONFIG, and up to format 4 CONSENSUS ([`gate`]) |
 //! | TRX-6 | its payload opens with the generation of the group's key that is in force, decodes in its canonical form and is of this group. A post of a private group is an age file instead |
-//! | TRX-7 | the signatures inside it are right: an ANNOUNCE by its announcer, who is the sender; settings by the owner; a CONSENSUS result by all who took part |
+//! | TRX-7 | the signatures inside it are right: an ANNOUNCE by its announcer, who is the sender; settings by their sender; votes and joins by their keys; a CONSENSUS result by all who took part |
 //! | TRX-8 | from format 4 on: its id, if [dated](TrxId::dated), has not expired on the day of the block's timestamp |
 //!
 //! All rules are applied to the state at the parent of the block. So no trx of a block influences
@@ -19,8 +19,9 @@ use std::sync::Arc;
 use quorate_crypto::hash::{Digest, sha256_concat};
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::is_age_file;
-use quorate_ledger::codec::decode_message;
+use quorate_ledger::codec::{Canonical as _, decode_message};
 use quorate_ledger::format::Format;
+use quorate_ledger::govern::{self, Message};
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::{Day, GroupId, TrxId};
 use quorate_ledger::keyring::{Generation, Generations};
@@ -34,7 +35,7 @@ use quorate_ledger::state::{MAX_KEY, SYSTEM, State};
 use quorate_ledger::trx::{self, Sender, TrxError};
 use quorate_ledger::{announce, parallel};
 
-use super::{layout, users, writers};
+use super::{gate, layout, users, writers};
 use crate::executor::CheckedTrx;
 
 /// Why a trx may not be in a block.
@@ -85,9 +86,18 @@ pub enum Refusal {
     /// The rules about writers, or about encrypted values, do not allow this now. The text names the rule.
     #[error("{1}")]
     Writers(Reason, String),
+    /// The owners, members or proposals do not allow this now, but may have when the trx was made.
+    #[error("{1}")]
+    Govern(Reason, String),
     /// The ledger has a result of this consensus change or of a later one.
     #[error("consensus change refused: {0}")]
     Change(String),
+}
+
+impl From<Reason> for Refusal {
+    fn from(reason: Reason) -> Self {
+        Self::Govern(reason, reason.to_string())
+    }
 }
 
 impl Refusal {
@@ -108,6 +118,16 @@ impl Refusal {
                 (format >= Format::WITH_REFUSALS).then_some(*reason)
             }
             _ => None,
+        }
+    }
+
+    /// The reason with which a block holds a trx that the state at its parent has allowed, and an earlier trx has
+    /// made impossible.
+    pub(super) fn recorded_at_its_place(&self, format: Format) -> Option<Reason> {
+        match self {
+            Self::Govern(reason, _) => Some(*reason),
+            Self::NotOwner | Self::Forbidden(_) if format.has_history() => Some(Reason::NotAnOwner),
+            _ => self.recorded_in(format),
         }
     }
 
@@ -133,10 +153,6 @@ impl RuleContext<'_> {
     #[must_use]
     pub const fn group(&self) -> GroupId {
         self.descriptor.id
-    }
-
-    fn is_owner(&self, sender: &Sender) -> bool {
-        sender.is(&self.descriptor.owner)
     }
 
     pub(super) fn private(&self) -> bool {
@@ -181,9 +197,29 @@ pub enum Payload {
     Committee(Box<CommitteeItem>),
     /// An action that concerns parallel chains.
     Parallel(Box<parallel::Item>),
+    /// A proposal, a vote, a join, or a change of a member's applications.
+    Govern(Box<Message>),
 }
 
 impl Payload {
+    /// The type of its trx.
+    #[must_use]
+    pub const fn kind(&self) -> TrxType {
+        match self {
+            Self::Post => TrxType::Post,
+            Self::Announce(_) => TrxType::Announce,
+            Self::Consensus(_) => TrxType::Consensus,
+            Self::User(_) => TrxType::User,
+            Self::Mode { .. } | Self::List { .. } => TrxType::ChainConfig,
+            Self::App(_) => TrxType::AppConfig,
+            Self::Maps(_) => TrxType::MapWrite,
+            Self::Writers(_) => TrxType::Writers,
+            Self::Committee(_) => TrxType::Committee,
+            Self::Parallel(_) => TrxType::Parallel,
+            Self::Govern(_) => TrxType::Govern,
+        }
+    }
+
     /// Largest number of writes that the payload can cause in a block of this format.
     #[must_use]
     pub fn writes(&self, format: Format) -> usize {
@@ -195,6 +231,7 @@ impl Payload {
             Self::Maps(batch) => batch.entries.len(),
             Self::Parallel(item) => super::parallel::writes(item, format),
             Self::Writers(_) => writers::WRITES,
+            Self::Govern(message) if format.has_history() => super::govern::writes(message),
             _ => 1,
         }
     }
@@ -227,7 +264,17 @@ pub fn admit(
         return Err(Refusal::Expired);
     }
     permit(ground, &trx.sender, trx.kind)?;
-    trx.open(ground.descriptor, ground.keys)
+    let admitted = trx.open(ground.descriptor, ground.keys)?;
+    if let Payload::User(item) = &admitted.payload
+        && let Err(error) = users::member(ground, ground.state, &item.user_pubkey)
+    {
+        // The founder can have become an owner again since the trx was made.
+        return Err(match govern::owners(ground.state) {
+            Some(_) => Refusal::Govern(Reason::InvalidAct, error.to_string()),
+            None => wrong(TrxType::User, error.to_string()),
+        });
+    }
+    Ok(admitted)
 }
 
 /// TRX-6 and TRX-7, which read no state.
@@ -263,15 +310,9 @@ pub fn admit_id(format: Format, id: &TrxId, timestamp: i64) -> Result<(), Refusa
 /// TRX-4 and TRX-5.
 ///
 /// # Errors
-/// [`Refusal::NotOwner`], [`Refusal::Forbidden`].
+/// [`Refusal::NotOwner`], [`Refusal::Govern`], [`Refusal::Forbidden`].
 pub fn permit(ground: &RuleContext<'_>, sender: &Sender, kind: TrxType) -> Result<(), Refusal> {
-    let owner_only = matches!(
-        kind,
-        TrxType::Consensus | TrxType::User | TrxType::ChainConfig | TrxType::AppConfig
-    );
-    if owner_only && !ground.is_owner(sender) {
-        return Err(Refusal::NotOwner);
-    }
+    gate::admit_kind(ground, sender, kind)?;
     if !layout::permitted(ground.state, sender, kind) {
         return Err(Refusal::Forbidden(kind.as_str_name()));
     }
@@ -306,44 +347,57 @@ pub fn read_payload(
         Generation::SEED => wrong(kind, "it does not open with the group's key"),
         later => Refusal::OtherKey(later),
     })?;
+    decode_payload(ground.group(), kind, &plain)
+}
+
+/// Decodes a plain payload.
+pub(super) fn decode_payload(
+    group: GroupId,
+    kind: TrxType,
+    plain: &[u8],
+) -> Result<Payload, Refusal> {
     let max = plain.len();
     let bad = |_| wrong(kind, "it does not decode");
     Ok(match kind {
         TrxType::Post => Payload::Post,
         TrxType::Announce => {
-            Payload::Announce(Box::new(decode_message("item", &plain, max).map_err(bad)?))
+            Payload::Announce(Box::new(decode_message("item", plain, max).map_err(bad)?))
         }
         TrxType::Consensus => {
-            let bundle = ChangeConsensusResultBundle::read(&plain)
-                .map_err(|e| wrong(kind, e.to_string()))?;
+            let bundle =
+                ChangeConsensusResultBundle::read(plain).map_err(|e| wrong(kind, e.to_string()))?;
             Payload::Consensus(Box::new(bundle))
         }
-        TrxType::User => Payload::User(decode_message("item", &plain, max).map_err(bad)?),
-        TrxType::ChainConfig => chain_config(decode_message("item", &plain, max).map_err(bad)?)?,
+        TrxType::User => Payload::User(decode_message("item", plain, max).map_err(bad)?),
+        TrxType::ChainConfig => chain_config(decode_message("item", plain, max).map_err(bad)?)?,
         TrxType::AppConfig => {
-            Payload::App(Box::new(decode_message("item", &plain, max).map_err(bad)?))
+            Payload::App(Box::new(decode_message("item", plain, max).map_err(bad)?))
         }
         TrxType::MapWrite => {
-            let batch = trx::read_map_writes(&plain).map_err(|e| wrong(kind, e.to_string()))?;
+            let batch = trx::read_map_writes(plain).map_err(|e| wrong(kind, e.to_string()))?;
             if batch.entries.iter().any(|write| write.map.starts_with(SYSTEM)) {
                 return Err(wrong(kind, "maps of the system are not written directly"));
             }
             Payload::Maps(batch)
         }
         TrxType::Writers => {
-            Payload::Writers(Box::new(decode_message("item", &plain, max).map_err(bad)?))
+            Payload::Writers(Box::new(decode_message("item", plain, max).map_err(bad)?))
         }
         TrxType::Committee => {
-            Payload::Committee(Box::new(decode_message("item", &plain, max).map_err(bad)?))
+            Payload::Committee(Box::new(decode_message("item", plain, max).map_err(bad)?))
         }
         TrxType::Parallel => {
-            let group = ground.group().to_string();
+            let group = group.to_string();
             let item =
-                parallel::read_item(&plain, &group).map_err(|e| wrong(kind, e.to_string()))?;
+                parallel::read_item(plain, &group).map_err(|e| wrong(kind, e.to_string()))?;
             Payload::Parallel(Box::new(item))
         }
-        TrxType::ReqBlock | TrxType::ReqBlockResp | TrxType::Govern => {
-            return Err(Refusal::Trx(TrxError::Type(trx.r#type)));
+        TrxType::Govern => {
+            let message = Message::from_bytes(plain).map_err(|e| wrong(kind, e.to_string()))?;
+            Payload::Govern(Box::new(message))
+        }
+        TrxType::ReqBlock | TrxType::ReqBlockResp => {
+            return Err(Refusal::Trx(TrxError::Type(kind as i32)));
         }
     })
 }
@@ -397,16 +451,22 @@ fn verify_payload(
     sender: &Sender,
     payload: &Payload,
 ) -> Result<(), Refusal> {
-    let group = ground.group().to_string();
-    let owner = &ground.descriptor.owner;
+    check_item(ground, payload)?;
+    let kind = payload.kind();
+    let owner = |text: &str| match Sender::parse(text) {
+        Some(Sender::Key(owner)) if sender.is(&owner) => Ok(owner),
+        _ => Err(wrong(kind, OTHER_OWNER)),
+    };
+    let unsigned = || wrong(kind, "the owner's signature does not verify");
     match payload {
         Payload::Post
         | Payload::Maps(_)
         | Payload::Consensus(_)
         | Payload::Committee(_)
-        | Payload::Parallel(_) => Ok(()),
+        | Payload::Parallel(_)
+        | Payload::Writers(_)
+        | Payload::User(_) => Ok(()),
         Payload::Announce(item) => {
-            let kind = TrxType::Announce;
             let announced = announce::verify(item, ground.group())
                 .map_err(|error| wrong(kind, error.to_string()))?;
             if !sender.is(&announced.member) {
@@ -414,30 +474,46 @@ fn verify_payload(
             }
             Ok(())
         }
-        Payload::Writers(item) => writers::check(item),
-        Payload::User(item) => verify_user(ground, item),
         Payload::Mode { item, .. } | Payload::List { item, .. } => {
-            let kind = TrxType::ChainConfig;
-            if item.group_id != group || item.owner_pubkey != owner.to_string() {
-                return Err(wrong(kind, "it is of another group or owner"));
-            }
-            verify_owner(owner, &chain_config_digests(item, owner), &item.owner_signature)
-                .ok_or_else(|| wrong(kind, "the owner's signature does not verify"))
+            let owner = owner(&item.owner_pubkey)?;
+            verify_owner(&owner, &chain_config_digests(item, &owner), &item.owner_signature)
+                .ok_or_else(unsigned)
         }
         Payload::App(item) => {
-            let kind = TrxType::AppConfig;
-            if item.group_id != group || item.owner_pubkey != owner.to_string() {
-                return Err(wrong(kind, "it is of another group or owner"));
-            }
-            if item.name.is_empty() || item.name.len() > MAX_KEY {
-                return Err(wrong(kind, "its name is empty or too long"));
-            }
-            let digest = app_config_digest(item, owner)
-                .ok_or_else(|| wrong(kind, "unknown action or type"))?;
-            verify_owner(owner, &[digest], &item.owner_sign)
-                .ok_or_else(|| wrong(kind, "the owner's signature does not verify"))
+            let owner = owner(&item.owner_pubkey)?;
+            verify_owner(&owner, app_config_digest(item, &owner).as_slice(), &item.owner_sign)
+                .ok_or_else(unsigned)
         }
+        Payload::Govern(message) => message
+            .verify(ground.group(), &govern::address_of(sender))
+            .map_err(|why| wrong(kind, why)),
     }
+}
+
+const OTHER_OWNER: &str = "it is of another group or owner";
+
+/// TRX-6 for the items of an owner, whether a trx or a proposal has them.
+pub(super) fn check_item(ground: &RuleContext<'_>, payload: &Payload) -> Result<(), Refusal> {
+    let is_foreign = |group: &str| group != ground.group().to_string();
+    let why = match payload {
+        Payload::Writers(item) => return writers::check(item),
+        Payload::User(item) => return verify_user(ground, item),
+        Payload::Mode { item, .. } | Payload::List { item, .. } if is_foreign(&item.group_id) => {
+            OTHER_OWNER
+        }
+        Payload::App(item) if is_foreign(&item.group_id) => OTHER_OWNER,
+        Payload::App(item) if item.name.is_empty() || item.name.len() > MAX_KEY => {
+            "its name is empty or too long"
+        }
+        Payload::App(item)
+            if ActionType::try_from(item.action).is_err()
+                || AppConfigType::try_from(item.r#type).is_err() =>
+        {
+            "unknown action or type"
+        }
+        _ => return Ok(()),
+    };
+    Err(wrong(payload.kind(), why))
 }
 
 fn verify_user(ground: &RuleContext<'_>, item: &UpdGroupUserItem) -> Result<(), Refusal> {
@@ -448,8 +524,9 @@ fn verify_user(ground: &RuleContext<'_>, item: &UpdGroupUserItem) -> Result<(), 
     if item.group_id != ground.group().to_string() {
         return Err(wrong(kind, "it is of another group"));
     }
-    users::member(&ground.descriptor.owner, &item.user_pubkey)
-        .map_err(|error| wrong(kind, error.to_string()))?;
+    if !matches!(Sender::parse(&item.user_pubkey), Some(Sender::Key(_))) {
+        return Err(wrong(kind, users::UserError::Key.to_string()));
+    }
     ActionType::try_from(item.action).map_err(|_| wrong(kind, "unknown action")).map(drop)
 }
 

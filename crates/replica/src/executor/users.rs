@@ -5,7 +5,7 @@
 //! | USR-1 | Only the owner approves and removes users (TRX-5), and only in private groups. |
 //! | USR-2 | A user is approved with the encryption key of its announcement as user. A later announcement counts when the owner approves the user again. |
 //! | USR-3 | If the user is no longer announced when its approval is executed, or the list is full, the trx changes nothing, and its result says so. |
-//! | USR-4 | The owner reads all posts. It cannot be approved or removed. |
+//! | USR-4 | The founder reads all posts while it is an owner, and then cannot be approved or removed. |
 //! | USR-5 | Posts are age files (TRX-6). Their senders encrypt them to the [`readers`] in the state that they know. |
 //! | USR-6 | Approval is about reading. Who may post follows from the permission rule, as in public groups (TRX-4). |
 
@@ -16,12 +16,12 @@ use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::{ActionType, AnnounceItem, UpdGroupUserItem, UserItem};
 use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::{State, StateView, Value, WriteError};
+use quorate_ledger::state::{Maps, State, StateView, Value, WriteError};
 use quorate_ledger::trx::Sender;
 
-use super::layout;
 pub use super::layout::users as approved;
 use super::rules::RuleContext;
+use super::{gate, layout};
 pub use crate::limits::MAX_USERS;
 
 const _: () = assert!(MAX_USERS + 2 <= MAX_RECIPIENTS);
@@ -63,12 +63,14 @@ pub enum UserError {
 ///
 /// # Errors
 /// [`UserError::Key`], [`UserError::Owner`].
-pub fn member(owner: &MemberPublicKey, user_pubkey: &str) -> Result<MemberPublicKey, UserError> {
-    match Sender::parse(user_pubkey) {
-        Some(Sender::Key(member)) if member == *owner => Err(UserError::Owner),
-        Some(Sender::Key(member)) => Ok(member),
-        _ => Err(UserError::Key),
-    }
+pub fn member(
+    ground: &RuleContext<'_>,
+    state: &dyn Maps,
+    user_pubkey: &str,
+) -> Result<MemberPublicKey, UserError> {
+    let Some(Sender::Key(member)) = Sender::parse(user_pubkey) else { return Err(UserError::Key) };
+    let is_founder = gate::owning_founder(&ground.descriptor.owner, state) == Some(member);
+    if is_founder { Err(UserError::Owner) } else { Ok(member) }
 }
 
 /// Checks whether a change of the users would have an effect now. The owner's node applies this
@@ -76,7 +78,7 @@ pub fn member(owner: &MemberPublicKey, user_pubkey: &str) -> Result<MemberPublic
 /// ordered, and the trx must not wait for ever (USR-3).
 pub fn admit(ground: &RuleContext<'_>, item: &UpdGroupUserItem) -> Result<(), UserError> {
     let state = ground.state;
-    let member = member(&ground.descriptor.owner, &item.user_pubkey)?;
+    let member = member(ground, state, &item.user_pubkey)?;
     let known = state.get(layout::USERS, member.as_bytes()).is_some();
     if item.action == ActionType::Remove as i32 {
         return if known { Ok(()) } else { Err(UserError::NotApproved(member)) };
@@ -122,10 +124,14 @@ pub(super) fn execute(
     Ok(TrxResult::Done)
 }
 
-/// The encryption keys of the members who can read posts from now on: that of the owner, then those
+/// The encryption keys of the members who can read posts from now on: that of the founder (USR-4), then those
 /// of the approved users in key order.
 #[must_use]
 pub fn readers(documents: &GenesisDocuments, state: &State) -> Vec<String> {
-    let owner = documents.announce.content.as_ref().map(|content| content.encrypt_pubkey.clone());
-    owner.into_iter().chain(approved(state).map(|user| user.encrypt_pubkey)).collect()
+    let founder = gate::owning_founder(&documents.genesis.owner, state);
+    let announced = founder.and(documents.announce.content.as_ref());
+    let users = approved(state)
+        .filter(|user| founder.is_none_or(|key| user.user_pubkey != key.to_string()));
+    let founder = announced.map(|content| content.encrypt_pubkey.clone());
+    founder.into_iter().chain(users.map(|user| user.encrypt_pubkey)).collect()
 }

@@ -19,6 +19,8 @@ use prost::Message as _;
 use quorate_consensus::committee::Committee;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::format::Format;
+use quorate_ledger::govern::maps::{WRITERS as RULES, rule_key as row};
+use quorate_ledger::govern::{self, Names};
 use quorate_ledger::proto::{TrxType, WritersItem};
 use quorate_ledger::result::Reason;
 use quorate_ledger::state::{MAX_MAP_NAME, Maps, StateView, Value, WriteError};
@@ -29,7 +31,6 @@ use super::access::Target;
 use super::rules::Refusal;
 use crate::limits::{MAX_RULE_PREFIX, MAX_RULE_VOTES, MAX_RULE_WRITERS, MAX_RULES};
 
-const RULES: &str = "quorate.writers";
 const VOTES: &str = "quorate.writers.votes";
 /// The map's name in the rule for all maps.
 const ALL_MAPS: &str = "*";
@@ -44,11 +45,6 @@ struct Votes {
 
 fn decode<M: prost::Message + Default>(value: &Value) -> M {
     M::decode(&**value).expect("the executor writes what it can read")
-}
-
-fn row(map: &str, prefix: &[u8]) -> Vec<u8> {
-    let length = u8::try_from(map.len()).unwrap_or(u8::MAX);
-    [&[length][..], map.as_bytes(), prefix].concat()
 }
 
 /// The rules in force.
@@ -74,10 +70,19 @@ pub fn votes_needed(view: &View) -> Option<usize> {
 
 /// Names the members that can change rules, as the subject of a sentence.
 #[must_use]
-pub fn authority(owner: &MemberPublicKey, view: &View) -> String {
+pub fn authority(founder: &MemberPublicKey, state: &dyn Maps, view: &View) -> String {
+    let (owners, names) = (govern::owners_or(state, founder), Names::State(state));
+    let who = match owners.keys() {
+        _ if owners.needed() > 1 => return format!("{} of the owners", owners.needed()),
+        [owner] if govern::name_of(state, &owner.address()).is_none() => {
+            format!("the owner {owner}")
+        }
+        [owner] => format!("the owner {}", names.key(owner)),
+        _ => "one of the owners".to_owned(),
+    };
     match votes_needed(view) {
-        Some(needed) => format!("the owner {owner}, or a vote of {needed} of the producers,"),
-        None => format!("the owner {owner}"),
+        Some(needed) => format!("{who}, or a vote of {needed} of the producers,"),
+        None => who,
     }
 }
 
@@ -171,9 +176,9 @@ pub(super) fn check(item: &WritersItem) -> Result<(), Refusal> {
     Err(Refusal::Payload { kind: TrxType::Writers.as_str_name(), why })
 }
 
-/// WRT-3: checks a WRITERS trx against the view and the state.
+/// WRT-3: checks a WRITERS trx against the view and the state. It `decides` if it has the owners' consent.
 pub(super) fn admit(
-    owner: &MemberPublicKey,
+    decides: bool,
     view: &View,
     state: &dyn Maps,
     sender: &Sender,
@@ -184,7 +189,7 @@ pub(super) fn admit(
         return refused(Reason::OldFormat);
     }
     let produces = matches!(sender, Sender::Key(key) if view.index_of(key).is_some());
-    if !(sender.is(owner) || (produces && view.protocol.elects_committees())) {
+    if !(decides || (produces && view.protocol.elects_committees())) {
         return Err(Refusal::Forbidden(TrxType::Writers.as_str_name()));
     }
     let adds = !item.remove && state.get(RULES, &row(&item.map, item.prefix.as_bytes())).is_none();
@@ -196,7 +201,7 @@ pub(super) fn admit(
 
 /// WRT-3, WRT-4: executes a trx that [`admit`] has accepted.
 pub(super) fn execute(
-    owner: &MemberPublicKey,
+    decides: bool,
     view: &View,
     state: &mut StateView<'_>,
     sender: &Sender,
@@ -215,7 +220,7 @@ pub(super) fn execute(
         open.push((*voter, own));
     }
     let equal = open.iter().filter(|(_, items)| items.contains(item)).count();
-    if sender.is(owner) || votes_needed(view).is_some_and(|needed| equal >= needed) {
+    if decides || votes_needed(view).is_some_and(|needed| equal >= needed) {
         for (_, items) in &mut open {
             items.retain(is_about_other);
         }

@@ -102,7 +102,8 @@ async fn change(
     }
     match group.order(Command::Submit { kind: TrxType::Writers, payload }).await {
         Err(AskError::Command(CommandError::Forbidden(_))) => {
-            let authority = authority(&group.descriptor().owner, &view);
+            let state = group.read(|ledger| ledger.state().cloned()).await?;
+            let authority = authority(&group.descriptor().owner, &state, &view);
             Err(ApiError::forbidden(format!("only {authority} can change the writers"))
                 .hint("send the request to the node of such a member"))
         }

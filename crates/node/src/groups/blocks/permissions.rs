@@ -70,7 +70,7 @@ impl Permissions {
     ) -> Result<(), CommandError> {
         let sender = Sender::Key(member);
         may_write(&self.state, &sender, Target::all(ledger, writes)).map_err(|denial| {
-            denial.refusal(&writers::authority(owner, &self.view), &sender).into()
+            denial.refusal(&writers::authority(owner, &self.state, &self.view), &sender).into()
         })
     }
 

@@ -63,7 +63,8 @@ pub async fn require_effect(
         Effect::Done => Ok(()),
         Effect::Refused(Reason::NotAWriter) => {
             let (_, view) = group.read(|ledger| ledger.committee()).await?;
-            let authority = authority(&group.descriptor().owner, &view);
+            let state = group.read(|ledger| ledger.state().cloned()).await?;
+            let authority = authority(&group.descriptor().owner, &state, &view);
             Err(Error::NotAWriter { id, block, authority })
         }
         Effect::Refused(reason) => Err(Error::NoEffect { id, block, reason }),

@@ -31,7 +31,7 @@ pub(super) fn fresh_uuid(env: &mut Env) -> uuid::Uuid {
 impl From<Refusal> for CommandError {
     fn from(refusal: Refusal) -> Self {
         match refusal {
-            Refusal::NotOwner => Self::NotOwner,
+            Refusal::NotOwner | Refusal::Govern(Reason::NotAnOwner, _) => Self::NotOwner,
             Refusal::OtherKey(generation) => Self::OtherKey(generation),
             Refusal::NoKey(_) => Self::Stalled(refusal.to_string()),
             Refusal::Forbidden(_) => Self::Forbidden(refusal.to_string()),

@@ -21,7 +21,7 @@ use quorate_ledger::state::{SYSTEM, WriteSet};
 
 use super::ledger::Chain;
 use super::{Out, Replica};
-use crate::executor::{self, Admitted, CheckedTrx, Refusal};
+use crate::executor::{self, Admitted, CheckedTrx, Payload, Refusal};
 use crate::limits::DROP_DELAY_MS;
 
 /// Which trxs a change can have made impossible. Each scope includes those before it.
@@ -60,7 +60,13 @@ impl<C: Core> Replica<C> {
         )?;
         // With the trx's own time all nodes judge alike, and a vote that came too late does not
         // become a call for a new election by waiting.
-        let time = trx.time_stamp.clamp(chain.head.timestamp, self.time(self.now));
+        let time = match admitted.payload {
+            // No block takes a vote or join after the expiry, whenever its trx was made.
+            Payload::Govern(_) => {
+                self.time(self.now).max(self.pool.expiry_time(self.now, &self.ledger))
+            }
+            _ => trx.time_stamp.clamp(chain.head.timestamp, self.time(self.now)),
+        };
         executor::admit_payload(&Self::ground(&self.config, chain), chain.view(), time, admitted)
     }
 
@@ -92,14 +98,30 @@ impl<C: Core> Replica<C> {
                 return (!(own && self.can_sign(trx))).then_some(refusal);
             }
             match checked.kind {
-                TrxType::Committee | TrxType::Parallel | TrxType::Consensus | TrxType::Writers
-                    if scope > Scope::Time =>
+                TrxType::Committee
+                | TrxType::Parallel
+                | TrxType::Consensus
+                | TrxType::Writers
+                | TrxType::Govern
+                    if scope > Scope::Time || checked.kind == TrxType::Govern =>
                 {
                     let admitted = executor::admit(&ground, checked, i64::MIN);
                     admitted
                         .and_then(|admitted| self.admit_payload(chain, trx, &admitted))
                         .or_else(|refusal| refusal.unless_recorded_in(chain.view().format))
                         .err()
+                }
+                // Only its payload shows whether a reader's write is a barrier.
+                TrxType::MapWrite
+                    if scope == Scope::All
+                        && executor::gate::may_send(
+                            &chain.state,
+                            &checked.sender,
+                            checked.kind,
+                        )
+                        .is_err() =>
+                {
+                    self.judge(chain, checked).err().filter(|it| matches!(it, Refusal::Govern(..)))
                 }
                 kind if scope == Scope::All => {
                     executor::permit(&ground, &checked.sender, kind).err()
@@ -163,6 +185,7 @@ impl<C: Core> Replica<C> {
                 | Refusal::OtherKey(_)
                 | Refusal::Committee(_)
                 | Refusal::Parallel(..)
+                | Refusal::Govern(..)
                 | Refusal::Writers(..),
             ) => {
                 self.pool.keep_early(self.now, (came, id, trx));

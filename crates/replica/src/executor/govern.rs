@@ -1,0 +1,227 @@
+//! GOVERN trxs, from block format 5 on. [`quorate_ledger::govern::Record`] counts the votes (VOT-1 to VOT-5).
+//!
+//! | line | rule |
+//! |---|---|
+//! | GOV-1 | A block takes a GOVERN trx only if it would change the state at the parent. So a member without the right to write cannot fill the ledger, and no list, rule or quota needs to stop a vote. |
+//! | GOV-2 | No block takes a new proposal whose acts could not take effect at once. |
+//! | GOV-3 | The vote that approves a proposal carries out all its acts, or else none: the proposal then fails with the act and the reason (`govern/acts.rs`). |
+//! | GOV-4 | Each block ends by deleting what has expired, and by failing open proposals under which the group has changed. |
+
+mod acts;
+mod members;
+
+use quorate_crypto::hash::Digest;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::format::Format;
+use quorate_ledger::govern::maps::{self, GROUP, INVITATIONS, PROPOSALS};
+use quorate_ledger::govern::{
+    self, Failure, Head, Invitation, MAX_EXPIRED_AT_ONCE, MAX_OPEN_PROPOSALS, Message, Proposal,
+    Record, Status, Tally, Vote,
+};
+use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::result::Reason;
+use quorate_ledger::state::{Maps, StateView, WriteError, WriteSet};
+use quorate_ledger::trx::Sender;
+use quorate_ledger::view::View;
+
+use super::committee::Position;
+use super::gate;
+use super::rules::{Refusal, RuleContext};
+use crate::limits::MAX_PROPOSAL_WRITES;
+
+/// Most writes of [`close`].
+pub(super) const CLOSING_WRITES: usize = MAX_EXPIRED_AT_ONCE + MAX_OPEN_PROPOSALS + 2;
+/// Most writes that add or remove one member without its applications: its rows, the owners, the roster, a change.
+const MEMBER_WRITES: usize = 10;
+
+/// Why a step is not possible.
+#[derive(Clone, Debug)]
+struct Denied(Reason, String);
+
+impl From<Reason> for Denied {
+    fn from(reason: Reason) -> Self {
+        Self(reason, reason.to_string())
+    }
+}
+
+impl From<WriteError> for Denied {
+    fn from(error: WriteError) -> Self {
+        Self(Reason::InvalidAct, error.to_string())
+    }
+}
+
+impl From<Refusal> for Denied {
+    fn from(refusal: Refusal) -> Self {
+        let reason = refusal.recorded_at_its_place(Format::WITH_HISTORY);
+        Self(reason.unwrap_or(Reason::InvalidAct), refusal.to_string())
+    }
+}
+
+/// Where a GOVERN trx runs.
+#[derive(Clone, Copy)]
+struct Scene<'a> {
+    ground: &'a RuleContext<'a>,
+    position: &'a Position<'a>,
+    trx: &'a TrxId,
+}
+
+/// Most writes that a message can cause. A vote does not say what it approves, so it counts as the largest proposal.
+pub(super) fn writes(message: &Message) -> usize {
+    match message {
+        Message::Propose { proposal, .. } => acts::writes(proposal).min(MAX_PROPOSAL_WRITES),
+        Message::Vote { .. } => MAX_PROPOSAL_WRITES,
+        Message::Join(_) | Message::Register(_) | Message::Unregister(_) => MEMBER_WRITES,
+    }
+}
+
+/// GOV-1, GOV-2: what a message would write over `state` in a block of this view and timestamp (nanoseconds). Values
+/// that depend on the block's id or hash, such as an elected committee, can differ in the block itself.
+///
+/// # Errors
+/// [`Refusal::Govern`].
+pub fn trial(
+    ground: &RuleContext<'_>,
+    state: &dyn Maps,
+    (view, timestamp): (&View, i64),
+    sender: &Sender,
+    message: &Message,
+) -> Result<WriteSet, Refusal> {
+    let position = some_block(view, timestamp);
+    let mut state = StateView::new(state);
+    execute(ground, &mut state, &position, (&TrxId::from_random([0; 16]), sender), message)?;
+    Ok(state.into_writes())
+}
+
+/// GOV-2 for a draft, which has no votes yet: checks that its acts could take effect now.
+///
+/// # Errors
+/// [`Refusal::Govern`], whose text names the act.
+pub fn check_acts(
+    ground: &RuleContext<'_>,
+    (view, timestamp): (&View, i64),
+    proposal: &Proposal,
+) -> Result<(), Refusal> {
+    let position = some_block(view, timestamp);
+    let scene = Scene { ground, position: &position, trx: &TrxId::from_random([0; 16]) };
+    let checked = acts::carry_out(scene, &mut StateView::new(ground.state), proposal);
+    checked.map_err(|failed| impossible(failed).into())
+}
+
+/// Whether a step is possible depends on neither the id nor the hash of its block.
+fn some_block(view: &View, timestamp: i64) -> Position<'_> {
+    let (block, previous) = (BlockId(u64::MAX), Digest::default());
+    Position { view, block, epoch: view.start_epoch, timestamp, previous }
+}
+
+impl From<Denied> for Refusal {
+    fn from(Denied(reason, text): Denied) -> Self {
+        Self::Govern(reason, text)
+    }
+}
+
+fn impossible((at, Denied(reason, text)): (u8, Denied)) -> Denied {
+    Denied(reason, format!("act {} of the proposal: {text}", usize::from(at) + 1))
+}
+
+/// Executes a message whose signatures were checked. After an error `state` is as before.
+pub(super) fn execute(
+    ground: &RuleContext<'_>,
+    state: &mut StateView<'_>,
+    position: &Position<'_>,
+    (trx, sender): (&TrxId, &Sender),
+    message: &Message,
+) -> Result<(), Refusal> {
+    if !position.view.format.has_history() {
+        let text = "it needs block format 5: `quorate group upgrade` raises the format";
+        return Err(Refusal::Govern(Reason::OldFormat, text.to_owned()));
+    }
+    let scene = Scene { ground, position, trx };
+    let done = match message {
+        Message::Propose { proposal, votes } => {
+            count(scene, state, (&proposal.digest(), Some(proposal)), votes)
+        }
+        Message::Vote { proposal, vote } => count(scene, state, (proposal, None), &[*vote]),
+        Message::Join(join) => members::join(scene, state, join),
+        Message::Register(application) => members::register(scene, state, sender, application),
+        Message::Unregister(address) => members::unregister(scene, state, sender, address),
+    };
+    Ok(done?)
+}
+
+/// GOV-2, GOV-3.
+fn count(
+    scene: Scene<'_>,
+    state: &mut StateView<'_>,
+    (id, offered): (&Digest, Option<&Proposal>),
+    votes: &[Vote],
+) -> Result<(), Denied> {
+    let (owners, now) = (gate::owners(scene.ground, state), scene.position.timestamp);
+    let mut record = Record::after(state, &owners, now, (id, offered), votes)?;
+    if record.status == Status::Open {
+        if state.get(PROPOSALS, &id.0).is_none() {
+            let mut unused = StateView::new(&*state);
+            acts::carry_out(scene, &mut unused, &record.proposal).map_err(impossible)?;
+        }
+        if record.tally() == Tally::Approved {
+            let mut next = state.clone();
+            record.status = match acts::carry_out(scene, &mut next, &record.proposal) {
+                Ok(()) => {
+                    *state = next;
+                    Status::Done
+                }
+                Err((at, Denied(reason, _))) => Status::Failed(Failure::Act(at, reason)),
+            };
+        }
+    }
+    Ok(state.put(PROPOSALS, id.0, record.to_bare_bytes())?)
+}
+
+/// GOV-4: completes a block. The first one of format 5 writes the owners' record, unless a proposal in it has.
+pub(super) fn close(
+    ground: &RuleContext<'_>,
+    state: &mut StateView<'_>,
+    position: &Position<'_>,
+) -> Result<(), WriteError> {
+    if !position.view.format.has_history() {
+        return Ok(());
+    }
+    if state.get(GROUP, maps::OWNERS).is_none() {
+        state.put(GROUP, maps::OWNERS, gate::owners(ground, state).to_bare_bytes())?;
+    }
+    expire(state, position.timestamp)?;
+    fail_overtaken(ground, state)
+}
+
+fn expire(state: &mut StateView<'_>, now: i64) -> Result<(), WriteError> {
+    let invitations = state
+        .iter(INVITATIONS)
+        .filter_map(|(key, value)| Some((Invitation::expiry_of(value)?, INVITATIONS, key)));
+    let proposals = state
+        .iter(PROPOSALS)
+        .filter_map(|(id, value)| Some((Head::of(value)?.expiry, PROPOSALS, id)));
+    let due = invitations.chain(proposals).filter(|(expiry, ..)| *expiry < now);
+    let mut due: Vec<_> = due.map(|(expiry, map, key)| (expiry, map, key.to_vec())).collect();
+    due.sort();
+    for (_, map, key) in due.into_iter().take(MAX_EXPIRED_AT_ONCE) {
+        state.delete(map, key)?;
+    }
+    if govern::approved_change(state).is_some_and(|change| change.expiry < now) {
+        state.delete(GROUP, maps::CHANGE)?;
+    }
+    Ok(())
+}
+
+/// Readers see such a proposal as failed at once. The mark keeps it so if the group changes back.
+fn fail_overtaken(ground: &RuleContext<'_>, state: &mut StateView<'_>) -> Result<(), WriteError> {
+    if state.iter(PROPOSALS).next().is_none() {
+        return Ok(());
+    }
+    let owners = gate::owners(ground, state);
+    let overtaken = state.iter(PROPOSALS).filter_map(|(id, value)| {
+        let status = Status::Failed(Head::of(value)?.overtaken(state, &owners)?);
+        let id = Digest::from_slice(id)?;
+        Some((id, Record { status, ..govern::proposal(state, &id)? }))
+    });
+    let overtaken: Vec<_> = overtaken.take(MAX_OPEN_PROPOSALS).collect();
+    overtaken.iter().try_for_each(|(id, record)| state.put(PROPOSALS, id.0, record.to_bare_bytes()))
+}

@@ -1,0 +1,179 @@
+//! How keys become members, and cease to be.
+//!
+//! | line | rule |
+//! |---|---|
+//! | MEM-1 | A key and the skeleton of a name belong to one member for ever, so the past stays readable. |
+//! | MEM-2 | A join uses up its invitation. A partner that joins becomes an owner, and enters the roster of a `bft` group. |
+//! | MEM-3 | In a private group a new member becomes a user. |
+//! | MEM-4 | A partner or writer registers and removes its own applications. |
+//! | MEM-5 | A removal takes a member's applications, announcements and place among the users with it. |
+
+use prost::Message as _;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::govern::maps::{self, GROUP, INVITATIONS, MEMBERS, NAMES, USERS};
+use quorate_ledger::govern::{
+    self, Address, Application, Join, MAX_APPLICATIONS, MAX_APPLICATIONS_EVER, MAX_GROUP_MEMBERS,
+    Member, Name, Role,
+};
+use quorate_ledger::proto::UserItem;
+use quorate_ledger::result::Reason;
+use quorate_ledger::state::{Maps, StateView};
+use quorate_ledger::trx::Sender;
+
+use super::{Denied, Scene};
+use crate::executor::committee::Roster;
+use crate::executor::{authority, committee, gate, layout};
+use crate::limits::MAX_USERS;
+
+/// The addresses of the members that hold the group's keys, ascending.
+pub(super) fn holders(state: &dyn Maps) -> impl Iterator<Item = Address> {
+    let holders =
+        maps::standings(state).filter(|(_, it)| it.removed.is_none() && it.sponsor.is_none());
+    holders.map(|(address, _)| address)
+}
+
+pub(super) fn check_name(state: &dyn Maps, name: &Name) -> Result<(), Reason> {
+    state.get(NAMES, name.skeleton().as_bytes()).map_or(Ok(()), |_| Err(Reason::InUse))
+}
+
+/// MEM-1, MEM-3: adds a partner, writer or reader, or replaces its role and encryption key. It writes nothing if it fails.
+pub(super) fn admit(
+    scene: Scene<'_>,
+    state: &mut StateView<'_>,
+    new: &Member,
+) -> Result<(), Denied> {
+    let address = new.key.address();
+    match govern::member(state, &address) {
+        Some(known) if known.holds_keys() && known.name == new.name => {}
+        Some(_) => return Err(Reason::InUse.into()),
+        None if holders(state).count() >= MAX_GROUP_MEMBERS => {
+            return Err(Reason::TooManyMembers.into());
+        }
+        None => check_name(state, &new.name)?,
+    }
+    if scene.ground.private() {
+        let key = *new.key.as_bytes();
+        if state.get(USERS, &key).is_none() && state.iter(USERS).count() >= MAX_USERS {
+            return Err(Reason::TooManyMembers.into());
+        }
+        let user = UserItem {
+            group_id: scene.ground.group().to_string(),
+            user_pubkey: new.key.to_string(),
+            encrypt_pubkey: new.encrypt_key.map(|key| key.to_string()).unwrap_or_default(),
+            proof_trx_id: scene.trx.to_string(),
+            ..UserItem::default()
+        };
+        state.put(USERS, key, user.encode_to_vec())?;
+    }
+    state.put(NAMES, new.name.skeleton(), address)?;
+    Ok(state.put(MEMBERS, address, new.to_bare_bytes())?)
+}
+
+/// MEM-2.
+pub(super) fn join(scene: Scene<'_>, state: &mut StateView<'_>, join: &Join) -> Result<(), Denied> {
+    let invitation = govern::invitation(state, &join.invitation);
+    let invitation = invitation.filter(|it| it.bound_to.is_none_or(|key| key == join.key));
+    let invitation = invitation.ok_or(Reason::NoSuchInvitation)?;
+    if scene.position.timestamp > invitation.expiry {
+        return Err(Reason::Expired.into());
+    }
+    if state.get(MEMBERS, &join.key.address()).is_some() {
+        return Err(Reason::InUse.into());
+    }
+    let (owners, is_partner) =
+        (gate::owners(scene.ground, state), invitation.role == Role::Partner);
+    let next = if is_partner { owners.with(join.key) } else { Some(owners.clone()) };
+    let next = next.ok_or(Reason::TooManyMembers)?;
+    admit(
+        scene,
+        state,
+        &Member::new(join.key, join.encrypt_key, invitation.role, invitation.name),
+    )?;
+    state.delete(INVITATIONS, *join.invitation.as_bytes())?;
+    if next != owners {
+        state.put(GROUP, maps::OWNERS, next.to_bare_bytes())?;
+        authority::lapse(state)?;
+    }
+    if is_partner {
+        committee::follow_members(state, scene.position, &[join.key], &[])?;
+    }
+    Ok(())
+}
+
+/// MEM-4.
+pub(super) fn register(
+    scene: Scene<'_>,
+    state: &mut StateView<'_>,
+    sender: &Sender,
+    Application { key, name, .. }: &Application,
+) -> Result<(), Denied> {
+    let own = govern::address_of(sender);
+    let sponsor = govern::member(state, &own).filter(|sponsor| sponsor.removed.is_none());
+    let sponsor = sponsor.ok_or(Reason::NotAMember)?;
+    if !sponsor.role.sponsors() {
+        return Err(Reason::WrongRole.into());
+    }
+    let (address, skeleton) = (key.address(), name.skeleton_under(&sponsor.name));
+    // A sponsor alone can remove its application, which must not take an owner or a producer with it.
+    let has_office = gate::owners(scene.ground, state).contains(key)
+        || Roster::of(state, scene.position.view).members.contains_key(key)
+        || scene.position.view.index_of(key).is_some();
+    let is_taken = state.get(MEMBERS, &address).or(state.get(NAMES, skeleton.as_bytes())).is_some();
+    if has_office || is_taken {
+        return Err(Reason::InUse.into());
+    }
+    let ever = govern::applications(state, &sponsor.name);
+    let present = ever.iter().filter(|address| !govern::is_removed(state, address)).count();
+    if present >= MAX_APPLICATIONS || ever.len() >= MAX_APPLICATIONS_EVER {
+        return Err(Reason::TooManyMembers.into());
+    }
+    let application = Member {
+        key: *key,
+        encrypt_key: None,
+        role: Role::Application,
+        sponsor: Some(own),
+        name: name.clone(),
+        removed: None,
+    };
+    state.put(NAMES, skeleton, address)?;
+    Ok(state.put(MEMBERS, address, application.to_bare_bytes())?)
+}
+
+/// MEM-4.
+pub(super) fn unregister(
+    scene: Scene<'_>,
+    state: &mut StateView<'_>,
+    sender: &Sender,
+    address: &Address,
+) -> Result<(), Denied> {
+    let sponsor = govern::standing(state, address).and_then(|standing| standing.sponsor);
+    if sponsor != Some(govern::address_of(sender)) {
+        return Err(Reason::NoSuchMember.into());
+    }
+    remove(scene, state, address)
+}
+
+/// MEM-5.
+pub(super) fn remove(
+    scene: Scene<'_>,
+    state: &mut StateView<'_>,
+    address: &Address,
+) -> Result<(), Denied> {
+    let present = |state: &dyn Maps, address: &Address| {
+        govern::member(state, address).filter(|member| member.removed.is_none())
+    };
+    let member = present(state, address).ok_or(Reason::NoSuchMember)?;
+    let mut leaving = Vec::new();
+    if member.sponsor.is_none() {
+        let applications = govern::applications(state, &member.name);
+        leaving.extend(applications.iter().filter_map(|address| present(state, address)));
+        for map in [USERS, layout::ANNOUNCED_USERS, layout::ANNOUNCED_PRODUCERS] {
+            state.delete(map, *member.key.as_bytes())?;
+        }
+    }
+    for member in leaving.into_iter().chain([member]) {
+        let removed = Member { removed: Some(scene.position.block), ..member };
+        state.put(MEMBERS, removed.key.address(), removed.to_bare_bytes())?;
+    }
+    Ok(())
+}
