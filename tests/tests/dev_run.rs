@@ -42,6 +42,7 @@ fn completes(protocol: &str, nodes: &str) {
     let steps = value["steps"].as_array().expect("steps");
     let names: Vec<&str> = steps.iter().filter_map(|s| s["name"].as_str()).collect();
     assert_eq!(names[..STEPS.len()], STEPS);
+    assert!(names.ends_with(&["founder-alone", "approve-proposal", "open-proposal"]), "{names:?}");
     assert!(steps.iter().all(|s| s["ok"] == true && s["ms"].is_u64()), "{value}");
     assert!(value["first_commit_ms"].is_u64(), "{value}");
     assert!(value["blocks"].as_u64() > Some(2), "{value}");

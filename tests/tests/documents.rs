@@ -123,6 +123,8 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
         "docs/use/backup.md",
         "docs/use/bft-groups.md",
         "docs/use/cft-groups.md",
+        "docs/use/consortium.md",
+        "docs/use/database.md",
         "docs/use/first-group.md",
         "docs/use/from-quorum.md",
         "docs/use/health.md",
@@ -141,7 +143,7 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
         for words in commands(&text) {
             let first = words[0].as_str();
             // A sentence may go on behind a command, so only as many words as name one.
-            let groups = "node bootstrap group trx block consensus keys seed verify bench member kv tx witness";
+            let groups = "node bootstrap group trx block consensus keys seed verify bench member kv tx witness proposal";
             let count = if groups.split(' ').any(|group| group == first) { 2 } else { 1 };
             if words.len() < count {
                 continue;

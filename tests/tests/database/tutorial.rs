@@ -13,7 +13,7 @@ use tokio::process::{Child, Command};
 
 use crate::strangers::{bytes_in, contains, signed_write};
 
-/// The two nodes of the tutorial.
+/// The three nodes of the tutorial.
 struct Tutorial {
     nodes: Vec<Child>,
     /// The API of Alice's node.
@@ -26,12 +26,15 @@ struct Tutorial {
 impl Tutorial {
     async fn start() -> Self {
         let page = std::fs::read_to_string(root().join("docs/use/database.md")).expect("the page");
-        let apis = [listener(), listener()].map(|(_, port)| format!("127.0.0.1:{port}"));
+        let apis =
+            [listener(), listener(), listener()].map(|(_, port)| format!("127.0.0.1:{port}"));
         let page = page
             .replace("127.0.0.1:8002", &apis[0])
             .replace("127.0.0.1:8003", &apis[1])
+            .replace("127.0.0.1:8004", &apis[2])
             .replace("tcp/7002", "tcp/0")
             .replace("tcp/7003", "tcp/0")
+            .replace("tcp/7004", "tcp/0")
             .replace("quorate node run", "exec quorate node run --keystore-cost 4")
             .replace("# fails", "&& exit 1");
         let mut blocks = page.split("```").filter_map(|block| block.strip_prefix("sh\n"));
@@ -72,8 +75,11 @@ async fn the_commands_of_the_page_lead_to_a_proven_value() {
     let mut tutorial = Tutorial::start().await;
     let script = tutorial.blocks.concat();
     let (online, check) = script.trim_end().rsplit_once('\n').expect("several commands");
-    let output =
-        tutorial.output(&format!("{online}\necho $SEED > seed; echo $ANCHOR > anchor")).await;
+    let output = tutorial
+        .output(&format!(
+            "{online}\nquorate group seed trade --api $ALICE > seed; echo $ANCHOR > anchor"
+        ))
+        .await;
     let errors = output.errors();
     assert!(output.status.success(), "{errors}");
     assert!(errors.contains("comparison") && errors.contains("can allow it"), "{errors}");
@@ -95,9 +101,12 @@ async fn anchor_and_file_open_nothing_else(tutorial: &Tutorial) {
     let file = bytes_in(&serde_json::from_str(&read("order.json")).expect("JSON"));
     let known = [anchor.parse::<Anchor>().expect("an anchor").to_bytes(), file].concat();
     let (api, id) = (&tutorial.alice, seed.group.id.to_string());
+    let ring = api.own(&id, "keys").await.expect("the group's keys");
+    let digits = |one: &Value| hex::decode(one["key"].as_str().expect("a key")).expect("digits");
+    let keys = Vec::from_iter(ring["keys"].as_array().expect("a list").iter().map(digits));
 
-    // No join: a seed needs the group's key, and the charter refuses any other.
-    assert!(!contains(&known, seed.group.cipher_key.as_bytes()));
+    // No join, and no generation of the group's key.
+    assert!(keys.len() == 2 && !keys.iter().any(|key| contains(&known, key)));
     assert_eq!(
         api.join_group(&anchor, false).await.err().and_then(|error| error.status()),
         Some(400)
@@ -112,15 +121,16 @@ async fn anchor_and_file_open_nothing_else(tutorial: &Tutorial) {
     let opens = |key: &[u8]| ShownEntry { disclosed: key.to_vec(), ..shown.clone() }.open().is_ok();
     assert!(opens(&shown.disclosed) && !known.windows(32).any(opens));
 
-    // No write with a key that a proof discloses.
+    // No write: not with a key that a proof discloses, and in a closed group not even with the group's.
     let auditor = MemberKey::generate(&mut rand::rng());
     let send = async |key: &SymmetricKey| {
         let write = signed_write(&auditor, (&id, key), ("notes", "1001", "forged"));
         api.post::<Value>(&format!("/api/v1/node/{id}/trx"), &write).await
     };
     let disclosed = SymmetricKey(shown.disclosed.as_slice().try_into().expect("32 bytes"));
-    assert_eq!(send(&disclosed).await.err().and_then(|error| error.status()), Some(400));
-    send(&seed.group.cipher_key).await.expect("the seed would have been enough");
+    send(&disclosed).await.expect_err("it is not the group's key");
+    let in_force = SymmetricKey::from_slice(&keys[1]).expect("32 bytes");
+    assert_eq!(send(&in_force).await.err().and_then(|error| error.status()), Some(403));
 }
 
 /// Whether a printed line is the shown one. A word with `…` stands for any, and so does a block's number.
@@ -140,8 +150,8 @@ async fn the_readme_shows_what_its_commands_print() {
     let commands: Vec<_> = commands.iter().map(|line| &line[2..]).collect();
     let mut tutorial = Tutorial::start().await;
     let script = format!(
-        "{{ {} }} > /dev/null\nexport QUORATE_GROUP=$GROUP\nexec 2>&1\n{}",
-        tutorial.blocks[0],
+        "{{ {} }} > /dev/null\nexport GROUP=trade QUORATE_GROUP=trade\nexec 2>&1\n{}",
+        tutorial.blocks[..2].concat(),
         commands.join("\n")
     );
     let output = tutorial.output(&script).await;

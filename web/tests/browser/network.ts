@@ -71,7 +71,8 @@ async function readUntil(stream: Readable, last: (line: string) => boolean): Pro
 
 /** Starts `quorate dev`, which does its whole job and then stays up. */
 export async function start(...args: string[]): Promise<Network> {
-  const child = spawn(PROGRAM, ["dev", "--output", "json", ...args], { stdio: ["ignore", "ignore", "pipe"] });
+  const command = ["dev", "--no-consortium", "--output", "json", ...args];
+  const child = spawn(PROGRAM, command, { stdio: ["ignore", "ignore", "pipe"] });
   children.add(child);
   const lines = await readUntil(child.stderr, (line) => line.startsWith("The network is up."));
   const nodes = new Map<string, Node>();

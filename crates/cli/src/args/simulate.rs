@@ -14,6 +14,9 @@ pub struct DevArgs {
     /// Producers (poa, bft; always 4 in para), or nodes of the service (cft; try 3).
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=16))]
     pub nodes: u16,
+    /// Leave out the last steps of poa and bft, in which three of the nodes found a consortium.
+    #[arg(long)]
+    pub no_consortium: bool,
     /// Exit after the last step, with code 0 only if every step has succeeded.
     #[arg(long)]
     pub exit: bool,

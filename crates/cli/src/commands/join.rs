@@ -1,6 +1,6 @@
 //! `quorate group join`.
 
-mod invited;
+pub mod invited;
 
 use std::cell::Cell;
 use std::time::Duration;

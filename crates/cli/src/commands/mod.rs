@@ -18,7 +18,7 @@ mod idempotency;
 mod ids;
 mod import;
 pub mod incident;
-mod join;
+pub(crate) mod join;
 mod keys;
 mod kv;
 mod leave;

@@ -3,10 +3,11 @@
 //! It starts a bootstrap node, producers and a user node, creates a group, and changes its
 //! committee from one producer to all. The user node posts while one producer is killed and
 //! restarted. The command then compares the blocks of all nodes, and verifies a block and the proof
-//! of the change offline. [`scenario`] has these steps, [`cft`] those of `--protocol cft`, and
-//! [`parallel`] those of `--protocol para`.
+//! of the change offline. [`scenario`] has these steps. Then the first nodes found a [`consortium`].
+//! [`cft`] has the steps of `--protocol cft`, and [`parallel`] those of `--protocol para`.
 
 mod cft;
+mod consortium;
 mod keys;
 mod parallel;
 mod scenario;

@@ -35,6 +35,9 @@ pub struct GroupResults {
     pub proof_verified: bool,
     #[serde(skip)]
     group: Option<Group>,
+    /// Commands to try in the consortium.
+    #[serde(skip)]
+    consortium: String,
 }
 
 impl GroupResults {
@@ -55,9 +58,10 @@ impl GroupResults {
              curl -s {owner}/api/v1/block/{id}/{blocks}\n  \
              curl -s {owner}/metrics\n  \
              quorate block get {id} {blocks} --api {user} --bundle block.json\n  \
-             quorate verify block block.json --seed '{seed}'",
+             quorate verify block block.json --seed '{seed}'{consortium}",
             blocks = self.blocks,
             seed = group.seed,
+            consortium = self.consortium,
         )
     }
 }
@@ -96,7 +100,11 @@ pub async fn run(
     posted.extend(all);
     outcome.blocks = steps.run("same-blocks", compare(&group, &posted)).await?;
     outcome.same_hash_on_all = true;
-    steps.run("verify-block", verify_block(&group, outcome.blocks)).await
+    steps.run("verify-block", verify_block(&group, outcome.blocks)).await?;
+    if !args.no_consortium {
+        outcome.consortium = super::consortium::run(cluster, steps).await?;
+    }
+    Ok(())
 }
 
 async fn start(cluster: &mut Cluster, producers: usize) -> Result<((), String)> {
