@@ -5,6 +5,8 @@
 
 mod infer;
 
+use std::ops::Range;
+
 pub use self::infer::{infer_log, log_of_records};
 use crate::codec::{Canonical, CodecError, Reader, VERSION, VERSION_WITH_HISTORY, Writer};
 use crate::limits::{MAX_ID_TEXT, MAX_REPLACED_BYTES, MAX_TRXS, MAX_VALUE, MAX_WRITES};
@@ -71,6 +73,8 @@ pub struct Version {
 pub struct WriteLog {
     pub(crate) authors: Vec<Author>,
     pub(crate) writes: Vec<(MapName, Key, Version)>,
+    /// The indexes of the writes for which their authors pay also in system maps, ascending.
+    pub(crate) billed: Vec<Range<usize>>,
 }
 
 impl WriteLog {
@@ -97,6 +101,11 @@ impl WriteLog {
     #[must_use]
     pub const fn mark(&self) -> usize {
         self.writes.len()
+    }
+
+    pub(crate) fn is_billed(&self, index: usize) -> bool {
+        let next = self.billed.partition_point(|range| range.end <= index);
+        self.billed.get(next).is_some_and(|range| range.contains(&index))
     }
 
     /// Gives an author to those writes since `mark` that have none.
@@ -142,7 +151,7 @@ impl BlockWrites {
     /// write is not in the log gets no author.
     #[must_use]
     pub fn new(writes: WriteSet, log: WriteLog, before: impl Fn(&str, &[u8]) -> Before) -> Self {
-        let WriteLog { authors, writes: mut log } = log;
+        let WriteLog { authors, writes: mut log, .. } = log;
         // The sort is stable, so the writes to one key stay in the order of execution.
         log.sort_by(|a, b| (&a.0, &a.1).cmp(&(&b.0, &b.1)));
         let mut log = log.into_iter().peekable();

@@ -272,6 +272,10 @@ mutants! {
         GovernNoAcceptance,
         /// The group key of a removal never comes into force.
         GovernOldKeyStays,
+        /// A write that exceeds its sender's quota takes effect.
+        GovernQuotaIgnored,
+        /// An account goes on paying for a value that has been replaced.
+        GovernNoRefund,
     }
     /// Those of the generations of a group's key.
     KEYS {

@@ -18,6 +18,8 @@ mod recorder;
 pub mod records;
 mod small_map;
 mod tree;
+mod undo;
+pub mod usage;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -34,6 +36,7 @@ pub use self::recorder::Recorder;
 use self::records::Records;
 use self::small_map::SmallMap;
 pub use self::tree::{StateTree, WrongState};
+use self::undo::Undo;
 use crate::changes::{Author, WriteLog};
 use crate::codec::{Canonical, CodecError, Reader, VERSION, VERSION_WITH_HISTORY, Writer};
 use crate::keyring::{Generation, Generations};
@@ -490,6 +493,7 @@ pub struct StateView<'a> {
     base: &'a dyn Maps,
     writes: WriteSet,
     log: Option<WriteLog>,
+    undo: Option<Undo>,
     /// The group's keys, if the base has sealed entries and the writes are plain.
     keys: Option<&'a dyn Generations>,
 }
@@ -512,7 +516,7 @@ impl<'a> StateView<'a> {
     /// A view of `base` without writes.
     #[must_use]
     pub const fn new(base: &'a dyn Maps) -> Self {
-        Self { base, writes: WriteSet::new(), log: None, keys: None }
+        Self { base, writes: WriteSet::new(), log: None, undo: None, keys: None }
     }
 
     /// A view of `base` that also logs every write.
@@ -622,7 +626,11 @@ impl<'a> StateView<'a> {
     }
 
     fn insert(&mut self, map: &str, key: &[u8], value: Option<Value>) -> Result<(), WriteError> {
+        let before = self.undo.is_some().then(|| self.writes.get(map, key).map(|it| it.cloned()));
         self.writes.insert(map, key, value.clone())?;
+        if let Some((undo, before)) = self.undo.as_mut().zip(before) {
+            undo.replaced.push(before);
+        }
         if let Some(log) = &mut self.log {
             log.push(map, key, value);
         }
@@ -639,6 +647,15 @@ impl<'a> StateView<'a> {
     pub fn attribute(&mut self, mark: usize, author: impl FnOnce() -> Author) {
         if let Some(log) = &mut self.log {
             log.attribute(mark, author);
+        }
+    }
+
+    /// Lets the author of the writes since `mark` pay for them also in system maps ([`usage`]).
+    pub fn bill(&mut self, mark: usize) {
+        if let Some(log) = &mut self.log
+            && log.writes[mark..].iter().any(|(map, ..)| map.starts_with(SYSTEM))
+        {
+            log.billed.push(mark..log.mark());
         }
     }
 

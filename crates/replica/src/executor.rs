@@ -31,6 +31,7 @@ mod layout;
 pub mod order;
 pub mod parallel;
 pub mod proposal;
+mod quotas;
 mod rules;
 pub mod users;
 pub mod writers;

@@ -88,7 +88,8 @@ fn a_ring_keeps_no_key_that_the_state_does_not_commit_to() {
     newcomer.add(first, SymmetricKey([9; 32]));
     newcomer.follow(&state);
     let to_newcomer = |key| wrap(&mut rng(4), (GROUP, first), key, &member(3).key.public());
-    assert!(!newcomer.take(first, &to_newcomer(&SEED_KEY)) && newcomer.key(first).is_none());
+    let wrong = SEED_KEY;
+    assert!(!newcomer.take(first, &to_newcomer(&wrong)) && newcomer.key(first).is_none());
     assert!(newcomer.take(first, &to_newcomer(whole.key(first).unwrap())));
     assert_eq!(newcomer.lacks(), Some(Generation(2)));
     // A member whose ledger is behind must not give a key to those whom later blocks remove.

@@ -113,12 +113,30 @@ pub enum Kind {
     ForReaders = 3,
 }
 
+impl Kind {
+    /// The kind of the entry for a plain value, in a private group or another.
+    pub(super) fn of(map: &str, value: Option<&Value>, private: bool) -> Self {
+        match value {
+            None => Self::Tombstone,
+            Some(_) if !sealed::is_encrypted(map) => Self::Plain,
+            Some(value) if private && sealed::is_for_readers(value) => Self::ForReaders,
+            Some(_) => Self::Sealed,
+        }
+    }
+
+    /// The bytes of an entry of this kind for a plain value of this length.
+    pub(super) fn entry_length(self, value: usize) -> usize {
+        let seal = if self == Self::Sealed { size_of::<u32>() + COMMITTED_OVERHEAD } else { 0 };
+        HEAD + seal + value
+    }
+}
+
 /// What the state has for a key. The state tree has its [`Entry::hash`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Entry {
     /// Where it was written.
     pub version: Version,
-    /// The account that has written the value; zeros for the system.
+    /// The account that [pays](super::usage) for it; zeros for the system.
     pub payer: Address,
     salt: Salt,
     kind: Kind,
@@ -194,6 +212,11 @@ impl Entry {
         }
     }
 
+    /// The number of its bytes.
+    pub(super) fn length(&self) -> usize {
+        HEAD + self.rest().len()
+    }
+
     /// Its bytes.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
@@ -217,7 +240,7 @@ impl Entry {
 
     /// Writes its bytes behind their length.
     pub(super) fn write_bytes(&self, writer: &mut Writer) {
-        writer.count(HEAD + self.rest().len());
+        writer.count(self.length());
         writer.raw(&self.head());
         writer.raw(self.rest());
     }
@@ -365,6 +388,9 @@ pub struct MapCount {
 }
 
 impl MapCount {
+    /// The number of its bytes.
+    pub(super) const LENGTH: usize = 8 + 12;
+
     /// Its bytes.
     #[must_use]
     pub fn encode(self) -> Vec<u8> {

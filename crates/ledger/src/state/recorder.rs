@@ -1,7 +1,7 @@
 //! Turns what a block of format 5 has written into entries and write records.
 //!
 //! Execution reads and writes plain values. This step follows it, seals the values of encrypted maps, and keeps the
-//! counts of the maps.
+//! counts of the maps and the [usage](super::usage) of the accounts.
 
 use std::collections::BTreeMap;
 
@@ -11,16 +11,15 @@ use quorate_crypto::mac::MacKey;
 use super::entry::{Address, Entry, GROUP, Kind, MAPS, MapCount, ShownEntry, Version};
 use super::path::key_hash;
 use super::records::{RecordedWrite, WriteRecord};
+use super::usage::{Changes, Charge, NOBODY, Payers};
 use super::{Key, MapName, SYSTEM, State, Value, WriteSet};
 use crate::block::BlockSecret;
-use crate::changes::{self, Author, WriteLog};
+use crate::changes::{self, WriteLog};
+use crate::govern::maps::USAGE;
 use crate::ids::{BlockId, TrxId};
 use crate::keyring::{Generation, Generations, sealing_key};
-use crate::sealed::{self, is_encrypted};
-use crate::trx::Sender;
-
-/// The payer of the system's entries.
-const NOBODY: Address = [0; 20];
+use crate::mutants::{Mutant, mutated};
+use crate::sealed;
 
 /// Makes the entries of one block.
 #[derive(Debug)]
@@ -61,13 +60,10 @@ impl<'a> Recorder<'a> {
         value: Option<Value>,
     ) -> Entry {
         let salt = self.secret.salt("entry", &[&hash.0, &version.to_array()]);
-        let (kind, rest) = match value {
-            None => (Kind::Tombstone, Value::default()),
-            Some(value) if !is_encrypted(map) => (Kind::Plain, value),
-            Some(value) if self.private && sealed::is_for_readers(&value) => {
-                (Kind::ForReaders, value)
-            }
-            Some(value) => (Kind::Sealed, Entry::seal(&self.group, hash, &salt, &value)),
+        let kind = Kind::of(map, value.as_ref(), self.private);
+        let rest = match value {
+            Some(value) if kind == Kind::Sealed => Entry::seal(&self.group, hash, &salt, &value),
+            other => other.unwrap_or_default(),
         };
         Entry::new(salt, version, payer, kind, rest)
     }
@@ -101,44 +97,28 @@ impl<'a> Recorder<'a> {
     /// If a write outside the system's maps has no author with a valid id and sender.
     #[must_use]
     pub fn record(&self, base: &State, log: WriteLog, ends: &[usize]) -> (WriteSet, WriteLog) {
-        let WriteLog { authors, writes } = log;
-        let mut last: BTreeMap<(u32, MapName, Key), changes::Version> = BTreeMap::new();
-        for (index, (map, key, write)) in writes.into_iter().enumerate() {
-            let place = u32::try_from(ends.partition_point(|end| *end <= index)).ok();
-            let place = place.filter(|_| !map.starts_with(SYSTEM)).unwrap_or(Version::SYSTEM_PLACE);
-            last.insert((place, map, key), write);
+        let last = last_writes(base, &log, ends);
+        let mut made = Made::default();
+        for ((place, map, key), (write, payer)) in last {
+            let author = write.author.filter(|_| !map.starts_with(SYSTEM));
+            let item =
+                author.map(|author| &log.authors[author].trx).map_or(WriteRecord::NO_ITEM, |id| {
+                    TrxId::from_canonical(id).expect("the rules have checked the id")
+                });
+            self.write(base, &mut made, (place, map, key), (item, payer), write);
         }
-        let mut accounts = BTreeMap::new();
-        let mut newest: BTreeMap<Digest, Entry> = BTreeMap::new();
-        let mut counts: BTreeMap<MapName, Counted> = BTreeMap::new();
-        let (mut list, mut logged) =
-            (Vec::with_capacity(last.len()), Vec::with_capacity(last.len()));
-        for ((place, map, key), changes::Version { author, value }) in last {
-            let hash = key_hash(&map, &key);
-            let before = newest.get(&hash).or_else(|| base.entry(&map, &key));
-            let had_value = before.is_some_and(|entry| entry.stored().is_some());
-            if value.is_none() && !had_value {
-                continue;
+        for (map, counted) in &made.counts {
+            if counted.now != counted.before && base.entry(MAPS, map.as_bytes()).is_none() {
+                made.usage.replace(Charge::default(), Charge::of_count(map, counted.payer));
             }
-            let (item, writer) = if map.starts_with(SYSTEM) {
-                (WriteRecord::NO_ITEM, NOBODY)
-            } else {
-                item_of(&authors[author.expect("an item has written it")], &mut accounts)
-            };
-            let payer = before.filter(|_| value.is_none()).map_or(writer, |entry| entry.payer);
-            let version = Version { block: self.block, place };
-            let entry = self.entry((&map, &hash), version, payer, value);
-            let write = recorded((&map, &key, hash), before, item, entry.clone());
-            let counted = counts.entry(map.clone()).or_insert_with(|| count_in(base, &map, writer));
-            counted.now.count += u64::from(entry.stored().is_some());
-            counted.now.count -= u64::from(had_value);
-            if !write.stays() {
-                counted.now.forgotten = version;
-            }
-            list.push(write);
-            logged.push((map, key, changes::Version { author, value: entry.stored().cloned() }));
-            newest.insert(hash, entry);
         }
+        for (account, usage) in std::mem::take(&mut made.usage).over(base) {
+            let value = (usage > 0).then(|| usage.to_be_bytes().into());
+            let name = (Version::SYSTEM_PLACE, USAGE.into(), account[..].into());
+            let write = changes::Version { author: None, value };
+            self.write(base, &mut made, name, (WriteRecord::NO_ITEM, None), write);
+        }
+        let Made { mut list, logged, counts, .. } = made;
         let version = Version { block: self.block, place: Version::SYSTEM_PLACE };
         for (map, counted) in counts.iter().filter(|(_, counted)| counted.now != counted.before) {
             let (key, value) = (map.as_bytes(), counted.now.encode().into());
@@ -152,8 +132,81 @@ impl<'a> Recorder<'a> {
             ));
         }
         list.sort_by(|a, b| a.order().cmp(&b.order()));
-        (WriteSet::of_records(list), WriteLog { authors, writes: logged })
+        (WriteSet::of_records(list), WriteLog { writes: logged, billed: Vec::new(), ..log })
     }
+
+    /// Makes the entry and the record of one write. Without a `payer`, the key keeps the one that it has.
+    fn write(
+        &self,
+        base: &State,
+        made: &mut Made,
+        (place, map, key): Name,
+        (item, payer): (TrxId, Option<Address>),
+        changes::Version { author, value }: changes::Version,
+    ) {
+        let hash = key_hash(&map, &key);
+        let before = made.newest.get(&hash).or_else(|| base.entry(&map, &key));
+        let had_value = before.is_some_and(|entry| entry.stored().is_some());
+        if value.is_none() && !had_value {
+            return;
+        }
+        let is_system = map.starts_with(SYSTEM);
+        let payer = payer.or(before.map(|entry| entry.payer)).unwrap_or(NOBODY);
+        let version = Version { block: self.block, place };
+        let entry = self.entry((&map, &hash), version, payer, value);
+        let write = recorded((&map, &key, hash), before, item, entry.clone());
+        let charge = |entry: Option<&Entry>| {
+            entry.map(|entry| Charge::of(&map, &key, entry)).unwrap_or_default()
+        };
+        let refunded = before.filter(|_| !mutated(Mutant::GovernNoRefund));
+        made.usage.replace(charge(refunded), charge(write.stays().then_some(&entry)));
+        let first = if is_system { NOBODY } else { payer };
+        let counted = made.counts.entry(map.clone()).or_insert_with(|| count_in(base, &map, first));
+        counted.now.count += u64::from(entry.stored().is_some());
+        counted.now.count -= u64::from(had_value);
+        if !write.stays() {
+            counted.now.forgotten = version;
+        }
+        made.list.push(write);
+        made.logged.push((map, key, changes::Version { author, value: entry.stored().cloned() }));
+        made.newest.insert(hash, entry);
+    }
+}
+
+/// The place, map and key of a write record.
+type Name = (u32, MapName, Key);
+
+/// What a recorder has made of a block's writes so far.
+#[derive(Default)]
+struct Made {
+    list: Vec<RecordedWrite>,
+    logged: Vec<(MapName, Key, changes::Version)>,
+    newest: BTreeMap<Digest, Entry>,
+    counts: BTreeMap<MapName, Counted>,
+    usage: Changes,
+}
+
+/// The writes that get a record, each with the payer that it gives its key.
+fn last_writes(
+    base: &State,
+    log: &WriteLog,
+    ends: &[usize],
+) -> BTreeMap<Name, (changes::Version, Option<Address>)> {
+    let (mut last, mut payers) = (BTreeMap::new(), Payers::new(base));
+    for (index, (map, key, write)) in log.writes.iter().enumerate() {
+        let mut payer = payers.of(log, index);
+        let mut name = (Version::SYSTEM_PLACE, map.clone(), key.clone());
+        if !map.starts_with(SYSTEM) {
+            name.0 = u32::try_from(ends.partition_point(|end| *end <= index)).unwrap_or(name.0);
+        } else if write.value.is_none() {
+            payer = Some(NOBODY);
+        } else {
+            // One record stands for all writes of the block to this key.
+            payer = payer.or_else(|| last.get(&name).and_then(|(_, payer)| *payer));
+        }
+        last.insert(name, (write.clone(), payer));
+    }
+    last
 }
 
 fn recorded(
@@ -173,22 +226,6 @@ fn count_in(base: &State, map: &str, writer: Address) -> Counted {
     let count = entry.and_then(Entry::stored).and_then(|value| MapCount::decode(value).ok());
     let (before, payer) = (count.unwrap_or_default(), entry.map_or(writer, |entry| entry.payer));
     Counted { before, now: before, payer }
-}
-
-/// The id and the account of an author. Few senders write in a block, so `accounts` keeps theirs.
-fn item_of<'a>(author: &'a Author, accounts: &mut BTreeMap<&'a str, Address>) -> (TrxId, Address) {
-    let id = TrxId::from_canonical(&author.trx).expect("the rules have checked the id");
-    let account = accounts.entry(&author.sender).or_insert_with(|| {
-        match Sender::parse(&author.sender).expect("the rules have checked the sender") {
-            Sender::Key(key) => key.address(),
-            Sender::Address(text) => {
-                let mut address = NOBODY;
-                hex::decode_to_slice(&text[2..], &mut address).expect("an address has 40 digits");
-                address
-            }
-        }
-    });
-    (id, *account)
 }
 
 #[cfg(test)]

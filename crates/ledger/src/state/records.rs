@@ -12,9 +12,9 @@ use crate::ids::TrxId;
 use crate::limits::MAX_WRITES;
 use crate::merkle::MerkleTree;
 
-/// Most write records of a block: each write can change the count of another map, and the first block has the charter,
-/// the owners and their count.
-pub const MAX_WRITE_RECORDS: usize = 2 * MAX_WRITES + 3;
+/// Most write records of a block: each write can change the count of another map and the usage of two accounts, and the
+/// first block has the charter, the owners, and the counts of their map and of the usage.
+pub const MAX_WRITE_RECORDS: usize = 4 * MAX_WRITES + 4;
 
 /// Says that an item has written an entry, and which version that has replaced.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

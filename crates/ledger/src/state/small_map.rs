@@ -114,6 +114,17 @@ impl<K: Ord, V> SmallMap<K, V> {
         }
     }
 
+    /// Removes a key.
+    pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
+    where
+        K: Borrow<Q>,
+    {
+        match self {
+            Self::Many(many) => many.remove(key),
+            Self::Few(few) => Self::place(few, key).ok().map(|at| few.remove(at).1),
+        }
+    }
+
     /// The last entry.
     pub fn last(&self) -> Option<(&K, &V)> {
         match self {

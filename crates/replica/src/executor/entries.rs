@@ -17,6 +17,7 @@ use quorate_ledger::proto::{MapWriteBatch, MapWriteOp, Trx};
 use quorate_ledger::result::Reason;
 use quorate_ledger::sealed::{is_encrypted, is_for_readers};
 use quorate_ledger::state::entry::{CHARTER, GROUP, OWNERS};
+use quorate_ledger::state::usage::Meter;
 use quorate_ledger::state::{Recorder, State, StateView, WriteSet};
 use quorate_ledger::summary::Charter;
 use quorate_ledger::view::{Protocol, View};
@@ -112,6 +113,11 @@ impl<'a> Entering<'a> {
     /// ENT-2: the state in which the trxs run.
     pub(super) fn view(&self) -> StateView<'_> {
         StateView::opening(self.base(), self.ground.keys)
+    }
+
+    /// What follows the usage of the accounts while the trxs run.
+    pub(super) fn meter(&self) -> Meter<'_> {
+        Meter::new(self.base(), self.ground.private())
     }
 
     /// ENT-1 and ENT-3. `ends` has the mark of the log after each trx.

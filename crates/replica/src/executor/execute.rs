@@ -21,6 +21,7 @@ use quorate_ledger::view::View;
 use super::committee::{self, Position};
 use super::entries::Entering;
 use super::layout::{self, Proof, ViewEntry};
+use super::quotas::Purchase;
 use super::rules::{Admitted, Payload, RuleContext};
 use super::{admit_payload_in, gate, generations, govern, parallel, users, writers};
 
@@ -56,6 +57,7 @@ pub fn execute<'a>(
         entering.as_ref().map_or_else(|| StateView::logged(ground.state), Entering::view);
     let (mut results, mut ends, mut change) = (Vec::new(), Vec::new(), None);
     let mut block = parallel::OpenBlock::new(position.block, position.view.format);
+    let mut meter = entering.as_ref().map(Entering::meter);
     for (trx, admitted) in trxs.iter().zip(admitted) {
         if let Some(reason) = refusal(ground, &state, position, admitted) {
             results.push(TrxResult::Refused { reason });
@@ -63,6 +65,9 @@ pub fn execute<'a>(
             continue;
         }
         let mark = state.mark();
+        let purchase = meter.as_mut().and_then(|meter| {
+            Some((Purchase::begin(&mut state, &block, &admitted.payload)?, meter))
+        });
         let mut result = TrxResult::Done;
         let written = match &admitted.payload {
             Payload::Post => Ok(()),
@@ -109,6 +114,11 @@ pub fn execute<'a>(
         };
         written.expect("the rules keep writes within the limits of the state");
         state.attribute(mark, || Author::of(trx));
+        if let Some((purchase, meter)) = purchase
+            && !purchase.complete(meter, (&mut state, &mut block), &ends)
+        {
+            result = TrxResult::Refused { reason: Reason::Quota };
+        }
         results.push(result);
         ends.push(state.mark());
     }

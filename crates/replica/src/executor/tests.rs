@@ -32,6 +32,7 @@ mod entries;
 mod order;
 mod parallel;
 mod planning;
+mod quotas;
 mod rules;
 mod users;
 mod writers;

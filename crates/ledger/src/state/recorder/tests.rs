@@ -1,8 +1,9 @@
+use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::recipient::EncryptKey;
 use rand_core::SeedableRng as _;
 
 use super::*;
-use crate::changes::{Before, BlockWrites};
+use crate::changes::{Author, Before, BlockWrites};
 use crate::codec::Canonical as _;
 use crate::state::entry::{Discloser, Opened, WrongKey};
 use crate::state::{StateTree, StateView};
@@ -143,7 +144,9 @@ fn the_first_block_converts_all_values_and_leaves_none_in_clear() {
     state.apply(&old);
     let mut ledger = Ledger::after(state);
     let changes = ledger.block(&[&[("m", b"sealed", Some(b"third secret"))]]);
-    let [write] = changes.writes.records() else { panic!("the conversion has no records") };
+    let [write, _usage, _its_count] = changes.writes.records() else {
+        panic!("the conversion has no records")
+    };
     assert_eq!(write.record.replaced, Version::CONVERTED);
     assert_eq!(ledger.state.entry("m", b"plain").unwrap().version, Version::CONVERTED);
     assert_eq!(ledger.plain("m", b"plain").unwrap(), b"second secret");
@@ -189,7 +192,8 @@ fn a_disclosed_key_opens_its_entry_and_no_other() {
     let blocks = [ledger.block(&[first, &first[..1]]), ledger.block(&[&first[..1]])];
     let discloser = Discloser::new(&CIPHER, Some(&reader));
     let all = blocks.iter().flat_map(|block| block.writes.disclosed(&discloser).records().to_vec());
-    let (counts, all): (Vec<_>, Vec<_>) = all.map(|write| write.shown).partition(|s| s.map == MAPS);
+    let (counts, all): (Vec<_>, Vec<_>) =
+        all.map(|write| write.shown).partition(|s| s.map.starts_with(SYSTEM));
     assert_eq!(all.len(), 7);
     for own in &all {
         assert_eq!(own.open(), Ok(Opened::Value((*b"v").into())));

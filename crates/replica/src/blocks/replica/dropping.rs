@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 
 use quorate_consensus::core::{Core, Time};
 use quorate_consensus::image::Image;
+use quorate_ledger::govern::maps::USAGE;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::keyring::{GENERATIONS, Generation, Generations as _};
 use quorate_ledger::mutants::{Mutant, mutated};
@@ -37,7 +38,9 @@ pub(super) enum Scope {
 
 impl Scope {
     fn of(writes: &WriteSet) -> Self {
-        let system = writes.iter().filter(|(map, ..)| map.starts_with(SYSTEM) && *map != MAPS);
+        let system = writes
+            .iter()
+            .filter(|(map, ..)| map.starts_with(SYSTEM) && ![MAPS, USAGE].contains(map));
         let is_for_all = |map| executor::holds_permissions(map) || map == GENERATIONS;
         let scope = |map| if is_for_all(map) { Self::All } else { Self::System };
         system.map(|(map, ..)| scope(map)).max().unwrap_or(Self::Time)

@@ -6,7 +6,7 @@
 //!
 //! | map | key | value |
 //! |---|---|---|
-//! | `quorate.parallel.pending` | title, 0, block id (8), place after the block's transfers (4) | trx id (16), sender (33), [`WriteSet`] |
+//! | `quorate.parallel.pending` | title, 0, block id (8), place after the block's transfers (4); from format 5 on what the release can cost (8) | trx id (16), sender (33), [`WriteSet`] |
 //! | `quorate.parallel.pending.keys` | hash of map and key | ids of the trxs that may still write the key, oldest first |
 //!
 //! These maps are not encrypted, so from format 5 on the values of encrypted maps wait under a seal of the key in force.
@@ -24,6 +24,7 @@ use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::{Title, deciding_chain, key};
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, ParallelPart};
 use quorate_ledger::result::{Reason, TrxResult};
+use quorate_ledger::state::usage::{PENDING, reserve};
 use quorate_ledger::state::{StateView, Value, WriteError, WriteSet};
 use quorate_ledger::trx::{MAX_MAP_WRITES, Sender};
 
@@ -31,7 +32,6 @@ use crate::executor::access::{Target, may_write};
 use crate::executor::execute::{evaluate, maps, set};
 use crate::limits::{MAX_PENDING_BYTES, MAX_PENDING_PER_KEY, MAX_PENDING_TRXS};
 
-const PENDING: &str = "quorate.parallel.pending";
 const KEYS: &str = "quorate.parallel.pending.keys";
 
 /// Most that one block leaves pending for one chain, and that one trx completes.
@@ -72,7 +72,7 @@ impl Add for Size {
 }
 
 /// A main block whose trxs are being executed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct OpenBlock {
     pub(super) id: BlockId,
     format: Format,
@@ -200,7 +200,12 @@ fn defer(
         writers.ids.push(id);
         writers.save(state)?;
     }
-    state.put(PENDING, row_key(title, block.id, *place), row)?;
+    let mut key = row_key(title, block.id, *place);
+    if block.format.has_history() {
+        let reserves = writes.iter().map(|(map, key, value)| reserve(map, key, value));
+        key.extend(reserves.sum::<u64>().to_be_bytes());
+    }
+    state.put(PENDING, key, row)?;
     Ok(TrxResult::Done)
 }
 
@@ -224,16 +229,18 @@ impl Pending {
         let prefix = key(title, &block.0.to_be_bytes());
         let rows =
             state.iter_from(PENDING, &prefix).take_while(|(row, _)| row.starts_with(&prefix));
-        rows.map(|row| Self::read(row).expect("the executor writes what it can read")).collect()
+        let read =
+            |row| Self::read(prefix.len(), row).expect("the executor writes what it can read");
+        rows.map(read).collect()
     }
 
-    fn read((row, value): (&[u8], &Value)) -> Option<Self> {
+    fn read(prefix: usize, (row, value): (&[u8], &Value)) -> Option<Self> {
         let (trx, rest) = value.split_first_chunk()?;
         let (sender, writes) = rest.split_first_chunk::<33>()?;
         let sender = MemberPublicKey::from_bytes(sender).ok()?;
         let writes = WriteSet::from_bytes(writes).ok()?;
         let size = Size { trxs: 1, entries: writes.len(), bytes: value.len() };
-        let place = u32::from_be_bytes(*row.last_chunk()?) as usize;
+        let place = u32::from_be_bytes(*row.get(prefix..)?.first_chunk()?) as usize;
         Some(Self { row: row.to_vec(), place, trx: *trx, sender, writes, size })
     }
 

@@ -4,6 +4,7 @@ use quorate_consensus::image::{Loader, Saver};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::block::Draft;
 use quorate_ledger::certificate::Owners;
+use quorate_ledger::govern::maps::USAGE;
 use quorate_ledger::proto::MapWriteOp;
 use quorate_ledger::result::Reason;
 use quorate_ledger::sealed;
@@ -91,7 +92,7 @@ fn the_first_block_writes_charter_and_owners_once_whatever_protocol_a_seed_names
     world.config.descriptor.consensus = Protocol::Bft;
     let first = world.write_each(&[put("public:m", b"1")]).writes;
     let maps: Vec<_> = first.records().iter().map(|write| write.shown.map.as_str()).collect();
-    assert_eq!(maps, ["public:m", GROUP, GROUP, MAPS, MAPS]);
+    assert_eq!(maps, ["public:m", GROUP, GROUP, MAPS, MAPS, MAPS, USAGE]);
     // An incident can begin while this block waits for its certificate.
     assert!(first.converted().is_some());
     assert_eq!(Loader::whole(&Saver::of(&first).to_bytes()), Ok(first));
