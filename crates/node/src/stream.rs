@@ -391,7 +391,7 @@ async fn write_sets_from(group: &Hosted, first: u64) -> Result<Vec<WriteSet>, As
 pub async fn state(group: &Hosted) -> Result<(State, u64), AskError> {
     match group {
         Hosted::Group(group) => {
-            group.read(|ledger| Ok((ledger.state()?.clone(), ledger.head()?.0))).await
+            group.read(|ledger| Ok((ledger.readable_state()?.clone(), ledger.head()?.0))).await
         }
         Hosted::Cft(cft) => Ok(cft.read(|ledger| ledger.contents()).await?),
     }

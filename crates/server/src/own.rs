@@ -5,6 +5,7 @@ pub mod checkpoint;
 pub mod committee;
 pub mod health;
 pub mod incident;
+pub mod keys;
 pub mod ledger;
 pub mod missing;
 pub mod parallel;

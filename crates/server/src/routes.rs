@@ -151,6 +151,8 @@ fn of_ledgers() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/checkpoint/{block_id}", Read, checkpoint::segment,
             "A segment of a stored state", [may("segment", Integer)]),
         endpoint!(GET "/api/v1/group/{gid}/views", GroupKey, own::ledger::views, "The view chain"),
+        endpoint!(GET "/api/v1/group/{gid}/keys", Generations, own::keys::keys,
+            "The generations of the group's key"; strict()),
         endpoint!(GET "/api/v1/group/{gid}/receipt/{trx_id}", Read, own::ledger::receipt,
             "Proof that a trx is on the ledger"; strict()),
         endpoint!(GET "/api/v1/group/{gid}/genesis", Read, own::ledger::genesis, "The genesis documents"),

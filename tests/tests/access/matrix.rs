@@ -120,7 +120,7 @@ fn promised(route: &Route, caller: &Caller, require_token: bool) -> Option<u16> 
     };
     let in_scope = match (class, scope) {
         ("refresh" | "overview", _) | (_, Scope::Member) => true,
-        ("group key", _) | (_, Scope::Other) => false,
+        ("group key" | "generations", _) | (_, Scope::Other) => false,
         (_, Scope::Both) => true,
         (_, Scope::Poa) => !route.of_service,
         (_, Scope::Cft) => route.of_service,

@@ -101,9 +101,14 @@ pub struct VerifyHistoryArgs {
     /// The same for the witness.
     #[arg(long, value_name = "FILE")]
     pub witness_service_cert: Option<PathBuf>,
-    /// File with the keystore's password, which opens the seed of a poa or bft group that is named by its id.
+    /// File with the keystore's password. It opens the seed of a poa or bft group that is named by its id, and the keys
+    /// that a group has made since.
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
+    /// A member's answer of GET /api/v1/group/GROUP/keys, in place of a keystore. One for each group that has had a new
+    /// key.
+    #[arg(long, value_name = "FILE")]
+    pub keys: Vec<PathBuf>,
     /// Where to write the proof of a fork. Default: fork-GROUP-HEIGHT.json.
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,

@@ -2,10 +2,13 @@
 
 #![allow(missing_docs, reason = "a field has a comment where its name and type do not say it all")]
 
+use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::anchor::Anchor;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::group::GenesisDocuments;
+use quorate_ledger::ids::BlockId;
+use quorate_ledger::keyring::{Generation, KeyRing};
 use quorate_ledger::proofs::Encoded;
 use quorate_ledger::proofs::proof::ProofFile;
 use quorate_ledger::proto::{AnnounceItem, ChangeConsensusResultBundle, ProtoBlock};
@@ -131,4 +134,37 @@ pub struct Genesis {
     pub announce: AnnounceItem,
     #[schema(value_type = AnyObject)]
     pub proof: ChangeConsensusResultBundle,
+}
+
+/// The generations of a group's key that have come into force, as far as the node has them.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct GroupKeys {
+    pub group_id: String,
+    /// The generation under which the next block takes transactions.
+    pub generation: u32,
+    /// Oldest first, from the seed's cipher key on.
+    pub keys: Vec<GroupKey>,
+}
+
+/// One generation of a group's key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct GroupKey {
+    pub generation: u32,
+    /// 64 hexadecimal digits.
+    #[schema(value_type = String)]
+    pub key: SymmetricKey,
+    /// The first block that it has sealed.
+    pub first_block: u64,
+}
+
+impl GroupKeys {
+    /// Adds the keys to a ring. Nothing vouches for them until that has followed a certified state.
+    pub fn add_to(&self, ring: &mut KeyRing) {
+        for GroupKey { generation, key, first_block } in &self.keys {
+            ring.add(Generation(*generation), key.clone());
+            if *generation > 0 {
+                ring.set_first_block(Generation(*generation), BlockId(*first_block));
+            }
+        }
+    }
 }

@@ -8,7 +8,7 @@ use quorate_ledger::state::entry::Version;
 use super::kv::escape;
 use crate::answers::Received;
 use crate::answers::ledger::{
-    BlockWrites, CertifiedBlock, EncodedReceipt, GroupAnchor, ServedProof, Views,
+    BlockWrites, CertifiedBlock, EncodedReceipt, GroupAnchor, GroupKeys, ServedProof, Views,
 };
 use crate::{Api, ApiError};
 
@@ -112,5 +112,10 @@ impl Api {
     /// The view chain. It holds the group's key, which not every token may read.
     pub async fn views(&self, group: &str) -> Result<Views, ApiError> {
         self.get(&format!("/api/v1/group/{group}/views")).await
+    }
+
+    /// All generations of the group's key. A token needs the role `node` or `post`, and must belong to a member.
+    pub async fn group_keys(&self, group: &str) -> Result<GroupKeys, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/keys")).await
     }
 }

@@ -157,6 +157,8 @@ pub struct Facts {
     pub retired: bool,
     /// Whether peers refuse this node the blocks.
     pub refused: bool,
+    /// The generation of the group's key without which this node executes no further block.
+    pub lacks_key: Option<u32>,
     /// What this node's seed says against the group's charter.
     pub wrong_seed: Option<String>,
     /// What this node lacks of the ledger.

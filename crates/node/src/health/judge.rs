@@ -93,6 +93,14 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
         finding("wrong_seed", Unready, "was joined with a changed seed", why)
             .remedy(format!("`quorate group leave {group} --clear`, and join with the true seed"))
     };
+    let no_key = |generation| {
+        let message =
+            format!("this node asks other members for generation {generation} of the group's key");
+        finding("no_key", Unready, "lacks its key on this node", &message).remedy(format!(
+            "connect it to the node of a member (`quorate peer list`). These give the key only to those whom \
+             `quorate group members {group}` lists, and encrypt it to the encryption key that the group has for them"
+        ))
+    };
     let joining = || {
         let message = "this node waits for the group's first documents, or for its admission";
         finding("joining", Unready, "is being fetched", message)
@@ -108,6 +116,7 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
         facts.retired.then(retired),
         facts.wrong_seed.as_deref().map(wrong_seed),
         facts.refused.then(refused),
+        facts.lacks_key.map(no_key),
         facts.behind.map(|behind| of_lag(facts, behind)),
         waiting,
         joins.then(joining),

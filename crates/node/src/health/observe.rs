@@ -95,6 +95,7 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
         stalled: live.stalled.clone(),
         joining: !status.ready,
         refused: status.refused,
+        lacks_key: status.lacks_key.map(|generation| generation.0),
         wrong_seed: status.wrong_seed.map(|error| error.to_string()),
         silent: status.silence.and_then(Silence::reason),
         clock: clocks::wrong(status.last_update),

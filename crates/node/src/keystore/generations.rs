@@ -21,11 +21,15 @@ impl Keystore {
         self.write(&generations_file(group), secret)
     }
 
-    /// The ring with which this node's member can execute the ledger of one of its groups.
+    /// The ring with which this node's member can execute the ledger of a group. It has only the seed's key if the node
+    /// was never in that group.
     pub fn key_ring(&self, group: &GroupDescriptor) -> Result<KeyRing, KeystoreError> {
+        let mut ring = KeyRing::from(group.cipher_key.clone());
+        if !self.groups()?.contains(&group.id) {
+            return Ok(ring);
+        }
         let own = self.group_keys(group.id)?;
         let (address, key) = (own.member.public().address(), own.encrypt);
-        let mut ring = KeyRing::from(group.cipher_key.clone());
         ring.add_secret(&self.generations(group.id)?);
         Ok(ring.with_recipient(Recipient { group: group.id, address, key }))
     }

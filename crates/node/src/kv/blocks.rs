@@ -151,7 +151,8 @@ async fn barrier(group: &Group, deadline: Instant) -> Result<(), Error> {
 }
 
 async fn read(group: &Arc<Group>, ops: Vec<Op>) -> Result<Answer, Error> {
-    let found = group.read(|ledger| Ok((ledger.head()?, read_state(ledger.state()?, &ops), ops)));
+    let found =
+        group.read(|ledger| Ok((ledger.head()?, read_state(ledger.readable_state()?, &ops), ops)));
     let (head, results, ops) = found.await?;
     Ok(Answer::read(Position::Block(head), values::open_all(group, ops, results?).await?))
 }

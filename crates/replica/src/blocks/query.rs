@@ -28,6 +28,7 @@ use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::proto::{
     AnnounceItem, AnnounceType, AppConfigItem, ChangeConsensusResultBundle, ProducerItem, Trx,
     UserItem,
@@ -123,6 +124,19 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
         let ledger = &self.replica.ledger;
         let chain = if self.stalled { ledger.chain_before_turn() } else { ledger.chain() };
         chain.ok_or(QueryError::NotReady)
+    }
+
+    /// The group's keys, if they open all blocks and values of this ledger. A node that has joined with a state gets
+    /// them a moment later, and must not show its contents as unreadable meanwhile.
+    pub fn key_ring(&self) -> Result<&'a KeyRing, QueryError> {
+        let Chain { keys, head, .. } = self.chain()?;
+        keys.lacks_up_to(head.id).map_or(Ok(keys), |_| Err(QueryError::NotReady))
+    }
+
+    /// [`Self::state`], for a caller that opens its values with [`Self::key_ring`].
+    pub fn readable_state(&self) -> Result<&'a State, QueryError> {
+        self.key_ring()?;
+        Ok(&self.chain()?.state)
     }
 
     /// The own trxs about which pool and journal differ, each with what the journal has.
@@ -259,6 +273,7 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
 
     /// Blocks as they are stored, from `first` on: some of them, or none at the end of the ledger.
     pub fn stored(&self, first: BlockId) -> Result<Vec<ledger::Stored>, QueryError> {
+        self.key_ring()?;
         ledger::read(self.journal, first, self.head()?)
     }
 

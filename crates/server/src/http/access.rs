@@ -308,7 +308,7 @@ fn permits(grant: &Grant, access: Access, group: &str) -> bool {
     claims.role == Role::Chain
         || (access.roles().contains(&claims.role)
             && (access == Access::Overview || claims.covers(group))
-            && (access != Access::GroupKey || is_member())
+            && (!matches!(access, Access::GroupKey | Access::Generations) || is_member())
             && (!of_seed || access.admits_seeds()))
 }
 

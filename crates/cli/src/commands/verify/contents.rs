@@ -77,7 +77,9 @@ pub fn describe(proved: &ProvedItem, genesis: Option<&GenesisBlock>) -> (Value, 
                 lines.extend(readers(trx, keys, genesis));
             } else {
                 lines.push(
-                    "the file does not open it: give the owner's seed with --seed".to_owned(),
+                    "the file does not open it: give the owner's seed with --seed, or if the group has had a new key \
+                     since, ask a member for a proof"
+                        .to_owned(),
                 );
             }
         }

@@ -3,15 +3,15 @@
 mod ledger;
 mod source;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use quorate_client::answers::ledger::GroupKeys;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::signature::is_signature;
 use quorate_ledger::cft::stamp::Stamp;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::proofs::Fork;
 use quorate_ledger::proto::TrxType;
-use quorate_ledger::trx::decrypt_payload;
 use quorate_ledger::witness::{RECORDS, Record};
 use quorate_node::clock::utc;
 use serde::Serialize;
@@ -123,11 +123,10 @@ impl Comparison {
             })?;
             return Ok((found, passage));
         }
-        let blocks = witness.blocks(|block, _| {
+        let blocks = witness.blocks(|block, _, keys| {
             let since = output::utc(block.header.timestamp);
             let posts = block.trxs.iter().filter(|trx| trx.trx_type() == Some(TrxType::Post));
-            let opened =
-                posts.filter_map(|trx| decrypt_payload(&witness.group.cipher_key, &trx.data).ok());
+            let opened = posts.filter_map(|trx| keys.open(block.header.id, &trx.data));
             for record in opened.filter_map(|post| read(&post)) {
                 found.add(ledger, record, Some(&since), block.header.id.0);
             }
@@ -154,6 +153,15 @@ impl Comparison {
     }
 }
 
+fn keys_in(file: &Path) -> Result<GroupKeys> {
+    let wrong = |why: String| {
+        CliError::usage(format!("the keys in {} cannot be read: {why}", file.display()))
+            .hint("--keys takes the answer of GET /api/v1/group/GROUP/keys")
+    };
+    let bytes = std::fs::read(file).map_err(|error| wrong(error.to_string()))?;
+    serde_json::from_slice(&bytes).map_err(|error| wrong(error.to_string()))
+}
+
 /// Runs the command.
 ///
 /// # Errors
@@ -163,11 +171,18 @@ pub(super) async fn run(args: &VerifyHistoryArgs) -> Result<Report> {
     let mut group = Source::find(&args.group, &args.dir, args.service_cert.as_deref(), password)?;
     group.anchor = args.anchor.as_deref().map(anchor_of).transpose()?.or(group.anchor);
     let witness_dir = args.witness_dir.as_ref().unwrap_or(&args.dir);
-    let witness =
+    let mut witness =
         Source::find(&args.witness, witness_dir, args.witness_service_cert.as_deref(), password)?;
     let (id, witness_id) = (group.group.id, witness.group.id);
     if id == witness_id || witness.group.encryption == Encryption::Private {
         return Err(CliError::usage("the witness must be another group, and not a private one"));
+    }
+    for file in &args.keys {
+        let keys = keys_in(file)?;
+        let mut sources = [&mut group, &mut witness].into_iter();
+        let source = sources.find(|source| source.group.id.to_string() == keys.group_id);
+        let other = || CliError::usage(format!("{} has the keys of another group", file.display()));
+        source.ok_or_else(other)?.keys = Some(keys);
     }
     let ledger = Ledger::read(&group).await?;
     let (found, witness_passage) = Comparison::of(&group, &ledger, &witness).await?;

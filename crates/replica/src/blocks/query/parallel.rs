@@ -29,12 +29,9 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// See [`BlockLedger`].
     pub fn main(&self) -> Result<impl MainLedger + use<'a, C, J>, QueryError> {
         let (replica, journal) = (self.replica, self.journal);
-        let (chain, head) = (self.chain()?, self.status.head);
         // A chain would take a trx that does not open for one that is not its own.
-        if chain.keys.lacks_up_to(head).is_some() {
-            return Err(QueryError::NotReady);
-        }
-        Ok(Main { replica, journal, chain, head })
+        self.key_ring()?;
+        Ok(Main { replica, journal, chain: self.chain()?, head: self.status.head })
     }
 }
 

@@ -210,7 +210,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         self.add_links(Draft {
             route,
             material,
-            keys: Keys::of(&self.replica.config, self.chain()?.keys.clone()),
+            keys: Keys::of(&self.replica.config, self.key_ring()?.clone()),
         })
     }
 }

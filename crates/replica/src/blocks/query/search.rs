@@ -57,7 +57,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     /// # Errors
     /// See [`BlockLedger`].
     pub fn search(&self, wanted: SearchCriteria) -> Result<Search, QueryError> {
-        let keys = self.chain()?.keys.clone();
+        let keys = self.key_ring()?.clone();
         let config = &self.replica.config;
         Ok(Search {
             start: wanted.start.map(|trx| self.place(trx)).transpose()?,

@@ -29,6 +29,9 @@ pub enum Access {
     /// Answers with a document that contains the group's key. With that key a reader could join the group, so a token
     /// for groups must belong to a member, who has the key already.
     GroupKey,
+    /// Answers with every generation of the group's key, which a sender needs to seal its trxs. A token for groups must
+    /// belong to a member. Keys outlast a token, so none that may only read gets them.
+    Generations,
     /// Posts or writes as this node's member.
     Post,
     /// Reads metrics.
@@ -53,7 +56,7 @@ impl Access {
         match self {
             Self::Join | Self::Light | Self::KvRead => &[Node, Read, Post],
             Self::Trx | Self::KvStatus => &[Node, Read, Post, Operate],
-            Self::Forward => &[Node, Post],
+            Self::Forward | Self::Generations => &[Node, Post],
             Self::Overview | Self::Status => &[Read, Post, Operate],
             Self::Read | Self::GroupKey => &[Read, Post],
             Self::Post => &[Post],

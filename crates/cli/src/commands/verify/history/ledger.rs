@@ -74,7 +74,7 @@ impl<'a> Ledger<'a> {
     pub async fn read(source: &'a Source) -> Result<Self> {
         if !source.is_service() {
             let (mut hashes, mut last) = (Vec::new(), 0);
-            let check = source.blocks(|block, certificate| {
+            let check = source.blocks(|block, certificate, _| {
                 hashes.push(certificate.hash);
                 last = block.header.id.0;
             });
@@ -152,7 +152,7 @@ impl<'a> Ledger<'a> {
         let (source, mut fork) = (self.source, None);
         let Heads::Blocks { check, .. } = &self.heads else { return self.disprove_roots(claims) };
         let (genesis, links) = check.links();
-        let read = source.blocks(|block, certificate| {
+        let read = source.blocks(|block, certificate, _| {
             for claim in claims.iter().filter(|claim| claim.height() == block.header.id.0) {
                 if let (None, Claim::Block(theirs)) = (&fork, claim) {
                     let heads =

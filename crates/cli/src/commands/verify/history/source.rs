@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
+use quorate_client::answers::ledger::GroupKeys;
 use quorate_crypto::bls::BlsGeneration;
 use quorate_ledger::anchor::Anchor;
 use quorate_ledger::block::Block;
@@ -10,6 +11,7 @@ use quorate_ledger::ccf::Transaction;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::BlockId;
+use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::proofs::{LedgerSummary, ProofError, Trust};
 use quorate_ledger::view::View;
 use quorate_node::archive::BlockReader;
@@ -43,6 +45,10 @@ pub struct Source {
     dir: PathBuf,
     /// The archive that has this directory, if it is one.
     archive: Option<PathBuf>,
+    /// The directory that the caller has named, and the file with the password of its keystore.
+    keystore: (PathBuf, Option<PathBuf>),
+    /// The generations of the group's key, if the caller has given them.
+    pub keys: Option<GroupKeys>,
 }
 
 impl Source {
@@ -75,7 +81,41 @@ impl Source {
         })?;
         let archive = own.parent().filter(|_| own.join("manifest").is_dir()).map(Path::to_owned);
         let certificate = certificate.map(certificate_of).transpose()?;
-        Ok(Self { group, anchored: !is_id, anchor, certificate, dir: own, archive })
+        let keystore = (dir.to_owned(), password.map(Path::to_owned));
+        let anchored = !is_id;
+        Ok(Self { group, anchored, anchor, certificate, dir: own, archive, keystore, keys: None })
+    }
+
+    /// The keys that the caller has given, or else those of the keystore beside the ledger.
+    fn key_ring(&self) -> Result<KeyRing> {
+        if let Some(given) = &self.keys {
+            let mut ring = KeyRing::from(self.group.cipher_key.clone());
+            given.add_to(&mut ring);
+            return Ok(ring);
+        }
+        let (dir, password) = &self.keystore;
+        let keystore = keys::existing(&keys::config_of(dir, None, password.as_deref())?)?;
+        keystore.key_ring(&self.group).map_err(|error| CliError::failed(error.to_string()))
+    }
+
+    /// Gives the check the keys for its next block, if those of the seed have ended.
+    fn unlock(&self, check: &mut HistoryCheck<BlsGeneration>) -> Result<()> {
+        let Some(first) = check.key_ring().lacks() else { return Ok(()) };
+        let (generation, why) = match self.key_ring().map(|keys| check.use_keys(keys)) {
+            Err(error) => (first, error.to_string()),
+            Ok(()) => match check.key_ring().lacks() {
+                Some(generation) => (generation, "the keys at hand lack it".to_owned()),
+                None => return Ok(()),
+            },
+        };
+        Err(CliError::usage(format!(
+            "the ledger of group {} goes on under generation {generation} of its key, which no seed has: {why}",
+            self.group.id
+        ))
+        .hint(
+            "without it the later blocks cannot be executed, nor their views followed. Name a member's data directory \
+             with --password-file, or give --keys. Proofs and `quorate verify anchors` need no key",
+        ))
     }
 
     pub const fn is_service(&self) -> bool {
@@ -87,19 +127,19 @@ impl Source {
             .hint("if a node is writing there, stop it or use an archive; `quorate doctor` finds damage")
     }
 
-    /// Verifies all blocks of a `poa` or `bft` group, and shows each to `visit`.
+    /// Verifies all blocks of a `poa` or `bft` group, and shows each to `visit` with the keys that open it.
     pub async fn blocks(
         &self,
-        mut visit: impl FnMut(&Block, &Certificate),
+        mut visit: impl FnMut(&Block, &Certificate, &KeyRing),
     ) -> Result<(HistoryCheck<BlsGeneration>, Passage)> {
         let (trust, mut last) = (Trust { anchor: self.anchor, ..Trust::NOTHING }, BlockId(0));
         let mut agrees = trust.check_group(self.group.id);
-        let read = self.read_blocks(|block, certificate| {
+        let read = self.read_blocks(|block, certificate, keys| {
             if agrees.is_ok() {
                 agrees = trust.check_header(&block.header);
             }
             last = block.header.id;
-            visit(block, certificate);
+            visit(block, certificate, keys);
         });
         let check = read.await?;
         let passage = agrees.and_then(|()| {
@@ -113,11 +153,12 @@ impl Source {
 
     async fn read_blocks(
         &self,
-        mut visit: impl FnMut(&Block, &Certificate),
+        mut visit: impl FnMut(&Block, &Certificate, &KeyRing),
     ) -> Result<HistoryCheck<BlsGeneration>> {
         let mut add = |check: &mut HistoryCheck<_>, bytes| {
+            self.unlock(check)?;
             let (block, certificate) = check.add(&bytes).map_err(|e| self.invalid(e))?;
-            visit(&block, &certificate);
+            visit(&block, &certificate, check.key_ring());
             Ok::<_, CliError>(())
         };
         if let Some(archive) = &self.archive {

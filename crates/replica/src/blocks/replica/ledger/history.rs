@@ -12,6 +12,7 @@ use quorate_ledger::certificate::Certificate;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::BlockId;
+use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::receipt::certified_for_node;
 use quorate_ledger::state::State;
 use quorate_ledger::view::{GenesisLink, Link, View};
@@ -47,8 +48,8 @@ fn decode(id: BlockId, bytes: &[Arc<[u8]>; 2]) -> Result<(Block, Certificate), H
     Ok((block, Certificate::from_bytes(&bytes[1]).map_err(|error| wrong(id, error))?))
 }
 
-/// Checks consecutive blocks from the seed alone: their hash links, their certificates, the links between views, and
-/// from block 1 on also the history in each header.
+/// Checks consecutive blocks: their hash links, their certificates, the links between views, and from block 1 on also
+/// the history in each header. The seed is enough until the group has a new key: see [`Self::use_keys`].
 pub struct HistoryCheck<G> {
     group: GroupDescriptor,
     /// The blocks are executed, because only the state names the view that a committee has elected.
@@ -178,6 +179,18 @@ impl<G: KeyGeneration> HistoryCheck<G> {
         }
         self.next = (id.next(), Some(block.hash()));
         Ok((block, certificate))
+    }
+
+    /// The keys that the check has. The next block does not pass while the ring [lacks](KeyRing::lacks) one.
+    #[must_use]
+    pub const fn key_ring(&self) -> &KeyRing {
+        &self.chain.keys
+    }
+
+    /// Goes on with a member's keys. They need no trust, because the state has their commitments.
+    pub fn use_keys(&mut self, mut keys: KeyRing) {
+        keys.follow(&self.chain.state);
+        self.chain.keys = keys;
     }
 
     /// The verified views so far, in order from view 0.
