@@ -5,6 +5,7 @@
 //! hash, which covers group, view and block id.
 
 mod bare;
+mod draft;
 mod json;
 mod takeover;
 
@@ -17,6 +18,7 @@ use quorate_crypto::view::{ViewKey, ViewSignature, verify_batch};
 use serde::{Deserialize, Serialize};
 
 pub use self::bare::{BareCertificate, Takeovers};
+pub use self::draft::TakeoverDraft;
 use self::json::CertificateJson;
 pub use self::takeover::{Owners, Takeover};
 use crate::block::BlockHeader;

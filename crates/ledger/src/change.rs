@@ -7,6 +7,9 @@
 //! * The *result bundle* is the request, the responses and how it ended. SUCCESS needs a response of
 //!   every participant; FAILED and TIMEOUT carry those there are.
 //!
+//! *Owner* here means the request's [signer](signer_in). From block format 5 on that can be any member, and the state
+//! says whether the owners stand behind its request.
+//!
 //! The new view keeps the protocol of the view before, unless the request names another one. Its blocks have the
 //! newest format that every participant says it knows ([`crate::format`]), and at most the one that the request
 //! names.
@@ -226,6 +229,18 @@ fn verify_signature(
         return Err(ChangeError::Signature(what));
     }
     Ok(())
+}
+
+/// The key by which a request must be signed in a view of this format: the founder's, and from format 5 on the one
+/// that the request names.
+#[must_use]
+pub fn signer_in(
+    format: Format,
+    founder: &MemberPublicKey,
+    req: Option<&ChangeConsensusReq>,
+) -> MemberPublicKey {
+    let named = req.filter(|_| format.has_history()).and_then(|req| req.sender_pubkey.parse().ok());
+    named.unwrap_or(*founder)
 }
 
 /// Checks a request: group, owner, hash, signature, producers, numbers. The minima of the ticks are
@@ -455,7 +470,12 @@ impl VerifiedChange {
         if *newest < oldest {
             return Err(ChangeError::Format { member: *member, format: oldest });
         }
-        Ok(most.map_or(*newest, |most| most.min(*newest)).max(oldest))
+        let format = most.map_or(*newest, |most| most.min(*newest)).max(oldest);
+        // A founder must not hand over a group whose nonces it has used up.
+        if format.has_history() && !in_force.has_history() && self.request.nonce > MAX_NUMBER / 2 {
+            return Err(ChangeError::Field("Nonce"));
+        }
+        Ok(format)
     }
 }
 

@@ -282,6 +282,21 @@ mutants! {
         /// A node gives its keys to a member that is removed.
         KeysForRemoved,
     }
+    /// Those of consensus changes and takeovers under several owners.
+    CHANGES {
+        /// The founder changes the consensus, whoever owns the group.
+        ChangeByFounder,
+        /// The approval of a change outlasts the owners that have given it.
+        ChangeApprovalStays,
+        /// A sole owner's request may have any nonce.
+        ChangeWithAnyNonce,
+        /// One owner's signature completes a takeover.
+        TakeoverByOneOwner,
+        /// A producer consents to the takeover of another block than the one for which it has voted.
+        TakeoverAgainstVote,
+        /// An owner signs a takeover before the producers that stay have consented.
+        TakeoverWithoutConsent,
+    }
     /// Those of parallel chains.
     PARALLEL {
         /// Parallel chains: what one member has committed becomes final, not what most have.

@@ -381,6 +381,8 @@ impl ViewLink {
         if trx.trx_type() != Some(TrxType::Consensus) {
             return wrong("the trx is not of type CONSENSUS");
         }
+        // From format 5 on the certificate vouches that the owners stand behind the signer.
+        let owner = &change::signer_in(previous.format, owner, self.bundle.req.as_ref());
         if !trx.sender().is_some_and(|sender| sender.is(owner)) {
             return wrong("the trx is not the owner's");
         }

@@ -140,6 +140,45 @@ impl Takeover {
         Hasher::new("quorate.takeover.v5").field(&base.0).field(&block.0).finish()
     }
 
+    /// A takeover that no owner has signed yet.
+    #[must_use]
+    pub const fn unsigned(base: BlockHeader, base_votes: Votes, owners: Owners) -> Self {
+        Self { base, base_votes, owners, signatures: Vec::new() }
+    }
+
+    /// Adds the signature of an owner for the block with this hash. Returns whether the key is an owner's.
+    pub fn sign(&mut self, key: &MemberKey, block: &Digest) -> bool {
+        let Ok(at) = self.owners.keys.binary_search(&key.public()) else { return false };
+        self.insert(at as u16, key.sign(&Self::digest(&self.base.hash(), block)));
+        true
+    }
+
+    /// Adds those of the signatures that are new and hold for the block with this hash. Returns how many these are.
+    pub fn add(&mut self, signatures: &[(u16, MemberSignature)], block: &Digest) -> usize {
+        let (digest, before) = (Self::digest(&self.base.hash(), block), self.signatures.len());
+        for (at, signature) in signatures {
+            let is_new = self.signatures.iter().all(|(known, _)| known != at);
+            let owner = self.owners.keys.get(usize::from(*at)).filter(|_| is_new);
+            if owner.is_some_and(|owner| super::is_signed_by(owner, &digest, signature)) {
+                self.insert(*at, *signature);
+            }
+        }
+        self.signatures.len() - before
+    }
+
+    fn insert(&mut self, at: u16, signature: MemberSignature) {
+        if let Err(place) = self.signatures.binary_search_by_key(&at, |(known, _)| *known) {
+            self.signatures.insert(place, (at, signature));
+        }
+    }
+
+    /// Whether it has as many signatures as the owners' threshold.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        let needed = if mutated(Mutant::TakeoverByOneOwner) { 1 } else { self.owners.needed() };
+        self.signatures.len() >= needed
+    }
+
     /// The takeover of the block with this hash in a group that its founder owns alone.
     #[must_use]
     pub fn by_founder(
@@ -157,12 +196,8 @@ impl Takeover {
         self.signatures.iter().filter_map(|(at, _)| self.owners.keys.get(usize::from(*at)))
     }
 
-    /// Checks all but the votes for the block itself, which has this id and hash.
-    pub(super) fn check(
-        &self,
-        (id, hash): (u64, &Digest),
-        view: &Summary,
-    ) -> Result<(), CertificateError> {
+    /// Checks the view, the base and the owners' record, for the block with this id.
+    pub fn check_base(&self, id: u64, view: &Summary) -> Result<(), CertificateError> {
         let wrong = |why| Err(CertificateError::WrongTakeover(why));
         if !Self::is_possible(view.producers.len()) && !mutated(Mutant::TakeoverOfAnyView) {
             return wrong("its view has not two or three producers");
@@ -186,17 +221,27 @@ impl Takeover {
         if self.owners.digest() != commitments.owners && !mutated(Mutant::TakeoverByOtherOwners) {
             return wrong("its owners are not those of its base");
         }
-        let digest = Self::digest(&base_hash, hash);
+        Ok(())
+    }
+
+    /// Checks all but the votes for the block itself, which has this id and hash.
+    pub(super) fn check(
+        &self,
+        (id, hash): (u64, &Digest),
+        view: &Summary,
+    ) -> Result<(), CertificateError> {
+        self.check_base(id, view)?;
+        let digest = Self::digest(&self.base.hash(), hash);
         let has_signed = |(at, signature): &(u16, MemberSignature)| {
             let owner = self.owners.keys.get(usize::from(*at));
             owner.is_some_and(|owner| super::is_signed_by(owner, &digest, signature))
                 || mutated(Mutant::TakeoverUnsigned)
         };
-        if self.signatures.len() < self.owners.needed()
+        if !self.is_complete()
             || !super::ascending(&self.signatures)
             || !self.signatures.iter().all(has_signed)
         {
-            return wrong("too few owners have signed it");
+            return Err(CertificateError::WrongTakeover("too few owners have signed it"));
         }
         Ok(())
     }

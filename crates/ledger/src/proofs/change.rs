@@ -3,7 +3,8 @@
 use serde::{Deserialize, Deserializer};
 
 use super::{ProofError, Trust};
-use crate::change::{self, Answers, ChangeResult, VerifiedChange};
+use crate::change::{self, Answers, ChangeResult, Contract, VerifiedChange};
+use crate::format::Format;
 use crate::proto::{
     ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResult, ChangeConsensusResultBundle,
 };
@@ -35,7 +36,7 @@ pub struct ProvedChange {
 }
 
 impl ChangeFile {
-    /// Verifies request and answers. They rest on the owner's key, also for a verifier with an anchor.
+    /// Verifies request and answers. They rest on the founder's key, also for a verifier with an anchor.
     pub fn check(&self, trust: &Trust) -> Result<ProvedChange, ProofError> {
         let req = self.req.clone().ok_or(ProofError::Incomplete("req"))?;
         let resps = self.resps.clone().ok_or(ProofError::Incomplete("resps"))?;
@@ -51,6 +52,13 @@ impl ChangeFile {
             ),
         };
         trust.check_group(group)?;
+        let format = Contract::of(&req).format.unwrap_or(Format::FIRST);
+        if change::signer_in(format, &owner, Some(&req)) != owner {
+            return Err(ProofError::Request(
+                "the founder has not signed it, and only the ledger shows that the owners have approved it: verify \
+                 the group's views or its ledger instead",
+            ));
+        }
         trust.check_demands(None)?;
         let has_key_material = resps.iter().any(|resp| resp.key_material.is_some());
         let bundle = ChangeConsensusResultBundle {
