@@ -47,13 +47,13 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::block::{Block, BlockHeader, Salting};
 use quorate_ledger::changes::WriteLog;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId};
-use quorate_ledger::proto::{MapWriteBatch, Trx};
+use quorate_ledger::proto::{MapWriteBatch, Trx, TrxType};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{Maps, WriteSet};
 use quorate_ledger::trx::peek_id;
 use quorate_ledger::view::View;
 
-pub use change::{admit_result, next_view};
+pub use change::{admit_result, is_candidate, next_view};
 pub use checked::{CheckedTrx, DecodedTrx};
 pub use committee::Position;
 pub use entries::{charter, next_owners, owners, owners_after};
@@ -122,6 +122,7 @@ impl Planned {
     }
 }
 
+#[derive(Clone)]
 struct Candidate {
     trx: CheckedTrx,
     admitted: Arc<Admitted>,
@@ -192,7 +193,10 @@ where
     let included = included.collect();
     let evidence = faults.into_evidence();
     let draw = order::draw(view.format, &parent.hash, batches);
-    Ok(Planned { included, ..assemble(ground, &position, draw, candidates, evidence) })
+    let planned = authority::assemble_with_allowed(ground, &position, candidates, |candidates| {
+        assemble(ground, &position, draw, candidates)
+    });
+    Ok(Planned { included, evidence, ..planned })
 }
 
 /// EXE-4: chooses among trxs with the same id.
@@ -335,9 +339,7 @@ fn assemble(
     position: &Position<'_>,
     draw: Digest,
     mut candidates: Vec<Candidate>,
-    evidence: Vec<Evidence>,
 ) -> Planned {
-    let included = BTreeMap::new();
     let nonce = |c: &Candidate| c.next_view.as_ref().map(|view| (view.nonce, c.admitted.id));
     let first = candidates.iter().filter_map(nonce).min();
     let timestamp = position.timestamp;
@@ -355,7 +357,7 @@ fn assemble(
         admitted.push(candidate.admitted);
     }
     if trxs.is_empty() {
-        return Planned { timestamp, evidence, ..Planned::default() };
+        return Planned { timestamp, ..Planned::default() };
     }
     let executed = execute(ground, position, &trxs, admitted.iter().map(Arc::as_ref));
     let Executed { writes, log, results, next_view: chosen, salting } = executed;
@@ -370,8 +372,7 @@ fn assemble(
         timestamp,
         draw,
         next_view,
-        evidence,
-        included,
+        ..Planned::default()
     }
 }
 
@@ -421,6 +422,9 @@ pub enum ReplayError {
     /// The block has two results of one request, or two that end the view.
     #[error("the block holds consensus results that exclude each other")]
     Results,
+    /// AUT-4.
+    #[error("the block has a consensus change that the owners have not approved")]
+    Unapproved,
     /// The trxs write something else than the header says.
     #[error("the write set differs")]
     Writes,
@@ -512,6 +516,12 @@ fn compare(
     block: &Block,
     executed: Executed,
 ) -> Result<(WriteSet, WriteLog), ReplayError> {
+    let mut results = block.trxs.iter().zip(&executed.results);
+    if results
+        .any(|(trx, result)| trx.r#type == TrxType::Consensus as i32 && *result != TrxResult::Done)
+    {
+        return Err(ReplayError::Unapproved);
+    }
     if executed.salting != block.salting {
         return Err(ReplayError::Salting);
     }

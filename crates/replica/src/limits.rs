@@ -297,6 +297,24 @@ pub const HANDOVER_MS: u64 = 5_000;
 /// is: the change may correct it.
 pub const HANDOVER_LATEST_MS: u64 = 60_000;
 
+/// For how long after its block an approval lets its signer end a consensus change, in nanoseconds: a day. That
+/// outlasts a restart of any participant, and the owners still know why they have given it.
+pub const APPROVAL_NS: i64 = 24 * 3_600 * 1_000_000_000;
+
+/// Among how many nonces the signer of a request chooses (AUT-3). It also bounds the changes that the owners can approve
+/// while a view orders nothing.
+pub const NONCE_WINDOW: u64 = 16;
+
+/// How long GOVERN trxs wait without a block before a node counts their votes itself, and between two counts. A view
+/// that runs orders them sooner.
+pub const POOL_COUNT_MS: u64 = 2_000;
+
+/// First pause after which a node repeats what it knows of a takeover. Each further one is twice as long.
+pub const TAKEOVER_AGAIN_MS: u64 = 500;
+
+/// The longest such pause. The message has a whole block, and an owner without a node may take days.
+pub const TAKEOVER_AGAIN_LATEST_MS: u64 = 16_000;
+
 /// How long a group may make no progress, beyond its normal pauses, before it counts as standing still.
 /// Within this time a lost message is retransmitted, and a node restarts.
 pub const STANDSTILL_MS: u64 = 5_000;

@@ -26,7 +26,7 @@ fn group_packet(text: &[u8]) {
     CONTEXT.with(|context| {
         let Ok(inbound) = wire::verify::<OrderingMessage>(&packet, context) else { return };
         assert_eq!(wire::group_of(&packet), Some(GROUP));
-        assert_eq!(wire::holds_trxs(&packet), matches!(inbound, Inbound::Trxs { .. }));
+        assert!(!wire::holds_trxs(&packet) || matches!(inbound, Inbound::Trxs { .. }));
         if let Inbound::Blocks(mut blocks) = inbound {
             blocks.iter_mut().for_each(|block| block.check(context, BlockId(0)));
         }

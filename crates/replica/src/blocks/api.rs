@@ -9,7 +9,7 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
+use quorate_ledger::certificate::{Certificate, Takeover};
 use quorate_ledger::change::Contract;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
@@ -122,6 +122,11 @@ pub enum Command {
         /// Protocol and blocks of the new view.
         contract: Contract,
     },
+    /// Add the signatures of owners without a node to the takeover of the block with this hash.
+    SignTakeover(Digest, Box<Takeover>),
+    /// The operator vouches that the block with this hash has no certificate, so that this producer can consent to
+    /// the takeover of another one (TKO-10).
+    GiveUpVote(Digest),
     /// The operator confirms that this member has no newer data than those that were restored, and that the
     /// ledger is complete. A sole producer that waits for this confirmation goes on (REC-4).
     Resume,

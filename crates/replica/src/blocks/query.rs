@@ -3,6 +3,7 @@
 //! it out ([`search`]).
 
 pub mod anchors;
+pub mod change;
 mod history;
 pub mod ledger;
 pub mod parallel;

@@ -13,6 +13,7 @@
 //!
 //! The other modules have the rules that involve several parts. [`Replica::drive`] runs them.
 
+mod approvals;
 mod backfill;
 mod blocks;
 mod changing;
@@ -60,6 +61,7 @@ use crate::blocks::author::Author;
 use crate::blocks::wire::{self, Inbound, Packet};
 use crate::executor::RuleContext;
 use crate::incident::{Question, answer};
+use approvals::Approvals;
 use backfill::Backfill;
 use changing::Changing;
 use earlier_ids::IdFetch;
@@ -71,6 +73,7 @@ use ordering::Ordering;
 use recovery::Unreached;
 use succession::Succession;
 use sync::Syncer;
+use takeover::Taking;
 use waiting::Watch;
 
 pub use genesis::{genesis_note, genesis_of};
@@ -100,7 +103,11 @@ pub struct Replica<C: Core> {
     fresh: FreshHeads,
     #[unsaved]
     keeper: KeyKeeper,
-    /// TKO-1: since when the owner's CONSENSUS trx waits in a view that it can take over.
+    #[unsaved]
+    approvals: Approvals,
+    #[unsaved]
+    taking: Taking,
+    /// TKO-1: since when a CONSENSUS trx waits in a view that can be taken over.
     #[unsaved]
     change_waits_since: Option<Time>,
     /// What the seed says against the group's charter.
@@ -339,7 +346,7 @@ impl<C: Core> Replica<C> {
             Inbound::Committee(frame) => {
                 self.committee(env, journal, peer, frame.into_inner(), out);
             }
-            Inbound::Member(frame) => self.member_frame(env, *frame.into_inner(), out),
+            Inbound::Member(frame) => self.member_frame(env, journal, *frame.into_inner(), out),
             Inbound::Trxs { trxs, .. } => {
                 for trx in trxs {
                     self.gossiped(journal, trx.into_inner());
@@ -446,6 +453,8 @@ impl<C: Core> Replica<C> {
         self.ordering.wake_core(env, out);
         // A timer may have led to a decision, and HND-3 allows no handover while one waits.
         self.advance_chain(env, journal, out);
+        // The approvals in state and pool decide which results wait, and which change runs.
+        self.follow_approvals(env, journal, out);
         // The owner gives up a view only if nothing above has made progress in it.
         self.hand_over(env, journal, out);
         // HND-3: the handover's block, its certificate and the end of the core are one step.
@@ -460,6 +469,8 @@ impl<C: Core> Replica<C> {
         self.propose(env, out);
         // A sole producer decides its own proposal at once.
         self.advance_chain(env, journal, out);
+        // That block may approve a change, and no timer would bring a turn for it.
+        self.follow_approvals(env, journal, out);
         // That block may refuse further trxs, and no timer would bring a turn for them.
         self.drop_refused(out);
         // Progress or a proposal above puts the status off, and it must name the final head.
@@ -494,6 +505,8 @@ impl<C: Core> Replica<C> {
     pub fn wake(&self) -> Option<Time> {
         earliest([
             self.changing.wake(),
+            self.approvals.wake(),
+            self.taking.wake(),
             self.succession.wake(),
             self.pool.wake(),
             self.id_fetch.wake(),

@@ -56,6 +56,7 @@ use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::heads::SignedHead;
 use quorate_ledger::ids::{BlockId, Epoch, GroupId, TrxId, ViewNumber};
+use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::{Producer, View};
 
 pub use self::error::PacketError;
@@ -114,6 +115,8 @@ const KIND_KEYS: u8 = 25;
 /// Trxs that may have batch signatures. Earlier releases ignore this kind; they would blame the sender of
 /// such trxs in [`KIND_TRXS`].
 const KIND_BATCHED_TRXS: u8 = 32;
+/// GOVERN trxs, which every node keeps. A node drops the other kinds unread unless it is a producer with room.
+const KIND_GOVERN_TRXS: u8 = 33;
 
 const PAYLOAD_CORE: u8 = 1;
 const PAYLOAD_VOTE: u8 = 2;
@@ -397,7 +400,7 @@ pub fn group_of(packet: &[u8]) -> Option<GroupId> {
     header(&mut reader).ok().map(|(_, group)| group)
 }
 
-/// Whether a packet has trxs, according to its first bytes.
+/// Whether a packet has trxs that only producers keep, according to its first bytes.
 #[must_use]
 pub fn holds_trxs(packet: &[u8]) -> bool {
     header(&mut Reader::new(packet))
@@ -462,7 +465,7 @@ fn check<M: Message>(
     let inbound = match kind {
         KIND_COMMITTEE => return committee(text, reader, signer, context),
         KIND_MEMBER => return member(text, reader, signer),
-        KIND_TRXS | KIND_BATCHED_TRXS => trxs(&mut reader, context)?,
+        KIND_TRXS | KIND_BATCHED_TRXS | KIND_GOVERN_TRXS => trxs(&mut reader, context)?,
         KIND_BLOCKS => Inbound::Blocks(reader.list("blocks", MAX_FETCH_BLOCKS, |reader| {
             let block = reader.bytes("block", MAX_PACKET)?.into();
             Ok(InboundBlock::new((block, reader.bytes("certificate", MAX_PACKET)?.into())))
@@ -723,10 +726,16 @@ pub fn encode_trxs(group: &GroupId, trxs: &[Arc<[u8]>]) -> Packet {
     bundle(KIND_TRXS, group, trxs)
 }
 
-/// Encodes checked trxs as a gossip bundle of the kind that their signatures need.
+/// Encodes checked trxs as a gossip bundle of the kind that their types and signatures need.
 pub(crate) fn encode_checked(group: &GroupId, trxs: &[CheckedTrx]) -> Packet {
-    let batched = trxs.iter().any(|trx| trx.trx.is_batched());
-    bundle(if batched { KIND_BATCHED_TRXS } else { KIND_TRXS }, group, trxs)
+    let kind = if trxs.iter().all(|trx| trx.kind == TrxType::Govern) {
+        KIND_GOVERN_TRXS
+    } else if trxs.iter().any(|trx| trx.trx.is_batched()) {
+        KIND_BATCHED_TRXS
+    } else {
+        KIND_TRXS
+    };
+    bundle(kind, group, trxs)
 }
 
 fn bundle(kind: u8, group: &GroupId, trxs: &[impl AsRef<[u8]>]) -> Packet {

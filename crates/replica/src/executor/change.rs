@@ -3,13 +3,17 @@
 //! A result counts if the owner's request and all responses in it have valid signatures, and no
 //! result of the same request is on the ledger. A SUCCESS must also be newer than every result on
 //! the ledger, and its key material must make a joint key; it then ends the view. A result without
-//! success only adds to the history, so it may come late.
+//! success only adds to the history, so it may come late. From block format 5 on any member can sign a request, and
+//! [`super::authority`] says whether it counts.
 
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::change::{self, ChangeResult};
+use quorate_ledger::govern::{self, Role};
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proto::{ChangeConsensusResultBundle, TrxType};
+use quorate_ledger::state::State;
 use quorate_ledger::view::View;
 
 use super::layout;
@@ -67,8 +71,8 @@ pub fn next_view<G>(
 where
     G: KeyGeneration,
 {
-    let owner = &ground.descriptor.owner;
-    let change = change::verify_bundle(bundle, owner, ground.group())
+    let signer = change::signer_in(view.format, &ground.descriptor.owner, bundle.req.as_ref());
+    let change = change::verify_bundle(bundle, &signer, ground.group())
         .map_err(|error| wrong(&error.to_string()))?;
     if change.result != ChangeResult::Success {
         return Ok(None);
@@ -77,6 +81,14 @@ where
     let next = change::next_view::<G>(&change, Some(view), unknown, trx_id)
         .map_err(|error| wrong(&error.to_string()))?;
     Ok(Some(next))
+}
+
+/// Whether a key has offered to order: it is the founder's, a partner's, or announced as producer.
+#[must_use]
+pub fn is_candidate(state: &State, founder: &MemberPublicKey, key: &MemberPublicKey) -> bool {
+    key == founder
+        || layout::announced_producer(state, key).is_some()
+        || govern::standing(state, &key.address()).is_some_and(|it| it.role == Role::Partner)
 }
 
 fn wrong(why: &str) -> Refusal {

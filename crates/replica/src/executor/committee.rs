@@ -26,7 +26,7 @@ use quorate_consensus::committee::Committee;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::view::ViewPublicKey;
-use quorate_ledger::change::verify_bundle;
+use quorate_ledger::change::{signer_in, verify_bundle};
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::format::Format;
 use quorate_ledger::govern::{self, Role};
@@ -523,7 +523,8 @@ fn keeps_roster(
     view: &View,
     bundle: &ChangeConsensusResultBundle,
 ) -> Option<Vec<MemberPublicKey>> {
-    let change = verify_bundle(bundle, &ground.descriptor.owner, view.group).ok()?;
+    let signer = signer_in(view.format, &ground.descriptor.owner, bundle.req.as_ref());
+    let change = verify_bundle(bundle, &signer, view.group).ok()?;
     let stays = change.request.contract.protocol.is_none_or(|next| next == view.protocol);
     // The present producers certify this block. Only their answers show that they know this rule.
     let answered = |producer: &Producer| change.responders.contains(&producer.member);

@@ -23,7 +23,7 @@ use super::entries::Entering;
 use super::layout::{self, Proof, ViewEntry};
 use super::quotas::Purchase;
 use super::rules::{Admitted, Payload, RuleContext};
-use super::{admit_payload_in, gate, generations, govern, parallel, users, writers};
+use super::{admit_payload_in, authority, gate, generations, govern, parallel, users, writers};
 
 /// The result of executing the trxs of a block.
 #[derive(Clone, PartialEq, Debug)]
@@ -146,6 +146,9 @@ fn refusal(
     if view.format < Format::WITH_REFUSALS {
         return None;
     }
+    if authority::refuses(ground, state, position, admitted) {
+        return Some(Reason::ChangeRefused);
+    }
     // The execution of a GOVERN trx is its check.
     if let Payload::Govern(_) = admitted.payload {
         return gate::may_send(state, &admitted.sender, TrxType::Govern).err();
@@ -202,6 +205,7 @@ fn consensus(
     if let Some(req) = &bundle.req {
         state.put(layout::REQUESTS, req.req_id.as_bytes(), nonce)?;
     }
+    authority::settle(state, next.nonce)?;
     if bundle.is_success() {
         state.put(layout::VIEWS, next.number.0.to_be_bytes(), next.encode())?;
     }

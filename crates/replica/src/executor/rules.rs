@@ -92,6 +92,9 @@ pub enum Refusal {
     /// The ledger has a result of this consensus change or of a later one.
     #[error("consensus change refused: {0}")]
     Change(String),
+    /// AUT-1. The sender may have a block with the approval.
+    #[error("consensus change refused: the owners have not approved it, or the approval has ended")]
+    Unapproved,
 }
 
 impl From<Reason> for Refusal {
@@ -225,7 +228,7 @@ impl Payload {
     pub fn writes(&self, format: Format) -> usize {
         match self {
             Self::Post => 0,
-            Self::Consensus(_) => 3,
+            Self::Consensus(_) => 3 + usize::from(format.has_history()),
             // Each write may also supersede pending ones (PAR-9).
             Self::Maps(batch) if format >= Format::WITH_REFUSALS => 2 * batch.entries.len(),
             Self::Maps(batch) => batch.entries.len(),

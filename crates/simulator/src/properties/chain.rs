@@ -13,6 +13,7 @@ use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::change;
 use quorate_ledger::codec::Canonical;
+use quorate_ledger::format::Format;
 use quorate_ledger::genesis::GenesisBlock;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::ChangeConsensusResultBundle;
@@ -177,7 +178,9 @@ impl ChainVerifier {
         let proofs = witness.shown("proofs", witness.proofs.clone())?;
         let mut nonces = Vec::with_capacity(proofs.len());
         for bundle in &proofs {
-            let change = change::verify_bundle(bundle, &self.genesis.owner, self.genesis.group)
+            let format = views.last().map_or(Format::FIRST, |view| view.format);
+            let signer = change::signer_in(format, &self.genesis.owner, bundle.req.as_ref());
+            let change = change::verify_bundle(bundle, &signer, self.genesis.group)
                 .or_else(|error| wrong(format!("proof {}: {error}", nonces.len())))?;
             nonces.push(change.request.nonce);
         }

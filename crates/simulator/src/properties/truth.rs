@@ -92,7 +92,10 @@ impl Truth {
             if named.history != defined_root(&self.leaves) {
                 return Err(Violation::new("history_root", format!("block {id} has another root")));
             }
-            let is_takeover = certificate.takeover().is_some() && header.next_view().is_some();
+            // If the silent producer returns in time, the block has the votes of all two or three.
+            let is_takeover = header.next_view().is_some()
+                && (certificate.takeover().is_some()
+                    || matches!(certificate.signatures.len(), 2 | 3));
             let earlier = before.map_or(BlockId(0), |before| before.last_takeover);
             if named.last_takeover != earlier && !(is_takeover && named.last_takeover == id) {
                 let text = format!("block {id} names {} as the last takeover", named.last_takeover);

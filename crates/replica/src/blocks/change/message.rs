@@ -13,6 +13,7 @@ use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::proto::ChangeConsensusReq;
 
 use super::limits::{MAX_ACK, MAX_DEALING, MAX_REQUEST};
+use super::motion::Motion;
 
 /// A message of the consensus change. `request` is the request's `MsgHash` throughout.
 #[derive(Clone, PartialEq, Debug, Image)]
@@ -56,6 +57,8 @@ pub enum ChangeMessage {
         /// The hash of the request.
         request: Digest,
     },
+    /// What the sender knows of a takeover.
+    Takeover(Box<Motion>),
 }
 
 impl ChangeMessage {
@@ -69,6 +72,7 @@ impl ChangeMessage {
             Self::Ack { .. } => "ACK",
             Self::Proof { .. } => "PROOF",
             Self::Ask { .. } => "ASK",
+            Self::Takeover(_) => "TAKEOVER",
         }
     }
 }
@@ -78,7 +82,7 @@ fn digest(reader: &mut Reader<'_>) -> Result<Digest, CodecError> {
 }
 
 impl Canonical for ChangeMessage {
-    const MAX_BYTES: usize = ProofMessage::MAX_BYTES + 64;
+    const MAX_BYTES: usize = ProofMessage::MAX_BYTES + Motion::MAX_BYTES + 64;
 
     fn write(&self, writer: &mut Writer) {
         match self {
@@ -111,6 +115,10 @@ impl Canonical for ChangeMessage {
                 writer.u8(6);
                 writer.raw(&request.0);
             }
+            Self::Takeover(motion) => {
+                writer.u8(7);
+                writer.bytes(&motion.to_bytes());
+            }
         }
     }
 
@@ -135,6 +143,9 @@ impl Canonical for ChangeMessage {
                 message: ProofMessage::read(reader)?,
             },
             6 => Self::Ask { request: digest(reader)? },
+            7 => Self::Takeover(Box::new(Motion::from_bytes(
+                reader.bytes("takeover", Motion::MAX_BYTES)?,
+            )?)),
             _ => return Err(CodecError::Invalid("message variant")),
         })
     }

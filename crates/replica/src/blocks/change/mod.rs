@@ -7,6 +7,9 @@
 //! participant by its place in that list, which is not its place in the view in force; the detail
 //! has its key.
 //!
+//! *Owner* means the signer of a request. Up to block format 4 that is the founder. From format 5 on it is an owner
+//! that may act alone, or the member whose request the owners have approved ([`crate::executor::authority`]).
+//!
 //! * CHG-1: The owner takes the next nonce of its sequence, signs the request, chooses the id of
 //!   the trx that a SUCCESS will have, records all three, and sends REQUEST to every participant.
 //! * CHG-2: A participant takes part if the owner signed the request, the request id is unknown and
@@ -45,13 +48,18 @@
 //!   nonce order, each when the one before is final; from format 5 on it waits only for a SUCCESS.
 //! * CHG-14: The ledger decides. With a final SUCCESS the participants take their keys. Any other
 //!   final result of this or a later nonce makes them erase the secrets.
+//! * CHG-15: From format 5 on a participant takes part only in a request that its state allows, or that has enough
+//!   approvals in its pool. The signer of an approved request begins by itself. All drop a change that no block can
+//!   take any more.
 
 pub mod limits;
 
 pub mod answers;
+mod approved;
 mod attempt;
 mod keys;
 mod message;
+pub mod motion;
 mod notes;
 mod owner;
 mod proof;
@@ -83,6 +91,7 @@ use quorate_ledger::state::State;
 use quorate_ledger::view::View;
 
 pub use message::ChangeMessage;
+pub use owner::Wish;
 
 use limits::{MAX_ATTEMPTS, MAX_UNSETTLED};
 use notes::{NoteKind, RoundStart};
@@ -93,7 +102,7 @@ use round::{Phase, Round};
 pub struct ChangeContext<'a> {
     /// The group.
     pub group: GroupId,
-    /// The group's descriptor, which names the owner.
+    /// The group's descriptor, which names the founder.
     pub descriptor: &'a GroupDescriptor,
     /// This node's member key.
     pub member: &'a MemberKey,
@@ -109,6 +118,10 @@ pub struct ChangeContext<'a> {
     pub knows: Format,
     /// If this node has the history of all blocks up to its head: the last block that it leaves blank.
     pub history: Option<u64>,
+    /// The time of the last block, in nanoseconds.
+    pub time: i64,
+    /// The requests that have enough approvals in the pool, by ascending nonce.
+    pub pooled: &'a [ChangeConsensusReq],
 }
 
 /// What a change wants done after its records are durable.
@@ -189,6 +202,7 @@ impl<G: KeyGeneration> Change<G> {
         notes::erase_strays(secrets, |nonce| this.rounds.contains_key(&nonce), &mut turn.step);
         this.settle_known(&mut turn);
         this.drop_taken(&turn, secrets);
+        this.drop_hopeless(&mut turn);
         let newest = this.rounds.last_key_value().map(|(nonce, _)| *nonce);
         if let Some(newest) = newest {
             this.supersede_before(&mut turn, newest);
@@ -263,6 +277,7 @@ impl<G: KeyGeneration> Change<G> {
             | ChangeMessage::Ack { request, .. }
             | ChangeMessage::Proof { request, .. }
             | ChangeMessage::Ask { request } => self.newest_of(request),
+            ChangeMessage::Takeover(_) => None,
         };
         if let Some(round) = nonce.and_then(|nonce| self.rounds.get_mut(&nonce))
             && let Some(index) = round.index_of(&from)
@@ -319,8 +334,8 @@ impl<G: KeyGeneration> Change<G> {
         if request.nonce <= known {
             return Some(format!("nonce {} is not above {known}", request.nonce));
         }
-        let me = ctx.member.public();
-        if me == ctx.descriptor.owner {
+        let (me, owner) = (ctx.member.public(), ctx.signer(request));
+        if me == owner {
             return Some("the owner did not make it".to_owned());
         }
         let listed =
@@ -328,21 +343,24 @@ impl<G: KeyGeneration> Change<G> {
         if !listed(&me) {
             return Some("this member is not listed".to_owned());
         }
-        if *from != ctx.descriptor.owner && !listed(from) {
+        if *from != owner && !listed(from) {
             return Some("its sender takes no part".to_owned());
         }
         let same_id = |round: &Round<G>| round.request.req_id == request.req_id;
         if self.rounds.values().any(same_id) || proof::is_known(ctx.state, &request.req_id) {
             return Some("its id is known".to_owned());
         }
+        if !ctx.allows(request) {
+            return Some("the owners have not approved it".to_owned());
+        }
         proof::check_request(ctx, request).err()
     }
 
     /// CHG-12: stops all rounds before `newest`.
     fn supersede_before(&mut self, turn: &mut StepContext<'_, '_>, newest: u64) {
-        let owner = turn.ctx.member.public() == turn.ctx.descriptor.owner;
         let mut over = Vec::new();
         for (nonce, round) in self.rounds.range_mut(..newest) {
+            let owner = round.is_owner();
             if matches!(round.phase, Phase::Running | Phase::TimedOut) {
                 round.supersede(turn);
                 if owner && round.publication.is_none() {
@@ -378,9 +396,11 @@ impl<G: KeyGeneration> Change<G> {
         (waits && contract.format.is_some_and(Format::has_history)).then_some(contract.blanked)
     }
 
-    /// Does what has become due with time.
+    /// Does what has become due with time, or with another state or other approvals.
     pub fn wake(&mut self, env: &mut Env, ctx: &ChangeContext<'_>) -> ChangeStep {
         let mut turn = StepContext { env, ctx, step: Step::new() };
+        self.drop_hopeless(&mut turn);
+        self.begin_approved(&mut turn);
         self.wake_rounds(&mut turn);
         self.finish(turn)
     }
@@ -421,6 +441,9 @@ impl<G: KeyGeneration> Change<G> {
             if success || !waits_for_keys {
                 self.drop_round(nonce);
             }
+        }
+        if success {
+            self.drop_unapproved_after(turn, request.nonce);
         }
         let Some(round) = self.rounds.get_mut(&request.nonce) else { return };
         let text = format!("change {}: final, success: {success}", request.nonce);

@@ -1,16 +1,18 @@
 //! The owner's part: starting a change, and publishing its one result.
 
 use quorate_consensus::core::{Env, Step};
+use quorate_consensus::image::Image;
 use quorate_consensus::limits::MAX_COMMITTEE;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::change::{ChangeParams, ChangeResult, Contract, build_request};
+use quorate_ledger::change::{ChangeParams, ChangeResult, Contract, MAX_NUMBER, build_request};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::format::Format;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::ChangeConsensusResp;
-use quorate_ledger::view::Protocol;
+use quorate_ledger::govern;
+use quorate_ledger::ids::{Epoch, TrxId};
+use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResp};
+use quorate_ledger::view::{Protocol, View};
 use rand_core::Rng as _;
 use uuid::Uuid;
 
@@ -19,6 +21,8 @@ use super::notes::{self, NoteKind, Publication, RoundStart};
 use super::round::{Phase, Round, Verdict};
 use super::{Change, ChangeContext, ChangeOutput, ChangeStep, StepContext, answers, proof};
 use crate::blocks::api::CommandError;
+use crate::executor::is_candidate;
+use crate::limits::NONCE_WINDOW;
 
 /// A version 4 UUID from the random generator of the step.
 pub(super) fn fresh_uuid(env: &mut Env) -> Uuid {
@@ -27,67 +31,124 @@ pub(super) fn fresh_uuid(env: &mut Env) -> Uuid {
     uuid::Builder::from_random_bytes(bytes).into_uuid()
 }
 
+/// What a caller wants of the next view. Lengths are in milliseconds.
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
+pub struct Wish {
+    /// The new committee, in order.
+    pub producers: Vec<MemberPublicKey>,
+    /// First epoch of the new view.
+    pub start_from_epoch: u64,
+    /// Its epoch interval.
+    pub trx_epoch_tick: u64,
+    /// Length of one agreement round.
+    pub agreement_tick_length: u64,
+    /// Number of agreement rounds.
+    pub agreement_tick_count: u64,
+    /// Protocol and blocks of the new view.
+    pub contract: Contract,
+}
+
+impl Wish {
+    /// The wish that keeps all of a view but its producers. Participants that are away have an hour to answer,
+    /// because another attempt needs new approvals.
+    #[must_use]
+    pub fn keeping(view: &View, epoch: Epoch, producers: Vec<MemberPublicKey>) -> Self {
+        Self {
+            producers,
+            start_from_epoch: epoch.0.clamp(1, MAX_NUMBER),
+            trx_epoch_tick: view.interval_ms,
+            agreement_tick_length: 2 * MIN_TICK_LENGTH,
+            agreement_tick_count: 1_800,
+            contract: Contract { format: Some(view.format), ..Contract::default() },
+        }
+    }
+
+    /// # Errors
+    /// The texts that the API returns, in the order in which it documents them.
+    pub(super) fn check(&self, ctx: &ChangeContext<'_>) -> Result<(), CommandError> {
+        check_producers(ctx, &self.producers)?;
+        check_limits(self)?;
+        check_contract(ctx, self.contract)
+    }
+}
+
 impl<G: KeyGeneration> Change<G> {
-    /// CHG-1: starts a change. Lengths are in milliseconds. Returns the trx id that a SUCCESS will
+    /// CHG-1: starts a change of an owner that may act alone. Returns the trx id that a SUCCESS will
     /// have, and the request id.
     ///
     /// If another change is in progress, this one replaces it. The older one gets the result
     /// FAILED, under a trx id of its own.
     ///
     /// # Errors
-    /// The texts that the API returns, in the order in which it documents them.
-    /// [`CommandError::ChangesWait`] while too many results of earlier changes wait for the ledger.
-    #[expect(clippy::too_many_arguments, reason = "the parameters of updconsensus")]
+    /// What is wrong with the wish, or [`CommandError::ChangesWait`] while too many results of earlier changes wait
+    /// for the ledger.
     pub fn start(
         &mut self,
         env: &mut Env,
         ctx: &ChangeContext<'_>,
-        producers: Vec<MemberPublicKey>,
-        start_from_epoch: u64,
-        trx_epoch_tick: u64,
-        tick_length: u64,
-        tick_count: u64,
-        contract: Contract,
+        wish: Wish,
     ) -> Result<(TrxId, String, ChangeStep), CommandError> {
-        check_start(ctx, &producers)?;
-        check_limits(&producers, trx_epoch_tick, tick_length, tick_count)?;
-        check_contract(ctx, contract)?;
-        // A participant that is behind does not know the format in force, and would name format 4.
-        let in_force = Some(self.format_to_come(ctx)).filter(|format| format.has_history());
-        let contract = Contract { format: contract.format.or(in_force), ..contract };
+        let authority = ctx.authority();
+        if !authority.acts_alone(&ctx.member.public()) {
+            return Err(CommandError::NotOwner);
+        }
+        wish.check(ctx)?;
         let unsettled = self.rounds.values().filter(|round| round.settled.is_none()).count();
-        if unsettled >= MAX_OWNER_UNSETTLED {
+        let newest = self.rounds.last_key_value().map_or(0, |(nonce, _)| *nonce);
+        let last =
+            if ctx.format.has_history() { authority.floor() + NONCE_WINDOW } else { u64::MAX };
+        if unsettled >= MAX_OWNER_UNSETTLED || newest >= last {
             return Err(CommandError::ChangesWait(unsettled));
         }
-        let newest = self.rounds.last_key_value().map_or(0, |(nonce, _)| *nonce);
-        let Some(nonce) = self.used.max(newest).max(ctx.last_nonce).checked_add(1) else {
+        let Some(nonce) = self.used.max(newest).max(authority.floor()).checked_add(1) else {
             return Err(CommandError::Stalled("the nonces are used up".to_owned()));
         };
-        let promised = TrxId(fresh_uuid(env));
-        let params = ChangeParams {
-            req_id: fresh_uuid(env),
-            group: ctx.group,
-            nonce,
-            producers,
-            agreement_tick_length_ms: tick_length,
-            agreement_tick_count: tick_count,
-            start_from_epoch,
-            epoch_tick_ms: trx_epoch_tick,
-            contract,
-        };
-        let request = build_request(ctx.member, &params);
-        if let Err(why) = proof::check_request(ctx, &request) {
-            return Err(CommandError::Invalid(why));
-        }
+        let (nonce, promised) = (nonce.min(last), TrxId(fresh_uuid(env)));
+        let request = self.sign(ctx, wish, nonce, fresh_uuid(env))?;
         let req_id = request.req_id.clone();
         let mut turn = StepContext { env, ctx, step: Step::new() };
         self.used = nonce;
         turn.step.record(notes::owner_nonce(nonce));
-        self.supersede_before(&mut turn, nonce);
-        let start = RoundStart { request, promised: Some(promised) };
-        let round = Round::begin(&mut turn, start);
-        self.rounds.insert(nonce, round.expect("the owner takes part in every change"));
+        self.begin_own(&mut turn, request, promised);
         Ok((promised, req_id, self.finish(turn)))
+    }
+
+    /// This member's request for a checked wish.
+    pub(super) fn sign(
+        &self,
+        ctx: &ChangeContext<'_>,
+        wish: Wish,
+        nonce: u64,
+        req_id: Uuid,
+    ) -> Result<ChangeConsensusReq, CommandError> {
+        // A participant that is behind does not know the format in force, and would name format 4.
+        let in_force = Some(self.format_to_come(ctx)).filter(|format| format.has_history());
+        let params = ChangeParams {
+            req_id,
+            group: ctx.group,
+            nonce,
+            producers: wish.producers,
+            agreement_tick_length_ms: wish.agreement_tick_length,
+            agreement_tick_count: wish.agreement_tick_count,
+            start_from_epoch: wish.start_from_epoch,
+            epoch_tick_ms: wish.trx_epoch_tick,
+            contract: Contract { format: wish.contract.format.or(in_force), ..wish.contract },
+        };
+        let request = build_request(ctx.member, &params);
+        proof::check_request(ctx, &request).map(|_| request).map_err(CommandError::Invalid)
+    }
+
+    /// Begins the round of a checked request of this member, which is newer than all others.
+    pub(super) fn begin_own(
+        &mut self,
+        turn: &mut StepContext<'_, '_>,
+        request: ChangeConsensusReq,
+        promised: TrxId,
+    ) {
+        let nonce = request.nonce;
+        self.supersede_before(turn, nonce);
+        let round = Round::begin(turn, RoundStart { request, promised: Some(promised) });
+        self.rounds.insert(nonce, round.expect("the owner takes part in every change"));
     }
 
     /// CHG-9: decides the result when the attempts of the newest round have ended.
@@ -97,7 +158,7 @@ impl<G: KeyGeneration> Change<G> {
         let ctx = ChangeContext { format: self.format_to_come(turn.ctx), ..*turn.ctx };
         let Some(mut newest) = self.rounds.last_entry() else { return };
         let round = newest.get_mut();
-        if turn.ctx.member.public() != turn.ctx.descriptor.owner || round.publication.is_some() {
+        if !round.is_owner() || round.publication.is_some() {
             return;
         }
         match verdict {
@@ -158,25 +219,27 @@ impl<G: KeyGeneration> Change<G> {
     /// CHG-13: publishes the result of the oldest change that is not settled. The next one waits,
     /// so that the ledger gets the results in nonce order. From format 5 on it waits only for a SUCCESS: a view that
     /// lacks a producer orders no other result, and would keep the change that removes this producer back for ever.
+    /// Results of approved requests never wait, because the ledger takes only that of the last approval.
     pub(super) fn publish(&mut self, turn: &mut StepContext<'_, '_>) {
-        for round in self.rounds.values_mut().filter(|round| round.settled.is_none()) {
+        let own = self.rounds.values_mut().filter(|round| round.is_owner());
+        for round in own.filter(|round| round.settled.is_none()) {
             let Some(Publication { trx_id, bundle }) = &round.publication else { return };
             if !std::mem::replace(&mut round.emitted, true) {
                 turn.step.output(ChangeOutput::Publish { trx_id: *trx_id, bundle: bundle.clone() });
             }
-            if bundle.is_success() || !turn.ctx.format.has_history() {
+            let is_alone = || turn.ctx.authority().acts_alone(&turn.ctx.member.public());
+            if !turn.ctx.format.has_history() || (bundle.is_success() && is_alone()) {
                 return;
             }
         }
     }
 }
 
-fn check_start(ctx: &ChangeContext<'_>, producers: &[MemberPublicKey]) -> Result<(), CommandError> {
+fn check_producers(
+    ctx: &ChangeContext<'_>,
+    producers: &[MemberPublicKey],
+) -> Result<(), CommandError> {
     let invalid = |text: String| Err(CommandError::Invalid(text));
-    let owner = ctx.descriptor.owner;
-    if ctx.member.public() != owner {
-        return Err(CommandError::NotOwner);
-    }
     if producers.is_empty() {
         return invalid("producer pubkey list empty".to_owned());
     }
@@ -185,7 +248,14 @@ fn check_start(ctx: &ChangeContext<'_>, producers: &[MemberPublicKey]) -> Result
         return invalid("producer pubkey should be unique".to_owned());
     }
     for producer in producers {
-        if *producer != owner && !proof::is_announced(ctx, producer) {
+        if !govern::may_order(ctx.state, producer) {
+            let name = govern::name_of(ctx.state, &producer.address());
+            let name = name.unwrap_or_else(|| producer.to_string());
+            return invalid(format!(
+                "producer <{name}> was removed, or is no partner of this closed group"
+            ));
+        }
+        if !is_candidate(ctx.state, &ctx.descriptor.owner, producer) {
             return invalid(format!("producer <{producer}> is not announced"));
         }
     }
@@ -213,19 +283,14 @@ fn check_contract(ctx: &ChangeContext<'_>, contract: Contract) -> Result<(), Com
     }
 }
 
-fn check_limits(
-    producers: &[MemberPublicKey],
-    trx_epoch_tick: u64,
-    tick_length: u64,
-    tick_count: u64,
-) -> Result<(), CommandError> {
-    let text = if tick_length < MIN_TICK_LENGTH {
+fn check_limits(wish: &Wish) -> Result<(), CommandError> {
+    let text = if wish.agreement_tick_length < MIN_TICK_LENGTH {
         "agreement tick length should be greater than 1000(ms)".to_owned()
-    } else if tick_count < MIN_TICK_COUNT {
+    } else if wish.agreement_tick_count < MIN_TICK_COUNT {
         "agreement tick count should be greater than 10".to_owned()
-    } else if trx_epoch_tick < MIN_EPOCH_TICK {
+    } else if wish.trx_epoch_tick < MIN_EPOCH_TICK {
         "trx epoch tick length should be greater than 500(ms)".to_owned()
-    } else if producers.len() > MAX_COMMITTEE {
+    } else if wish.producers.len() > MAX_COMMITTEE {
         format!("producer pubkey list should have at most {MAX_COMMITTEE} keys")
     } else {
         return Ok(());

@@ -15,6 +15,7 @@ use quorate_ledger::change::{
 };
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::format::Format;
+use quorate_ledger::govern;
 use quorate_ledger::ids::ViewNumber;
 use quorate_ledger::proto::{
     ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle, KeyMaterial,
@@ -42,7 +43,7 @@ pub(super) fn check_request(
     ctx: &ChangeContext<'_>,
     request: &ChangeConsensusReq,
 ) -> Result<VerifiedRequest, String> {
-    let checked = change::verify_request(request, &ctx.descriptor.owner, ctx.group)
+    let checked = change::verify_request(request, &ctx.signer(request), ctx.group)
         .map_err(|error| error.to_string())?;
     let long_enough = checked.agreement_tick_length_ms >= MIN_TICK_LENGTH
         && checked.agreement_tick_count >= MIN_TICK_COUNT
@@ -149,7 +150,7 @@ fn makes_view<G: KeyGeneration>(
     if !fits(&bundle) {
         return Err("the responses are too large for a block".to_owned());
     }
-    let verified = change::verify_bundle(&bundle, &ctx.descriptor.owner, ctx.group)
+    let verified = change::verify_bundle(&bundle, &ctx.signer(request), ctx.group)
         .map_err(|error| error.to_string())?;
     verified.format(ctx.format).map_err(|error| error.to_string())?;
     let context = verified.request.keygen_context();
@@ -158,7 +159,7 @@ fn makes_view<G: KeyGeneration>(
         .map_err(|error| error.to_string())
 }
 
-/// The format of the blocks after this result, if the blocks before it have `format`.
+/// The format of the blocks after this result of this member, if the blocks before it have `format`.
 pub(super) fn format_after(
     ctx: &ChangeContext<'_>,
     format: Format,
@@ -167,7 +168,7 @@ pub(super) fn format_after(
     if !bundle.is_success() {
         return format;
     }
-    let change = change::verify_bundle(bundle, &ctx.descriptor.owner, ctx.group);
+    let change = change::verify_bundle(bundle, &ctx.member.public(), ctx.group);
     change.and_then(|change| change.format(format)).unwrap_or(format)
 }
 
@@ -206,16 +207,14 @@ pub(super) fn logs(
     bundle.resps.iter().filter_map(of).collect()
 }
 
-/// Whether a member has announced itself as producer.
-pub(super) fn is_announced(ctx: &ChangeContext<'_>, member: &MemberPublicKey) -> bool {
-    executor::announced_producer(ctx.state, member).is_some()
-}
-
-/// The encryption key that a member has announced, as producer or else as user.
+/// The encryption key with which a member was admitted, or that it has announced as producer or else as user.
 pub(super) fn encrypt_key(
     ctx: &ChangeContext<'_>,
     member: &MemberPublicKey,
 ) -> Option<EncryptPublicKey> {
+    if let Some(admitted) = govern::member_by_key(ctx.state, member) {
+        return admitted.encrypt_key;
+    }
     let item = executor::announced_producer(ctx.state, member)
         .or_else(|| executor::announced_user(ctx.state, member))?;
     item.content?.encrypt_pubkey.parse().ok()

@@ -228,7 +228,8 @@ impl<G: KeyGeneration> Round<G> {
         self.checked.producers.len()
     }
 
-    fn is_owner(&self) -> bool {
+    /// Whether this member has signed the request.
+    pub(super) const fn is_owner(&self) -> bool {
         self.me == self.owner
     }
 
@@ -290,7 +291,7 @@ impl<G: KeyGeneration> Round<G> {
     ) {
         self.heard.insert(from, turn.env.now);
         match message {
-            ChangeMessage::Request(_) => {}
+            ChangeMessage::Request(_) | ChangeMessage::Takeover(_) => {}
             ChangeMessage::Offer { view_key, .. } => self.on_offer(turn, from, view_key),
             ChangeMessage::Dealing { sealed, .. } => self.on_dealing(turn, from, sealed),
             ChangeMessage::Ack { ack, .. } => self.on_ack(turn, from, &ack),

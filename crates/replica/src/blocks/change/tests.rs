@@ -19,8 +19,8 @@ use quorate_testbed::keyed::StrictGeneration as Hashed;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 
-use self::world::{COUNT, Crash, Scheme, TICK, World};
-use super::{ChangeMessage, ChangeStep, limits, proof};
+use self::world::{COUNT, Crash, Scheme, TICK, World, wish};
+use super::{ChangeMessage, ChangeStep, Wish, limits, proof};
 use crate::blocks::api::CommandError;
 
 fn all(n: usize) -> Vec<usize> {
@@ -90,7 +90,8 @@ fn a_change_can_choose_only_what_there_is() {
         let contract = Contract { protocol, format, blanked: 0 };
         let owner = vec![world.key(0)];
         let (error, _) = world.step(0, |change, env, ctx| {
-            let started = change.start(env, ctx, owner, 1, 500, TICK, COUNT, contract);
+            let started =
+                change.start(env, ctx, Wish { contract, ..wish(owner, 500, TICK, COUNT) });
             (started.err(), ChangeStep::new())
         });
         error.map(|error| error.to_string())

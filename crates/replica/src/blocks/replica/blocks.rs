@@ -81,13 +81,14 @@ impl<C: Core> Replica<C> {
         }
     }
 
-    /// IDS-4, HIS-5, TKO-3, KEY-2. A producer that was restored from a backup has its seat before it has ids and hashes.
+    /// IDS-4, HIS-5, TKO-1, TKO-3, KEY-2. A producer that was restored from a backup has its seat before it has ids and hashes.
     pub(super) fn may_make_block(&self) -> bool {
         let Some(chain) = self.ledger.chain() else { return false };
         self.ledger.missing_ids().is_none()
             && chain.keys.lacks().is_none()
             && (chain.origin.is_none() || chain.edge.is_some())
             && !chain.is_being_taken_over()
+            && !self.taking.has_motion()
     }
 
     pub(super) fn plan<J: Journal>(

@@ -1,24 +1,31 @@
 //! Connects the consensus change ([`crate::blocks::change`]) to ledger, pool and network.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
-use quorate_consensus::core::{Core, Env, Time, Verified};
+use quorate_consensus::committee::Committee;
+use quorate_consensus::core::{Core, Env, Journal, Time, Verified};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_crypto::keygen::KeyGeneration;
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::format::Format;
-use quorate_ledger::proto::ChangeConsensusResultBundle;
+use quorate_ledger::govern;
+use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResultBundle};
 use quorate_ledger::trx::TrxType;
 
+use super::approvals::Approvals;
+use super::commands::fresh_uuid;
 use super::ledger::Chain;
 use super::recovery::Notes;
 use super::{Out, Replica, adopt, earliest, send};
 use crate::api::{Address, Awaited, MissingMember, WaitingFor};
-use crate::blocks::api::{GroupConfig, Notice, Output};
-use crate::blocks::change::{Change, ChangeContext, ChangeOutput, ChangeStep};
+use crate::blocks::api::{CommandError, GroupConfig, Notice, Output};
+use crate::blocks::change::{Change, ChangeContext, ChangeMessage, ChangeOutput, ChangeStep, Wish};
 use crate::blocks::history::Edge;
 use crate::blocks::wire::{self, MemberFrame};
+use crate::executor::committee::Roster;
 use crate::executor::{self, Payload};
 
 /// The consensus change of a member, and its timer.
@@ -45,6 +52,11 @@ impl<G: KeyGeneration> Changing<G> {
         self.change.as_ref()?.upgrade()
     }
 
+    /// See [`Change::newest_nonce`].
+    pub(super) fn newest_nonce(&self) -> u64 {
+        self.change.as_ref().map_or(0, Change::newest_nonce)
+    }
+
     /// The participants whose answers a consensus change lacks: it needs one from each.
     pub(super) fn awaited_answers(&self, now: Time) -> Option<WaitingFor> {
         let lacking = self.change.as_ref()?.unanswered(now)?;
@@ -66,7 +78,11 @@ impl<G: KeyGeneration> Changing<G> {
     }
 }
 
-fn change_context<'a>(config: &'a GroupConfig, chain: &'a Chain) -> ChangeContext<'a> {
+fn change_context<'a>(
+    config: &'a GroupConfig,
+    chain: &'a Chain,
+    approvals: &'a Approvals,
+) -> ChangeContext<'a> {
     ChangeContext {
         group: config.descriptor.id,
         descriptor: &config.descriptor,
@@ -77,6 +93,8 @@ fn change_context<'a>(config: &'a GroupConfig, chain: &'a Chain) -> ChangeContex
         format: chain.view().format,
         knows: Format::NEWEST,
         history: chain.edge.as_ref().map(Edge::blanked),
+        time: chain.head.timestamp,
+        pooled: approvals.requests(),
     }
 }
 
@@ -88,7 +106,8 @@ impl<C: Core> Replica<C> {
         notes: Notes,
         secrets: &BTreeMap<String, Vec<u8>>,
     ) -> ChangeStep {
-        let ctx = change_context(&self.config, self.ledger.chain().expect("called with a chain"));
+        let chain = self.ledger.chain().expect("called with a chain");
+        let ctx = change_context(&self.config, chain, &self.approvals);
         let (change, step) = Change::restore(env, &ctx, notes, secrets);
         self.changing.change = Some(change);
         step
@@ -96,7 +115,47 @@ impl<C: Core> Replica<C> {
 
     /// The consensus change, and what its steps read. Each step goes to [`Self::changed`].
     pub(super) fn change(&mut self) -> Option<(&mut Change<C::Generation>, ChangeContext<'_>)> {
-        Some((self.changing.change.as_mut()?, change_context(&self.config, self.ledger.chain()?)))
+        let ctx = change_context(&self.config, self.ledger.chain()?, &self.approvals);
+        Some((self.changing.change.as_mut()?, ctx))
+    }
+
+    /// The request of act 1, which this node's member signs, and runs when the owners have approved it.
+    pub(super) fn request_change(
+        &mut self,
+        env: &mut Env,
+        wish: Wish,
+    ) -> Result<ChangeConsensusReq, CommandError> {
+        let (change, ctx) = self.change().ok_or(CommandError::NotReady)?;
+        change.request(&ctx, wish, fresh_uuid(env))
+    }
+
+    /// The request of act 1 for a member that may not order any more. `None` if it is no producer, or if an election
+    /// replaces it: unlike a change, that needs no answer of every member. A view of two or three needs the request,
+    /// because the producer can stop before the election ends.
+    pub(super) fn request_without(
+        &mut self,
+        env: &mut Env,
+        leaving: &MemberPublicKey,
+    ) -> Result<Option<ChangeConsensusReq>, CommandError> {
+        let chain = self.ledger.chain().ok_or(CommandError::NotReady)?;
+        let view = chain.view();
+        let elects = view.protocol.elects_committees();
+        if view.index_of(leaving).is_none()
+            || (elects && Committee::new(view.producers.len()).faulty() > 0)
+        {
+            return Ok(None);
+        }
+        // The change replaces an election that waits, so it lists those who were elected.
+        let elected = elects.then(|| Roster::of(&chain.state, view).elected).flatten();
+        let elected = elected.into_iter().flat_map(|elected| elected.committee);
+        let mut producers: Vec<_> = view.producers.iter().map(|producer| producer.member).collect();
+        producers.extend(elected.filter(|member| view.index_of(member).is_none()));
+        producers.retain(|member| member != leaving && govern::may_order(&chain.state, member));
+        if producers.is_empty() {
+            producers.push(self.config.member.public());
+        }
+        let wish = Wish::keeping(view, self.ordering.epoch(), producers);
+        self.request_change(env, wish).map(Some)
     }
 
     /// Lets the consensus change continue when its time has come, or when the replica has taken
@@ -131,10 +190,19 @@ impl<C: Core> Replica<C> {
     }
 
     /// Handles a consensus-change message. The signature of its frame was checked.
-    pub(super) fn member_frame(&mut self, env: &mut Env, frame: MemberFrame, out: &mut Out) {
+    pub(super) fn member_frame<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        frame: MemberFrame,
+        out: &mut Out,
+    ) {
         // IDS-4: a node that lacks ids does not answer a consensus change that would make it a producer.
         if frame.to != self.config.member.public() || self.ledger.missing_ids().is_some() {
             return;
+        }
+        if let ChangeMessage::Takeover(motion) = &frame.message {
+            return self.receive_motion(journal, &frame.from, motion, out);
         }
         let Some((change, ctx)) = self.change() else { return };
         let step = change.receive(env, &ctx, frame.from, Verified::assume(frame.message));
@@ -150,7 +218,7 @@ impl<C: Core> Replica<C> {
         }
     }
 
-    fn results_in(&self, block: &Block) -> Vec<ChangeConsensusResultBundle> {
+    pub(super) fn results_in(&self, block: &Block) -> Vec<ChangeConsensusResultBundle> {
         let Some(chain) = self.ledger.chain() else { return Vec::new() };
         let keys = &chain.keys.at(block.header.id);
         let ground = executor::RuleContext { keys, ..Self::ground(&self.config, chain) };

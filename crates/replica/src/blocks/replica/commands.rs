@@ -17,6 +17,7 @@ use uuid::Builder;
 use super::dropping::Scope;
 use super::{Out, Replica};
 use crate::blocks::api::{Command, CommandError, Reply};
+use crate::blocks::change::Wish;
 use crate::executor::access::admit_writes;
 use crate::executor::users::UserError;
 use crate::executor::{self, CheckedTrx, Refusal, RuleContext};
@@ -64,6 +65,8 @@ impl<C: Core> Replica<C> {
                 unreachable!("the turn takes it, because its reply comes later")
             }
             Command::Resume => self.ordering.resume_speaking(),
+            Command::SignTakeover(block, signed) => self.sign_takeover(&block, &signed, out),
+            Command::GiveUpVote(block) => self.give_up_vote(&block, out),
             Command::Prune { up_to } => self.prune(journal, up_to, out),
             Command::Submit { kind: TrxType::Consensus, .. } => Err(CommandError::Invalid(
                 "CONSENSUS trxs are made by a change of the consensus".to_owned(),
@@ -121,16 +124,15 @@ impl<C: Core> Replica<C> {
                 contract,
             } => {
                 let (change, ctx) = self.change().ok_or(CommandError::NotReady)?;
-                let (trx_id, req_id, step) = change.start(
-                    env,
-                    &ctx,
+                let wish = Wish {
                     producers,
                     start_from_epoch,
                     trx_epoch_tick,
                     agreement_tick_length,
                     agreement_tick_count,
                     contract,
-                )?;
+                };
+                let (trx_id, req_id, step) = change.start(env, &ctx, wish)?;
                 self.changed(env, step, out);
                 Ok(Reply::ChangeStarted { trx_id, req_id })
             }
@@ -238,6 +240,7 @@ impl<C: Core> Replica<C> {
         if is_guest && !self.pool.has_room_for_guest(&trx) {
             return Err(CommandError::PoolFull { retry_ms });
         }
+        self.approvals.note(now, &trx);
         let accepted = self.pool.accept(now, id, trx, out);
         accepted.map(|()| id).map_err(|_| CommandError::PoolFull { retry_ms })
     }
@@ -261,7 +264,7 @@ impl<C: Core> Replica<C> {
         self.pool.own().find(same).copied()
     }
 
-    /// Orders the result of a consensus change as a CONSENSUS trx of the owner. The pool's limits
+    /// Orders the result of a consensus change as a CONSENSUS trx of its signer. The pool's limits
     /// do not apply, because the result has been promised.
     pub(super) fn publish(
         &mut self,
@@ -292,10 +295,10 @@ impl<C: Core> Replica<C> {
         self.pool.accept_promised(env.now, id, trx, out);
     }
 
-    /// Handles a gossiped trx whose signature was checked. Only producers keep it.
+    /// Handles a gossiped trx whose signature was checked. Only producers keep it, unless it is a GOVERN trx.
     pub(super) fn gossiped<J: Journal>(&mut self, journal: &J, trx: CheckedTrx) {
         let id = trx.id;
-        if self.ordering.is_producer()
+        if self.keeps(&trx)
             && !self.pool.has_bytes(&id, &trx.bytes)
             && !self.ledger.packaged(journal, &id, BlockId(u64::MAX)).unwrap_or(true)
         {

@@ -61,6 +61,7 @@ impl<C: Core> Replica<C> {
             &admitted.id,
             self.pool.expiry_time(self.now, &self.ledger),
         )?;
+        self.admit_signer(chain, admitted)?;
         // With the trx's own time all nodes judge alike, and a vote that came too late does not
         // become a call for a new election by waiting.
         let time = match admitted.payload {
@@ -79,7 +80,15 @@ impl<C: Core> Replica<C> {
         let admitted =
             executor::admit(&ground, trx, self.pool.expiry_time(self.now, &self.ledger))?;
         self.admit_payload(chain, &trx.trx, &admitted)
-            .or_else(|refusal| refusal.unless_recorded_in(chain.view().format))
+            .or_else(|refusal| refusal.unless_recorded_in(chain.view().format))?;
+        // One member signs a result for all owners. If it is wrong, no producer may propose it or wait for it.
+        match &admitted.payload {
+            Payload::Consensus(bundle) if chain.view().format.has_history() => {
+                executor::next_view::<C::Generation>(&ground, chain.view(), bundle, &trx.trx.trx_id)
+                    .map(drop)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// The own or the gossiped trxs of a scope that the rules refuse.
@@ -87,6 +96,11 @@ impl<C: Core> Replica<C> {
         let Some(chain) = self.ledger.chain() else { return Vec::new() };
         let (ground, time) =
             (Self::ground(&self.config, chain), self.pool.expiry_time(self.now, &self.ledger));
+        // Proposals expire, and so does the approval of a change (AUT-2).
+        let is_timed = |trx: &CheckedTrx| {
+            matches!(trx.kind, TrxType::Govern | TrxType::Consensus)
+                && chain.view().format.has_history()
+        };
         let refusal = |checked: &CheckedTrx| {
             let trx = &checked.trx;
             // This node signs expired trxs of its own member again.
@@ -106,7 +120,7 @@ impl<C: Core> Replica<C> {
                 | TrxType::Consensus
                 | TrxType::Writers
                 | TrxType::Govern
-                    if scope > Scope::Time || checked.kind == TrxType::Govern =>
+                    if scope > Scope::Time || is_timed(checked) =>
                 {
                     let admitted = executor::admit(&ground, checked, i64::MIN);
                     admitted
@@ -140,7 +154,7 @@ impl<C: Core> Replica<C> {
     }
 
     /// DRP-2: drops gossiped trxs, and notes that own ones are due.
-    fn sweep(&mut self, scope: Scope) {
+    pub(super) fn sweep(&mut self, scope: Scope) {
         let Some(chain) = self.ledger.chain() else { return };
         self.pool.judge_later(self.now, chain.head.id, scope);
         if mutated(Mutant::ProducerKeepsRefused) {
@@ -178,14 +192,14 @@ impl<C: Core> Replica<C> {
     /// DRP-4: puts a gossiped trx that is not in the ledger into the pool if the rules allow it.
     /// Without room the producer ignores it, and its sender sends it again.
     pub(super) fn offer(&mut self, came: Time, id: TrxId, trx: CheckedTrx) {
-        let (true, Some(chain)) = (self.ordering.is_producer(), self.ledger.chain()) else {
-            return;
-        };
+        let (true, Some(chain)) = (self.keeps(&trx), self.ledger.chain()) else { return };
+        self.approvals.note(self.now, &trx);
         match self.judge(chain, &trx) {
             Ok(()) => self.pool.keep_gossiped(self.now, trx, chain.accounts()),
             Err(
                 Refusal::Forbidden(_)
                 | Refusal::OtherKey(_)
+                | Refusal::Unapproved
                 | Refusal::Committee(_)
                 | Refusal::Parallel(..)
                 | Refusal::Govern(..)

@@ -9,17 +9,20 @@
 //! With f >= 1 the ordinary way works as long as `2f + 1` producers live, and this one is never
 //! used. From block format 5 on [`super::takeover`] takes the place of HND-2 and HND-3.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use quorate_consensus::core::{Core, Decision, Env, Journal, Time};
 use quorate_consensus::trace::Trace;
+use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::TrxType;
+use quorate_ledger::proto::{ChangeConsensusReq, TrxType};
 
+use super::ledger::Chain;
 use super::{Out, Replica, nanoseconds};
-use crate::executor::Planned;
 use crate::executor::proposal::Proposal;
+use crate::executor::{self, CheckedTrx, Payload, Planned};
 use crate::limits::HANDOVER_MS;
 
 impl<C: Core> Replica<C> {
@@ -27,17 +30,28 @@ impl<C: Core> Replica<C> {
     /// fault.
     pub(super) fn handover_due(&self) -> Option<Time> {
         let at = self.ordering.dead_at().filter(|_| self.has_change_to_order())?;
-        if !self.ledger.chain()?.allows_takeover() {
+        let chain = self.ledger.chain()?;
+        if !chain.allows_takeover() {
             return Some(at);
         }
+        let waits_since = self.change_waits_since?;
+        let goes_first = self.ordering.awaits_certificate() || self.has_own_change();
+        let turn = if goes_first { 0 } else { 1 + u64::from(self.ordering.seat()?.1.0) };
+        if chain.is_being_taken_over() {
+            return Some(waits_since.after(turn * HANDOVER_MS));
+        }
         // TKO-1: an idle group has long made no progress, and verifiers must not lose their anchors for that.
-        Some(at.max(self.change_waits_since?.after(HANDOVER_MS)))
+        Some(at.max(waits_since.after(HANDOVER_MS)).after(turn * HANDOVER_MS))
     }
 
     fn has_change_to_order(&self) -> bool {
         // Every turn asks this, so it searches the pool only if that has a change.
-        let may_have = self.config.is_owner() && self.pool.has_change();
-        may_have && self.pool.own().any(|id| self.is_consensus(id))
+        self.pool.has_change()
+            && (self.ledger.chain().is_some_and(Chain::allows_takeover) || self.has_own_change())
+    }
+
+    fn has_own_change(&self) -> bool {
+        self.pool.own().any(|id| self.is_consensus(id))
     }
 
     fn is_consensus(&self, id: &TrxId) -> bool {
@@ -52,15 +66,14 @@ impl<C: Core> Replica<C> {
         journal: &J,
         out: &mut Out,
     ) {
-        let allows_takeover = self.ledger.chain().is_some_and(super::Chain::allows_takeover);
+        let allows_takeover = self.ledger.chain().is_some_and(Chain::allows_takeover);
         let waits = allows_takeover && self.has_change_to_order();
         self.change_waits_since = waits.then(|| self.change_waits_since.unwrap_or(env.now));
-        if self.handover_due().is_none_or(|at| at > env.now) || self.sync.is_behind() {
-            return;
-        }
-        if allows_takeover {
+        if allows_takeover || self.taking.has_motion() {
             self.take_view_over(env, journal, out);
-        } else if self.ordering.may_stop()
+        } else if self.handover_due().is_some_and(|at| at <= env.now)
+            && !self.sync.is_behind()
+            && self.ordering.may_stop()
             && let Some((decision, planned)) = self.plan_end_of_view(env.now, journal)
         {
             let id = planned.checked[0].id;
@@ -72,25 +85,55 @@ impl<C: Core> Replica<C> {
         }
     }
 
-    /// The next block, if one own CONSENSUS trx alone can end the view by it.
+    /// The request of a CONSENSUS trx that ends the view.
+    pub(super) fn result_of(&self, chain: &Chain, trx: &CheckedTrx) -> Option<ChangeConsensusReq> {
+        let admitted = executor::admit(&Self::ground(&self.config, chain), trx, i64::MIN).ok()?;
+        let Payload::Consensus(bundle) = &admitted.payload else { return None };
+        bundle.req.clone().filter(|_| bundle.is_success())
+    }
+
+    /// The next block, if one CONSENSUS trx can end the view by it, alone or after the trx that approves it. Up to
+    /// format 4 that is the first own one. From then on it is the latest, because the owners may have approved it in
+    /// place of one that lists a dead producer.
     pub(super) fn plan_end_of_view<J: Journal>(
         &self,
         now: Time,
         journal: &J,
     ) -> Option<(Decision, Planned)> {
-        let (_, me) = self.ordering.seat().filter(|_| self.lacks_key().is_none())?;
-        for id in self.pool.own().filter(|id| self.is_consensus(id)) {
-            let Some(trx) = self.pool.get(id) else { continue };
-            let proposal = Proposal { time_ns: nanoseconds(now), trxs: vec![trx.bytes.clone()] };
-            let batches = BTreeMap::from([(me, proposal.encode())]);
-            let decision = Decision { epoch: self.ordering.epoch(), batches };
-            // If the journal cannot be read or the change has failed, nothing happens, and a later
-            // turn tries again.
-            let planned = self.plan(journal, &decision).ok()?;
-            if planned.next_view.is_some() {
-                return Some((decision, planned));
-            }
+        let chain = self.ledger.chain()?;
+        let own = self.pool.own().filter_map(|id| self.pool.get(id));
+        let trxs = own.chain(self.pool.of_kind(false).map(|(_, trx)| trx));
+        let results = trxs.filter(|trx| trx.kind == TrxType::Consensus);
+        let mut results: Vec<_> =
+            results.filter_map(|trx| Some((self.result_of(chain, trx)?, trx))).collect();
+        if chain.allows_takeover() {
+            results.sort_by_key(|(request, _)| Reverse(request.nonce));
         }
-        None
+        // If the journal cannot be read or the change has failed, nothing happens, and a later turn tries again.
+        results.into_iter().find_map(|(request, result)| {
+            let approval = self.approvals.trx_for(&request).and_then(|id| self.pool.get(id));
+            let trxs: Vec<_> = approval.into_iter().chain([result]).collect();
+            let (decision, planned) = self.plan_alone(now, journal, &trxs)?;
+            let ends_view = planned.next_view.is_some() && planned.checked.last() == Some(result);
+            ends_view.then_some((decision, planned))
+        })
+    }
+
+    /// The next block, if it had only these trxs.
+    pub(super) fn plan_alone<J: Journal>(
+        &self,
+        now: Time,
+        journal: &J,
+        trxs: &[&CheckedTrx],
+    ) -> Option<(Decision, Planned)> {
+        if self.lacks_key().is_some() {
+            return None;
+        }
+        let me = self.ordering.seat().map_or(NodeIndex(0), |(_, me)| me);
+        let trxs = trxs.iter().map(|trx| trx.bytes.clone()).collect();
+        let batches = BTreeMap::from([(me, Proposal { time_ns: nanoseconds(now), trxs }.encode())]);
+        let decision = Decision { epoch: self.ordering.epoch(), batches };
+        let planned = self.plan(journal, &decision).ok()?;
+        Some((decision, planned))
     }
 }

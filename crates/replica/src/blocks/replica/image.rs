@@ -11,10 +11,12 @@ use quorate_ledger::certificate::Certificate;
 use quorate_ledger::ids::{BlockId, Epoch};
 
 use super::Replica;
+use super::approvals::Approvals;
 use super::backfill::Backfill;
 use super::heads::FreshHeads;
 use super::keys::KeyKeeper;
 use super::ledger::lineage::Origin;
+use super::takeover::Taking;
 use crate::blocks::history::Edge;
 
 /// Each field has the name of the one that it saves.
@@ -28,6 +30,8 @@ struct Supplement {
     unfiled: Option<Arc<[u8]>>,
     backfill: Backfill,
     fresh: FreshHeads,
+    approvals: Approvals,
+    taking: Taking,
     change_waits_since: Option<Time>,
     wrong_field: Option<&'static str>,
     keeper: KeyKeeper,
@@ -54,6 +58,8 @@ where
                 unfiled: self.ordering.pending().and_then(|pending| pending.unfiled.clone()),
                 backfill: self.backfill.clone(),
                 fresh: self.fresh.clone(),
+                approvals: self.approvals.clone(),
+                taking: self.taking.clone(),
                 change_waits_since: self.change_waits_since,
                 wrong_field: self.wrong_field,
                 keeper: self.keeper.clone(),
@@ -73,6 +79,7 @@ where
             this.ordering.has_voted_for(saved.voted);
             this.keeper = saved.keeper;
             (this.backfill, this.fresh) = (saved.backfill, saved.fresh);
+            (this.approvals, this.taking) = (saved.approvals, saved.taking);
             (this.change_waits_since, this.wrong_field) =
                 (saved.change_waits_since, saved.wrong_field);
         }

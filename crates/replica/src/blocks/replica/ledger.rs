@@ -90,7 +90,7 @@ impl Chain {
         self.views.last().expect("a chain has its genesis view")
     }
 
-    /// Whether the owner can end the view in force by a takeover.
+    /// Whether the owners can end the view in force by a takeover.
     pub(super) fn allows_takeover(&self) -> bool {
         self.view().format.has_history() && Takeover::is_possible(self.view().producers.len())
     }
@@ -406,6 +406,11 @@ impl Ledger {
         };
         pending.unfiled = Some(chain.changes(pending.writes.clone(), log).to_record());
         out.record(pending_note(pending.bytes()));
+    }
+
+    /// TKO-10: erases the block that [`Self::record_for_vote`] has put into a note.
+    pub(super) fn erase_vote(out: &mut Out) {
+        out.record(pending_note(Arc::from([])));
     }
 
     fn file(&mut self, pending: &Pending, writes: Arc<[u8]>, out: &mut Out) {

@@ -310,7 +310,8 @@ impl<C: Core> Ordering<C> {
             out.accuse(evidence);
             return;
         }
-        let pending = self.pending.as_ref().filter(|pending| pending.id() == id);
+        // In a view that can be taken over, a correct producer may vote for the block of a takeover (TKO-6).
+        let pending = self.pending.as_ref().filter(|it| it.id() == id && it.unfiled.is_none());
         if pending.is_some_and(|pending| pending.hash != hash) {
             let detail = format!("a vote for another block {id}");
             out.accuse(Evidence::new(voter, Fault::BadVote, detail));

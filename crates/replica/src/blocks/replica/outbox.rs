@@ -3,7 +3,7 @@
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{Core, Env, Time};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::trx::MAX_CLOCK_ERROR_NS;
+use quorate_ledger::trx::{MAX_CLOCK_ERROR_NS, TrxType};
 use rand::RngExt as _;
 
 use super::{Out, Replica, send};
@@ -78,7 +78,9 @@ impl<C: Core> Replica<C> {
             return;
         }
         let capacity = Capacity { items: MAX_BUNDLE_TRXS, bytes: BUNDLE_BYTES };
-        for bundle in capacity.split(trxs, |trx| trx.bytes.len()) {
+        let kinds: (Vec<_>, Vec<_>) = trxs.into_iter().partition(|trx| trx.kind == TrxType::Govern);
+        let split = |trxs| capacity.split(trxs, |trx: &CheckedTrx| trx.bytes.len());
+        for bundle in <[_; 2]>::from(kinds).into_iter().flat_map(split) {
             let packet = wire::encode_checked(&self.group(), &bundle);
             for to in to {
                 send(to.clone(), packet.clone(), out);

@@ -21,6 +21,7 @@ use quorate_ledger::ids::{BlockId, Epoch, ViewNumber};
 use quorate_ledger::keyring::Generation;
 use quorate_ledger::view::View;
 
+use super::approvals::Approvals;
 use super::backfill::Backfill;
 use super::blocks::{VIEW_SECRET, view_secret};
 use super::changing::Changing;
@@ -36,6 +37,7 @@ use super::ordering::recall::{self, Past};
 use super::ordering::{EPOCH_NOTE, JointKey, Noted, Ordering, RecoveredProducer};
 use super::succession::Succession;
 use super::sync::Syncer;
+use super::takeover::Taking;
 use super::waiting::Watch;
 use super::{Out, Replica};
 use crate::blocks::api::{GroupConfig, Notice, Output};
@@ -284,6 +286,7 @@ impl<C: Core> Replica<C> {
             (pending, _) => pending,
         };
         let mut this = Self::new(env.now, config, ledger, pool, pending, keeper);
+        this.taking = Taking::restore(env.now, &sorted.group);
         this.backfill = Backfill::restore(sorted.edge.as_deref());
         if let Some(voted) = sorted.pending.as_ref().and_then(|note| Block::peek(note).ok()) {
             this.ordering.has_voted_for(voted.id);
@@ -322,6 +325,8 @@ impl<C: Core> Replica<C> {
             backfill: Backfill::default(),
             fresh: FreshHeads::default(),
             keeper,
+            approvals: Approvals::default(),
+            taking: Taking::default(),
             change_waits_since: None,
             wrong_field: None,
             changing: Changing::new(),

@@ -1,94 +1,383 @@
-//! Lets the owner end a view of block format 5 whose two or three producers lack one of them. Such a view
+//! Lets the owners end a view of block format 5 whose two or three producers lack one of them. Such a view
 //! certifies nothing without all votes, so this takes the place of [`super::handover`].
+//!
+//! Producers and owners collect signatures in a [`Motion`] for one block at a time. The *keepers* are the producers of
+//! the view that the change lists again.
 //!
 //! | line | rule |
 //! |---|---|
-//! | TKO-1 | The owner begins when a handover would be due (HND-1), and its CONSENSUS trx has waited for [`crate::limits::HANDOVER_MS`]. It must be a producer that knows its own votes, and no peer may claim a higher head. |
-//! | TKO-2 | If it has voted for a block that is not certified, the silent producer may have all votes for it. So the owner certifies that very block first. No other block can have a certificate, because each needs the owner's vote. |
-//! | TKO-3 | Unless that block ends the view, one with only the CONSENSUS trx follows, and names itself as the last takeover. No producer makes another block between the two. |
-//! | TKO-4 | Another producer may have decided a block for which the owner has not voted, and the takeover replaces it. So these producers keep a block in a note, and put it into the ledger files only with its certificate. |
-//! | TKO-5 | If damage has taken blocks from the owner's ledger, the silent producer may have the only copy. The note brings the last one back. An owner that lacks more takes nothing over until a peer has sent them. |
+//! | TKO-1 | A producer that knows its own votes makes a motion when a handover would be due (HND-1), the result of a change has waited for [`HANDOVER_MS`], and no peer claims a higher head. The signer of the change goes first, so the others wait longer. While it has a motion, a producer orders nothing. |
+//! | TKO-2 | If it has voted for a block that is not certified, the silent producer may have all votes for it. So its motion is for that very block. |
+//! | TKO-3 | Otherwise it makes a block that names itself as the last takeover. That has the result, and before it the trx that approves the change, if the state does not. No producer makes another block after one that was taken over. |
+//! | TKO-4 | Another producer may have decided a block for which the keepers have not voted, and the takeover replaces it. So these producers keep a block in a note, and put it into the ledger files only with its certificate. |
+//! | TKO-5 | If damage has taken blocks from a producer's ledger, the silent one may have the only copy. The note brings the last one back. A producer that lacks more takes no part until a peer has sent them. |
+//! | TKO-6 | A producer *consents* only if it has voted for no other block with this id. It then votes for this one as for any block, and for no other. The keeper that leads consents last, so that it can still yield to the vote of another one. Other producers consent after all keepers. |
+//! | TKO-7 | An owner signs when all keepers have consented, and as a producer only after its own consent. It signs for one block of each id. So a correct keeper excludes every other certificate, an ordinary one and a takeover for the same change. |
+//! | TKO-8 | A node takes up a motion only if it has no progress either, and has checked the block by all rules. It replaces its own only before it has signed, and only by a [stronger](strength) one. A producer that the change leaves out can suggest a block, but never leads. |
+//! | TKO-9 | A producer that has consented certifies the block when enough owners have signed. If the silent one returns and consents, the block has all votes and needs no owner. |
+//! | TKO-10 | Keepers that have voted for different blocks wait for ever: each may face a liar whose other vote has completed a certificate. Only its operator can make one give its vote up. |
 
 use std::fmt::Display;
+use std::sync::Arc;
 
-use quorate_consensus::core::{Core, Env, Journal};
+use quorate_consensus::core::{Core, Env, Journal, Record, Time, Topic};
+use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
-use quorate_ledger::block::BlockHeader;
-use quorate_ledger::certificate::{Takeover, Votes};
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::certificate::Takeover;
 use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::ids::BlockId;
+use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::view::View;
 
-use super::ledger::Chain;
+use super::ledger::Ledger;
 use super::{Out, Replica, send};
 use crate::api::Address;
-use crate::blocks::block_maker::{self, Lineage, Pending};
+use crate::blocks::api::{CommandError, Reply};
+use crate::blocks::change::ChangeMessage;
+use crate::blocks::change::motion::Motion;
 use crate::blocks::wire;
+use crate::limits::{HANDOVER_MS, TAKEOVER_AGAIN_LATEST_MS, TAKEOVER_AGAIN_MS};
 
-/// The last block that all producers have certified, with their votes, or the view's parent. `None` if that has
-/// an older format.
-fn base(chain: &Chain) -> Option<(BlockHeader, Votes)> {
-    let (header, certificate) = chain.header.as_ref().zip(chain.certificate.as_ref())?;
-    Some(match certificate.takeover() {
-        _ if chain.view().parent.0 == header.id => (header.clone(), Votes::new()),
-        Some(takeover) => (takeover.base.clone(), takeover.base_votes.clone()),
-        None => (header.clone(), certificate.signatures.clone()),
-    })
+mod motions;
+
+/// Note of [`Topic::Group`] with this member's [`Motion`].
+const MOTION_NOTE: &[u8] = b"takeover";
+
+/// A member's part in a takeover.
+#[derive(Clone, Default, Image)]
+pub(super) struct Taking {
+    motion: Option<Motion>,
+    /// Whether this member has brought the motion to the keepers.
+    leads: bool,
+    /// When it took the motion up.
+    since: Time,
+    sent_at: Time,
+    /// How long after `sent_at` it sends the motion again, in milliseconds.
+    pause: u64,
+    /// The nonce of the last change for which it has taken up a block that no keeper had voted for. With one such block
+    /// after another, a producer could put off its own removal.
+    suggested: u64,
+}
+
+impl Taking {
+    /// Takes in the notes of [`Topic::Group`].
+    pub(super) fn restore(now: Time, notes: &[(Vec<u8>, Arc<[u8]>)]) -> Self {
+        let note = notes.iter().find(|(key, _)| key == MOTION_NOTE);
+        let motion = note.and_then(|(_, bytes)| Motion::from_bytes(bytes).ok());
+        Self { motion, leads: true, since: now, ..Self::default() }
+    }
+
+    /// TKO-1: whether this member has a motion, so that it orders nothing.
+    pub(super) const fn has_motion(&self) -> bool {
+        self.motion.is_some()
+    }
+
+    pub(super) fn wake(&self) -> Option<Time> {
+        self.motion.as_ref().map(|_| self.sent_at.after(self.pause))
+    }
+
+    /// Records the motion, which has changed, and sends it in this turn.
+    fn keep(&mut self, motion: Option<Motion>, out: &mut Out) {
+        let bytes = motion.as_ref().map(Motion::to_bytes).unwrap_or_default().into();
+        out.record(Record::Note { topic: Topic::Group, key: MOTION_NOTE.to_vec(), bytes });
+        (self.motion, self.sent_at, self.pause) = (motion, Time(0), 0);
+    }
+
+    fn take_up(&mut self, now: Time, motion: Motion, leads: bool, out: &mut Out) {
+        (self.since, self.leads) = (now, leads);
+        self.keep(Some(motion), out);
+    }
+}
+
+/// Whether this member has signed for the motion's block, as producer or as owner.
+fn binds(motion: &Motion, me: &MemberPublicKey) -> bool {
+    motion.consents.contains_key(me) || motion.takeover.signers().any(|signer| signer == me)
+}
+
+/// TKO-8. A motion that binds a keeper comes first, because no other can get all consents. Then comes a block that a
+/// producer has voted for, then the later change.
+fn strength(motion: &Motion, view: &View) -> (bool, bool, u64) {
+    let is_binding = motion.keepers(view).any(|keeper| motion.consents.contains_key(&keeper));
+    (is_binding || motion.is_agreed(view), !motion.is_marked(), motion.request.nonce)
 }
 
 impl<C: Core> Replica<C> {
-    /// TKO-2, TKO-3: ends the view. The caller has checked that this is due.
+    /// Takes every step of a takeover that has become possible.
     pub(super) fn take_view_over<J: Journal<Error: Display>>(
         &mut self,
         env: &mut Env,
         journal: &J,
         out: &mut Out,
     ) {
-        let Some(chain) = self.ledger.chain() else { return };
-        if self.ordering.lacks_voted_block(chain.head.id) {
-            return;
-        }
-        let (Some(base), Some(_), Some(_)) = (base(chain), &chain.edge, self.ordering.core())
-        else {
-            return;
-        };
-        if let Some(ends_view) = self.ordering.pending().map(|pending| pending.next_view.is_some())
-        {
-            // A takeover that began and could not end would stop the view also after the silent producer is back.
-            if !ends_view && self.plan_end_of_view(env.now, journal).is_none() {
-                return;
+        loop {
+            self.drop_idle_motion(out);
+            if !self.sync.is_behind() {
+                self.move_takeover(env, journal, out);
+                self.consent(env.now, journal, out);
+                self.sign_as_owner(out);
             }
-            let pending = self.ordering.take_pending().expect("it has just been seen");
-            out.trace(Trace::said("TKO-2", format!("takes block {} over", pending.id())));
-            self.certify_as_owner(env, pending, base.clone(), out);
-            if ends_view {
-                return;
+            if !self.certify_by_owners(env, out) {
+                break;
             }
+            self.follow_approvals(env, journal, out);
         }
-        let Some((decision, mut planned)) = self.plan_end_of_view(env.now, journal) else { return };
-        let chain = self.ledger.chain().expect("a producer has a chain");
-        let Some(lineage) = chain.lineage(&self.config.descriptor) else { return };
-        let lineage = Lineage { last_takeover: chain.head.id.next(), ..lineage };
-        let (tree, log) = (chain.tree_after(&planned.writes), std::mem::take(&mut planned.log));
-        let pending =
-            block_maker::build(chain.view(), (&chain.head, lineage), decision.epoch, planned, tree);
-        let (group, view) = (self.group(), chain.view().number);
-        tracing::warn!(%group, %view, "ends the view without all of its producers; verifiers need a new anchor");
-        out.trace(Trace::said("TKO-3", format!("ends the view by block {}", pending.id())));
-        self.ledger.record_block(&pending, log, out);
-        self.certify_as_owner(env, pending, base, out);
+        self.send_motion(env.now, out);
     }
 
-    /// Certifies a recorded block by the votes that there are and the owner's signature, and tells all nodes.
-    fn certify_as_owner(
+    /// Drops a motion whose block has a certificate or a rival with one, or that nobody needs and that binds nobody.
+    fn drop_idle_motion(&mut self, out: &mut Out) {
+        let Some(motion) = &self.taking.motion else { return };
+        let is_free = self.taking.leads && motion.consents.is_empty();
+        if motion.block.header.id <= self.ledger.head_id()
+            || (is_free && !self.is_wanted(&motion.request))
+        {
+            self.taking.keep(None, out);
+        }
+    }
+
+    /// The motion, if its block follows the head. Damage may have cut the ledger back.
+    fn next_motion(&self) -> Option<(&Motion, &Arc<View>)> {
+        let (motion, chain) = self.taking.motion.as_ref().zip(self.ledger.chain())?;
+        (motion.block.header.previous == chain.head.hash).then(|| (motion, chain.view()))
+    }
+
+    /// TKO-1: makes a motion, or one for a later change while that is possible.
+    fn move_takeover<J: Journal<Error: Display>>(&mut self, env: &Env, journal: &J, out: &mut Out) {
+        let is_due = |at: Option<Time>| at.is_some_and(|at| at <= env.now);
+        if !is_due(self.handover_due()) || !is_due(self.taking.wake().or(Some(env.now))) {
+            return;
+        }
+        let Some(new) = self.own_motion(env.now, journal) else { return };
+        let me = self.config.member.public();
+        match &self.taking.motion {
+            Some(own) if own.request.nonce >= new.request.nonce => {}
+            Some(own) if !own.is_marked() => {
+                let renewed = Motion { request: new.request, ..own.clone() };
+                self.taking.keep(Some(renewed), out);
+            }
+            Some(own) if binds(own, &me) || !own.consents.is_empty() => {}
+            _ => {
+                let (line, id) =
+                    (if new.is_marked() { "TKO-3" } else { "TKO-2" }, new.block.header.id);
+                out.trace(Trace::said(line, format!("moves to take block {id} over")));
+                self.taking.take_up(env.now, new, true, out);
+            }
+        }
+    }
+
+    /// TKO-8: handles the motion of another member.
+    pub(super) fn receive_motion<J: Journal<Error: Display>>(
         &mut self,
-        env: &mut Env,
-        pending: Pending,
-        (base, votes): (BlockHeader, Votes),
+        journal: &J,
+        from: &MemberPublicKey,
+        theirs: &Motion,
         out: &mut Out,
     ) {
-        let takeover = Takeover::by_founder(&self.config.member, base, votes, &pending.hash);
-        let certificate = self.ordering.certify_by(takeover, &pending.block.header);
+        let Some(chain) = self.ledger.chain().filter(|chain| chain.allows_takeover()) else {
+            return;
+        };
+        let (view, me) = (Arc::clone(chain.view()), self.config.member.public());
+        if theirs.block.header.previous != chain.head.hash {
+            return;
+        }
+        let is_keeper = |key| theirs.keepers(&view).any(|keeper| keeper == key);
+        let is_ahead = is_keeper(*from) && view.index_of(from) < view.index_of(&me);
+        if self.taking.motion.as_ref().is_some_and(|own| own.block == theirs.block) {
+            self.taking.leads &= !is_ahead;
+            return self.merge_motion(theirs, &view, out);
+        }
+        let own = self.taking.motion.as_ref();
+        let has_other_vote =
+            self.ordering.pending().is_some_and(|voted| voted.block != theirs.block);
+        if view.index_of(from).is_none()
+            || !self.is_stalled(chain)
+            || ((has_other_vote || own.is_some_and(|own| binds(own, &me)))
+                && !mutated(Mutant::TakeoverAgainstVote))
+        {
+            return;
+        }
+        let theirs = theirs.checked(&view);
+        let (strong, own) = (strength(&theirs, &view), own.map(|own| strength(own, &view)));
+        let is_suggestion = !is_keeper(*from) && !strong.0;
+        let is_repeated =
+            is_suggestion && !theirs.is_marked() && theirs.request.nonce <= self.taking.suggested;
+        let is_stronger = Some(strong) > own || (Some(strong) == own && is_ahead);
+        let has_part =
+            is_keeper(me) || theirs.is_agreed(&view) || mutated(Mutant::TakeoverWithoutConsent);
+        if !(is_stronger || mutated(Mutant::TakeoverAgainstVote)) || !has_part || is_repeated {
+            return;
+        }
+        if let Err(why) = self.examine(journal, &theirs) {
+            out.trace(Trace::said("TKO-8", format!("the motion of {from} is refused: {why}")));
+            return;
+        }
+        if is_suggestion && !theirs.is_marked() {
+            self.taking.suggested = theirs.request.nonce;
+        }
+        let id = theirs.block.header.id;
+        out.trace(Trace::said("TKO-8", format!("takes up the motion of {from} for block {id}")));
+        self.taking.take_up(self.now, theirs, is_suggestion, out);
+    }
+
+    /// Takes what is new in another motion for the same block.
+    fn merge_motion(&mut self, theirs: &Motion, view: &View, out: &mut Out) {
+        let Some(mut own) = self.taking.motion.clone() else { return };
+        let has_later_change = theirs.request.nonce > own.request.nonce
+            && !own.is_marked()
+            && self.is_wanted(&theirs.request);
+        if has_later_change {
+            own.request = theirs.request.clone();
+        }
+        // One node may have all votes for the head, which another has taken over. All use the later base.
+        let has_later_base =
+            theirs.takeover.base.id > own.takeover.base.id && self.check_base(theirs).is_ok();
+        if has_later_base {
+            own.takeover = Takeover { signatures: Vec::new(), ..theirs.takeover.clone() };
+        }
+        if own.merge(theirs, view) || has_later_change || has_later_base {
+            self.taking.leads &= !strength(&own, view).0;
+            self.taking.keep(Some(own), out);
+        } else if own.consents.len() > theirs.consents.len() {
+            self.taking.pause = self.taking.pause.min(TAKEOVER_AGAIN_MS);
+        }
+    }
+
+    /// TKO-6.
+    fn consent<J: Journal<Error: Display>>(&mut self, now: Time, journal: &J, out: &mut Out) {
+        let me = self.config.member.public();
+        let Some((motion, view)) = self.next_motion() else { return };
+        if view.index_of(&me).is_none() || motion.consents.contains_key(&me) {
+            return;
+        }
+        let (mut motion, head) = (motion.clone(), self.ledger.head_id());
+        let voted = self.ordering.pending().map(|voted| voted.block == motion.block);
+        if voted != Some(true) {
+            let is_last = motion.awaited(view).all(|keeper| keeper == me);
+            let follows = !self.taking.leads && motion.awaited(view).any(|keeper| keeper == me);
+            // A producer that has voted for another block and still runs sends its motion meanwhile.
+            let may_yield = !self.ordering.dissenters(&motion.block.header).is_empty()
+                && now < self.taking.since.after(HANDOVER_MS);
+            if !(is_last || follows)
+                || may_yield
+                || self.ordering.lacks_voted_block(head)
+                || (voted.is_some() && !mutated(Mutant::TakeoverAgainstVote))
+            {
+                return;
+            }
+            let Ok((mut pending, log)) = self.execute_motion(journal, &motion) else { return };
+            self.ordering.take_pending();
+            self.ledger.record_for_vote(&mut pending, log, out);
+            self.ordering.made_block(head, pending, out);
+        }
+        out.trace(Trace::said("TKO-6", format!("consents to block {}", motion.block.header.id)));
+        motion.consent(&self.config.member);
+        self.taking.keep(Some(motion), out);
+    }
+
+    /// TKO-7.
+    fn sign_as_owner(&mut self, out: &mut Out) {
+        let me = self.config.member.public();
+        let Some((motion, view)) = self.next_motion() else { return };
+        let is_allowed = (motion.is_agreed(view) || mutated(Mutant::TakeoverWithoutConsent))
+            && (view.index_of(&me).is_none() || motion.consents.contains_key(&me));
+        let takeover = &motion.takeover;
+        if is_allowed && takeover.owners.contains(&me) && takeover.signers().all(|key| *key != me) {
+            let mut motion = motion.clone();
+            motion.takeover.sign(&self.config.member, &motion.block.hash());
+            out.trace(Trace::said("TKO-7", format!("signs for block {}", motion.block.header.id)));
+            self.taking.keep(Some(motion), out);
+        }
+    }
+
+    /// TKO-9: certifies the block, if it can, and tells all nodes.
+    fn certify_by_owners(&mut self, env: &mut Env, out: &mut Out) -> bool {
+        let Some((motion, view)) = self.next_motion() else { return false };
+        let has_voted = self.ordering.pending().is_some_and(|voted| voted.block == motion.block);
+        if !has_voted || !self.ordering.is_producer() || !motion.takeover.is_complete() {
+            return false;
+        }
+        if motion.block.header.next_view().is_some() {
+            let (group, view) = (self.group(), view.number);
+            tracing::warn!(%group, %view, "ends the view without all of its producers; verifiers need a new anchor");
+        }
+        let certificate = self.ordering.certify_by(motion.takeover.clone(), &motion.block.header);
+        let pending = self.ordering.take_pending().expect("it has voted");
+        out.trace(Trace::said("TKO-9", format!("takes block {} over", pending.id())));
         let pair = (pending.bytes(), certificate.to_bytes().into());
         send(Address::Everybody, wire::encode_blocks(&self.group(), &[pair]), out);
         self.certified(env, pending, certificate, out);
+        true
+    }
+
+    /// Sends the motion to those whose signatures it can use now, with growing pauses.
+    fn send_motion(&mut self, now: Time, out: &mut Out) {
+        if self.taking.wake().is_none_or(|at| at > now) {
+            return;
+        }
+        self.taking.sent_at = now;
+        self.taking.pause =
+            (2 * self.taking.pause).clamp(TAKEOVER_AGAIN_MS, TAKEOVER_AGAIN_LATEST_MS);
+        let me = self.config.member.public();
+        let Some((motion, view)) = self.next_motion() else { return };
+        let mut receivers: Vec<_> = motion.keepers(view).collect();
+        if motion.is_agreed(view) {
+            receivers = view.producers.iter().map(|producer| producer.member).collect();
+            let owners = motion.takeover.owners.keys().iter();
+            let unsigned = owners.filter(|key| view.index_of(key).is_none() && !binds(motion, key));
+            receivers.extend(unsigned.filter(|_| view.index_of(&me).is_some()));
+        }
+        let message = ChangeMessage::Takeover(Box::new(motion.clone()));
+        for to in receivers.into_iter().filter(|to| *to != me) {
+            let packet = wire::encode_member(&view.group, &self.config.member, &to, &message);
+            send(Address::Member(to), packet, out);
+        }
+    }
+
+    /// Takes the signatures of owners without a node, for the block with this hash.
+    pub(super) fn sign_takeover(
+        &mut self,
+        block: &Digest,
+        signed: &Takeover,
+        out: &mut Out,
+    ) -> Result<Reply, CommandError> {
+        let invalid = |text: &str| Err(CommandError::Invalid(text.to_owned()));
+        let own = self.next_motion().filter(|(own, view)| {
+            own.is_agreed(view) && own.block.hash() == *block && own.takeover.base == signed.base
+        });
+        let Some(mut motion) = own.map(|(own, _)| own.clone()) else {
+            return invalid(
+                "this node waits for no signatures of that takeover: `quorate consensus takeover` shows what it waits for",
+            );
+        };
+        if motion.takeover.add(&signed.signatures, block) == 0 {
+            return invalid("the file has no new signature: `quorate proposal sign` adds one");
+        }
+        self.taking.keep(Some(motion), out);
+        Ok(Reply::Left)
+    }
+
+    /// TKO-10: forgets this producer's vote for the block with this hash, and its motion.
+    pub(super) fn give_up_vote(
+        &mut self,
+        block: &Digest,
+        out: &mut Out,
+    ) -> Result<Reply, CommandError> {
+        let voted = self.ordering.pending().filter(|it| it.hash == *block && it.unfiled.is_some());
+        let Some(id) = voted.map(|voted| voted.id()).filter(|_| self.taking.motion.is_some())
+        else {
+            let text = "no takeover waits here with a vote of this node for that block";
+            return Err(CommandError::Invalid(text.to_owned()));
+        };
+        tracing::warn!(group = %self.group(), block = id.0, "gives up its vote, as its operator says");
+        out.trace(Trace::said("TKO-10", format!("gives up its vote for block {id}")));
+        self.ordering.forget_votes();
+        self.ordering.has_voted_for(BlockId(0));
+        Ledger::erase_vote(out);
+        self.taking.keep(None, out);
+        // The other keeper repeats its motion within that time, so this one does not make a rival.
+        self.change_waits_since = Some(self.now.after(TAKEOVER_AGAIN_LATEST_MS));
+        Ok(Reply::Left)
     }
 }

@@ -50,7 +50,7 @@ use quorate_crypto::keygen::KeyGeneration as _;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::EncryptKey;
 use quorate_crypto::threshold::{Purpose, Threshold as _};
-use quorate_ledger::change::{ChangeResult, Contract, verify_bundle};
+use quorate_ledger::change::{ChangeResult, verify_bundle};
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{GroupId, TrxId};
@@ -64,7 +64,7 @@ use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use self::rules::{Findings, RULES, SIGHTS};
 use super::super::{Change, ChangeContext, ChangeMessage, ChangeOutput, ChangeStep};
-use super::world::{COUNT, TICK, World, new_view, write_result};
+use super::world::{COUNT, TICK, World, new_view, wish, write_result};
 
 /// Participants: the owner and two more.
 const SIZE: usize = 3;
@@ -275,6 +275,8 @@ impl ModelSetup {
             format: Format::FIRST,
             knows: Format::NEWEST,
             history: None,
+            time: 0,
+            pooled: &[],
         }
     }
 
@@ -360,8 +362,7 @@ impl ModelSetup {
             Input::Wake => node.change.wake(env, &ctx),
             Input::Request(listed) => {
                 let listed = listed.iter().map(|index| self.keys[*index].public()).collect();
-                let started =
-                    node.change.start(env, &ctx, listed, 1, 500, TICK, COUNT, Contract::default());
+                let started = node.change.start(env, &ctx, wish(listed, 500, TICK, COUNT));
                 let (promised, _, step) = started.expect("a good request");
                 let nonce = net.promises.len() as u64 + 1;
                 net.promises.insert(nonce, promised);

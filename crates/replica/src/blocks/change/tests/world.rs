@@ -27,7 +27,7 @@ use quorate_ledger::view::{Producer, Protocol, View};
 use quorate_testbed::journal::MemoryDisk;
 use quorate_testbed::network::{Flight, Network, Next, Order};
 
-use super::super::{Change, ChangeContext, ChangeMessage, ChangeOutput, ChangeStep};
+use super::super::{Change, ChangeContext, ChangeMessage, ChangeOutput, ChangeStep, Wish};
 use crate::blocks::api::CommandError;
 
 /// A key generation whose keys the tests can sign with.
@@ -126,6 +126,8 @@ macro_rules! context {
             format: Format::FIRST,
             knows: $node.knows,
             history: None,
+            time: 0,
+            pooled: &[],
         }
     };
 }
@@ -342,8 +344,7 @@ impl<G: Scheme> World<G> {
         count: u64,
     ) -> Result<(TrxId, String), CommandError> {
         let (answer, fate) = self.step(index, |change, env, ctx| {
-            match change.start(env, ctx, producers, 1, interval, length, count, Contract::default())
-            {
+            match change.start(env, ctx, wish(producers, interval, length, count)) {
                 Ok((trx_id, req_id, step)) => (Ok((trx_id, req_id)), step),
                 Err(error) => (Err(error), ChangeStep::new()),
             }
@@ -543,4 +544,16 @@ pub fn new_view<G: Scheme>(
         nonce: request.nonce,
         proof_trx_id: trx_id.to_string(),
     })
+}
+
+/// A wish for these producers, with lengths in milliseconds.
+pub fn wish(producers: Vec<MemberPublicKey>, interval: u64, length: u64, count: u64) -> Wish {
+    Wish {
+        producers,
+        start_from_epoch: 1,
+        trx_epoch_tick: interval,
+        agreement_tick_length: length,
+        agreement_tick_count: count,
+        contract: Contract::default(),
+    }
 }

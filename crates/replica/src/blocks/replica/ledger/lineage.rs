@@ -6,12 +6,13 @@ use quorate_consensus::core::{Record, Topic};
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::{Block, BlockHeader};
-use quorate_ledger::certificate::Certificate;
+use quorate_ledger::certificate::{Certificate, Takeover};
 use quorate_ledger::change::Contract;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::history::is_blanked;
 use quorate_ledger::ids::BlockId;
+use quorate_ledger::proto::{Trx, TrxType};
 
 use super::{Chain, Ledger};
 use crate::blocks::block_maker::{Lineage, LinkError};
@@ -70,7 +71,7 @@ impl Chain {
         commitments.map_or(BlockId(0), |commitments| commitments.last_takeover)
     }
 
-    /// TKO-3: whether the owner has taken the head over, and has yet to end the view.
+    /// TKO-3: whether the owners have taken the head over, and have yet to end the view.
     pub(in crate::blocks::replica) fn is_being_taken_over(&self) -> bool {
         let takeover = self.certificate.as_ref().and_then(|certificate| certificate.takeover());
         takeover.is_some() && self.head.view == self.view().number
@@ -109,18 +110,45 @@ impl Chain {
         if self.edge.as_ref().map_or(certificate.is_none(), |edge| edge.root() != said.history) {
             return Err(LinkError("history"));
         }
-        let is_unmarked = said.last_takeover == self.last_takeover();
-        let holds = certificate.and_then(Certificate::takeover).map_or(is_unmarked, |takeover| {
-            let base = takeover.base.hash();
-            let is_first = base == self.head.hash;
-            let is_second = self.header.as_ref().is_some_and(|head| head.previous == base);
-            let is_marked = said.last_takeover == header.id
-                && block.trxs.len() == 1
-                && header.next_view().is_some();
-            (is_first && is_unmarked) || ((is_first || is_second) && is_marked)
-        });
+        match certificate.map(Certificate::takeover) {
+            Some(Some(takeover)) => self.check_mark(block, takeover),
+            // TKO-9: the silent producer has returned in time.
+            Some(None) if self.allows_takeover() && is_marked(block) => Ok(()),
+            _ if said.last_takeover == self.last_takeover() => Ok(()),
+            _ => Err(LinkError("last takeover")),
+        }
+    }
+
+    /// Checks what the next block says of the past before this node signs for its takeover.
+    pub(in crate::blocks::replica) fn check_takeover(
+        &self,
+        block: &Block,
+        takeover: &Takeover,
+    ) -> Result<(), LinkError> {
+        if self.edge.as_ref().is_none_or(|edge| Some(edge.root()) != block.header.history()) {
+            return Err(LinkError("history"));
+        }
+        self.check_mark(block, takeover)
+    }
+
+    /// TKO-2, TKO-3: the owners take over one ordinary block at most, and then one that is marked.
+    fn check_mark(&self, block: &Block, takeover: &Takeover) -> Result<(), LinkError> {
+        let base = takeover.base.hash();
+        let is_first = base == self.head.hash;
+        let is_second = self.header.as_ref().is_some_and(|head| head.previous == base);
+        let said = block.header.commitments().map(|said| said.last_takeover);
+        let is_ordinary = is_first && said == Some(self.last_takeover());
+        let holds = is_ordinary || ((is_first || is_second) && is_marked(block));
         if holds { Ok(()) } else { Err(LinkError("last takeover")) }
     }
+}
+
+/// TKO-3: whether a block names itself as the last takeover, and has only what ends the view.
+fn is_marked(block: &Block) -> bool {
+    let kinds: Vec<_> = block.trxs.iter().take(3).filter_map(Trx::trx_type).collect();
+    block.header.commitments().is_some_and(|said| said.last_takeover == block.header.id)
+        && block.header.next_view().is_some()
+        && matches!(kinds[..], [TrxType::Consensus] | [TrxType::Govern, TrxType::Consensus])
 }
 
 impl Ledger {

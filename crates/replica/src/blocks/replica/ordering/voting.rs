@@ -23,7 +23,18 @@ impl<C: Core> Ordering<C> {
         self.pending.take()
     }
 
-    /// TKO-2: the certificate of a takeover, with this producer's vote and those that have arrived.
+    /// TKO-10: forgets the block that waits, and all votes.
+    pub(in crate::blocks::replica) fn forget_votes(&mut self) {
+        self.pending = None;
+        self.votes.clear();
+    }
+
+    /// The producers that have voted for another block with the id of this one.
+    pub(in crate::blocks::replica) fn dissenters(&self, header: &BlockHeader) -> Vec<NodeIndex> {
+        self.votes.dissenters(header.id, header.hash())
+    }
+
+    /// TKO-9: the certificate of a takeover, with this producer's vote and those that have arrived.
     pub(in crate::blocks::replica) fn certify_by(
         &self,
         takeover: Takeover,

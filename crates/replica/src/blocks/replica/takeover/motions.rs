@@ -1,0 +1,156 @@
+//! Makes and checks the motion of a takeover.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+
+use quorate_consensus::core::{Core, Journal, Time};
+use quorate_ledger::certificate::{Takeover, TakeoverDraft, Votes};
+use quorate_ledger::change::{signer_in, verify_request};
+use quorate_ledger::changes::WriteLog;
+use quorate_ledger::govern;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::proto::ChangeConsensusReq;
+use quorate_ledger::summary::Summary;
+
+use crate::blocks::block_maker::{self, Lineage, Pending};
+use crate::blocks::change::motion::Motion;
+use crate::blocks::query::change::TakeoverStanding;
+use crate::blocks::replica::ledger::Chain;
+use crate::blocks::replica::{Replica, nanoseconds};
+use crate::executor::authority::Authority;
+use crate::limits::{HANDOVER_MS, MAX_AHEAD_MS, VOTE_WINDOW};
+
+impl<C: Core> Replica<C> {
+    /// The unsigned takeover from the last block that all producers have certified, or from the view's parent. `None`
+    /// if that has an older format.
+    fn base(&self, chain: &Chain) -> Option<Takeover> {
+        let (header, certificate) = chain.header.clone().zip(chain.certificate.as_ref())?;
+        let owners = govern::owners_or(&chain.state, &self.config.descriptor.owner);
+        Some(match certificate.takeover() {
+            _ if chain.view().parent.0 == header.id => {
+                Takeover::unsigned(header, Votes::new(), owners)
+            }
+            Some(first) => Takeover { signatures: Vec::new(), ..first.clone() },
+            None => Takeover::unsigned(header, certificate.signatures.clone(), owners),
+        })
+    }
+
+    /// TKO-2, TKO-3, TKO-5: this producer's motion, if it knows its votes and a change can end the view.
+    pub(super) fn own_motion<J: Journal>(&self, now: Time, journal: &J) -> Option<Motion> {
+        let chain = self.ledger.chain()?;
+        if self.ordering.core().is_none() || self.ordering.lacks_voted_block(chain.head.id) {
+            return None;
+        }
+        let (takeover, lineage) = (self.base(chain)?, chain.lineage(&self.config.descriptor)?);
+        let (decision, planned) = self.plan_end_of_view(now, journal)?;
+        let request = self.result_of(chain, planned.checked.last()?)?;
+        let block = if let Some(voted) = self.ordering.pending() {
+            Arc::clone(&voted.block)
+        } else {
+            let lineage = Lineage { last_takeover: chain.head.id.next(), ..lineage };
+            let tree = chain.tree_after(&planned.writes);
+            block_maker::build(chain.view(), (&chain.head, lineage), decision.epoch, planned, tree)
+                .block
+        };
+        Some(Motion { request, block, takeover, consents: BTreeMap::new() })
+    }
+
+    /// See [`BlockLedger::takeover`](crate::blocks::query::BlockLedger::takeover).
+    pub(crate) fn takeover_standing(&self) -> Option<TakeoverStanding> {
+        let (motion, view) = self.next_motion()?;
+        let (header, takeover) = (&motion.block.header, motion.takeover.clone());
+        let voted = self.ordering.pending().filter(|voted| voted.block == motion.block);
+        let draft = voted.filter(|_| motion.is_agreed(view)).and_then(|voted| {
+            TakeoverDraft::new(
+                takeover.clone(),
+                header.clone(),
+                voted.next_view.as_ref().map(Summary::of),
+            )
+        });
+        let dissenters = self.ordering.dissenters(header).into_iter();
+        Some(TakeoverStanding {
+            block: header.id,
+            hash: header.hash(),
+            awaited: motion.awaited(view).collect(),
+            dissenters: dissenters.filter_map(|at| Some(view.producer(at)?.member)).collect(),
+            takeover,
+            draft,
+        })
+    }
+
+    /// Whether the owners stand behind a change that could still succeed.
+    pub(super) fn is_wanted(&self, request: &ChangeConsensusReq) -> bool {
+        let Some(chain) = self.ledger.chain() else { return false };
+        let authority = Authority::of(&Self::ground(&self.config, chain));
+        let signer = || signer_in(chain.view().format, authority.founder, Some(request));
+        self.approvals.requests().contains(request)
+            || (request.nonce > authority.last_nonce
+                && authority.allows(request, chain.head.timestamp)
+                && verify_request(request, &signer(), self.group()).is_ok())
+    }
+
+    /// TKO-8: whether the view has made no progress for so long that a takeover may be due.
+    pub(super) fn is_stalled(&self, chain: &Chain) -> bool {
+        let is_old =
+            chain.head.timestamp < nanoseconds(Time(self.now.0.saturating_sub(HANDOVER_MS)));
+        chain.is_being_taken_over() || self.ordering.dead_at().map_or(is_old, |at| at <= self.now)
+    }
+
+    /// Checks that the owners' signatures would make a certificate that this node follows.
+    pub(super) fn check_base(&self, motion: &Motion) -> Result<(), String> {
+        let chain = self.ledger.chain().expect("a motion follows a chain");
+        let based =
+            motion.takeover.check_base(motion.block.header.id.0, &Summary::of(chain.view()));
+        based.map_err(|error| error.to_string())?;
+        chain.check_takeover(&motion.block, &motion.takeover).map_err(|error| error.to_string())
+    }
+
+    /// Executes the block of a motion, and checks its trxs.
+    pub(super) fn execute_motion<J: Journal<Error: Display>>(
+        &self,
+        journal: &J,
+        motion: &Motion,
+    ) -> Result<(Pending, WriteLog), String> {
+        if self.lacks_key().is_some() {
+            return Err("this node lacks the group's key".to_owned());
+        }
+        let pooled = |id: &TrxId| self.pool.get(id).cloned();
+        let executed = self.execute_block(
+            journal,
+            &self.config.descriptor,
+            Arc::clone(&motion.block),
+            &pooled,
+        );
+        executed.map_err(|error| error.to_string())?
+    }
+
+    /// TKO-8: checks the motion of another node by all rules.
+    pub(super) fn examine<J: Journal<Error: Display>>(
+        &self,
+        journal: &J,
+        motion: &Motion,
+    ) -> Result<(), String> {
+        let (chain, header) =
+            (self.ledger.chain().expect("a motion follows a chain"), &motion.block.header);
+        let latest = nanoseconds(self.now.after(MAX_AHEAD_MS)).max(chain.head.timestamp);
+        let last_epoch = self.ordering.epoch().0.saturating_add(VOTE_WINDOW);
+        if header.timestamp > latest || (self.ordering.is_producer() && header.epoch.0 > last_epoch)
+        {
+            return Err("its block is from the future".to_owned());
+        }
+        let linked =
+            block_maker::check_link(&motion.block, self.group(), &chain.head, chain.view());
+        linked.map_err(|error| error.to_string())?;
+        self.check_base(motion)?;
+        self.execute_motion(journal, motion)?;
+        // The execution of a result shows that the owners have approved it.
+        let is_approved = if motion.is_marked() {
+            let results = self.results_in(&motion.block);
+            results.last().and_then(|result| result.req.as_ref()) == Some(&motion.request)
+        } else {
+            self.is_wanted(&motion.request)
+        };
+        if is_approved { Ok(()) } else { Err("the owners have not approved its change".to_owned()) }
+    }
+}
