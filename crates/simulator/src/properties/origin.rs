@@ -67,6 +67,7 @@ impl Origins {
                 self.others.insert((member, TrxType::Consensus as i32));
             }
             Command::Resume | Command::Prune { .. } | Command::FreshHeads(_) | Command::Leave => {}
+            Command::SignTakeover(..) | Command::GiveUpVote(_) => {}
         }
     }
 
