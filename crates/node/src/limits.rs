@@ -2,6 +2,13 @@
 
 use std::time::Duration;
 
+/// Most packets in a second that a group of format 5 takes from a peer that it does not serve. A member that the node
+/// does not know yet sends it blocks within this limit.
+pub const MAX_OUTSIDER_PACKETS: usize = 256;
+
+/// Longest packet that it takes from a peer without the group's key, in bytes: enough for a question.
+pub const MAX_KEYLESS_PACKET: usize = 1024;
+
 /// Largest size of the decoded entries that the node keeps for the streams of one ledger, in bytes: some full
 /// blocks. A stream that is further behind reads the ledger itself.
 pub const MAX_TAIL_BYTES: usize = 16 * 1024 * 1024;

@@ -82,6 +82,9 @@ pub enum TokenError {
     /// The group has removed the member to which it belongs.
     #[error("revoked jwt: the group has removed the member to which this token belongs")]
     Removed,
+    /// It comes from the seed of a closed group, so it only tells where this node is.
+    #[error("revoked jwt: the group is closed, so the token of its seed neither reads nor sends")]
+    Closed(Box<Grant>),
     /// The node has left the group of the token's member, or has not caught up with it.
     #[error(
         "this token belongs to a member of a group whose present members this node does not know"

@@ -12,6 +12,7 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex};
+use quorate_ledger::audience::Credential;
 use quorate_ledger::ids::BlockId;
 use quorate_p2p::{Incoming, Network, PacketSource, Verdict};
 use quorate_replica::api::PeerRef;
@@ -24,6 +25,9 @@ use queue::{NextWork, Queue};
 
 use crate::limits::MAX_VERIFY_THREADS;
 
+/// A peer, and what it has proved.
+type Origin = (PeerRef, Option<Credential>);
+
 enum Job {
     /// A packet for a group, and when it came.
     Packet(Arc<Port>, Incoming, Instant),
@@ -35,7 +39,7 @@ enum Job {
 /// and the one that completes the last passes all of them on.
 struct Shared {
     port: Arc<Port>,
-    peer: PeerRef,
+    from: Origin,
     /// The size of the packet.
     size: usize,
     head: BlockId,
@@ -47,14 +51,14 @@ struct Shared {
 impl Shared {
     fn new(
         port: Arc<Port>,
-        peer: PeerRef,
+        from: Origin,
         size: usize,
         head: BlockId,
         blocks: Vec<InboundBlock>,
     ) -> Self {
         let (next, left) = (AtomicUsize::new(0), AtomicUsize::new(blocks.len()));
         let blocks = Mutex::new(blocks.into_iter().map(Some).collect());
-        Self { port, peer, size, head, blocks, next, left }
+        Self { port, from, size, head, blocks, next, left }
     }
 
     fn work(&self) {
@@ -69,7 +73,9 @@ impl Shared {
             if self.left.fetch_sub(1, Ordering::AcqRel) == 1 {
                 let blocks = std::mem::take(&mut *self.blocks.lock());
                 let blocks = Inbound::Blocks(blocks.into_iter().flatten().collect());
-                self.port.packet(Input::Inbound(self.peer.clone(), blocks), self.size);
+                let input =
+                    Input::of_peer(&self.port.door.audience(), self.from.clone(), || None, blocks);
+                self.port.packet(input, self.size);
             }
         }
     }
@@ -123,6 +129,11 @@ impl Verifier {
 
     /// Queues a packet for a group.
     pub fn submit(&self, port: Arc<Port>, incoming: Incoming) {
+        let (group, peer) = (port.context().group, incoming.source.peer);
+        if !port.door.lets_in(peer, self.inner.network.credential(group, &peer), &incoming.bytes) {
+            metrics::counter!("quorate_frames_dropped_total", "reason" => "outsider").increment(1);
+            return self.inner.network.judge(incoming.source, Verdict::Ignore);
+        }
         let queued = if wire::holds_trxs(&incoming.bytes) {
             self.inner.submit_trxs(port, incoming)
         } else {
@@ -182,7 +193,7 @@ impl Inner {
 
     fn trxs(&self, trxs: Trxs) {
         let Trxs { port, bytes, source } = trxs;
-        let peer = peer_ref(source.peer);
+        let from = self.origin(&port, &source);
         let Some(inbound) = self.check(&port, &bytes, source) else { return };
         if let Inbound::Trxs { trxs, .. } = &inbound {
             port.recent().extend(trxs.iter().map(|trx| trx.get().leaf));
@@ -191,30 +202,35 @@ impl Inner {
             }
         }
         if port.keeps_trxs() {
-            port.trxs(Input::Inbound(peer, inbound), bytes.len());
+            port.trxs(Input::of_peer(&port.door.audience(), from, || None, inbound), bytes.len());
         }
     }
 
     fn packet(&self, port: Arc<Port>, incoming: Incoming) {
         let size = incoming.bytes.len();
-        let peer = peer_ref(incoming.source.peer);
+        let (from, audience) = (self.origin(&port, &incoming.source), port.door.audience());
         // The packet counts against the budget until it has been checked.
         let Incoming { bytes, source, budget } = incoming;
         let inbound = self.check(&port, &bytes, source);
         drop((bytes, budget));
-        if let Some(inbound) = &inbound {
-            port.sightings.look_at_blocks(&peer, inbound);
+        if let Some(inbound) = inbound.as_ref().filter(|_| audience.admits(from.1)) {
+            port.sightings.look_at_blocks(&from.0, inbound);
         }
         match (inbound, port.behind()) {
             (None, _) => {}
             (Some(Inbound::Blocks(blocks)), Some(head)) if !blocks.is_empty() => {
-                self.blocks(Shared::new(port, peer, size, head, blocks));
+                self.blocks(Shared::new(port, from, size, head, blocks));
             }
-            (Some(mut inbound), _) => {
-                inbound.asked_by(|| self.network.member_at(port.context().group, &peer.0));
-                port.packet(Input::Inbound(peer, inbound), size);
+            (Some(inbound), _) => {
+                let peer = from.0.clone();
+                let member = || self.network.member_at(port.context().group, &peer.0);
+                port.packet(Input::of_peer(&audience, from, member, inbound), size);
             }
         }
+    }
+
+    fn origin(&self, port: &Port, source: &PacketSource) -> Origin {
+        (peer_ref(source.peer), self.network.credential(port.context().group, &source.peer))
     }
 
     /// Checks a packet and tells the network the verdict. `None` if the packet was refused.

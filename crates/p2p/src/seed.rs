@@ -12,6 +12,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
+use quorate_ledger::audience::Audience;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::seed::{ChainUrl, Seed};
 use reqwest::{Client, Url, redirect};
@@ -66,7 +67,9 @@ impl Network {
         let mut items: Vec<&Presence> = member.table.iter().collect();
         let connected = |item: &Presence| member.peers.contains(&item.peer);
         items.sort_unstable_by_key(|item| (!connected(item), std::cmp::Reverse(item.time_ms)));
-        let others = items.iter().map(|item| &item.raw);
+        // Only members learn where the other members of a closed group are.
+        let is_closed = matches!(member.door.rule.audience, Audience::Members(_));
+        let others = items.iter().map(|item| &item.raw).filter(|_| !is_closed);
         let items = member.item.iter().chain(others).take(MAX_SEED_MEMBERS);
         Introduction {
             network: self.name.to_string(),

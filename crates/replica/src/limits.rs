@@ -264,6 +264,40 @@ pub const STATUS_ANSWER_MS: u64 = 500;
 /// Pause between two requests of a new node for the genesis documents.
 pub const GENESIS_MS: u64 = 1_000;
 
+/// Pause between two knocks of a node that joins with an invitation.
+pub const KNOCK_MS: u64 = 1_000;
+
+/// A join counts as failed when all answers of this time have said so. One peer may be behind, or lie.
+pub const KNOCK_FAILED_MS: u64 = 3 * KNOCK_MS;
+
+/// The same for an invitation that the members do not know. Its proposal may still be on its way into a block.
+pub const UNKNOWN_FAILED_MS: u64 = 30_000;
+
+/// How long the status shows the last answer to a knock.
+pub const ANSWER_VALID_MS: u64 = 15_000;
+
+/// How long the status shows that peers turn this node away, unless one says it again.
+pub const REFUSAL_VALID_MS: u64 = 600_000;
+
+/// Shortest time between two trxs that a member makes for one invitation.
+pub const JOIN_AGAIN_MS: u64 = 30_000;
+
+/// How long a node relies on a peer that has sent it a block, and on members to send them (DOR-4). Members answer each
+/// poll, so this is several polls.
+pub const GUIDE_MS: u64 = 3 * POLL_MS;
+
+/// Most packets in a second to one peer that is not served (DOR-5). A node that joins asks two questions in it.
+pub const MAX_ANSWERS_TO_OUTSIDER: usize = 4;
+
+/// Most of them to all such peers, which is more than the connections of a node can use.
+pub const MAX_ANSWERS_TO_OUTSIDERS: usize = 512;
+
+/// Most searches in a second for the proposal of a knock's invitation. A join with an approved one needs none.
+pub const MAX_PROPOSAL_LOOKUPS: usize = 16;
+
+/// Longest reason that a member gives for refusing a join, in bytes.
+pub const MAX_REFUSAL_TEXT: usize = 200;
+
 /// How long a producer that has started waits at most for its ledger to reach the heads that others claim
 /// (REC-1), and how long a sole producer listens to its followers (REC-3).
 pub const LISTEN_MS: u64 = 2_000;

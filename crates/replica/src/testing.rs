@@ -14,6 +14,7 @@ use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::EncryptKey;
+use quorate_ledger::audience::{Audience, Credential};
 use quorate_ledger::block::Block;
 use quorate_ledger::change::Contract;
 use quorate_ledger::format::Format;
@@ -242,8 +243,11 @@ impl Net {
         self.try_start(index).expect("opens");
         for other in 0..self.nodes.len() {
             if other != index {
-                self.input(index, Input::Connected(peer(other)));
-                self.input(other, Input::Connected(peer(index)));
+                for (at, other) in [(index, other), (other, index)] {
+                    if self.admits(at, other) {
+                        self.input(at, Input::Connected(peer(other)));
+                    }
+                }
             }
         }
     }
@@ -368,7 +372,10 @@ impl Net {
     }
 
     fn route(&mut self, from: usize, to: &Address, packet: &Arc<[u8]>) {
-        let others = (0..self.nodes.len()).filter(|index| *index != from);
+        let is_reached =
+            |index: &usize| matches!(to, Address::Peer(_)) || self.admits(from, *index);
+        let others = (0..self.nodes.len()).filter(|index| *index != from).filter(is_reached);
+        let others = others.collect::<Vec<_>>().into_iter();
         let targets: Vec<usize> = match to {
             Address::Everybody | Address::Followers if self.muted.contains(&from) => return,
             Address::Everybody => others.collect(),
@@ -412,9 +419,24 @@ impl Net {
                 }
                 _ => {}
             }
-            inbound.asked_by(|| Some(self.nodes[from].config.member.public()));
-            self.input(to, Input::Inbound(peer(from), inbound));
+            let shown = (peer(from), Some(self.credential(from, to)));
+            let member = || Some(self.nodes[from].key());
+            self.input(to, Input::of_peer(&self.audience(to), shown, member, inbound));
         }
+    }
+
+    /// What a node has proved to another one.
+    fn credential(&self, of: usize, to: usize) -> Credential {
+        let key = |node: usize| &self.nodes[node].config.descriptor.cipher_key;
+        Credential { member: self.nodes[of].key(), has_key: key(of) == key(to) }
+    }
+
+    fn audience(&self, of: usize) -> Audience {
+        self.nodes[of].driver.as_ref().map_or(Audience::Anybody, |it| it.replica().audience())
+    }
+
+    fn admits(&self, at: usize, other: usize) -> bool {
+        self.audience(at).admits(Some(self.credential(other, at)))
     }
 
     /// Lets the next event happen.

@@ -5,6 +5,7 @@
 //! queue of their own, behind the other packets. When the queue for commands or queries is full,
 //! further ones are refused.
 
+mod door;
 mod generations;
 mod keeper;
 mod lag;
@@ -37,6 +38,7 @@ use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::heads::{Heads, Nonce};
 use quorate_ledger::ids::{BlockId, GroupId, TrxId, ViewNumber};
+use quorate_ledger::invitation::InvitationTicket;
 use quorate_ledger::proto::{ActionType, AnnounceItem, AnnounceType, Trx};
 use quorate_ledger::stored;
 use quorate_ledger::trx::TrxType;
@@ -128,6 +130,7 @@ pub struct Port {
     waiters: waiters::Waiters,
     decoded: writes::DecodedWrites,
     pub(crate) sightings: Sightings,
+    pub(crate) door: door::Door,
 }
 
 /// Value of `behind` when the group is up to date. Larger than any block id.
@@ -154,6 +157,7 @@ impl Port {
             waiters: waiters::Waiters::default(),
             decoded: writes::DecodedWrites::default(),
             sightings: Sightings::default(),
+            door: door::Door::default(),
         }
     }
 
@@ -304,6 +308,8 @@ pub(crate) struct Opening {
     pub descriptor: GroupDescriptor,
     /// The anchor of the seed with which this node has joined.
     pub anchor: Option<Anchor>,
+    /// The invitation, if the seed has one.
+    pub invitation: Option<InvitationTicket>,
     /// The member's keys.
     pub keys: GroupKeys,
     /// Whether this node has created the group. Then the genesis documents are made if there are
@@ -357,6 +363,8 @@ pub struct Group {
     batches_posts: bool,
     /// See [`Opening::from_checkpoint`].
     pub(crate) from_checkpoint: bool,
+    /// The invitation with which this node has joined.
+    pub invitation: Option<InvitationTicket>,
     port: Arc<Port>,
     live: Arc<ArcSwap<Live>>,
 }
@@ -458,7 +466,9 @@ impl Group {
         waiting::opened(group);
         // The first outputs are dispatched before the caller has the handle, so that the first
         // answers are there at once.
+        worker.publish_audience(true);
         worker.dispatch(first);
+        opening.invitation.iter().for_each(|ticket| worker.join_with(ticket, &opening.keys));
         worker.limit_ledger();
         port.host
             .start(group, worker, opening.died)
@@ -471,6 +481,7 @@ impl Group {
             signer: BatchSigner::new(Arc::clone(&author), Arc::clone(&port)),
             batches_posts: opening.batch_signatures,
             from_checkpoint: opening.from_checkpoint,
+            invitation: opening.invitation,
             key_index: Arc::default(),
             author,
             port,
@@ -720,6 +731,7 @@ impl BlockWorker {
         self.generations.follow(self.port.author.key_ring());
         // Before the outputs, so that a removed member's streams do not get the blocks of this turn.
         self.publish_permissions();
+        self.publish_audience(false);
         self.compare_with_anchor();
         for trace in &turn.trace {
             tracing::trace!(group = %self.group, line = trace.line, "{}", trace.text);
@@ -781,6 +793,9 @@ impl BlockWorker {
         }
         if before.status.silence != status.silence {
             keeper::tell(self.group, status.silence);
+        }
+        if before.status.admission != status.admission {
+            self.tell_admission(status.admission.as_ref());
         }
         if status.refused && !before.status.refused {
             tracing::warn!(group = %self.group, "{REFUSED}");

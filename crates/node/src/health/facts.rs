@@ -159,6 +159,8 @@ pub struct Facts {
     pub refused: bool,
     /// The generation of the group's key without which this node executes no further block.
     pub lacks_key: Option<u32>,
+    /// How far this node's join is, or why the members do not serve it.
+    pub admission: Option<quorate_replica::blocks::admission::Admission>,
     /// What this node's seed says against the group's charter.
     pub wrong_seed: Option<String>,
     /// What this node lacks of the ledger.

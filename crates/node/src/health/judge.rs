@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use quorate_client::answers::own::Level::{self, Fault, Unready, Warning};
 use quorate_client::answers::own::{Finding, Health, Voters};
 use quorate_replica::api::Awaited;
+use quorate_replica::blocks::admission::Admission;
 use quorate_replica::blocks::api::REFUSED;
 
 use super::{Absence, Behind, Facts, Kind, Voter, Wait};
@@ -102,8 +103,16 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
         ))
     };
     let joining = || {
-        let message = "this node waits for the group's first documents, or for its admission";
-        finding("joining", Unready, "is being fetched", message)
+        let waits = "this node waits for the group's first documents, or for its admission";
+        let message = facts.admission.as_ref().map_or(waits.to_owned(), ToString::to_string);
+        finding("joining", Unready, "is being fetched", &message)
+    };
+    let turned_away = |why: &Admission| match why {
+        Admission::Removed(_) => {
+            finding("retired", Fault, "has removed this node", &why.to_string())
+                .remedy(format!("`quorate group leave {group}`"))
+        }
+        _ => finding("refused", Fault, "does not serve this node", &why.to_string()),
     };
     let silent = |why| finding("held_back", Unready, "orders nothing on this node", why);
     let waiting = standstill(facts).map(|wait| of_wait(facts, wait));
@@ -117,6 +126,7 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
         facts.wrong_seed.as_deref().map(wrong_seed),
         facts.refused.then(refused),
         facts.lacks_key.map(no_key),
+        facts.admission.as_ref().filter(|why| why.has_failed()).map(turned_away),
         facts.behind.map(|behind| of_lag(facts, behind)),
         waiting,
         joins.then(joining),

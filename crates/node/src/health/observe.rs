@@ -96,6 +96,7 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
         joining: !status.ready,
         refused: status.refused,
         lacks_key: status.lacks_key.map(|generation| generation.0),
+        admission: status.admission.clone(),
         wrong_seed: status.wrong_seed.map(|error| error.to_string()),
         silent: status.silence.and_then(Silence::reason),
         clock: clocks::wrong(status.last_update),

@@ -12,10 +12,12 @@ use quorate_ledger::format::Format;
 use quorate_ledger::genesis::GenesisBlock;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::GroupId;
+use quorate_ledger::invitation::InvitationTicket;
 use quorate_ledger::seed::{Seed, SeedError};
 use quorate_ledger::view::Protocol;
 use uuid::Uuid;
 
+use super::invitation::Use;
 use super::unopened::{needs_recovery, reason_of};
 use super::{NewGroup, Node, NodeError};
 use crate::clock::now_ns;
@@ -143,7 +145,7 @@ impl Node {
         opened
     }
 
-    /// Joins the group of a seed URL, or joins it again. If an earlier attempt could not open the
+    /// Joins the group of a seed URL or an invitation, or joins it again. If an earlier attempt could not open the
     /// group, this tries again. With `from_checkpoint` a node without blocks of the group takes the
     /// state from the producers instead of executing all blocks.
     ///
@@ -168,8 +170,13 @@ impl Node {
         from_checkpoint: bool,
     ) -> Result<Hosted, NodeError> {
         let id = seed.group.id;
-        if self.group(id).is_some() {
-            return Err(NodeError::AlreadyExists(id));
+        let ticket = InvitationTicket::of(&url)?;
+        if let Some(group) = self.group(id) {
+            match super::invitation::use_of(ticket.as_ref(), &seed, &group) {
+                Use::Repeats => return Ok(group),
+                Use::Replaces => self.leave_alone(id).await?,
+                Use::None => return Err(NodeError::AlreadyExists(id)),
+            }
         }
         self.inner.groups.not_reserved(id)?;
         supported(seed.group.consensus, seed.group.encryption)?;
@@ -183,7 +190,12 @@ impl Node {
         let (create, descriptor, url) = match known {
             Some((record, old)) if old.group.genesis == seed.group.genesis => {
                 let old = Seed { anchor: seed.anchor.or(old.anchor), ..old };
-                (record.create, old.group.clone(), old.to_url()?)
+                // The earlier invitation still has addresses of members.
+                let text = match ticket.or(InvitationTicket::of(&record.seed)?) {
+                    Some(ticket) => ticket.to_text(&old)?,
+                    None => old.to_url()?,
+                };
+                (record.create, old.group, text)
             }
             Some(_) => {
                 return Err(self.damaged(id, "it is of another group with the same id".to_owned()));

@@ -1,4 +1,4 @@
-//! Makes the text of an invitation.
+//! Makes the text of an invitation, and decides what one means for a group that the node has already.
 
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
@@ -7,6 +7,32 @@ use quorate_ledger::seed::Seed;
 
 use super::{Node, NodeError};
 use crate::groups::Hosted;
+
+/// What a text to join with does to a group that the node has.
+pub(super) enum Use {
+    /// Nothing: it is a plain seed, or the ledger has the node's member already.
+    None,
+    /// It is the invitation with which the node joins or has joined.
+    Repeats,
+    /// The node joins with it instead.
+    Replaces,
+}
+
+pub(super) fn use_of(ticket: Option<&InvitationTicket>, seed: &Seed, group: &Hosted) -> Use {
+    let (Some(ticket), Hosted::Group(group)) = (ticket, group) else { return Use::None };
+    let is_same = |own: &InvitationTicket| own.secret.public() == ticket.secret.public();
+    let own = group.keys().member.public();
+    let is_member = group.permissions().is_some_and(|it| it.standing(&own).is_some());
+    if group.descriptor().genesis != seed.group.genesis {
+        Use::None
+    } else if group.invitation.as_ref().is_some_and(is_same) {
+        Use::Repeats
+    } else if is_member && group.live().status.admission.is_none() {
+        Use::None
+    } else {
+        Use::Replaces
+    }
+}
 
 impl Node {
     /// The text with which another node joins a group. `secret` is the invitation's key, `proposal` the digest of the

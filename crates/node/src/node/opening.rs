@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::invitation::InvitationTicket;
 use quorate_ledger::seed::Seed;
 use quorate_ledger::view::Protocol;
 use quorate_p2p::{Delivery, Sink};
@@ -47,6 +48,9 @@ impl Node {
         self.inner.archive.run_now();
         if let Ok(Some(record)) = self.inner.files.read(id) {
             self.inner.network.ask_seed(id, &record.seed);
+            if let Ok(Some(ticket)) = InvitationTicket::of(&record.seed) {
+                self.inner.network.seek_members(id, &ticket.peers);
+            }
         }
         Ok(group)
     }
@@ -103,6 +107,7 @@ impl Node {
                 let opening = Opening {
                     descriptor,
                     anchor: Seed::parse(&record.seed).ok().and_then(|seed| seed.anchor),
+                    invitation: InvitationTicket::of(&record.seed)?,
                     keys,
                     create,
                     genesis_format: record.format,

@@ -8,6 +8,7 @@ use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::EncryptKey;
+use quorate_ledger::audience::{Audience, Credential};
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::{Certificate, Takeover};
 use quorate_ledger::change::Contract;
@@ -21,8 +22,9 @@ use quorate_ledger::summary::CharterError;
 use quorate_ledger::view::{Protocol, View};
 
 use crate::api::{Address, PeerRef, Ticket, WaitingFor};
+use crate::blocks::admission::Admission;
 use crate::blocks::dropped::Dropped;
-use crate::blocks::wire::{Inbound, Packet};
+use crate::blocks::wire::{Inbound, Knock, Packet};
 use crate::executor::users::UserError;
 
 /// What a replica needs to open a group. Everything else comes from the journal.
@@ -73,6 +75,8 @@ impl GroupConfig {
 pub enum Input<M> {
     /// A packet of a peer, checked by [`crate::blocks::wire::verify`].
     Inbound(PeerRef, Inbound<M>),
+    /// The same, with what the peer has proved. The replica decides whether it hears the packet.
+    Shown(PeerRef, Option<Credential>, Inbound<M>),
     /// A command of a caller.
     Command(Ticket, Command),
     /// A peer of this group connected (or reconnected).
@@ -82,6 +86,22 @@ pub enum Input<M> {
     /// Packets wait so many milliseconds on this node before they reach a turn, because its processors are
     /// busy. The value holds until the next such input.
     Lag(u64),
+}
+
+impl<M> Input<M> {
+    /// The input for a packet of a peer in a group with this audience. If that is anybody, `member` tells the peer's.
+    pub fn of_peer(
+        audience: &Audience,
+        (peer, credential): (PeerRef, Option<Credential>),
+        member: impl FnOnce() -> Option<MemberPublicKey>,
+        mut inbound: Inbound<M>,
+    ) -> Self {
+        if *audience != Audience::Anybody || matches!(inbound, Inbound::Admission(..)) {
+            return Self::Shown(peer, credential, inbound);
+        }
+        inbound.asked_by(member);
+        Self::Inbound(peer, inbound)
+    }
 }
 
 /// A command of a caller.
@@ -137,6 +157,13 @@ pub enum Command {
     },
     /// Collect the signed heads of `n - f` producers for a caller's nonce. The reply can come in a later turn.
     FreshHeads(Nonce),
+    /// Ask the members to order this join, until the ledger has it. The node repeats the command at each start.
+    Join {
+        /// The join of this node's member.
+        knock: Box<Knock>,
+        /// When its invitation expires, in nanoseconds since the Unix epoch.
+        expiry: i64,
+    },
     /// The node is about to leave the group or to stop.
     Leave,
 }
@@ -389,6 +416,8 @@ pub struct GroupStatus {
     /// Whether a peer has refused to send blocks that this node lacks, because the group's permissions deny them
     /// to this member.
     pub refused: bool,
+    /// Why this node's member does not take part in a group of format 5.
+    pub admission: Option<Admission>,
 }
 
 /// What [`GroupStatus::refused`] means, for the operator.

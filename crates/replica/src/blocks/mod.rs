@@ -16,6 +16,7 @@
 //! | [`catchup`] | fetching, verifying and serving certified blocks; skipping blockless epochs |
 //! | [`history`] | the tree over the hashes of all blocks, in tiles |
 //! | [`query`] | reads of certified state and blocks |
+pub mod admission;
 pub mod api;
 pub mod author;
 pub mod block_maker;

@@ -18,6 +18,7 @@ mod backfill;
 mod blocks;
 mod changing;
 mod commands;
+mod door;
 mod dropping;
 mod earlier_ids;
 mod fetched;
@@ -25,7 +26,9 @@ pub(crate) mod genesis;
 mod handover;
 mod heads;
 mod image;
+mod joiner;
 mod keys;
+mod knocks;
 mod ledger;
 mod mempool;
 mod ordering;
@@ -64,6 +67,7 @@ use crate::incident::{Question, answer};
 use approvals::Approvals;
 use backfill::Backfill;
 use changing::Changing;
+use door::Door;
 use earlier_ids::IdFetch;
 use heads::FreshHeads;
 use keys::KeyKeeper;
@@ -113,6 +117,8 @@ pub struct Replica<C: Core> {
     /// What the seed says against the group's charter.
     #[unsaved]
     wrong_field: Option<&'static str>,
+    #[unsaved]
+    door: Door,
     changing: Changing<C::Generation>,
     succession: Succession,
     unreached: Option<Unreached>,
@@ -176,6 +182,7 @@ impl<C: Core> Replica<C> {
             waiting_for: self.waiting_for(),
             unheard: self.ordering.unheard(self.now, &self.watch).map(|m| m.member).collect(),
             refused: self.watch.is_refused(),
+            admission: self.admission(),
         };
         if let Some(chain) = self.ledger.chain() {
             status.head = chain.head.id;
@@ -311,6 +318,9 @@ impl<C: Core> Replica<C> {
                 Input::Inbound(peer, inbound) => {
                     self.inbound(env, journal, &peer, inbound, &mut out);
                 }
+                Input::Shown(peer, credential, inbound) => {
+                    self.screen(env, journal, (&peer, credential), inbound, &mut out);
+                }
                 Input::Command(ticket, Command::FreshHeads(nonce)) => {
                     if let Err(error) = self.request_heads(ticket, nonce) {
                         out.output(Output::Reply(ticket, Err(error)));
@@ -331,6 +341,7 @@ impl<C: Core> Replica<C> {
             self.author.date_ids(self.ledger.block_time());
         }
         self.look_at_progress();
+        self.keep_audience();
         out
     }
 
@@ -405,6 +416,8 @@ impl<C: Core> Replica<C> {
             Inbound::Tiles(tiles) => self.take_tiles(journal, peer, &tiles, out),
             Inbound::FetchKeys { question, .. } => self.serve_keys(env, peer, &question, out),
             Inbound::Keys(wraps) => self.take_wraps(env, &wraps, out),
+            // These count only with a credential.
+            Inbound::Knock(_) | Inbound::Admission(..) => {}
             Inbound::FetchSignedHead(question) => self.serve_signed_head(peer, &question, out),
             Inbound::SignedHead(question, head) => self.fresh.receive(&question, head.into_inner()),
             Inbound::FetchSegment { block, index, .. } => {
@@ -426,6 +439,7 @@ impl<C: Core> Replica<C> {
         }
         self.sync.met(peer, self.ledger.head_id(), out);
         self.send_head(peer, out);
+        self.knock_at(peer, out);
         if let Some(chain) = self.ledger.chain() {
             self.ordering.ask_again(&chain.head, out);
         }
@@ -489,6 +503,8 @@ impl<C: Core> Replica<C> {
         self.fetch_keys(env, out);
         // The question names the view and the day of that head.
         self.fetch_ids(out);
+        // A state or block of this turn may have ended the join.
+        self.knock(out);
         // Both depend on the head and the view with which the turn ends.
         self.plan_history();
         self.gather_heads(out);
@@ -512,6 +528,7 @@ impl<C: Core> Replica<C> {
             self.id_fetch.wake(),
             self.backfill.wake(),
             self.fresh.wake(),
+            self.door.outside.wake(),
             self.pool.gossip_due(),
             self.keeper.wake(),
             self.sync.wake(self.now).filter(|_| self.lacks_key().is_none()),

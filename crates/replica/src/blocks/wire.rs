@@ -22,6 +22,8 @@
 //! signed head = view(8) nonce(32) sender(2) height(8) time(8) signature(64)    by the view key
 //! fetch keys = member(33) list of generation(4)
 //! keys      = list of (generation(4) wrap(92))             for the member that has asked
+//! knock     = join proposal(32)                            of a node that has an invitation
+//! admission = opt(invitation(33)) state(1) detail          why the sender does not serve the receiver
 //! ```
 //! Numbers are big-endian, lists and strings follow their length ([`quorate_ledger::codec`]). All
 //! committee messages of one turn for one receiver travel in one frame, so they are signed once.
@@ -31,6 +33,7 @@
 //! [`quorate_consensus::core::Verified`]. Packets are signed outside the replica, too: see
 //! [`Packet`].
 
+mod admission;
 mod error;
 mod history;
 mod joining;
@@ -59,6 +62,7 @@ use quorate_ledger::ids::{BlockId, Epoch, GroupId, TrxId, ViewNumber};
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::{Producer, View};
 
+pub use self::admission::{Knock, encode_admission, encode_knock};
 pub use self::error::PacketError;
 pub use self::history::{
     HeadQuestion, Tiles, encode_fetch_signed_head, encode_fetch_tiles, encode_signed_head,
@@ -74,6 +78,7 @@ use self::packet::Signer;
 pub use self::status::{HEARD_ASKED, HEARD_MASK, Spoken, Status};
 use self::status::{read_status, write_status};
 use crate::api::{MAGIC, WIRE_VERSION};
+use crate::blocks::admission::Admission;
 use crate::blocks::change::ChangeMessage;
 use crate::blocks::compact::CompactMessage;
 use crate::executor::CheckedTrx;
@@ -110,6 +115,8 @@ const KIND_FETCH_TILES: u8 = 18;
 const KIND_TILES: u8 = 19;
 const KIND_FETCH_SIGNED_HEAD: u8 = 20;
 const KIND_SIGNED_HEAD: u8 = 21;
+const KIND_KNOCK: u8 = 22;
+const KIND_ADMISSION: u8 = 23;
 const KIND_FETCH_KEYS: u8 = 24;
 const KIND_KEYS: u8 = 25;
 /// Trxs that may have batch signatures. Earlier releases ignore this kind; they would blame the sender of
@@ -344,6 +351,10 @@ pub enum Inbound<M> {
     FetchSignedHead(HeadQuestion),
     /// The answer of a producer.
     SignedHead(HeadQuestion, Verified<SignedHead>),
+    /// A peer wants to join with an invitation.
+    Knock(Box<Knock>),
+    /// The answer to a knock with this invitation, or to a question.
+    Admission(Option<MemberPublicKey>, Admission),
     /// A peer asks for generations of the group's key.
     FetchKeys {
         /// Which, and for whom.
@@ -405,6 +416,12 @@ pub fn group_of(packet: &[u8]) -> Option<GroupId> {
 pub fn holds_trxs(packet: &[u8]) -> bool {
     header(&mut Reader::new(packet))
         .is_ok_and(|(kind, _)| matches!(kind, KIND_TRXS | KIND_BATCHED_TRXS))
+}
+
+/// Whether a packet is a frame of a producer, according to its first bytes.
+#[must_use]
+pub fn is_frame(packet: &[u8]) -> bool {
+    header(&mut Reader::new(packet)).is_ok_and(|(kind, _)| kind == KIND_COMMITTEE)
 }
 
 fn header(reader: &mut Reader<'_>) -> Result<(u8, GroupId), PacketError> {
@@ -507,6 +524,8 @@ fn check<M: Message>(
         KIND_SIGNED_HEAD => history::signed_head(&mut reader, context)?,
         KIND_FETCH_KEYS => keys::fetch_keys(&mut reader)?,
         KIND_KEYS => keys::keys(&mut reader)?,
+        KIND_KNOCK => Inbound::Knock(Box::new(Knock::read(&mut reader)?)),
+        KIND_ADMISSION => admission::admission(&mut reader)?,
         other => return Err(PacketError::Kind(other)),
     };
     reader.finish()?;

@@ -278,6 +278,9 @@ pub fn valid(context: &Context, token: &str) -> Result<Grant, TokenError> {
     if let Some(holder) = &grant.holder {
         members::check(&context.node, holder)?;
     }
+    if seeds::is_of_closed_group(context, &grant) {
+        return Err(TokenError::Closed(Box::new(grant)));
+    }
     Ok(grant)
 }
 
@@ -290,6 +293,8 @@ fn authorize(
     let grant = match valid(context, token) {
         // Members find a restored node by their seeds, also before its operator has resumed them.
         Err(TokenError::Suspended(grant)) if access == Access::Join && grant.of_seed => *grant,
+        // The holder of a closed group's seed finds this node, and is then admitted or told why not.
+        Err(TokenError::Closed(grant)) if access == Access::Join => *grant,
         other => other?,
     };
     let main = || context.node.main_service().map(|service| service.id().to_string());

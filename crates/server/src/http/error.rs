@@ -412,6 +412,8 @@ impl From<TokenError> for ApiError {
             | TokenError::Expired
             | TokenError::Revoked
             | TokenError::Removed => Self::unauthorized(message),
+            TokenError::Closed(_) => Self::unauthorized(message)
+                .hint("ask the operator of a member's node for a token of your own"),
             TokenError::MemberUnknown => Self::unavailable("not_ready", message)
                 .hint("ask again when the node has joined that group and caught up with it"),
             TokenError::Suspended(_) => Self::unauthorized(message)

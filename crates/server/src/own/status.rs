@@ -3,11 +3,14 @@
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
 use quorate_client::answers::own::{
-    BlocksStatus, CftStatus, Clock, GroupStatus, KindStatus, Witness,
+    self, AdmissionState, BlocksStatus, CftStatus, Clock, GroupStatus, KindStatus, Witness,
 };
 use quorate_node::groups::Hosted;
+use quorate_node::groups::blocks::Group;
+use quorate_node::node::Node;
 use quorate_node::{clock, waiting};
 use quorate_p2p::clocks;
+use quorate_replica::blocks::admission::Admission;
 use quorate_replica::blocks::api::{REFUSED, Silence};
 
 use crate::http::access::Authorization;
@@ -45,7 +48,7 @@ pub async fn status(
                 lacks_hashes: status.lacks_hashes,
                 silent: status.silence.and_then(Silence::reason),
                 refused: status.refused.then(|| REFUSED.to_owned()),
-                admission: None,
+                admission: status.admission.as_ref().map(|it| admission(node, group, it)),
             });
             GroupStatus {
                 head: status.head.0,
@@ -106,6 +109,40 @@ pub async fn status(
             }
         }
     }))
+}
+
+fn admission(node: &Node, group: &Group, admission: &Admission) -> own::Admission {
+    let state = match admission {
+        Admission::Connecting => AdmissionState::Connecting,
+        Admission::WaitsForApproval => AdmissionState::WaitsForApproval,
+        Admission::Joining => AdmissionState::Joining,
+        Admission::CatchingUp => AdmissionState::CatchingUp,
+        Admission::Rejected | Admission::Withdrawn | Admission::Failed => AdmissionState::Rejected,
+        Admission::Expired => AdmissionState::Expired,
+        Admission::Used => AdmissionState::Used,
+        Admission::Unknown => AdmissionState::Unknown,
+        Admission::OtherKey => AdmissionState::OtherKey,
+        Admission::Refused(_) => AdmissionState::Refused,
+        Admission::NotInvited => AdmissionState::NotInvited,
+        Admission::Removed(_) => AdmissionState::Removed,
+        Admission::WrongKey => AdmissionState::WrongKey,
+    };
+    let ticket = group.invitation.as_ref();
+    let unreached = ticket.filter(|_| state == AdmissionState::Connecting);
+    let message = match unreached.and_then(|ticket| node.network().none_reached(&ticket.peers)) {
+        Some(why) => format!(
+            "{admission}; the last attempt to connect: {why}; `quorate peer add` gives another address"
+        ),
+        None => admission.to_string(),
+    };
+    let proposal = ticket.map(|ticket| ticket.proposal).filter(|id| id.0 != [0; 32]);
+    own::Admission {
+        state,
+        failed: admission.has_failed(),
+        message,
+        member: group.keys().member.public().to_string(),
+        proposal_id: proposal.map(|id| id.to_string()),
+    }
 }
 
 /// `last_block` is the time of the group's last block, in nanoseconds.

@@ -66,7 +66,11 @@ impl Origins {
             Command::ChangeConsensus { .. } => {
                 self.others.insert((member, TrxType::Consensus as i32));
             }
-            Command::Resume | Command::Prune { .. } | Command::FreshHeads(_) | Command::Leave => {}
+            Command::Resume
+            | Command::Prune { .. }
+            | Command::FreshHeads(_)
+            | Command::Join { .. }
+            | Command::Leave => {}
             Command::SignTakeover(..) | Command::GiveUpVote(_) => {}
         }
     }

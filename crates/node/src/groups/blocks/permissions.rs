@@ -4,6 +4,7 @@
 use std::sync::{Arc, OnceLock};
 
 use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::govern;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proto::{MapWrite, TrxAuthMode};
 use quorate_ledger::state::State;
@@ -96,6 +97,24 @@ impl Permissions {
         let entries = self.lists().deny.iter();
         let entries = entries.filter(|entry| kind.is_none_or(|kind| concerns(entry, kind)));
         entries.map(|entry| entry.item.time_stamp).max()
+    }
+
+    /// Whether only members take part.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        govern::is_closed(&self.state)
+    }
+
+    /// The role of a member that the owners have admitted, and whether it is removed.
+    #[must_use]
+    pub fn standing(&self, member: &MemberPublicKey) -> Option<govern::Standing> {
+        govern::standing(&self.state, &member.address())
+    }
+
+    /// Whether a key is one of the owners'.
+    #[must_use]
+    pub fn is_owner(&self, founder: &MemberPublicKey, key: &MemberPublicKey) -> bool {
+        govern::owners_or(&self.state, founder).contains(key)
     }
 
     /// Whether the owner of a private group has approved a member.

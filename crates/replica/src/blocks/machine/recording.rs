@@ -68,15 +68,17 @@ impl<C: Recordable, J: Journal<Error: Display>> Observed for BlockDriver<C, J> {
                     Command::Leave => "command to stop",
                     _ => "command",
                 },
-                Input::Inbound(_, Inbound::Committee(frame)) => {
-                    from = Some(frame.get().sender.0);
-                    "frame"
-                }
-                Input::Inbound(_, Inbound::Member(_)) => "change message",
-                Input::Inbound(_, Inbound::Trxs { .. }) => "trxs",
-                Input::Inbound(_, Inbound::Blocks(_)) => "blocks",
-                Input::Inbound(_, Inbound::Head { .. }) => "head",
-                Input::Inbound(..) => "catch-up packet",
+                Input::Inbound(_, inbound) | Input::Shown(_, _, inbound) => match inbound {
+                    Inbound::Committee(frame) => {
+                        from = Some(frame.get().sender.0);
+                        "frame"
+                    }
+                    Inbound::Member(_) => "change message",
+                    Inbound::Trxs { .. } => "trxs",
+                    Inbound::Blocks(_) => "blocks",
+                    Inbound::Head { .. } => "head",
+                    _ => "catch-up packet",
+                },
             };
             count(&mut tallies, (name, from), &[], &[]);
         }

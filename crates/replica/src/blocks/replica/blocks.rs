@@ -165,6 +165,7 @@ impl<C: Core> Replica<C> {
     ) {
         let head = self.ledger.certify(&self.config, &pending, &certificate, out);
         let Pending { block, writes, next_view, .. } = pending;
+        self.carry_audience(&writes, next_view.is_some());
         self.sync.progress(env.now, head.id);
         self.pool.remove_ordered(env.now, &block, out);
         self.follow_keys(env, out);

@@ -53,14 +53,23 @@ impl<C: Core> Replica<C> {
         if matches!(command, Command::Leave) {
             return Ok(Reply::Left);
         }
+        if let Command::Join { knock, expiry } = command {
+            self.begin_join(*knock, expiry);
+            return Ok(Reply::Left);
+        }
         if let Some(error) = self.wrong_seed() {
             return Err(error.into());
+        }
+        if let Some(why) = self.certain_refusal()
+            && !matches!(command, Command::Prune { .. })
+        {
+            return Err(CommandError::Forbidden(why.to_string()));
         }
         if self.ledger.chain().is_none() {
             return Err(CommandError::NotReady);
         }
         match command {
-            Command::Leave => Ok(Reply::Left),
+            Command::Leave | Command::Join { .. } => Ok(Reply::Left),
             Command::FreshHeads(_) => {
                 unreachable!("the turn takes it, because its reply comes later")
             }

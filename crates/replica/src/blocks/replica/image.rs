@@ -13,6 +13,7 @@ use quorate_ledger::ids::{BlockId, Epoch};
 use super::Replica;
 use super::approvals::Approvals;
 use super::backfill::Backfill;
+use super::door::Door;
 use super::heads::FreshHeads;
 use super::keys::KeyKeeper;
 use super::ledger::lineage::Origin;
@@ -34,6 +35,7 @@ struct Supplement {
     taking: Taking,
     change_waits_since: Option<Time>,
     wrong_field: Option<&'static str>,
+    door: Door,
     keeper: KeyKeeper,
 }
 
@@ -46,7 +48,7 @@ where
         let (mut image, chain) = (Saver::of(self), self.ledger.chain());
         let has_voted = self.ordering.voted() > BlockId(0);
         let has_history = self.needed_history().is_some() || !self.keeper.stored().is_empty();
-        if has_history || self.wrong_field.is_some() || has_voted {
+        if has_history || self.wrong_field.is_some() || has_voted || self.door.is_used() {
             let origin = chain.and_then(|chain| chain.origin);
             let supplement = Supplement {
                 origin,
@@ -62,6 +64,7 @@ where
                 taking: self.taking.clone(),
                 change_waits_since: self.change_waits_since,
                 wrong_field: self.wrong_field,
+                door: self.door.clone(),
                 keeper: self.keeper.clone(),
             };
             supplement.save(&mut image);
@@ -77,6 +80,7 @@ where
             this.ledger.load_lineage(saved.origin, saved.edge, saved.certificate);
             this.ordering.load_voting(saved.remembered, saved.unfiled);
             this.ordering.has_voted_for(saved.voted);
+            this.door = saved.door;
             this.keeper = saved.keeper;
             (this.backfill, this.fresh) = (saved.backfill, saved.fresh);
             (this.approvals, this.taking) = (saved.approvals, saved.taking);

@@ -329,6 +329,7 @@ impl<C: Core> Replica<C> {
             taking: Taking::default(),
             change_waits_since: None,
             wrong_field: None,
+            door: super::door::Door::default(),
             changing: Changing::new(),
             succession: Succession::default(),
             unreached: None,

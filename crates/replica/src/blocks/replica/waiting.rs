@@ -23,6 +23,7 @@ use quorate_ledger::ids::{BlockId, ViewNumber};
 use super::Replica;
 use super::ledger::Chain;
 use crate::api::{Awaited, MissingMember, WaitingFor};
+use crate::blocks::admission::Admission;
 use crate::limits::STANDSTILL_MS;
 
 /// How long a group with this epoch interval may take from the end of one epoch to the end of the
@@ -128,15 +129,15 @@ impl<C: Core> Replica<C> {
 
     fn awaited_documents(&self) -> Option<WaitingFor> {
         let since = self.watch.opened;
-        (self.now >= since.after(STANDSTILL_MS) && self.wrong_seed().is_none()).then(|| {
-            WaitingFor {
+        let is_answered = self.admission().is_some_and(|it| it != Admission::Connecting);
+        (self.now >= since.after(STANDSTILL_MS) && self.wrong_seed().is_none() && !is_answered)
+            .then(|| WaitingFor {
                 what: Awaited::Join,
                 since,
                 members: vec![self.watch.missing(self.config.descriptor.owner)],
                 there: Some(0),
                 needed: 1,
-            }
-        })
+            })
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::govern::Role;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::proto::MapWrite;
 use quorate_ledger::trx::TrxType;
@@ -25,14 +26,24 @@ fn memberships(group: &Hosted, member: &str) -> Option<(u64, BTreeSet<Membership
         Hosted::Group(group) => {
             let permissions = group.permissions()?;
             let of_key = |key: MemberPublicKey| {
+                let standing = permissions.standing(&key);
+                if standing.map_or(permissions.is_closed(), |standing| standing.removed.is_some()) {
+                    return [None; 4];
+                }
                 let (user, producer) = (permissions.is_user(&key), permissions.is_producer(&key));
                 let descriptor = group.descriptor();
                 let public = descriptor.encryption == Encryption::Public;
-                let inside = public || user || producer || key == descriptor.owner;
+                let inside = public
+                    || user
+                    || producer
+                    || standing.is_some()
+                    || permissions.is_owner(&descriptor.owner, &key);
+                let writes = standing.is_none_or(|standing| standing.role != Role::Reader);
                 [
                     user.then_some(Membership::User),
                     producer.then_some(Membership::Producer),
-                    (inside && permissions.permit(key, TrxType::Post)).then_some(Membership::Posts),
+                    (inside && writes && permissions.permit(key, TrxType::Post))
+                        .then_some(Membership::Posts),
                     (inside && permissions.permit(key, TrxType::ReqBlock))
                         .then_some(Membership::Reads),
                 ]

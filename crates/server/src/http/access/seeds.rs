@@ -8,6 +8,7 @@ use std::sync::Arc;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{Sender, TrxType};
 use quorate_node::groups::blocks::Group;
+use quorate_node::tokens::Grant;
 use serde_json::Map;
 
 use super::Authorization;
@@ -16,6 +17,16 @@ use crate::{ApiError, Context};
 
 /// Why a seed reads no posts.
 pub const WITHHELD: &str = "the group's lists keep some members from reading (REQ_BLOCK), and one of them may hold this seed";
+
+/// Whether a token comes from the seed of a closed group. A node that cannot tell yet has nothing to show.
+pub fn is_of_closed_group(context: &Context, grant: &Grant) -> bool {
+    let is_closed = |id: &String| {
+        let permissions = context.group(id).ok().and_then(|group| group.permissions());
+        permissions.is_some_and(|permissions| permissions.is_closed())
+    };
+    let claims = &grant.claims;
+    grant.of_seed && claims.allow_groups.iter().chain([&claims.allow_group]).any(is_closed)
+}
 
 /// Whether the caller has a seed that a member without this permission may hold.
 fn is_suspect(pass: &Authorization, group: &Group, kind: TrxType) -> bool {

@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate_consensus::core::Env;
+use quorate_ledger::audience::{Audience, Credential};
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
@@ -227,11 +228,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                         self.check(limits::packet(|| place.to_string(), packet.len()));
                     }
                     let packet = Packet::among(&mut sent, packet);
-                    if to == Address::Followers {
-                        self.followers(place).iter().for_each(|to| self.send(place, to, &packet));
-                    } else {
-                        self.send(place, &to, &packet);
-                    }
+                    self.receivers(place, to).iter().for_each(|to| self.send(place, to, &packet));
                 }
                 Output::Reply(ticket, Ok(Reply::Accepted { trx_id })) => {
                     let group = &mut self.play.groups[place.group];
@@ -267,6 +264,25 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.names_nobody(place);
     }
 
+    fn audience(&self, place: MemberId) -> Audience {
+        let driver = self.seat(place).member.as_ref();
+        driver.map_or(Audience::Anybody, |driver| driver.replica().audience())
+    }
+
+    /// Whom an address means in a member's audience. All simulated nodes have the cipher key.
+    fn receivers(&self, place: MemberId, to: Address) -> Vec<Address> {
+        let audience = self.audience(place);
+        let mut receivers = match (to, &audience) {
+            (Address::Followers, _) => self.followers(place),
+            (Address::Everybody, Audience::Members(members)) => {
+                members.iter().copied().map(Address::Member).collect()
+            }
+            (to, _) => vec![to],
+        };
+        receivers.retain(|to| !matches!(to, Address::Member(key) if !audience.lists(key)));
+        receivers
+    }
+
     /// Sends a replica's packet. A traitor may rewrite it first.
     fn send(
         &mut self,
@@ -297,7 +313,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             return;
         }
         let group = self.play.groups[to.group].descriptor.id;
-        let mut inbound = match verified::<C>(packet, group, &self.seat(to).record.views) {
+        let inbound = match verified::<C>(packet, group, &self.seat(to).record.views) {
             Ok(inbound) => inbound,
             Err(error) => {
                 self.tell(|| format!("{to} drops a packet of n{from}: {error}"));
@@ -308,7 +324,8 @@ impl<C: ObservedCore> PoaWorld<C> {
             let text: String = format!("{inbound:?}").chars().take(160).collect();
             format!("{to} hears n{from}: {text}")
         });
-        inbound.asked_by(|| Some(self.nodes[from].member.public()));
-        self.give(to, Input::Inbound(peer(from), inbound));
+        let member = self.nodes[from].member.public();
+        let shown = (peer(from), Some(Credential { member, has_key: true }));
+        self.give(to, Input::of_peer(&self.audience(to), shown, || Some(member), inbound));
     }
 }

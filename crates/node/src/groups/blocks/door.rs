@@ -1,0 +1,83 @@
+//! Tells the network whom the group serves, and limits what other peers can put into the group's queues.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use arc_swap::ArcSwap;
+use libp2p::PeerId;
+use parking_lot::Mutex;
+use quorate_ledger::audience::{Audience, Credential};
+use quorate_ledger::govern::Join;
+use quorate_ledger::invitation::InvitationTicket;
+use quorate_replica::api::Ticket;
+use quorate_replica::blocks::admission::Admission;
+use quorate_replica::blocks::api::{Command, Input};
+use quorate_replica::blocks::wire::{self, Knock};
+
+use super::BlockWorker;
+use crate::keystore::GroupKeys;
+use crate::limits::{MAX_KEYLESS_PACKET, MAX_OUTSIDER_PACKETS};
+
+/// A copy of the replica's audience, for the threads that check packets. The replica decides again in its turn.
+#[derive(Default)]
+pub(crate) struct Door {
+    audience: ArcSwap<Audience>,
+    /// When the present second began, and the packets of each outsider in it.
+    outsiders: Mutex<(Option<Instant>, BTreeMap<PeerId, usize>)>,
+}
+
+impl Door {
+    pub fn audience(&self) -> Arc<Audience> {
+        self.audience.load_full()
+    }
+
+    /// Whether a packet is worth a check.
+    pub fn lets_in(&self, peer: PeerId, credential: Option<Credential>, packet: &[u8]) -> bool {
+        // A producer's frames may arrive before its credential. A false one counts against its sender.
+        if self.audience.load().admits(credential) || wire::is_frame(packet) {
+            return true;
+        }
+        let has_key = credential.is_some_and(|credential| credential.has_key);
+        if wire::holds_trxs(packet) || (!has_key && packet.len() > MAX_KEYLESS_PACKET) {
+            return false;
+        }
+        let (since, counts) = &mut *self.outsiders.lock();
+        if since.is_none_or(|since| since.elapsed() >= Duration::from_secs(1)) {
+            (*since, *counts) = (Some(Instant::now()), BTreeMap::new());
+        }
+        let count = counts.entry(peer).or_default();
+        *count += 1;
+        *count <= MAX_OUTSIDER_PACKETS
+    }
+}
+
+impl BlockWorker {
+    /// Brings the audience of the network up to the replica's. With `is_first` the network has none yet.
+    pub(super) fn publish_audience(&self, is_first: bool) {
+        let audience = self.driver.replica().audience();
+        if is_first || **self.port.door.audience.load() != audience {
+            self.port.door.audience.store(Arc::new(audience.clone()));
+            self.network.set_audience(self.group, &self.port.descriptor.cipher_key, audience);
+        }
+    }
+
+    /// Lets the replica knock with an invitation.
+    pub(super) fn join_with(&mut self, ticket: &InvitationTicket, keys: &GroupKeys) {
+        let join = Join::sign(self.group, &ticket.secret, &keys.member, keys.encrypt.public());
+        let knock = Box::new(Knock { join, proposal: ticket.proposal });
+        // No caller has this ticket.
+        let command = Input::Command(Ticket(0), Command::Join { knock, expiry: ticket.expiry });
+        let turn = self.driver.recorded_turn(&mut self.timer.env, vec![command]);
+        self.dispatch(turn);
+    }
+
+    /// Logs a change of the status.
+    pub(super) fn tell_admission(&self, admission: Option<&Admission>) {
+        match admission {
+            Some(why) if why.has_failed() => tracing::warn!(group = %self.group, "{why}"),
+            Some(step) => tracing::info!(group = %self.group, "{step}"),
+            None => {}
+        }
+    }
+}
