@@ -137,7 +137,8 @@ pub struct Port {
 const NOT_BEHIND: u64 = u64::MAX;
 
 impl Port {
-    fn new(group: GroupId, author: Arc<Author>) -> Self {
+    fn new(descriptor: &GroupDescriptor, author: Arc<Author>) -> Self {
+        let group = descriptor.id;
         let recent = Arc::new(Recent::default());
         let checked = Arc::clone(&recent);
         let known: VerifiedLookup = Arc::new(move |digest| checked.contains(digest));
@@ -157,7 +158,7 @@ impl Port {
             waiters: waiters::Waiters::default(),
             decoded: writes::DecodedWrites::default(),
             sightings: Sightings::default(),
-            door: door::Door::default(),
+            door: door::Door::new(descriptor.cipher_key.clone()),
         }
     }
 
@@ -431,7 +432,7 @@ impl Group {
             driver.record(sink);
         }
         let author = Arc::clone(driver.replica().author());
-        let port = Arc::new(Port::new(group, Arc::clone(&author)));
+        let port = Arc::new(Port::new(&opening.descriptor, Arc::clone(&author)));
         let unreached = opening.anchor.map(|anchor| UnreachedAnchor { anchor, is_refuted: false });
         port.unreached.store(unreached.map(Arc::new));
         // The first turn tells who leads.

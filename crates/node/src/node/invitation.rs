@@ -12,7 +12,7 @@ use crate::groups::Hosted;
 pub(super) enum Use {
     /// Nothing: it is a plain seed, or the ledger has the node's member already.
     None,
-    /// It is the invitation with which the node joins or has joined.
+    /// The group's status has the answer: the node has used this invitation before, or its member is removed.
     Repeats,
     /// The node joins with it instead.
     Replaces,
@@ -27,10 +27,12 @@ pub(super) fn use_of(ticket: Option<&InvitationTicket>, seed: &Seed, group: &Hos
         Use::None
     } else if group.invitation.as_ref().is_some_and(is_same) {
         Use::Repeats
-    } else if is_member && group.live().status.admission.is_none() {
-        Use::None
-    } else {
+    } else if !is_member {
         Use::Replaces
+    } else if group.live().status.admission.is_some() {
+        Use::Repeats
+    } else {
+        Use::None
     }
 }
 

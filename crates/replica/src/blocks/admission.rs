@@ -81,7 +81,7 @@ impl fmt::Display for Admission {
             ),
             Self::Removed(block) => write!(
                 f,
-                "the group has removed this member in block {block}; this node gets nothing new, and its key cannot join again"
+                "the group has removed this member in block {block}; this node gets nothing new, and to be invited again it needs a new data directory"
             ),
             Self::WrongKey => f.write_str(
                 "peers say that this node's seed has another key than the group; leave and clear the group, and join with the true seed",

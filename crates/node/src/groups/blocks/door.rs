@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use libp2p::PeerId;
 use parking_lot::Mutex;
+use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::audience::{Audience, Credential};
 use quorate_ledger::govern::Join;
 use quorate_ledger::invitation::InvitationTicket;
@@ -20,14 +21,19 @@ use crate::keystore::GroupKeys;
 use crate::limits::{MAX_KEYLESS_PACKET, MAX_OUTSIDER_PACKETS};
 
 /// A copy of the replica's audience, for the threads that check packets. The replica decides again in its turn.
-#[derive(Default)]
 pub(crate) struct Door {
+    /// The seed's key, which peers prove.
+    cipher_key: SymmetricKey,
     audience: ArcSwap<Audience>,
     /// When the present second began, and the packets of each outsider in it.
     outsiders: Mutex<(Option<Instant>, BTreeMap<PeerId, usize>)>,
 }
 
 impl Door {
+    pub fn new(cipher_key: SymmetricKey) -> Self {
+        Self { cipher_key, audience: ArcSwap::default(), outsiders: Mutex::default() }
+    }
+
     pub fn audience(&self) -> Arc<Audience> {
         self.audience.load_full()
     }
@@ -58,7 +64,7 @@ impl BlockWorker {
         let audience = self.driver.replica().audience();
         if is_first || **self.port.door.audience.load() != audience {
             self.port.door.audience.store(Arc::new(audience.clone()));
-            self.network.set_audience(self.group, &self.port.descriptor.cipher_key, audience);
+            self.network.set_audience(self.group, &self.port.door.cipher_key, audience);
         }
     }
 
