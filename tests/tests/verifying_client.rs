@@ -1,6 +1,7 @@
 //! The verifying Rust client, with a real node and behind a proxy that changes requests and answers.
 
 mod anchors;
+mod consortium;
 mod signers;
 
 use std::sync::{Arc, Mutex};
@@ -21,6 +22,8 @@ enum Lie {
     None,
     /// It gives this answer to each request for the proof of a value.
     Proof(Value),
+    /// It gives this answer to each request for such a path.
+    Answer(&'static str, Value),
     /// It replaces a text in each request by another, in a body by one of the same length.
     Request(String, String),
 }
@@ -34,6 +37,9 @@ async fn relay(client: TcpStream, node: String, lie: Lie) -> std::io::Result<()>
     (&mut client).take(length).read_to_string(&mut request).await?;
     match lie {
         Lie::Proof(answer) if request.contains("prove=true") || request.contains("/proof?") => {
+            return client.write_all(format!("HTTP/1.0 200 OK\r\n\r\n{answer}").as_bytes()).await;
+        }
+        Lie::Answer(path, answer) if request.contains(&format!("{path} HTTP")) => {
             return client.write_all(format!("HTTP/1.0 200 OK\r\n\r\n{answer}").as_bytes()).await;
         }
         Lie::Request(from, to) => request = request.replace(&from, &to),

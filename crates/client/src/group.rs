@@ -6,7 +6,11 @@
 mod blocks;
 mod cft;
 mod error;
+mod govern;
+mod keys;
 mod position;
+mod roll;
+mod signed;
 mod signer;
 mod trail;
 mod trxs;
@@ -35,7 +39,10 @@ use serde_json::{Value, json};
 
 pub use self::error::Error;
 use self::error::require;
+pub use self::govern::ProvedProposal;
+pub(crate) use self::keys::Keys;
 pub use self::position::Position;
+pub(crate) use self::roll::Roll;
 pub use self::signer::Signer;
 pub(crate) use self::trail::Trail;
 use crate::answers::kv::{ProvedValue, Written};
@@ -152,6 +159,8 @@ pub struct Group {
     id: GroupId,
     is_service: bool,
     trail: Trail,
+    keys: Keys,
+    roll: Roll,
     signer: Option<Signer>,
     max_age: Option<Duration>,
     seen: Option<Position>,
@@ -171,8 +180,8 @@ impl Group {
         Self::open(api, seed, Options { seen, ..Options::default() })
     }
 
-    /// A client of the group with this seed URL or anchor. With an anchor it has no secret, and only reads. It sends
-    /// no request.
+    /// A client of the group with this seed URL or anchor. It sends no request. With an anchor it reads without any secret, and
+    /// writes if the node gives its token the group's keys.
     pub fn open(api: Api, seed_or_anchor: &str, options: Options) -> Result<Self, Error> {
         let Options { anchor, seen, signer, max_age, allow_takeover, witnesses } = options;
         let text = seed_or_anchor.trim();
@@ -195,7 +204,21 @@ impl Group {
         // Every ledger of the group has block 0.
         let seen = seen.filter(|seen| seen.block > 0);
         let (blocks, cft) = (blocks::Known::default(), cft::Known::after(seen));
-        Ok(Self { api, id, is_service, trail, signer, max_age, seen, unmatched: seen, blocks, cft })
+        let (keys, roll) = (Keys::of(trail.trust()), Roll::default());
+        Ok(Self {
+            api,
+            id,
+            is_service,
+            trail,
+            keys,
+            roll,
+            signer,
+            max_age,
+            seen,
+            unmatched: seen,
+            blocks,
+            cft,
+        })
     }
 
     /// The newest verified block or entry, with the client's anchor.
@@ -254,10 +277,10 @@ impl Group {
         writes: &[Write],
         idempotency_key: Option<&str>,
     ) -> Result<Committed, Error> {
-        self.seed()?;
         // The key tells the receipt of this request from that of an earlier one with the same writes.
         let key = key_or_random(idempotency_key);
         if self.is_service {
+            self.seed()?;
             writes.iter().try_for_each(|write| self.require_readable(&write.map))?;
             self.write_entry(writes, &key).await
         } else {

@@ -61,7 +61,7 @@ pub async fn rewind(
             format!("name a node with the whole ledger with --api URL, or {another_copy}"),
         ));
     };
-    if job.selection.seed.is_some() {
+    if job.selection.seed.is_some() || job.selection.anchor.is_some() {
         verify_replacement(job, replaced).await?;
     }
     job.note(format!("{found}; going back from {} to block {}", position.offset, common.block));
@@ -74,8 +74,8 @@ pub async fn rewind(
 /// Checks that the producers have signed another block in place of a mark's, so that a node alone cannot make a
 /// copy withdraw events.
 async fn verify_replacement(job: &Job<'_>, mark: &Mark) -> Result<(), Error> {
-    let Selection { seed, allow_takeover, .. } = job.selection.clone();
-    let selection = Selection { seed, allow_takeover, ..blocks() };
+    let Selection { seed, anchor, allow_takeover, .. } = job.selection.clone();
+    let selection = Selection { seed, anchor, allow_takeover, ..blocks() };
     let mut follower =
         Follower::new(job.api, &job.group, (mark.block - 1).to_string(), &selection).await?;
     while let Some(event) = follower.next().await? {

@@ -5,7 +5,6 @@ use quorate_client::stream::data::{BlockEnd, Gap, Origin, Post, Write};
 use quorate_client::stream::{self, Event, EventKind, FollowError, Follower};
 use quorate_client::{Api, KvApi};
 use quorate_ledger::ccf::TxId;
-use quorate_ledger::seed::Seed;
 use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -18,11 +17,19 @@ use crate::output::{is_obeyed, one_line, print_line, print_note};
 
 /// The selection that the flags name, with a verified seed.
 pub(super) fn selected(flags: Selection) -> Result<stream::Selection> {
-    let Selection { map, prefix, kinds, once, seed, anchor: given, allow_takeover } = flags;
+    let Selection { map, prefix, kinds, once, seed, anchor, allow_takeover } = flags;
     let kinds = kinds.iter().map(|name| EventKind::named(name)).collect();
     let seed = seed.as_deref().map(verified).transpose()?;
-    let seed = seed.map(|seed| Seed { anchor: given.or(seed.anchor), ..seed });
-    Ok(stream::Selection { kinds, map, prefix, once, seed, allow_takeover, without_state: false })
+    Ok(stream::Selection {
+        kinds,
+        map,
+        prefix,
+        once,
+        seed,
+        anchor,
+        allow_takeover,
+        without_state: false,
+    })
 }
 
 /// `quorate stream`.

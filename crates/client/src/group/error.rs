@@ -1,10 +1,11 @@
 //! Why a verifying call has failed.
 
 use quorate_ledger::proofs::ProofError;
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::seed::SeedError;
 
 use crate::ApiError;
+use crate::answers::error::Cause;
 
 /// Why a verifying call has failed.
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +41,16 @@ impl Error {
     #[must_use]
     pub const fn is_stale(&self) -> bool {
         matches!(self, Self::Stale(_) | Self::Proof(ProofError::TooOld { .. }))
+    }
+
+    /// Whether a write would take its member above its quota of the state.
+    #[must_use]
+    pub const fn is_over_quota(&self) -> bool {
+        matches!(
+            self,
+            Self::Failed(TrxResult::Refused { reason: Reason::Quota })
+                | Self::Node(ApiError::Refused { cause: Some(Cause::OverQuota), .. })
+        )
     }
 
     /// Whether a key had another value than a write expected. A `cft` group has no proof of that.

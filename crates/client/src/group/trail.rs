@@ -7,14 +7,14 @@ use quorate_ledger::anchor::{Anchor, AnchorKind};
 use quorate_ledger::block::BlockHeader;
 use quorate_ledger::certificate::{BareCertificate, Certificate, Takeovers};
 use quorate_ledger::ids::{BlockId, GroupId};
-use quorate_ledger::proofs::proof::{Basis, Proof, ProvedClaim, Start};
+use quorate_ledger::proofs::proof::{Basis, Facts, Proof, ProvedClaim, Start};
 use quorate_ledger::proofs::{
-    Encoded, Level, MaxAge, ProofError, ProofFile, Reliance, Standing, TakenOver, Trust,
+    Content, Encoded, Level, MaxAge, ProofError, ProofFile, Reliance, Standing, TakenOver, Trust,
 };
 use quorate_ledger::summary::{Link, Summary};
 
-use super::OTHER_HISTORY;
 use super::error::{Error, require};
+use super::{OTHER_HISTORY, OTHER_KEY};
 use crate::calls::ledger::{Claimed, ProofRequest};
 use crate::limits::MAX_LINKS_AT_ONCE;
 use crate::{Api, ApiError};
@@ -148,6 +148,30 @@ impl Trail {
         }
         proved.standing = self.inherit(proved.standing);
         Ok((proved, file))
+    }
+
+    /// The value of a key in a system map after the anchor's head or a later block, and that block.
+    pub(crate) async fn system_value(
+        &mut self,
+        api: &Api,
+        map: &str,
+        key: &[u8],
+    ) -> Result<(Option<Vec<u8>>, BlockId), Error> {
+        let (ProvedClaim { block, facts, .. }, _) =
+            self.prove(api, Claimed::Value(map, key), None).await?;
+        if let Some(anchor) = self.anchor().filter(|anchor| block.id < anchor.head) {
+            return Err(Error::Stale(anchor.head.0));
+        }
+        let Facts::Values(facts) = facts else { return Err(Error::False(OTHER_KEY)) };
+        match facts
+            .into_iter()
+            .find(|fact| fact.map == map && fact.key == key)
+            .map(|fact| fact.content)
+        {
+            Some(Content::Plain(value)) => Ok((Some(value), block.id)),
+            Some(Content::Absent) => Ok((None, block.id)),
+            _ => Err(Error::False(OTHER_KEY)),
+        }
     }
 
     /// The header of the block with this id.

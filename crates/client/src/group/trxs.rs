@@ -2,39 +2,33 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Hasher;
 use quorate_crypto::recipient::{EncryptPublicKey, encrypt_to};
 use quorate_ledger::format::Format;
-use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proofs::proof::{Facts, ProvedClaim};
 use quorate_ledger::proofs::{Content, ProvedItem, VerifiedViews};
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::sealed;
-use quorate_ledger::trx::{self, encrypt_payload, read_map_writes};
+use quorate_ledger::trx::read_map_writes;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::trail::now_ns;
+use super::signed::Signed;
 use super::{Committed, Error, Group, OTHER_REQUEST, Signer, Write, key_or_random, require};
 use crate::ApiError;
-use crate::answers::error::Cause;
 use crate::answers::ledger::EncodedReceipt;
 use crate::answers::quorum::EncryptionKeys;
 use crate::calls::ledger::Claimed;
 
 /// How long the client waits for a trx that the node has only accepted. A node waits as long for a write.
-const PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const PATIENCE: Duration = Duration::from_secs(10);
 /// The pauses between two looks for it double from the first to the last.
 const PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(500)];
-/// The messages of [`Cause::TrxIdTaken`]. Nodes before release 0.4 name no cause.
-const ID_TAKEN: [&str; 2] = ["on the ledger already", "another trx has this id"];
 const NO_READERS: &str = "nothing can be encrypted to the readers that the node names";
 const STAYS_CLOSED: &str =
     "the transaction is final, but the node is no reader, and cannot show its content";
@@ -50,23 +44,25 @@ impl Group {
         if self.is_service {
             return Err(Error::Unverifiable("only poa and bft groups have posts"));
         }
+        self.keys.unlock(&self.api, &mut self.trail).await?;
         let readers = self.readers().await?;
         let key = key_or_random(idempotency_key);
         let id = self.prepare(&key, false).await?;
-        if let Some(signer) = &self.signer {
+        let signed = if let Some(signer) = self.signer.clone() {
             let text = content.to_string().into_bytes();
-            let data = match &readers {
+            let payload = match &readers {
                 Some(readers) => {
                     encrypt_to(readers, &text).map_err(|_| Error::False(NO_READERS))?
                 }
-                None => encrypt_payload(&self.seed()?.cipher_key, &mut rand::rng(), &text),
+                None => text,
             };
-            self.send_signed(signer, TrxType::Post, id, data).await?;
+            Some(Signed::new(signer, TrxType::Post, id, payload, readers.is_some()))
         } else {
             let (path, body) = (self.path("content"), json!({ "data": content }).to_string());
             self.api.call(Method::POST, &path, body.into(), &[("idempotency-key", &key)]).await?;
-        }
-        let (item, committed) = self.final_item(id, PATIENCE).await?;
+            None
+        };
+        let (item, committed) = self.final_item(id, PATIENCE, signed).await?;
         if readers.is_some() && item.plaintext.is_none() {
             return Err(Error::Unverifiable(STAYS_CLOSED));
         }
@@ -84,6 +80,7 @@ impl Group {
         writes: &[Write],
         key: &str,
     ) -> Result<Committed, Error> {
+        self.keys.unlock(&self.api, &mut self.trail).await?;
         let has_condition = writes.iter().any(|write| write.expected.is_some());
         let hidden = || writes.iter().filter(|write| sealed::is_encrypted(&write.map));
         let readers = if hidden().next().is_some() { self.readers().await? } else { None };
@@ -92,31 +89,28 @@ impl Group {
                 "only a node can compare a value of an encrypted map in a private group",
             ));
         }
-        let (id, cipher) =
-            (self.prepare(key, has_condition).await?, self.seed()?.cipher_key.clone());
-        let patience = if let Some(signer) = &self.signer {
+        let (id, cipher) = (self.prepare(key, has_condition).await?, self.keys.first()?.clone());
+        let (patience, signed) = if let Some(signer) = self.signer.clone() {
             let entries = writes.iter().flat_map(Write::entries);
             let entries = entries.map(|entry| encrypted(entry, &cipher, readers.as_deref()));
             let payload =
                 MapWriteBatch { entries: entries.collect::<Result<_, _>>()? }.encode_to_vec();
-            let data = encrypt_payload(&cipher, &mut rand::rng(), &payload);
-            self.send_signed(signer, TrxType::MapWrite, id, data).await?;
-            PATIENCE
+            (PATIENCE, Some(Signed::new(signer, TrxType::MapWrite, id, payload, false)))
         } else {
             // The receipt decides the outcome, whatever the node says.
             match self.send(writes, key).await {
                 Err(error) if !error.is_condition_failed() => return Err(error),
-                _ => Duration::ZERO,
+                _ => (Duration::ZERO, None),
             }
         };
-        let (item, committed) = self.final_item(id, patience).await?;
-        check_writes(&item, writes, readers.is_some())?;
+        let (item, committed) = self.final_item(id, patience, signed).await?;
+        check_writes(&item, writes, &cipher, readers.is_some())?;
         outcome(item.result, has_condition, committed)
     }
 
     /// The keys of a private group's readers, as the node names them; `None` in other groups. Only a signer needs them.
     async fn readers(&mut self) -> Result<Option<Vec<EncryptPublicKey>>, Error> {
-        if self.seed()?.encryption != Encryption::Private {
+        if !self.keys.is_private() {
             return Ok(None);
         }
         if !self.has_history().await {
@@ -137,7 +131,7 @@ impl Group {
 
     /// Checks that a receipt will prove the trx with this idempotency key, and returns its id.
     async fn prepare(&mut self, key: &str, has_condition: bool) -> Result<TrxId, Error> {
-        let cipher = self.seed()?.cipher_key.clone();
+        let cipher = self.keys.first()?.clone();
         let shows_result = |views: &VerifiedViews| {
             !has_condition || views.all.last().is_some_and(|view| view.format > Format::FIRST)
         };
@@ -156,40 +150,16 @@ impl Group {
         Ok(TrxId::from_random(std::array::from_fn(|place| digest.0[place])))
     }
 
-    async fn send_signed(
-        &self,
-        Signer(key): &Signer,
-        kind: TrxType,
-        id: TrxId,
-        data: Vec<u8>,
-    ) -> Result<(), Error> {
-        let trx = trx::build(key, self.id, kind, data, id, now_ns(), 0);
-        let body = json!({
-            "type": if kind == TrxType::Post { "POST" } else { "MAP_WRITE" },
-            "trx_id": trx.trx_id,
-            "data": STANDARD.encode(&trx.data),
-            "timestamp": trx.time_stamp.to_string(),
-            "version": trx.version,
-            "sender_pubkey": trx.sender_pubkey,
-            "sender_sign": STANDARD.encode(&trx.sender_sign),
-        });
-        match self.api.post::<Value>(&format!("/api/v1/node/{}/trx", self.id), &body).await {
-            // A repetition has other bytes than the trx that the node has under this id. The receipt decides.
-            Err(ApiError::Refused { cause, message, .. })
-                if cause == Some(Cause::TrxIdTaken) || ID_TAKEN.contains(&message.as_str()) =>
-            {
-                Ok(())
-            }
-            answer => Ok(answer.map(drop)?),
-        }
-    }
-
-    /// The trx with this id, when a block has it. If the client has a signer, that must be its sender.
-    async fn final_item(
+    /// The trx with this id, when a block has it. It first sends one that the application has `signed`.
+    pub(super) async fn final_item(
         &mut self,
         id: TrxId,
         patience: Duration,
+        mut signed: Option<Signed>,
     ) -> Result<(ProvedItem, Committed), Error> {
+        if let Some(signed) = &mut signed {
+            self.send_signed(signed).await?;
+        }
         let (deadline, mut pause) = (Instant::now() + patience, PAUSES[0]);
         let (item, committed) = loop {
             match self.item(id).await {
@@ -199,13 +169,16 @@ impl Group {
             if Instant::now() >= deadline {
                 return Err(Error::NotFinal);
             }
+            if let Some(signed) = signed.as_mut().filter(|_| pause == PAUSES[1]) {
+                self.renew_signed(signed).await?;
+            }
             sleep(pause).await;
             pause = PAUSES[1].min(2 * pause);
         };
         require(item.trx.trx_id == committed.transaction_id, OTHER_REQUEST)?;
-        let is_own =
-            self.signer.as_ref().is_none_or(|signer| item.trx.sender_pubkey == signer.key());
-        require(is_own, "another key than the application's has signed the transaction")?;
+        if let Some(signed) = &signed {
+            self.require_signed(signed, &item).await?;
+        }
         Ok((item, committed))
     }
 
@@ -240,7 +213,7 @@ fn is_unknown(error: &ApiError) -> bool {
     matches!(error, ApiError::Refused { code, .. } if code == "not_found") && !error.is_pruned()
 }
 
-fn outcome(
+pub(super) fn outcome(
     result: Option<TrxResult>,
     has_condition: bool,
     committed: Committed,
@@ -296,14 +269,21 @@ fn encrypted(
 }
 
 /// Checks that a trx has exactly these writes and conditions.
-fn check_writes(item: &ProvedItem, writes: &[Write], is_private: bool) -> Result<(), Error> {
+fn check_writes(
+    item: &ProvedItem,
+    writes: &[Write],
+    cipher: &SymmetricKey,
+    is_private: bool,
+) -> Result<(), Error> {
     let payload =
         item.plaintext.as_ref().filter(|_| item.trx.trx_type() == Some(TrxType::MapWrite));
     let batch = payload.and_then(|payload| read_map_writes(payload).ok());
     let mut found = batch.ok_or(Error::False(OTHER_REQUEST))?.entries;
     for MapWrite { map, key, value, expected, .. } in &mut found {
         for sent in expected.iter_mut().chain([value]) {
-            match item.value(map, key, sent) {
+            // A client without a seed has checked the receipt without the group's key.
+            let own = sealed::open_for_group(cipher, map, key, sent).map(Content::Plain);
+            match own.unwrap_or_else(|| item.value(map, key, sent)) {
                 Content::Plain(plain) => *sent = plain,
                 _ if is_private => return Err(Error::Unverifiable(STAYS_CLOSED)),
                 _ => return Err(Error::False(OTHER_REQUEST)),

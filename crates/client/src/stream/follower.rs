@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::proofs::Reliance;
+use quorate_ledger::anchor::Anchor;
+use quorate_ledger::proofs::{Reliance, Trust};
 use quorate_ledger::seed::Seed;
 
 use super::data::{End, Failure};
@@ -30,6 +31,8 @@ pub struct Selection {
     pub once: bool,
     /// With the group's seed the follower verifies every block, from the seed's anchor if it has one. Not for `cft` groups.
     pub seed: Option<Seed>,
+    /// It replaces the seed's anchor. Alone it verifies a group of block format 5, if the node gives the token its keys.
+    pub anchor: Option<Anchor>,
     /// Whether the owners may have ended a view of two or three producers.
     pub allow_takeover: bool,
     /// Whether to refuse the state that a node sends in place of writes that it no longer has.
@@ -89,8 +92,10 @@ impl<'a> Follower<'a> {
         from: String,
         selection: &Selection,
     ) -> Result<Self> {
-        let checks = match &selection.seed {
-            Some(seed) => Some(BlockVerifier::new(api, group, &from, selection, seed).await?),
+        let seeded = selection.seed.as_ref().map(|seed| (seed.group.id, Trust::seed(seed)));
+        let anchored = selection.anchor.map(|anchor| (anchor.group, Trust::anchor(anchor)));
+        let checks = match seeded.or(anchored) {
+            Some(trusted) => Some(BlockVerifier::new(api, group, &from, selection, trusted).await?),
             None => None,
         };
         let kinds = Vec::from_iter(selection.kinds.iter().map(EventKind::name));

@@ -12,16 +12,16 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::hash::Digest;
+use quorate_ledger::anchor::{Anchor, AnchorKind};
 use quorate_ledger::block::{Block, BlockHeader};
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::changes::{Before, BlockWrites, infer_log, log_of_records};
 use quorate_ledger::codec::Canonical;
-use quorate_ledger::group::Encryption;
-use quorate_ledger::ids::{BlockId, ViewNumber};
+use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::ids::{BlockId, GroupId, ViewNumber};
 use quorate_ledger::post::Opener;
 use quorate_ledger::proofs::{Encoded, Reliance, Trust, VerifiedViews};
 use quorate_ledger::receipt::certified_among;
-use quorate_ledger::seed::Seed;
 use quorate_ledger::state::{Key, MapName, SYSTEM, WriteSet};
 use quorate_ledger::trx;
 use serde_json::Value;
@@ -32,7 +32,7 @@ use super::error::{FollowError, Result};
 use super::{Event, EventKind, Filter, Offset, Selection};
 use crate::Api;
 use crate::calls::ledger::Claimed;
-use crate::group::{self, Trail};
+use crate::group::{self, Keys, Roll, Trail};
 use crate::limits::{MAX_HELD_BLOCKS, MAX_HELD_BYTES};
 
 /// The verifier forgets its values when they take so many bytes.
@@ -109,10 +109,11 @@ const UNLINKED: &str = "it does not follow the one before it";
 
 /// Verifies blocks and derives their events locally.
 pub(super) struct BlockVerifier {
-    seed: Seed,
-    /// Decrypts posts. `None` in private groups, where only members' keys decrypt them.
-    opener: Option<Opener>,
+    /// The caller's anchor. That of the trail moves on.
+    given: Option<Anchor>,
     trail: Trail,
+    keys: Keys,
+    roll: Roll,
     /// What proves blocks before format 5, unless the anchor has that format.
     views: Option<VerifiedViews>,
     /// The blocks after `place`, each the parent of the next. None of them is proved yet.
@@ -136,20 +137,27 @@ impl BlockVerifier {
         group: &str,
         from: &str,
         selection: &Selection,
-        seed: &Seed,
+        (id, trust): (GroupId, Trust),
     ) -> Result<Self> {
-        if group.parse().ok() != Some(seed.group.id) {
-            let message = format!("the seed is of group {}, not of {group}", seed.group.id);
-            return Err(FollowError::OtherGroup(message));
+        let given = selection.anchor.or(trust.anchor);
+        if group.parse().ok() != Some(id) {
+            let what = if trust.group.is_some() { "seed" } else { "anchor" };
+            return Err(FollowError::OtherGroup(format!(
+                "the {what} is of group {id}, not of {group}"
+            )));
         }
-        if seed.group.consensus.is_service() {
+        let is_service = |seed: &GroupDescriptor| seed.consensus.is_service();
+        if trust
+            .group
+            .as_ref()
+            .map_or(given.is_some_and(|it| it.kind == AnchorKind::Service), is_service)
+        {
             return Err(FollowError::Unsigned);
         }
         let place = Offset::start(from)?;
-        let public = seed.group.encryption == Encryption::Public;
-        let opener = public.then(|| Opener::Group(seed.group.cipher_key.clone().into()));
-        let trust = Trust { allow_takeover: selection.allow_takeover, ..Trust::seed(seed) };
-        let mut trail = Trail::new(seed.group.id, trust, &[]);
+        let trust = Trust { anchor: given, allow_takeover: selection.allow_takeover, ..trust };
+        let (mut keys, mut trail) = (Keys::of(&trust), Trail::new(id, trust, &[]));
+        keys.unlock(api, &mut trail).await?;
         // A node of another group or history is refused at once, also if no block ever comes.
         let views = if trail.has_history() {
             match trail.prove(api, Claimed::Head, None).await {
@@ -160,9 +168,10 @@ impl BlockVerifier {
             Some(views_of(api, &trail).await?)
         };
         Ok(Self {
-            seed: seed.clone(),
-            opener,
+            given,
             trail,
+            keys,
+            roll: Roll::default(),
             views,
             held: Vec::new(),
             filter: selection.filter(),
@@ -271,8 +280,17 @@ impl BlockVerifier {
         }
         // The trail's anchor may be later than the caller's. Its producers can sign a header whose `history` has the
         // caller's head, and whose `previous` leads to other blocks.
-        if let Some(given) = self.seed.anchor {
+        if let Some(given) = self.given {
             Trust::anchor(given).check_header(header).map_err(|error| wrong(header.id, error))?;
+        }
+        if header.format().has_history() {
+            self.keys.require_for(api, &mut self.trail, &whole.block).await?;
+            self.roll.reach(api, &mut self.trail, (header.id, &whole.writes)).await?;
+        } else if self.trail.trust().group.is_none() {
+            return Err(wrong(
+                header.id,
+                "only the seed verifies the writes of a block before format 5",
+            ));
         }
         if self.views.is_some() && !header.format().has_history() && !self.trail.has_history() {
             self.certify(api, &whole).await?;
@@ -319,18 +337,26 @@ impl BlockVerifier {
         let (id, hash, after) = (block.header.id, block.hash(), self.place.unwrap_or_default());
         (self.place, self.hash) = (Some(Offset::after(id.0)), Some(hash));
         self.values.is_complete |= id.0 == 1;
-        let log = match block.header.format().has_history() {
-            true => log_of_records(&block, &writes),
-            false => infer_log(&self.seed.group, &block),
+        let log = match self
+            .trail
+            .trust()
+            .group
+            .as_ref()
+            .filter(|_| !block.header.format().has_history())
+        {
+            Some(seed) => infer_log(seed, &block),
+            None => log_of_records(&block, &writes),
         };
         let writes = BlockWrites::new(writes, log, |map, key| self.values.get(map, key));
         self.values.apply(&writes.writes, &self.filter);
-        let mut events = changes::posts(&block, self.opener.as_ref(), &self.filter, after);
+        // In a private group only members' keys decrypt posts.
+        let opener = (!self.keys.is_private()).then(|| Opener::Group(self.keys.ring().clone()));
+        let mut events = changes::posts(&block, opener.as_ref(), &self.filter, after);
         let (start, time) =
             (Offset::new(id.0, changes::count_posts(&block)), block.header.timestamp);
         let all = writes.writes.iter().enumerate();
         let changes = changes::of_writes(start, time, &writes, all, &self.filter, after);
-        let values = ValueOpener::new(self.seed.group.cipher_key.clone(), None);
+        let values = ValueOpener::new(self.keys.ring().clone(), None);
         events.extend(changes.iter().map(|change| change.event(&values)));
         if self.filter.wants(EventKind::Block) {
             let data = BlockEnd { verified: true, ..BlockEnd::of(&block) };
@@ -369,7 +395,7 @@ fn decode<T: Canonical>(key: &str, base64: Option<&str>) -> Result<T> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_ledger::anchor::{Anchor, AnchorKind};
+    use quorate_ledger::seed::Seed;
     use serde_json::Value;
 
     use super::*;
@@ -396,11 +422,12 @@ mod tests {
         // It gets no request: the second block is the head to which the trail has moved.
         let node = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let api = Api::new(&format!("http://{}", node.local_addr().unwrap()), None);
-        let moved = Trust::anchor(anchor(2, whole(1).block.hash()));
+        let moved = Trust { anchor: Some(anchor(2, whole(1).block.hash())), ..Trust::seed(&seed) };
         for (given, holds) in [(whole(0).block.hash(), true), (Digest::default(), false)] {
             let mut verifier = BlockVerifier {
-                seed: Seed { anchor: Some(anchor(1, given)), ..seed.clone() },
-                opener: None,
+                given: Some(anchor(1, given)),
+                keys: Keys::default(),
+                roll: Roll::default(),
                 trail: Trail::new(seed.group.id, moved.clone(), &[]),
                 views: None,
                 held: Vec::new(),

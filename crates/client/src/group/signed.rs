@@ -1,0 +1,116 @@
+//! Transactions that the application encrypts and signs itself. No node can seal them again when the group's key changes.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::keyring::Generation;
+use quorate_ledger::proofs::ProvedItem;
+use quorate_ledger::proto::TrxType;
+use quorate_ledger::trx::{self, encrypt_payload};
+use serde_json::{Value, json};
+
+use super::trail::now_ns;
+use super::{Error, Group, Keys, Signer, require};
+use crate::ApiError;
+use crate::answers::error::Cause;
+
+/// The messages of [`Cause::TrxIdTaken`]. Nodes before release 0.4 name no cause.
+const ID_TAKEN: [&str; 2] = ["on the ledger already", "another trx has this id"];
+
+/// A trx of the application on its way to a block.
+#[derive(Debug)]
+pub(super) struct Signed {
+    signer: Signer,
+    kind: TrxType,
+    id: TrxId,
+    payload: Vec<u8>,
+    /// Whether the payload is an age file, which no key of the group seals.
+    is_sealed: bool,
+    accepted_under: Generation,
+}
+
+impl Signed {
+    pub(super) const fn new(
+        signer: Signer,
+        kind: TrxType,
+        id: TrxId,
+        payload: Vec<u8>,
+        is_sealed: bool,
+    ) -> Self {
+        Self { signer, kind, id, payload, is_sealed, accepted_under: Generation::SEED }
+    }
+}
+
+impl Group {
+    /// Hands it to the node, under the key in force.
+    pub(super) async fn send_signed(&mut self, signed: &mut Signed) -> Result<(), Error> {
+        self.keys.look(&self.api, &mut self.trail, true).await?;
+        loop {
+            let (generation, key) = self.keys.in_force()?;
+            let data = match signed.is_sealed {
+                true => signed.payload.clone(),
+                false => encrypt_payload(key, &mut rand::rng(), &signed.payload),
+            };
+            let trx =
+                trx::build(&signed.signer.0, self.id, signed.kind, data, signed.id, now_ns(), 0);
+            let body = json!({
+                "type": if signed.kind == TrxType::Post { "POST" } else { "MAP_WRITE" },
+                "trx_id": trx.trx_id,
+                "data": STANDARD.encode(&trx.data),
+                "timestamp": trx.time_stamp.to_string(),
+                "version": trx.version,
+                "sender_pubkey": trx.sender_pubkey,
+                "sender_sign": STANDARD.encode(&trx.sender_sign),
+            });
+            match self.api.post::<Value>(&format!("/api/v1/node/{}/trx", self.id), &body).await {
+                Ok(_) => {
+                    signed.accepted_under = generation;
+                    return Ok(());
+                }
+                // A repetition has other bytes than the trx that the node has under this id. The receipt decides.
+                Err(ApiError::Refused { cause, message, .. })
+                    if cause == Some(Cause::TrxIdTaken) || ID_TAKEN.contains(&message.as_str()) =>
+                {
+                    return Ok(());
+                }
+                Err(error @ ApiError::Refused { cause: Some(Cause::OldKeyGeneration), .. }) => {
+                    self.keys.refresh(&self.api, &mut self.trail).await?;
+                    if self.keys.in_force()?.0 == generation {
+                        return Err(error.into());
+                    }
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    /// Sends it again if the key has changed while it has waited.
+    pub(super) async fn renew_signed(&mut self, signed: &mut Signed) -> Result<(), Error> {
+        self.keys.look(&self.api, &mut self.trail, false).await?;
+        if self.keys.in_force()?.0 > signed.accepted_under {
+            self.send_signed(signed).await?;
+        }
+        Ok(())
+    }
+
+    /// Checks that the application has signed a final trx, and the plaintext that its receipt shows.
+    pub(super) async fn require_signed(
+        &mut self,
+        signed: &Signed,
+        item: &ProvedItem,
+    ) -> Result<(), Error> {
+        require(
+            item.trx.sender_pubkey == signed.signer.key(),
+            "another key than the application's has signed the transaction",
+        )?;
+        let fits = |keys: &Keys| {
+            let opened = keys.ring().open_any(&item.trx.data).map(|(_, plaintext)| plaintext);
+            signed.is_sealed || opened == item.plaintext
+        };
+        // Another process may have sent it, under a later key.
+        if !fits(&self.keys) {
+            self.keys.look(&self.api, &mut self.trail, false).await?;
+        }
+        require(fits(&self.keys), "the receipt shows other content than the application has signed")
+    }
+}

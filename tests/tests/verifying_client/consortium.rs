@@ -1,0 +1,97 @@
+//! The verifying client in a consortium, whose key changes.
+
+use quorate_client::answers::consortium::{MemberRole, Verdict};
+use quorate_client::calls::consortium::ProposalOptions;
+use quorate_client::group::{Anchor, Error, Options, Signer, Write};
+use quorate_client::stream::{EventKind, Follower, Selection};
+use quorate_ledger::govern::Status;
+use quorate_ledger::seed::Seed;
+use quorate_tests::prelude::*;
+
+use super::{Lie, World};
+
+async fn follow(api: &Api, id: &str, selection: Selection) -> Result<Vec<Value>, String> {
+    let selection = Selection { once: true, ..selection };
+    let follower = Follower::new(api, id, "genesis".into(), &selection).await;
+    let (mut follower, mut events) = (follower.map_err(|error| error.to_string())?, Vec::new());
+    while let Some(event) = follower.next().await.map_err(|error| error.to_string())? {
+        if matches!(event.kind, EventKind::Post | EventKind::Write | EventKind::Proposal) {
+            events.push(serde_json::from_str(&event.data).expect("JSON"));
+        }
+    }
+    Ok(events)
+}
+
+#[tokio::test]
+async fn an_anchor_reads_and_writes_under_every_key_and_takes_no_other() {
+    let mut world = World::of(peers(2).await, "bft", Some(5)).await;
+    let (api, options) = (world.cluster.api("p1"), ProposalOptions::default());
+    let created = api.create_consortium("trade", "test", "Alice").await.expect("a group").answer;
+    let (id, anchor) = (created.group_id, created.anchor.expect("an anchor"));
+    let (signer, mut own) = (Signer::generate(), world.open(&anchor, Options::default()));
+    own.register(&signer, "shop".parse().expect("a name")).await.expect("an application");
+    let mut shop =
+        world.open(&anchor, Options { signer: Some(signer.clone()), ..Options::default() });
+    shop.put("orders", "1", "ordered").await.expect("a write");
+
+    let invited =
+        api.invite(&id, "Bob", MemberRole::Partner, None, &options).await.expect("a text");
+    world.cluster.at("p2", &["group", "join", &invited.invitation]);
+    let bob = world.cluster.api("p2");
+    let removal = bob.remove_member(&id, "Bob", &options).await.expect("a proposal").answer;
+    let proposal = removal.proposed.proposal_id.expect("an id").parse().expect("a digest");
+    let path = format!("/api/v1/group/{id}/proposals/{proposal}");
+    let look = async |path: &str| api.get::<Value>(path).await.unwrap_or_default();
+    wait_for("the proposal", async || look(&path).await, |it| it["stored"] == true).await;
+    let found = own.proposal(proposal).await.expect("a proof").expect("a proposal");
+    assert!(found.record.status == Status::Open && found.words[0].contains("Bob"), "{found:?}");
+    assert_eq!(own.owners().await.expect("a proof").keys().len(), 2);
+    own.vote(proposal, Verdict::Approve).await.expect("a vote");
+    let keys = format!("/api/v1/group/{id}/keys");
+    let honest =
+        wait_for("the next key", async || look(&keys).await, |it| it["generation"] == 2).await;
+
+    let pay = [Write::put("orders", "1", "paid").expecting(Some(b"ordered"))];
+    let paid = shop.batch(&pay, None).await.expect("a write");
+    own.post(&json!({ "n": 1 }), None).await.expect("a post");
+    let name = own.name_of(&paid.sender.expect("a sender")).await.expect("a proof");
+    assert_eq!(name.as_deref(), Some("Alice/shop"));
+    let members = own.members().await.expect("proofs");
+    assert_eq!((members.len(), members.iter().filter(|one| one.removed.is_some()).count()), (3, 1));
+    let seed = Some(Seed::parse_verified(&created.seed).expect("a seed"));
+    let seeded = Selection { seed, ..Selection::default() };
+    let anchored = Selection { anchor: anchor.parse::<Anchor>().ok(), ..Selection::default() };
+    for selection in [seeded.clone(), anchored.clone()] {
+        let events = follow(&api, &id, selection).await.expect("a stream");
+        let said = events.iter().map(|it| json!([it["value"], it["content"], it["sender_name"]]));
+        let expected = json!([["ordered", null, "Alice/shop"], ["paid", null, "Alice/shop"], [null, { "n": 1 }, "Alice"]]);
+        assert_eq!(Value::from_iter(said), expected);
+    }
+    let proposals = Selection { kinds: vec![EventKind::Proposal], ..anchored };
+    let last = follow(&api, &id, proposals).await.expect("a stream").pop().expect("an event");
+    assert_eq!((&last["status"], &last["words"]), (&json!("done"), &json!(found.words)));
+
+    let forged = |pointer: &str, value: Value| {
+        let mut answer = honest.clone();
+        *answer.pointer_mut(pointer).expect("a field") = value;
+        Lie::Answer("/keys", answer)
+    };
+    for (lie, why) in [
+        (forged("/keys/2/key", honest["keys"][1]["key"].clone()), "does not commit"),
+        (forged("/keys/2/first_block", json!(1_000)), "does not give the key"),
+        (forged("/keys", json!([honest["keys"][0]])), "does not give the key"),
+    ] {
+        world.tell(lie);
+        let error = follow(&world.proxy, &id, seeded.clone()).await.expect_err("a lie");
+        assert!(error.contains(why), "{error}");
+    }
+    world.tell(forged("/keys/0/key", honest["keys"][1]["key"].clone()));
+    let written = world.open(&anchor, Options::default()).put("orders", "1", "lost").await;
+    assert!(matches!(written, Err(Error::False(_))), "{written:?}");
+
+    world.tell(Lie::None);
+    api.set_quota(&id, Some("Alice"), Some(2_000), &options).await.expect("a proposal");
+    own.post(&json!({ "n": 2 }), None).await.expect("a post");
+    assert!(shop.put("orders", "2", [0; 2_000]).await.is_err_and(|error| error.is_over_quota()));
+    world.cluster.stop().await;
+}
