@@ -218,12 +218,14 @@ class Signers(Case):
                 sent = json.loads(request.body)
                 payload = quorate.verify.trx.decrypt(trust.cipher, base64.b64decode(sent["data"]))
                 kind = quorate.verify.trx.MAP_WRITE if "type" in sent else quorate.verify.trx.POST
-                request.body = json.dumps(quorate._sent.signed_request(stranger, trust, sent["trx_id"], kind, payload))
+                request.body = json.dumps(
+                    quorate._sent.signed_request(stranger, trust.group, trust.cipher, sent["trx_id"], kind, payload)
+                )
 
         victim = self.through(signs_itself, group, signer=signer)
         for call in (lambda: victim.put(M, "k", "v"), lambda: victim.post({})):
             with self.refuses("not signed by the client's key"):
                 call()
-        body = quorate._sent.signed_request(stranger, trust, victim._ledger.id_of("k"), 0, b"{}")
+        body = quorate._sent.signed_request(stranger, trust.group, trust.cipher, victim._ledger.id_of("k"), 0, b"{}")
         answer = httpx.post(f"{NODE}/api/v1/node/{group.id}/trx", json=body | {"sender_pubkey": signer.key})
         self.assertEqual(answer.status_code, 400)

@@ -18,6 +18,7 @@ from quorate.verify.codec import Reader, binary
 from quorate.verify.cosignatures import cosigners, read_witness
 from quorate.verify.items import read_items, read_records
 from quorate.verify.joint_key import joint_key
+from quorate.verify.keyring import Keyring
 from quorate.verify.maps import open_value, writes_of
 from quorate.verify.proof import KIND, read_proof
 from quorate.verify.proto import Message
@@ -88,7 +89,7 @@ def chain(data):
 
 def transaction(data):
     trx = Trx(data)
-    writes_of(trx, bytes(32))
+    writes_of(trx, decrypt(bytes(32), trx.data))
     trx.check(trx.group, 4)
 
 
@@ -149,13 +150,13 @@ def heads(data):
 
 
 def streamed_block(data):
-    is_true = read_items(data, bytes(32))[0].hash == read_items(streamed("block"), b"")[0].hash
+    is_true = read_items(data, Keyring(bytes(32)))[0].hash == read_items(streamed("block"), Keyring())[0].hash
     assert not is_true or data == streamed("block")
 
 
 def streamed_writes(data):
-    header = read_items(streamed("block"), b"")[0]
-    found, true = (read_records(one, header, b"") for one in (data, streamed("writes")))
+    header = read_items(streamed("block"), Keyring())[0]
+    found, true = (read_records(one, header, Keyring()) for one in (data, streamed("writes")))
     assert all(one == other or one.stored.is_closed for one, other in zip(found, true, strict=True))
 
 

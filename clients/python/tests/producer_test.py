@@ -9,6 +9,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from quorate import Signer, VerificationFailed
 from quorate._block_stream import BlockStream
+from quorate._keys import GroupKeys
 from quorate._ledger import Frame
 from quorate._prover import Prover
 from quorate._sent import payload_of, signed_request
@@ -16,6 +17,7 @@ from quorate.verify.block import Header, reader_with_history
 from quorate.verify.codec import binary, uuid_bytes, with_length
 from quorate.verify.hashes import merkle_root, sha256
 from quorate.verify.items import Item
+from quorate.verify.keyring import Keyring
 from quorate.verify.maps import MapWrite
 from quorate.verify.proto import field
 from quorate.verify.state import Stored
@@ -59,7 +61,7 @@ class Producer(unittest.TestCase):
     def test_a_block_that_follows_the_last_one_but_has_another_past_moves_no_anchor(self):
         first, http = Block([GENESIS]), mock.Mock()
         true, forged = Block([GENESIS, first.hash]), Block([bytes(32), first.hash])
-        prover = Prover(http, Trust(GROUP), VIEW.anchor())
+        prover = Prover(http, Trust(GROUP), GroupKeys(http, "", Keyring(), mock.Mock()), VIEW.anchor())
         stream = BlockStream(prover, needs_cosignatures=False)
         http.get.return_value = first.proof(0, bytes(32))
         stream.place(first.header, first.frame())
@@ -80,7 +82,9 @@ class Producer(unittest.TestCase):
             http, batch = mock.Mock(), []
             http.get.return_value = proof
             batch += [replace(block.frame(), batch=batch) for block in (forged, second, third)]
-            return BlockStream(Prover(http, Trust(GROUP), anchor), needs_cosignatures).place(forged.header, batch[0])
+            return BlockStream(
+                Prover(http, Trust(GROUP), GroupKeys(http, "", Keyring(), mock.Mock()), anchor), needs_cosignatures
+            ).place(forged.header, batch[0])
 
         from_genesis = VIEW.anchor(), third.proof(0, bytes(32), leaves[1], leaves[2])
         from_true = VIEW.anchor(true.header), third.proof(1, true.header.digest, leaves[0], leaves[2])
@@ -90,8 +94,7 @@ class Producer(unittest.TestCase):
 
     def test_a_write_has_a_sender_only_if_that_has_signed_it(self):
         writes = [MapWrite("m", b"k", b"v"), MapWrite("m", b"gone", None)]
-        trust = mock.Mock(group=GROUP, cipher=CIPHER)
-        sent = signed_request(Signer.generate(), trust, GROUP, MAP_WRITE, payload_of(writes, CIPHER))
+        sent = signed_request(Signer.generate(), GROUP, CIPHER, GROUP, MAP_WRITE, payload_of(writes, CIPHER, None))
         trx = Trx(field(2, MAP_WRITE) + field(4, binary(sent, "data")))
         rows = [(b"k", b"v"), (b"gone", None), (b"k", b"forged"), (b"k", None), (b"gone", b""), (b"other", b"v")]
         for status, signed in (("done", 2), ("condition_failed", 0)):

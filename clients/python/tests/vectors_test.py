@@ -139,7 +139,7 @@ class Vectors(unittest.TestCase):
         ]
         cipher, nonce = bytes(32), bytes(12)
         data = nonce + AESGCM(cipher).encrypt(nonce, b"".join(field(1, entry) for entry in entries), b"")
-        found = writes_of(Trx(field(2, MAP_WRITE) + field(4, data)), cipher)
+        found = writes_of(Trx(field(2, MAP_WRITE) + field(4, data)), decrypt(cipher, data))
         self.assertEqual(found, [MapWrite("m", b"k", b"v"), MapWrite("m", b"gone", None)])
 
     def test_proofs_of_values(self):

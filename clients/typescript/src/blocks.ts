@@ -7,6 +7,7 @@ import { itemOf, type Item } from "#verify/claim";
 import { Reader, VERSION } from "#verify/codec";
 import { POST, type Value as Opened } from "#verify/content";
 import { hashFields } from "#verify/hash";
+import { Keyring } from "#verify/keyring";
 import { PROOF_KIND } from "#verify/proof";
 import type { Trx } from "#verify/proto";
 import { checkReceipt, readWholeReceipt } from "#verify/receipt";
@@ -23,14 +24,16 @@ import { basisOf, verified, type Verified } from "./basis.js";
 import { except, type Call } from "./call.js";
 import { ViewChain, type Certified } from "./chain.js";
 import { changesOfSet } from "./changes.js";
-import { NotFinal, StaleAnswer, Unverifiable } from "./errors.js";
+import { InvalidInput, NotFinal, StaleAnswer, Unverifiable } from "./errors.js";
 import type { Headers, Http, Query } from "./http.js";
+import { GroupKeys, type SystemReader } from "./keys.js";
 import { Ledger, nameOf, UPGRADE, type AskedWrite, type Frame, type Step, type Verifier } from "./ledger.js";
+import { Members, systemValue } from "./members.js";
 import { placed, positionAt, textOf, type Position } from "./position.js";
 import { Prover, type Proved } from "./prover.js";
 import { changesIn, factIn, itemOf as provedItem, keyValueOf } from "./records.js";
 import { spelledOut } from "./signed.js";
-import type { GroupOptions, KeyValue, Post, Receipt, Value } from "./types.js";
+import type { Change, GroupOptions, KeyValue, Post, Receipt, Value } from "./types.js";
 
 export const FORMAT_WITH_ROOT = 4;
 export const UPGRADE_TO_HISTORY = "let the owner run `quorate group upgrade GROUP`, which gives block format 5";
@@ -44,6 +47,8 @@ export interface Final {
   discloses: boolean;
 }
 
+export type Meanwhile = (call: Call) => Promise<void>;
+
 const isSameValue = (one: Opened | undefined, other: Opened | undefined): boolean =>
   one instanceof Uint8Array && other instanceof Uint8Array ? same(one, other) : one === other;
 
@@ -53,6 +58,7 @@ const headerIn = (frame: Answer): Header =>
 export const receiptOf = ({ trx, result }: Item, { at, time, basis }: Verified, proof: Receipt["proof"]): Receipt => ({
   ...{ trxId: trx.trxId, ...placed(at), time, sender: trx.senderPubkey, status: result?.status ?? null },
   ...{ proof, basis, verified: true },
+  ...(result?.status === "refused" && { reason: result.reason }),
 });
 
 export const postOf = ({ trx, plaintext }: Pick<Item, "trx" | "plaintext">, block: Verified, event?: number): Post => ({
@@ -70,12 +76,17 @@ export class BlockLedger extends Ledger {
   readonly linksBlocks = true;
   readonly keepsKeysMs = Infinity;
   readonly prover: Prover;
+  readonly keys: GroupKeys;
+  readonly members: Members;
   readonly #chain: ViewChain;
 
   constructor(http: Http, given: Trust, options: GroupOptions) {
     super(http, given, options);
     const pins = [...this.anchors.map(positionAt), this.seen].filter(({ block }) => block > 0);
-    this.prover = new Prover(this.path, this.trust, pins, options.maxAge);
+    const read: SystemReader = async (...place) => (await systemValue(this.prover, ...place)).value;
+    this.keys = new GroupKeys(new Keyring(this.seed?.cipher, true), this.path, read);
+    this.prover = new Prover(this.path, { ...this.trust, keys: this.keys.ring }, pins, options.maxAge, this.keys);
+    this.members = new Members(this.prover);
     this.#chain = new ViewChain(this.path, this.trust, this.anchors);
     this.#catchUp();
     this.isSeenConfirmed = this.seen.block === 0;
@@ -154,8 +165,33 @@ export class BlockLedger extends Ledger {
     return { kind, group_id: this.id, ...parts, views: this.#chain.encoded };
   }
 
-  get #cipher(): Uint8Array {
-    return this.requireSeed("streams and writes").cipher;
+  /** Generation 0 of the group's key. */
+  get cipher(): Uint8Array {
+    return this.keys.ring.first ?? this.requireSeed("streams of blocks before format 5").cipher;
+  }
+
+  override get isPrivate(): boolean {
+    return this.seed?.isPrivate ?? this.keys.isPrivate;
+  }
+
+  override async requireKeys(call: Call, what: string): Promise<void> {
+    if (!this.keys.ring.first) await this.keys.refresh(call);
+    if (this.keys.ring.first) return;
+    throw new InvalidInput(
+      `an anchor allows ${what} only if the node gives the group's keys: ${this.keys.refusal?.message ?? "it has given none"}`,
+      "use the token of a member in a group of block format 5, or open the group with its seed",
+    );
+  }
+
+  /** Without the keys each post needs a request of its own. */
+  override async beforeStream(call: Call): Promise<void> {
+    if (!this.keys.ring.first) await this.keys.refresh(call, 0);
+  }
+
+  override async named<T extends Post | Change>(call: Call, event: T): Promise<T> {
+    const { sender, block } = event;
+    const senderName = sender && this.fixedUpTo > 0 ? await this.members.nameOf(call, sender, block) : undefined;
+    return senderName === undefined ? event : { ...event, senderName };
   }
 
   /** Whether only nodes can decrypt the posts and encrypted maps. Proofs of format 5 disclose their keys. */
@@ -181,7 +217,7 @@ export class BlockLedger extends Ledger {
 
   /** Decrypts a proved value of formats 1 to 4. If only nodes can, it takes what the node has `said`. */
   #open(map: string, key: Uint8Array, stored: Uint8Array | undefined, said: Uint8Array | null): KeyValue {
-    const opened = stored ? openValue(this.#cipher, map, key, stored) : null;
+    const opened = stored ? openValue(this.cipher, map, key, stored) : null;
     const verified = opened !== undefined || !this.seed?.isPrivate;
     const value = verified ? (opened ?? null) : said;
     return { map, key, value, unreadable: stored !== undefined && !value, verified };
@@ -190,7 +226,7 @@ export class BlockLedger extends Ledger {
   /** A digest as a UUID of version 4. Applications with keys of their own cannot take each other's ids. */
   idOf(idempotencyKey: string): string {
     const sender = this.options.signer ? [fromBase64Url(this.options.signer.key, "the key")] : [];
-    const digest = hashFields("quorate.idempotency.v1", [this.#cipher, utf8ToBytes(idempotencyKey), ...sender]);
+    const digest = hashFields("quorate.idempotency.v1", [this.cipher, utf8ToBytes(idempotencyKey), ...sender]);
     const marked = digest.map((byte, at) => (at === 6 ? (byte & 0x0f) | 0x40 : at === 8 ? (byte & 0x3f) | 0x80 : byte));
     return toUuid(marked.subarray(0, 16));
   }
@@ -238,7 +274,7 @@ export class BlockLedger extends Ledger {
     ensure(proof.map === map && same(proof.key, key), "the proof is of another key");
     if (file.has("views") && header.view >= this.#chain.views.length) this.#chain.take(file.text("views"));
     const { at, time, basis } = await this.#certify(call, {
-      ...{ header, certificate, endsView: endsView(header, [], this.#cipher) },
+      ...{ header, certificate, endsView: endsView(header, [], this.cipher) },
       check: (view) => checkValueProof(proof, view, undefined),
     });
     if (at.block < floor)
@@ -251,11 +287,13 @@ export class BlockLedger extends Ledger {
     return { ...found, ...placed(at), time, basis: found.verified ? basis : null, proof: saved };
   }
 
-  async final(call: Call, trxId: string): Promise<Final> {
+  /** `meanwhile` runs whenever no block has the transaction yet. */
+  async final(call: Call, trxId: string, meanwhile?: Meanwhile): Promise<Final> {
     let misses = 0;
     const final = await call.poll(async () => {
       const found = await this.#receipt(call, trxId).catch(except("not_found"));
       if (!found && (misses += 1) === 1) await this.requireNotPruned(call, trxId);
+      if (!found) await meanwhile?.(call);
       return found;
     });
     if (!final) throw new NotFinal(trxId);
@@ -279,10 +317,10 @@ export class BlockLedger extends Ledger {
     // Before format 3 only the last transaction of a block shows whether it ends the view.
     const shows = header.nextView !== undefined || index === header.trxCount - 1;
     const block = await this.#certify(call, {
-      ...{ header, certificate, endsView: shows ? verifying(() => endsView(header, [trx], this.#cipher)) : undefined },
+      ...{ header, certificate, endsView: shows ? verifying(() => endsView(header, [trx], this.cipher)) : undefined },
       check: (view) => checkReceipt(found, view),
     });
-    const item = itemOf(trx, index, result, this.#cipher);
+    const item = itemOf(trx, index, result, this.cipher);
     const file = this.#file("quorate.receipt.v1", { trx_id: trxId, receipt: answer.text("encoded") });
     return { receipt: receiptOf(item, block, file), item, block, discloses: false };
   }
@@ -293,14 +331,20 @@ export class BlockLedger extends Ledger {
     ensure(!signer || senderPubkey === signer.key, "the transaction has another sender than the application's key");
   }
 
-  async confirm(call: Call, trxId: string, writes: AskedWrite[]): Promise<Receipt> {
-    const { receipt, item } = await this.final(call, trxId);
+  async confirm(
+    call: Call,
+    trxId: string,
+    writes: AskedWrite[],
+    _key: string,
+    meanwhile?: Meanwhile,
+  ): Promise<Receipt> {
+    const { receipt, item } = await this.final(call, trxId, meanwhile);
     this.requireOwn(item.trx);
     const [asked, found] = [spelledOut(writes), item.content.kind === "writes" ? item.content.writes : []];
     const fits = (write: AskedWrite, at: number): boolean => {
       const other = found[at];
       const isClosed = (part: "value" | "expected"): boolean =>
-        Boolean(write[part]) && other?.[part] === "unreadable" && this.seed?.isPrivate === true;
+        Boolean(write[part]) && other?.[part] === "unreadable" && this.isPrivate;
       const has = (part: "value" | "expected"): boolean => isClosed(part) || isSameValue(write[part], other?.[part]);
       return other !== undefined && nameOf(write) === nameOf(other) && has("value") && has("expected");
     };
@@ -325,9 +369,9 @@ export class BlockLedger extends Ledger {
     return hasResults();
   }
 
-  /** A transaction as a post. That of a private group is verified only if a proof has disclosed its key. */
+  /** A transaction as a post. Without the group's keys, and in a private group, only its receipt can open it. */
   post(item: Pick<Item, "trx" | "plaintext">, block: Verified, event?: number): Post {
-    const isClosed = this.seed?.isPrivate === true && !item.plaintext;
+    const isClosed = (this.isPrivate || !this.keys.ring.first) && !item.plaintext;
     return { ...postOf(item, block, event), ...(isClosed && { verified: false, basis: null }) };
   }
 
@@ -343,7 +387,7 @@ export class BlockLedger extends Ledger {
     const certificate = verifying(() => readWholeCertificate(answer.bytes("certificate")));
     if (!this.hasHistory && !header.commitments) {
       const check: Certified["check"] = (view) => certifies(certificate, header, view);
-      const ends = verifying(() => endsView(header, trxs, this.#cipher));
+      const ends = verifying(() => endsView(header, trxs, this.cipher));
       return { ...block, ...(await this.#certify(call, { header, certificate, check, endsView: ends })) };
     }
     const known = proved.get(toHex(header.hash)) ?? this.prover.follows(header, certificate);
@@ -386,38 +430,44 @@ export class BlockLedger extends Ledger {
   }
 
   verifier(overwritten: boolean): Verifier {
-    const [cipher, proved] = [this.#cipher, new Map<string, Verified>()];
+    const proved = new Map<string, Verified>();
     return async (call, frame, later = []) => {
       const block = await this.#block(call, frame.block, later, proved);
       const { header, trxs, at } = block;
       for (const trx of trxs) verifying(() => checkTrx(trx, header.group));
+      const { keys } = this;
+      const plaintexts = await keys.opening(call, () =>
+        trxs.map(({ data }, place) => {
+          const content = block.contents[place];
+          return content && keys.ring.open(data, content);
+        }),
+      );
       // Format 5 numbers the events by the places of the items.
       const events: Step["events"] = [];
       for (const [place, trx] of trxs.entries()) {
         if (trx.type !== POST) continue;
-        const plaintext = this.seed?.isPrivate ? undefined : openPayload(cipher, trx.data);
+        const plaintext = header.commitments || this.isPrivate ? plaintexts[place] : openPayload(this.cipher, trx.data);
         events.push(this.post({ trx, plaintext }, block, (header.commitments ? place : events.length) + 1));
       }
       const writes = frame.block.bytesOrNull("writes");
       const step = { at, previous: toHex(header.previous), lacksWrites: !writes };
       if (!writes) return { ...step, events };
       const changes = header.commitments
-        ? changesIn(
-            block,
-            verifying(() => readWholeRecords(writes, header)),
-            block,
-            { cipher, overwritten },
+        ? await keys.opening(call, () =>
+            changesIn(block, readWholeRecords(writes, header), { keys: keys.ring, plaintexts, overwritten }),
           )
         : changesOfSet(
             block,
             verifying(() => readWriteSet(writes, header)),
             {
-              ...{ cipher, overwritten, posts: events.length, claims: frame.claims },
+              ...{ cipher: this.cipher, overwritten, posts: events.length, claims: frame.claims },
               isLenient: this.options.allowUnverified === true,
               open: (map, key, stored, said) => this.#open(map, key, stored, said),
             },
           );
-      return { ...step, events: [...events, ...changes] };
+      const whole = { ...step, events: [...events, ...changes] };
+      this.members.pass(whole);
+      return whole;
     };
   }
 }

@@ -6,15 +6,29 @@ import { ensure, verifying } from "./answer.js";
 import { givenTrust } from "./basis.js";
 import { BlockLedger, FORMAT_WITH_ROOT } from "./blocks.js";
 import { Call, except } from "./call.js";
-import { InvalidInput } from "./errors.js";
+import { InvalidInput, NotAdmitted } from "./errors.js";
 import { Group } from "./group.js";
 import { Http } from "./http.js";
 import type { Ledger } from "./ledger.js";
 import { ServiceLedger } from "./service.js";
-import type { ClientOptions, CreateOptions, GroupOptions } from "./types.js";
+import type { ClientOptions, ConsortiumOptions, CreateOptions, GroupOptions } from "./types.js";
 
 function requireNoSigner({ signer }: GroupOptions): void {
   if (signer) throw new InvalidInput("a cft group takes no signed writes", "pass no signer, or use a poa or bft group");
+}
+
+/** Waits until the group's members serve the node. */
+async function admitted(ledger: Ledger, call: Call): Promise<void> {
+  let waiting: NotAdmitted | undefined;
+  const isAdmitted = await call.poll(async () => {
+    const status = await call.get(`${ledger.path}/status`);
+    if (!status.has("admission")) return true;
+    const said = status.object("admission");
+    waiting = new NotAdmitted(said.text("message"), said.text("state"), said.has("failed"));
+    if (waiting.failed) throw waiting;
+    return undefined;
+  });
+  if (!isAdmitted && waiting) throw waiting;
 }
 
 /** Talks to the API of one node. */
@@ -32,15 +46,27 @@ export class Client {
 
   /** Creates a group that the node owns, with a block format that proves values. Store its `seed`. */
   async createGroup(name: string, options: CreateOptions = {}): Promise<Group> {
-    const { protocol = "bft", private: isPrivate = false, appKey = "quorate" } = options;
+    const { protocol = "bft" } = options;
     if (protocol === "cft") requireNoSigner(options);
+    const format = protocol === "cft" ? options.blockFormat : (options.blockFormat ?? FORMAT_WITH_ROOT);
+    return this.#create(name, options, { block_format: format });
+  }
+
+  /** Founds a closed `bft` group that a majority of its partners owns. The node's member is the first, with this name. */
+  async createConsortium(name: string, memberName: string, options: ConsortiumOptions = {}): Promise<Group> {
+    const kind = { protocol: "bft", private: false } as const;
+    return this.#create(name, { ...options, ...kind }, { consortium: true, member_name: memberName });
+  }
+
+  async #create(name: string, options: CreateOptions, fields: object): Promise<Group> {
+    const { protocol = "bft", private: isPrivate = false, appKey = "quorate" } = options;
     const call = new Call(this.#http);
     const answer = await call.post("/api/v1/group", {
       group_name: name,
       consensus_type: protocol,
       encryption_type: isPrivate ? "private" : "public",
       app_key: appKey,
-      block_format: protocol === "cft" ? options.blockFormat : (options.blockFormat ?? FORMAT_WITH_ROOT),
+      ...fields,
     });
     const seed = verifying(() => readSeed(answer.text("seed")));
     ensure(
@@ -52,13 +78,17 @@ export class Client {
     return new Group(ledger, answer.text("seed"));
   }
 
-  /** Lets the node join a group, unless it has. A `cft` group answers only after `quorate member add`. */
+  /**
+   * Lets the node join a group, unless it has. `seed` can be an invitation: the call then throws `NotAdmitted` unless the
+   * owners approve within the client's timeout. A `cft` group answers only after `quorate member add`.
+   */
   async joinGroup(seed: string, options: GroupOptions = {}): Promise<Group> {
     const ledger = this.#ledger(seed, options);
     ledger.requireSeed("joining");
     const call = new Call(this.#http);
     await call.post("/api/v2/group/join", { seed: seed.replace(/\s/g, "") }).catch(except("already_joined"));
     if (ledger instanceof BlockLedger) {
+      if (ledger.hasHistory) await admitted(ledger, call);
       // Both wait until the node has the group's first view.
       await (ledger.hasHistory ? call.get(`${ledger.path}/anchor`) : ledger.anchor(call));
       // Every answer from before the seed's anchor would be stale. A long ledger takes longer than this call waits.

@@ -120,3 +120,22 @@ export class ConditionFailed extends Rejected {
     super("a key had another value than expected", "read the key again, and decide with its present value", verified);
   }
 }
+
+/** A write would take its member above its quota of the state. */
+export class QuotaExceeded extends Rejected {
+  constructor(message: string, verified: boolean) {
+    super(message, "delete values, or ask the owners for a larger quota", verified);
+  }
+}
+
+/** The group has not admitted the node. If the join has not `failed`, the node goes on with it. */
+export class NotAdmitted extends QuorateError {
+  constructor(
+    message: string,
+    /** As `admission.state` in the group's status, for example `waits_for_approval`. */
+    readonly state: string,
+    readonly failed: boolean,
+  ) {
+    super(message, failed ? "ask a partner for an invitation" : "call joinGroup again to wait longer");
+  }
+}

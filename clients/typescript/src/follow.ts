@@ -53,6 +53,7 @@ export async function* steps(ledger: Ledger, options: FollowOptions): AsyncGener
   ensure(ledger.isOfGroup(after), "the position is of another group");
   // Its deadline counts from the last sign that the stream moves.
   const call = new Call(ledger.http, { signal });
+  await ledger.beforeStream(new Call(ledger.http, { signal, persistent: live }));
   const goal = live ? 0 : Math.max(await ledger.claimedHead(call), ledger.newest.block, after.block);
   const silenceMs = Math.max(SILENCE_MS, ledger.http.timeoutMs);
   let reached = 0;
@@ -78,8 +79,9 @@ export async function* steps(ledger: Ledger, options: FollowOptions): AsyncGener
           const step = await verify(checking, frame, later);
           const { at, previous = after.hash } = step;
           ensure(at.block === number, `the stream has block ${at.block} where block ${number} belongs`);
-          const fits =
-            at.block === after.block ? isSameBlock(at, after) : previous === after.hash && at.view >= after.view;
+          // Only a seed has the hash of block 0.
+          const isLinked = previous === after.hash || (after.block === 0 && after.hash === "");
+          const fits = at.block === after.block ? isSameBlock(at, after) : isLinked && at.view >= after.view;
           ensure(fits, `block ${at.block} is of another history than the position`);
           if (at.block > after.block) yield step;
           else if (after.event !== undefined) {
@@ -118,6 +120,7 @@ export async function* changesOf(
   end = Infinity,
 ): AsyncGenerator<Change> {
   const call = new Call(ledger.http, { signal });
+  await ledger.beforeStream(call);
   const [query, floor] = [{ map, key, order: newestFirst ? "newest" : "oldest" }, ledger.newest.block];
   let last = newestFirst ? Infinity : 0;
   for (let from = {}; ;) {

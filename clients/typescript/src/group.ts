@@ -7,6 +7,7 @@ import { BlockLedger } from "./blocks.js";
 import { Call } from "./call.js";
 import { InvalidInput, StaleAnswer } from "./errors.js";
 import { requireWrites, steps } from "./follow.js";
+import { Governance } from "./governance.js";
 import type { AskedWrite, Ledger, Step } from "./ledger.js";
 import { placed, textOf } from "./position.js";
 import { entriesOf, exportedProof, historyOf, startsWith } from "./reads.js";
@@ -83,13 +84,17 @@ export class Group {
   readonly name: string;
   /** The seed URL, which contains the group's cipher key. Empty if an anchor alone has opened the group. */
   readonly seed: string;
+  /** Its owners, their proposals, and its members. */
+  readonly governance: Governance;
   readonly #ledger: Ledger;
 
   /** @internal */
   constructor(ledger: Ledger, seed: string) {
     this.id = ledger.id;
     this.name = ledger.seed?.groupName ?? "";
-    this.seed = ledger.seed ? seed : "";
+    // An invitation is a seed with a further secret.
+    this.seed = ledger.seed ? seed.replace(/&\s*invitation=[^&]*/, "") : "";
+    this.governance = new Governance(ledger, (map, options) => this.watch(map, options));
     this.#ledger = ledger;
   }
 
@@ -126,7 +131,7 @@ export class Group {
     const call = this.#waiting(0);
     const ledger = await this.#forPosts(call);
     const { item, block } = await naming({ trxId: this.#givenId(trxId) }, () => ledger.final(call, trxId));
-    if (item.trx.type === POST) return this.#revealed(call, ledger.post(item, block));
+    if (item.trx.type === POST) return ledger.named(call, await this.#revealed(call, ledger.post(item, block)));
     throw new InvalidInput(`transaction ${trxId} is not a post`, "wait() gives the receipt of any transaction");
   }
 
@@ -151,8 +156,12 @@ export class Group {
 
   /** The writes to a key, oldest first. In block format 5 none can be missing. Elsewhere the node could omit blocks. */
   async *history(map: string, key: Bytes, options: HistoryOptions = {}): AsyncGenerator<Change, void> {
-    await this.#ledger.requireOpenMap(new Call(this.#ledger.http, { signal: options.signal }), map);
-    for await (const change of historyOf(this.#ledger, map, bytesOf(key), options)) yield this.#ledger.admitted(change);
+    const [ledger, call] = [this.#ledger, new Call(this.#ledger.http, { signal: options.signal })];
+    await ledger.requireOpenMap(call, map);
+    for await (const change of historyOf(ledger, map, bytesOf(key), options)) {
+      call.renew();
+      yield await ledger.named(call, ledger.admitted(change));
+    }
   }
 
   /**
@@ -240,7 +249,8 @@ export class Group {
         call.requireOpen();
         call.renew();
         if (event.kind === "change") this.#ledger.admitted(event);
-        yield (event.kind === "post" ? await this.#revealed(call, event) : event) as T;
+        const whole = event.kind === "post" ? await this.#revealed(call, event) : event;
+        yield (whole.kind === "progress" ? whole : await this.#ledger.named(call, whole)) as T;
       }
     }
   }

@@ -2,7 +2,7 @@
 import { toHex, utf8ToBytes } from "#verify/bytes";
 
 import { Answer, ensure } from "./answer.js";
-import { InvalidInput, MissingHistory, NodeError, QuorateError, Unreachable } from "./errors.js";
+import { InvalidInput, MissingHistory, NodeError, QuotaExceeded, QuorateError, Unreachable } from "./errors.js";
 import type { Bytes, ClientOptions } from "./types.js";
 
 /** Bytes of an answer or event. The largest are view chains, which grow with each change of the producers. */
@@ -87,6 +87,7 @@ function refusal({ status, headers, type }: Response, body: Uint8Array): Quorate
     const error = answer.has("error") ? answer.object("error") : answer;
     const [message, cause] = [error.text("message"), error.has("cause") ? error.text("cause") : ""];
     if (cause === "pruned") return new MissingHistory(message);
+    if (cause === "over_quota") return new QuotaExceeded(message, false);
     const hint = status === 401 ? TOKEN_HINT : error.text("hint");
     refused = new NodeError(message, hint, status, error.text("code"), cause ? { cause } : {});
   } catch {

@@ -1,6 +1,7 @@
 /** A client for quorate that verifies a node's answers down to the group's anchor or seed. */
 export { Client } from "./client.js";
 export * from "./errors.js";
+export type { Governance } from "./governance.js";
 export type { Group } from "./group.js";
 export { checkProof } from "./offline.js";
 export { Signer } from "./signer.js";

@@ -118,6 +118,26 @@ export abstract class Ledger {
     throw new InvalidInput(`an anchor alone does not allow ${what}`, "open the group with its seed");
   }
 
+  get isPrivate(): boolean {
+    return this.seed?.isPrivate === true;
+  }
+
+  /** Returns only if the client has the group's key. */
+  requireKeys(_call: Call, what: string): Promise<void> {
+    this.requireSeed(what);
+    return Promise.resolve();
+  }
+
+  /** Gets what helps to verify the blocks of a stream. */
+  beforeStream(_call: Call): Promise<void> {
+    return Promise.resolve();
+  }
+
+  /** Adds the name of the sender to a verified post or change. */
+  named<T extends Post | Change>(_call: Call, event: T): Promise<T> {
+    return Promise.resolve(event);
+  }
+
   /** Throws unless an answer of this time is as recent as the application demands. */
   protected requireRecent(time: Date | null): void {
     if (BigInt(Number(time)) * 1_000_000n >= (earliest(this.options.maxAge) ?? 0n)) return;
@@ -193,7 +213,6 @@ export abstract class Ledger {
 
   /** A client that could not verify a write fails here, before it sends it. */
   async beforeWrite(call: Call): Promise<void> {
-    this.requireSeed("writes");
     const anchor = async (): Promise<void> => {
       await this.anchor(call);
       this.#isAnchored = true;
@@ -224,7 +243,7 @@ export abstract class Ledger {
   /** Returns a change only if it is verified, or if the caller accepts answers without proof. */
   admitted(change: Change): Change {
     if (change.verified) return change;
-    if (this.isHidden(change.map) || (this.seed?.isPrivate && isEncrypted(change.map))) this.hiddenMap();
+    if (this.isHidden(change.map) || (this.isPrivate && isEncrypted(change.map))) this.hiddenMap();
     else this.noResults();
     return change;
   }

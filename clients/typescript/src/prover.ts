@@ -13,6 +13,7 @@ import { basisOf, earliest, verified, type Verified } from "./basis.js";
 import type { Call } from "./call.js";
 import { MissingHistory, NodeError, StaleAnswer, VerificationFailed } from "./errors.js";
 import type { Query } from "./http.js";
+import type { GroupKeys } from "./keys.js";
 import { positionAt, textOf, type Position } from "./position.js";
 import { randomBytes } from "./random.js";
 
@@ -38,6 +39,11 @@ const anotherHistory = (block: number): string =>
 /** The last block that an anchor fixes with all before it. A head of an earlier format has no history. */
 const fixedBy = (anchor: Anchor | undefined): bigint => (anchor?.kind === KIND.history ? anchor.head : 0n);
 
+function notBelow(proved: Proved, floor: number): Proved {
+  if (proved.at.block >= floor) return proved;
+  throw new StaleAnswer(`the answer is of block ${proved.at.block}, but block ${floor} was verified before`);
+}
+
 export class Prover {
   #anchor: Anchor | undefined;
   /** The view in force after the anchor's head, and the frontier of that head's `history`, as far as proofs have told them. */
@@ -56,6 +62,7 @@ export class Prover {
     private readonly trust: Trust,
     private pins: Pin[],
     private readonly maxAge: number | undefined,
+    private readonly keys: GroupKeys,
   ) {
     [this.#anchor, this.#vouched, this.#given] = [trust.anchor, trust.anchor, fixedBy(trust.anchor)];
   }
@@ -119,7 +126,8 @@ export class Prover {
       witnesses: !isStep && query["checkpoint"] ? this.trust.witnesses : undefined,
       nonce: isStep ? undefined : nonce,
     };
-    const proven = verifying(() => checkProof(answer.json, { ...this.trust, ...demands, anchor: from }));
+    const trust = { ...this.trust, ...demands, anchor: from };
+    const proven = await this.keys.opening(call, () => checkProof(answer.json, trust));
     ensure(
       proven.standing.level !== "signed",
       "the proof does not show that its history passes through the client's anchor",
@@ -223,8 +231,13 @@ export class Prover {
     let proved = this.maxAge === 0 ? undefined : await this.ask(call, claim);
     if (!proved || proved.block.timestamp < (notBefore ?? 0n))
       proved = await this.ask(call, claim, await randomBytes(32));
-    if (proved.at.block >= floor) return proved;
-    throw new StaleAnswer(`the answer is of block ${proved.at.block}, but block ${floor} was verified before`);
+    return notBelow(proved, floor);
+  }
+
+  /** A proof about the anchor's head or a later block, of any age. */
+  async present(call: Call, claim: Query): Promise<Proved> {
+    const floor = Number(this.#anchor?.head ?? 0);
+    return notBelow(await this.ask(call, claim), floor);
   }
 
   /** Verifies a block without a request, if it is the anchor's head, or follows it in its view. */

@@ -3,7 +3,7 @@ import { readAnchor } from "#verify/anchor";
 import { compare, same } from "#verify/bytes";
 import { checkProof } from "#verify/proof";
 
-import { ensure, understanding, verifying } from "./answer.js";
+import { ensure, understanding } from "./answer.js";
 import { BlockLedger, UPGRADE_TO_HISTORY, valueIn } from "./blocks.js";
 import { Call } from "./call.js";
 import { InvalidInput, MissingHistory, NodeError, Unverifiable } from "./errors.js";
@@ -82,7 +82,7 @@ export async function* historyOf(
     return;
   }
   ensure(proved.claim.kind === "values", "the proof is of another key");
-  const writes = writesBefore(ledger.prover, call, factIn(proved, map, key), ledger.seed?.cipher);
+  const writes = writesBefore(ledger.prover, call, factIn(proved, map, key), ledger.keys.ring.first);
   const kept: Change[] = [];
   let next = await writes.next();
   for (; !next.done; next = await writes.next()) {
@@ -90,7 +90,7 @@ export async function* historyOf(
     else kept.push(next.value);
   }
   // Blocks before the upgrade have no records, and only a member can read them.
-  const first = ledger.seed ? await firstBlock(ledger.prover, call) : 1;
+  const first = ledger.keys.ring.first ? await firstBlock(ledger.prover, call) : 1;
   if (first > 1) yield* changesOf(ledger, map, key, options, first);
   else if (next.value?.place === 1) {
     throw new MissingHistory("the key was written before block format 5, and only the seed proves those writes");
@@ -104,10 +104,12 @@ export async function exportedProof(ledger: Ledger, claim: Query, given?: string
   if (anchor && anchor.group !== ledger.id) throw new InvalidInput("the anchor is of another group", hint);
   if (!(ledger instanceof BlockLedger))
     throw new InvalidInput("a cft group has no such proofs", "take `proof` of a result");
-  const { prover, trust } = ledger;
+  const { prover, trust, keys } = ledger;
   const call = new Call(ledger.http);
   const { json } = await prover.fetch(call, anchor, { ...claim, ...(trust.witnesses && { checkpoint: "true" }) });
-  const { block, claim: found } = verifying(() => checkProof(json, { ...trust, anchor: anchor ?? trust.anchor }));
+  const { block, claim: found } = await keys.opening(call, () =>
+    checkProof(json, { ...trust, anchor: anchor ?? trust.anchor, keys: keys.ring }),
+  );
   const { map, key, trx_id: trxId } = claim;
   const [only, other] = found.kind === "values" ? found.entries : [];
   const isAsked =

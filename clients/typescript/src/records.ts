@@ -3,10 +3,10 @@ import type { Block } from "#verify/block";
 import { same, utf8ToBytes } from "#verify/bytes";
 import type { Item } from "#verify/claim";
 import { writesIn, type StoredWrite } from "#verify/content";
+import type { Keyring } from "#verify/keyring";
 import { factOf, type KeyFact } from "#verify/part";
 import type { Recorded, Version } from "#verify/records";
 import { isEncrypted, isForMembers, openValue } from "#verify/sealed";
-import { openPayload } from "#verify/trx";
 
 import { ensure, equal, verifying } from "./answer.js";
 import type { Verified } from "./basis.js";
@@ -41,21 +41,25 @@ const eventOf = ({ commitments }: Block["header"], record: number): number => (c
 
 /** The changes of a verified block: all of them, or the last of each key. */
 export function changesIn(
-  { header, trxs, results }: Block,
+  { header, trxs, results, at, time, basis }: Block & Verified,
   records: readonly Recorded[],
-  { at, time, basis }: Verified,
-  { cipher, overwritten }: { cipher: Uint8Array; overwritten: boolean },
+  { keys, plaintexts, overwritten }: { keys: Keyring; plaintexts: (Uint8Array | undefined)[]; overwritten: boolean },
 ): Change[] {
   const last = new Map(records.map((record) => [nameOf(record), record]));
   const opened = new Map<number, Map<string, StoredWrite>>();
   return records.flatMap((record, index): Change[] => {
     if (!overwritten && last.get(nameOf(record)) !== record) return [];
-    const [fact, { place }] = [verifying(() => factOf(record, cipher)), record.version];
+    const [fact, { place }] = [factOf(record, keys), record.version];
     const trx = trxs[place]?.trxId === record.trxId ? trxs[place] : undefined;
     if (trx && !opened.has(place)) {
-      opened.set(place, writesOf({ trx, result: results[place], plaintext: openPayload(cipher, trx.data) }));
+      opened.set(place, writesOf({ trx, result: results[place], plaintext: plaintexts[place] }));
     }
-    const isSigned = trx && isWrittenBy(opened.get(place)?.get(nameOf(record)), fact, cipher);
+    // Without the group's keys the sender is the producers' word.
+    const isSigned =
+      trx &&
+      (keys.first
+        ? isWrittenBy(opened.get(place)?.get(nameOf(record)), fact, keys.first)
+        : results[place]?.status === "done");
     const author = { trxId: record.trxId, sender: isSigned ? trx.senderPubkey : null };
     return [{ kind: "change", ...keyValueOf(fact), ...author, ...placed(at, eventOf(header, index)), time, basis }];
   });

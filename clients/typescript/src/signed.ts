@@ -6,7 +6,6 @@ import { COMPARE_AND_SET, DELETE } from "#verify/content";
 import { sha256 } from "#verify/hash";
 import { encode, MAP_WRITES } from "#verify/proto";
 import { FOR_MEMBERS, isEncrypted, looksEncrypted, placeOf, sealValue } from "#verify/sealed";
-import type { Seed } from "#verify/seed";
 import { encodeTrx, TRX_TYPES } from "#verify/trx";
 
 import type { AskedWrite } from "./ledger.js";
@@ -59,17 +58,17 @@ export interface Unsigned {
   readers?: Uint8Array[] | undefined;
 }
 
-/** The JSON of a signed transaction, for `POST /api/v1/node/:gid/trx`. A post of a private group has `readers`. */
+/** The JSON of a signed transaction, for `POST /api/v1/node/:gid/trx`. `key` is the generation in force. A post of a private group has `readers`. */
 export async function signedTrx(
-  { cipher, genesis }: Seed,
+  { group, key }: { group: string; key: Uint8Array },
   signer: Signer,
   { trxId, type, payload, readers }: Unsigned,
 ): Promise<object> {
   const nonce = await randomBytes(12);
-  const data = readers ? await sealFile(readers, payload) : concatBytes(nonce, gcm(cipher, nonce).encrypt(payload));
+  const data = readers ? await sealFile(readers, payload) : concatBytes(nonce, gcm(key, nonce).encrypt(payload));
   const [timeStamp, version] = [BigInt(Date.now()) * 1_000_000n, "2.0.0"];
   const unsigned = encodeTrx({
-    ...{ trxId, type, groupId: genesis.group, data, timeStamp, version, senderPubkey: signer.key },
+    ...{ trxId, type, groupId: group, data, timeStamp, version, senderPubkey: signer.key },
     ...{ expired: 0n, resendCount: 0n, nonce: 0n, senderSign: EMPTY, storageType: 0 },
   });
   return {

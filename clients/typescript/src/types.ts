@@ -59,6 +59,8 @@ export interface CreateOptions extends NewGroupOptions {
   blockFormat?: number;
 }
 
+export type ConsortiumOptions = Omit<CreateOptions, "protocol" | "private" | "blockFormat">;
+
 export interface EntriesOptions {
   /**
    * `true`: one proof must show that no key is missing. `false`: read key by key. Default: `true` in block format 5, and
@@ -162,6 +164,8 @@ export interface Receipt {
   sender: string | null;
   /** `null` in block format 1, which records no results. */
   status: "done" | "condition_failed" | "refused" | null;
+  /** Why the block has refused it, for example `not_a_writer`. */
+  reason?: string;
   /** As JSON, a file for `checkProof`. In block formats 1 to 4 it contains the group's cipher key. */
   proof: Record<string, unknown>;
   /** `null` if the result is not verified. */
@@ -207,6 +211,8 @@ export interface Post {
   kind: "post";
   trxId: string;
   sender: string;
+  /** The sender's name, if it is a member with one. A proof shows it. */
+  senderName?: string;
   /** What the sender has posted; `null` if it is encrypted to other keys. Light clients can post any bytes. */
   data: Uint8Array | null;
   block: number;
@@ -224,6 +230,8 @@ export interface Change extends KeyValue {
   /** `null` if the block does not show which transaction has written it. */
   trxId: string | null;
   sender: string | null;
+  /** As in `Post`. */
+  senderName?: string;
   block: number;
   time: Date | null;
   position: string;
@@ -236,4 +244,81 @@ export interface Progress {
   kind: "progress";
   block: number;
   position: string;
+}
+
+/** A key, and the name of its member if it has one. */
+export interface NamedKey {
+  key: string;
+  name: string | null;
+}
+
+export interface Owners {
+  owners: NamedKey[];
+  /** How many of them must approve an act. */
+  threshold: number;
+  verified: boolean;
+}
+
+export type Role = "partner" | "writer" | "reader" | "application";
+
+/** A proof shows all but `usage` and `quota`, which are the node's word. */
+export interface Member {
+  key: string;
+  /** Of an application: `SPONSOR/NAME`. */
+  name: string;
+  role: Role;
+  /** The key of the member that has registered an application. */
+  sponsor: string | null;
+  /** The block that has removed it. */
+  removed: number | null;
+  /** Bytes of the state for which its account pays, and their limit. */
+  usage: number;
+  quota: number | null;
+}
+
+export type Verdict = "approve" | "reject" | "withdraw" | "accept";
+export type ProposalStatus = "open" | "done" | "rejected" | "withdrawn" | "failed" | "expired";
+
+export interface ProposalOptions {
+  /** A text for the other owners. */
+  memo?: string | undefined;
+  /** Seconds. Default: 7 days. */
+  expiresIn?: number | undefined;
+}
+
+/** A proposal as the node describes it. */
+export interface Proposal {
+  id: string;
+  status: ProposalStatus;
+  /** Whether a proof shows `status`. */
+  verified: boolean;
+  /** Why it has failed. */
+  reason: string | null;
+  /** What it does, one sentence for each act. */
+  words: string[];
+  /** The proposer's own text, which binds nobody. */
+  memo: string;
+  proposer: NamedKey;
+  expiresAt: Date;
+  votes: (NamedKey & { verdict: Verdict })[];
+  threshold: number;
+  /** The owners that have not voted. */
+  missing: NamedKey[];
+}
+
+export interface Invitation {
+  /** For `Client.joinGroup` and `quorate group join`. It is a secret. */
+  text: string;
+  /** The invitation admits nobody before this is `done`. */
+  proposal: Proposal;
+}
+
+/** The status of a proposal after a verified block. The ledger deletes each proposal after its expiry. */
+export interface ProposalChange {
+  id: string;
+  status: Exclude<ProposalStatus, "expired"> | "deleted";
+  block: number;
+  time: Date | null;
+  position: string;
+  basis: Basis | null;
 }

@@ -1,10 +1,11 @@
 /** Sends writes and posts, each exactly once, and accepts only the receipt of the caller's own request. */
+import { describeReason } from "#verify/block";
 import { toBase64, toHex, utf8ToBytes } from "#verify/bytes";
 import { MAP_WRITE, POST } from "#verify/content";
 import { isEncrypted } from "#verify/sealed";
 
 import { Answer, ensure, equal } from "./answer.js";
-import { BlockLedger } from "./blocks.js";
+import { BlockLedger, type Meanwhile } from "./blocks.js";
 import { Call, mayPass, Shared } from "./call.js";
 import {
   ConditionFailed,
@@ -12,6 +13,7 @@ import {
   NodeError,
   NotFinal,
   QuorateError,
+  QuotaExceeded,
   Rejected,
   StaleAnswer,
   Unreachable,
@@ -29,6 +31,8 @@ import type { Receipt } from "./types.js";
 const NODE_WAIT_MS = 10_000;
 /** Milliseconds for which the client believes that a node ignores keys of posts. An upgrade may end that. */
 const OLD_NODE_MS = 60_000;
+/** Milliseconds between two questions whether the group's key has changed under a signed transaction that waits. */
+const KEY_CHECK_MS = 1000;
 /** The codes of 503 after which a node has accepted nothing. */
 const NOT_ACCEPTED = ["stalled", "not_ready", "not_open", "wrong_clock"];
 
@@ -63,13 +67,13 @@ async function keyOf(given: string | undefined): Promise<string> {
 const keyed = (receipt: Receipt, value: string | undefined): Receipt =>
   Object.defineProperty(receipt, "idempotencyKey", { value });
 
-function answeredId(ledger: Ledger, answer: Answer, name: string): string {
+export function answeredId(ledger: Ledger, answer: Answer, name: string): string {
   ensure(ledger.idPattern.test(answer.text(name)), "the answer has no valid transaction id");
   return answer.text(name);
 }
 
 /** Waits for a transaction that the node has accepted. From here on, a lack of answers means that it is not final. */
-async function accepted<T>(trxId: string, final: Promise<T>): Promise<T> {
+export async function accepted<T>(trxId: string, final: Promise<T>): Promise<T> {
   try {
     return await final;
   } catch (cause) {
@@ -89,24 +93,50 @@ const operation = ({ map, key, value, expected }: AskedWrite): object => ({
 const isUndone = (error: unknown): boolean =>
   error instanceof NodeError ? error.code === "TransactionInvalid" : error instanceof Rejected && error.isUndone;
 
-/** Hands a transaction with the application's own signature to the node. A repetition has the same id, so it counts once. */
-async function sendSigned(ledger: BlockLedger, call: Call, signer: Signer, content: Unsigned): Promise<void> {
-  const trx = await signedTrx(ledger.requireSeed("writes"), signer, content);
-  try {
-    await call.repeat(() => call.post(`/api/v1/node/${ledger.id}/trx`, trx), mayPass);
-  } catch (error) {
-    // The receipt shows whose transaction has the id.
-    if (!(error instanceof NodeError)) throw error;
-    if (error.cause !== "trx_id_taken" && !KNOWN_ID.test(error.message)) throw error;
-  }
+/**
+ * Hands a transaction with the application's own signature to the node. A repetition has the same id, so it counts once.
+ * No node can encrypt it again, so the result does that if the group's key changes before a block has it.
+ */
+async function sendSigned(ledger: BlockLedger, call: Call, signer: Signer, content: Unsigned): Promise<Meanwhile> {
+  const { keys } = ledger;
+  let [acceptedUnder, sentAt] = [-1, 0];
+  const send = async (call: Call): Promise<void> => {
+    const { generation } = keys;
+    const trx = await signedTrx({ group: ledger.id, key: keys.inForce }, signer, content);
+    try {
+      await call.repeat(() => call.post(`/api/v1/node/${ledger.id}/trx`, trx), mayPass);
+      acceptedUnder = generation;
+    } catch (error) {
+      if (!(error instanceof NodeError)) throw error;
+      // The receipt shows whose transaction has the id.
+      if (error.cause === "trx_id_taken" || KNOWN_ID.test(error.message)) return;
+      if (error.cause === "old_key_generation") await keys.refresh(call);
+      if (keys.generation === generation) throw error;
+      await send(call);
+    } finally {
+      sentAt = performance.now();
+    }
+  };
+  if (ledger.hasHistory) await keys.refresh(call, 0);
+  await send(call);
+  return async (call) => {
+    if (!ledger.hasHistory || performance.now() - sentAt < KEY_CHECK_MS) return;
+    await keys.refresh(call, performance.now() - KEY_CHECK_MS);
+    if (keys.generation > Math.max(acceptedUnder, 0)) await send(call);
+  };
+}
+
+/** Throws unless a transaction has taken effect. */
+export function requireEffect({ status, reason, block, trxId, verified }: Receipt): void {
+  if (status === "condition_failed") throw new ConditionFailed(verified);
+  if (status !== "refused") return;
+  const message = `block ${block} refuses transaction ${trxId}: ${describeReason(reason ?? "")}`;
+  if (reason === "quota") throw new QuotaExceeded(message, true);
+  throw new Rejected(message, "the group's rules do not allow this: ask the group's owners", true);
 }
 
 function outcome(receipt: Receipt, key: string): Receipt {
-  if (receipt.status === "condition_failed") throw new ConditionFailed(receipt.verified);
-  if (receipt.status === "refused") {
-    const hint = "the group's rules do not allow this write: ask the group's owner";
-    throw new Rejected(`block ${receipt.block} refuses transaction ${receipt.trxId}`, hint, true);
-  }
+  requireEffect(receipt);
   return keyed(receipt, key);
 }
 
@@ -114,7 +144,8 @@ function outcome(receipt: Receipt, key: string): Receipt {
 export async function write(ledger: Ledger, asked: AskedWrite[], givenKey: string | undefined): Promise<Receipt> {
   const call = new Call(ledger.http, { persistent: true });
   const key = await keyOf(givenKey);
-  const [{ cipher, isPrivate }, { signer }] = [ledger.requireSeed("writes"), ledger.options];
+  await ledger.requireKeys(call, "writes");
+  const [{ isPrivate }, { signer }] = [ledger, ledger.options];
   const ownId = ledger.idOf(key);
   const identity = { trxId: ownId ?? "", idempotencyKey: key };
   return naming(identity, async () => {
@@ -136,9 +167,9 @@ export async function write(ledger: Ledger, asked: AskedWrite[], givenKey: strin
     const byReceipt = !hides && closed.length === 0 && hasConditions && (await ledger.provesConditions(call));
     if (signer && ownId && ledger instanceof BlockLedger) {
       const readers = closed.length > 0 ? await readersOf(call, ledger.id) : undefined;
-      const payload = await payloadOf(asked, { cipher, nodesSeal: ledger.hasHistory, readers });
-      await sendSigned(ledger, call, signer, { trxId: ownId, type: MAP_WRITE, payload });
-      return outcome(await accepted(ownId, ledger.confirm(call, ownId, asked)), key);
+      const payload = await payloadOf(asked, { cipher: ledger.cipher, nodesSeal: ledger.hasHistory, readers });
+      const meanwhile = await sendSigned(ledger, call, signer, { trxId: ownId, type: MAP_WRITE, payload });
+      return outcome(await accepted(ownId, ledger.confirm(call, ownId, asked, key, meanwhile)), key);
     }
     // After this time the group may have forgotten the key, and would execute a repetition again.
     const sending = call.lasting(Math.min(call.left, ledger.keepsKeysMs));
@@ -219,13 +250,14 @@ export interface Submitted extends Identity {
 /** Hands a post to the node. */
 export async function submit(ledger: BlockLedger, call: Call, json: string, givenKey?: string): Promise<Submitted> {
   const key = await keyOf(givenKey);
+  await ledger.requireKeys(call, "posts");
   const [ownId, keys] = [ledger.idOf(key), PostKeys.of(ledger.http)];
   const identity: Identity = { trxId: ownId, idempotencyKey: key };
   const [floor, { signer }] = [ledger.newest.block, ledger.options];
-  await naming(identity, async () => {
+  const meanwhile = await naming(identity, async (): Promise<Meanwhile | undefined> => {
     await ledger.beforeWrite(call);
     if (signer) {
-      const readers = ledger.seed?.isPrivate ? await readersOf(call, ledger.id) : undefined;
+      const readers = ledger.isPrivate ? await readersOf(call, ledger.id) : undefined;
       return sendSigned(ledger, call, signer, { trxId: ownId, type: POST, payload: utf8ToBytes(json), readers });
     }
     let isInDoubt = false;
@@ -250,10 +282,11 @@ export async function submit(ledger: BlockLedger, call: Call, json: string, give
       Object.assign(identity, { trxId, idempotencyKey: isOwn ? key : undefined });
     };
     await call.repeat(attempt, (error) => mayPass(error) && (!isInDoubt || identity.idempotencyKey !== undefined));
+    return undefined;
   });
   const confirm = (call: Call): Promise<Receipt> =>
     naming(identity, async () => {
-      const { receipt, item, block } = await accepted(identity.trxId, ledger.final(call, identity.trxId));
+      const { receipt, item, block } = await accepted(identity.trxId, ledger.final(call, identity.trxId, meanwhile));
       const { data, verified } = ledger.post(item, block);
       ledger.requireOwn(item.trx);
       if (!verified) ledger.hiddenPosts();

@@ -41,7 +41,7 @@ function resigned(body: string, groupId: string): string {
 /** Ends the view, and begins one with the same producer. */
 const rotate = ({ id }: Group): unknown => command("consensus", "change", id, "--wait", "--epoch-tick", "500");
 
-test("an auditor with an anchor and a read token checks everything, and can neither write nor decrypt", async () => {
+test("an auditor with an anchor and a read token checks everything, and cannot write", async () => {
   const group = await node.createGroup("a test", WITH_HISTORY);
   const anchor = await anchorOf(group);
   const [post, first] = [await group.post({ n: 1 }), await group.put("secret", "k", "1")];
@@ -63,7 +63,7 @@ test("an auditor with an anchor and a read token checks everything, and can neit
   const history = await all(auditor.history("secret", "k"));
   deepEqual([values(history), history[0]?.trxId, history[0]?.sender], [["1", null, "2"], first.trxId, first.sender]);
   await rejects(auditor.put(M, "k", "v"), InvalidInput);
-  await rejects(all(auditor.follow(ONCE)), InvalidInput);
+  deepEqual(values(await all(auditor.watch("secret", { ...ONCE, prefix: "k" }))), ["1", null, "2"]);
 
   const file = JSON.stringify(await group.exportProof({ map: "secret", key: "k" }, { anchor }));
   deepEqual(values(checkProof(file, anchor).values), ["2"]);

@@ -2,6 +2,7 @@
 import { concatBytes, same, toUuid } from "./bytes";
 import { Reader, string, u32, VERSION } from "./codec";
 import { hashFields, hashIn, leafHash, mac, merkleRoot, sha256 } from "./hash";
+import type { ContentHash } from "./keyring";
 import type { Trx } from "./proto";
 import REASONS from "./reasons.json";
 import { refuse } from "./refused";
@@ -139,6 +140,9 @@ export function readResult(reader: Reader): TrxResult & { leaf: Uint8Array } {
   return { ...readStatus(reader), leaf: reader.since(start) };
 }
 
+export const describeReason = (reason: string): string =>
+  REASONS.find((known) => known?.[0] === reason)?.[1] ?? reason;
+
 /** A result as a sentence whose subject is the trx. */
 export function describeResult(result: TrxResult): string {
   switch (result.status) {
@@ -147,7 +151,7 @@ export function describeResult(result: TrxResult): string {
     case "condition_failed":
       return `it has changed nothing: the condition of its write ${result.write} did not hold`;
     case "refused":
-      return `it was refused: ${REASONS.find((known) => known?.[0] === result.reason)?.[1] ?? result.reason}`;
+      return `it was refused: ${describeReason(result.reason)}`;
   }
 }
 
@@ -156,6 +160,8 @@ export interface Block {
   trxs: Trx[];
   /** One for each trx; none in format 1. */
   results: TrxResult[];
+  /** One for each trx; none before format 5. */
+  contents: ContentHash[];
 }
 
 /** Reads the tag of a transaction of format 5. The other tag is that of batches. */
@@ -179,21 +185,25 @@ interface Body {
   leaves: Uint8Array[];
   results: ReadResult[];
   resultLeaves: Uint8Array[];
+  contents: ContentHash[];
 }
 
 function readPlainBody(reader: Reader, header: Header): Body {
   const encoded = reader.list("trxs", MAX_TRXS, () => reader.string("trx", MAX_TRX));
   const results = header.resultRoot ? reader.list("results", MAX_TRXS, () => readResult(reader)) : [];
-  return { encoded, leaves: encoded, results, resultLeaves: results.map(({ leaf }) => leaf) };
+  return { encoded, leaves: encoded, results, resultLeaves: results.map(({ leaf }) => leaf), contents: [] };
 }
 
 function readSaltedBody(reader: Reader): Body {
   const secret = reader.raw(32);
   const leaves: Uint8Array[] = [];
+  const contents: ContentHash[] = [];
   const encoded = reader.list("trxs", MAX_TRXS, () => {
     readSingleTag(reader);
     const trx = reader.string("trx", MAX_TRX);
-    leaves.push(trxLeaf(leaves.length, trx, reader.raw(32)));
+    const [place, hash] = [leaves.length, reader.raw(32)];
+    leaves.push(trxLeaf(place, trx, hash));
+    contents.push({ hash, secret, place });
     return trx;
   });
   const done: ReadResult = { status: "done", leaf: Uint8Array.of(0) };
@@ -210,13 +220,13 @@ function readSaltedBody(reader: Reader): Body {
     resultLeaves.push(runLeaf(mac(secret, "run", u32(first)).subarray(0, 16), first, place, result.leaf));
     first = place + 1;
   }
-  return { encoded, leaves, results, resultLeaves };
+  return { encoded, leaves, results, resultLeaves, contents };
 }
 
 export function readBlock(bytes: Uint8Array): Block {
   const reader = Reader.versioned(bytes, "the block", VERSION.history);
   const header = readHeader(reader);
-  const { encoded, leaves, results, resultLeaves } = header.commitments
+  const { encoded, leaves, results, resultLeaves, contents } = header.commitments
     ? readSaltedBody(reader)
     : readPlainBody(reader, header);
   if (encoded.reduce((sum, trx) => sum + trx.length, 0) > MAX_CONTENT) reader.wrong("too long");
@@ -232,5 +242,5 @@ export function readBlock(bytes: Uint8Array): Block {
     }
   }
   reader.finish(versionOf(header));
-  return { header, trxs: encoded.map(readTrx), results };
+  return { header, trxs: encoded.map(readTrx), results, contents };
 }

@@ -1,10 +1,11 @@
 /** What a proof of block format 5 says about its block. */
 import { openAge } from "./age";
 import { readResult, readSingleTag, type Header, type TrxResult } from "./block";
-import { concatBytes, same } from "./bytes";
+import { same } from "./bytes";
 import { Reader, UNBOUNDED } from "./codec";
 import { contentOf, disclosedContent, POST, type Content } from "./content";
-import { inTree, readPath, sha256, ZEROS } from "./hash";
+import { inTree, readPath, ZEROS } from "./hash";
+import { contentHash, type Keyring } from "./keyring";
 import { factOf, StatePart, type KeyFact } from "./part";
 import type { Trx } from "./proto";
 import { checkIncluded, readRun, readWholeReceipt } from "./receipt";
@@ -53,7 +54,18 @@ const opened = (map: string, key: Uint8Array, stored: Uint8Array | undefined, ci
 export const factIn = ({ map, key, end }: ValueProof, cipher: Cipher): KeyFact =>
   opened(map, key, end.kind === "value" ? end.stored : undefined, cipher);
 
-function checkItem(reader: Reader, header: Header, cipher: Cipher): Item {
+/** The sender has signed the ciphertext, and only the producers the hash of the plaintext. */
+function requireSigned(trx: Trx, plaintext: Uint8Array, keys: Keyring): void {
+  const [opened, why] = [
+    keys.plaintexts(trx.data),
+    "the disclosed content is not what the sender has signed",
+  ];
+  if (opened.some((one) => same(one, plaintext))) return;
+  keys.missing(why);
+  if (opened.length > 0) refuse(why);
+}
+
+function checkItem(reader: Reader, header: Header, keys: Keyring): Item {
   const [index, leaf, path] = [reader.u32(), reader.string("a transaction", UNBOUNDED), readPath(reader)];
   const inner = Reader.plain(leaf, "a transaction");
   readSingleTag(inner);
@@ -66,26 +78,29 @@ function checkItem(reader: Reader, header: Header, cipher: Cipher): Item {
   checkIncluded({ trx, leaf, index, path, result: proven }, header);
   const disclosed = reader.list("disclosed keys", UNBOUNDED, () => reader.string("a key", UNBOUNDED));
   const [first, second, ...fileKeys] = disclosed;
-  const [own, isAgeFile] = [itemOf(trx, place, result, cipher), trx.type === POST && same(hash, ZEROS)];
-  if (!first || (isAgeFile && !second && first.length === 0)) return own;
+  const isAgeFile = trx.type === POST && same(hash, ZEROS);
+  if (!first || (isAgeFile && !second && first.length === 0)) {
+    // Only the salt tells which key was in force, if the data open under several. A node knows it.
+    if (keys.isStrict && !same(hash, ZEROS)) refuse("the node withholds the content of the transaction");
+    return itemOf(trx, place, result, same(hash, ZEROS) ? undefined : keys.first);
+  }
   const plaintext =
     (isAgeFile
       ? !second && openAge(trx.data, first)
-      : second && first.length === 16 && same(sha256(concatBytes(first, second)), hash) && second) ||
+      : second && first.length === 16 && same(contentHash(first, second), hash) && second) ||
     refuse("the disclosed content is not that of the transaction");
-  // The sender has signed the ciphertext, and only the producers the hash of the plaintext.
-  if (own.plaintext && !same(own.plaintext, plaintext))
-    refuse("the disclosed content is not what the sender has signed");
-  return { ...own, plaintext, content: disclosedContent(trx.type, plaintext, cipher, fileKeys) };
+  if (!isAgeFile) requireSigned(trx, plaintext, keys);
+  const content = disclosedContent(trx.type, plaintext, keys.first, fileKeys);
+  return { kind: "item", trx, place, result, plaintext, content };
 }
 
-function checkWrite(reader: Reader, header: Header, cipher: Cipher): Claim {
+function checkWrite(reader: Reader, header: Header, keys: Keyring): Claim {
   const [index, recorded, path] = [reader.u32(), readRecord(reader), readPath(reader)];
   const write = recorded(readStateEntry(reader));
   if (!inTree(header.writeSet, write.leaf, index, header.commitments?.writes ?? 0, path)) {
     refuse(`block ${header.id} has written something else`);
   }
-  return { kind: "write", entry: factOf(write, cipher), index, replaced: write.replaced, trxId: write.trxId };
+  return { kind: "write", entry: factOf(write, keys), index, replaced: write.replaced, trxId: write.trxId };
 }
 
 /** The claims about a block of formats 1 to 4. They have its header again, and a certificate that does not count. */
@@ -113,17 +128,17 @@ function checkOld(tag: number, bytes: Uint8Array, block: Header, cipher: Cipher)
   };
 }
 
-/** Reads a claim, and checks it against a verified header. The cipher key opens what the proof does not disclose. */
-export function checkClaim(reader: Reader, header: Header, cipher: Cipher): Claim {
+/** Reads a claim, and checks it against a verified header. The keys open what the proof does not disclose. */
+export function checkClaim(reader: Reader, header: Header, keys: Keyring): Claim {
   const tag = reader.u8();
   if (tag === 7) return { kind: "block" };
   if (tag > 7) reader.wrong("unknown kind of claim");
   if (tag < 4 !== (header.commitments !== undefined))
     refuse(`the claim is not one about a block of format ${header.format}`);
-  if (tag >= 4) return checkOld(tag, reader.string("the claim", UNBOUNDED), header, cipher);
-  if (tag === 2) return checkItem(reader, header, cipher);
-  if (tag === 3) return checkWrite(reader, header, cipher);
-  const readPart = (): StatePart => new StatePart(reader, header.stateRoot ?? ZEROS, cipher);
+  if (tag >= 4) return checkOld(tag, reader.string("the claim", UNBOUNDED), header, keys.first);
+  if (tag === 2) return checkItem(reader, header, keys);
+  if (tag === 3) return checkWrite(reader, header, keys);
+  const readPart = (): StatePart => new StatePart(reader, header.stateRoot ?? ZEROS, keys);
   if (tag === 1) {
     const map = reader.text("the name of the map", MAX_MAP_NAME);
     return { kind: "map", map, entries: readPart().whole(map) };

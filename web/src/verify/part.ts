@@ -2,6 +2,7 @@
 import { compare, same, utf8ToBytes } from "./bytes";
 import { Reader } from "./codec";
 import type { Value } from "./content";
+import type { Keyring } from "./keyring";
 import { openEntry, readStateEntry, type Entry, type Version } from "./records";
 import { refuse } from "./refused";
 import { EMPTY, hashOfKey, hashOfLeaf, hashOfNode, MAX_DEPTH, turnsRight } from "./tree";
@@ -30,9 +31,9 @@ interface Subtree {
   fact?: KeyFact;
 }
 
-export const factOf = (entry: Entry, cipher: Uint8Array | undefined): Required<KeyFact> => ({
+export const factOf = (entry: Entry, keys: Keyring): Required<KeyFact> => ({
   ...{ map: entry.map, key: entry.key, version: entry.version, stored: entry.rest },
-  value: openEntry(entry, cipher),
+  value: openEntry(entry, keys),
 });
 
 export class StatePart {
@@ -40,7 +41,7 @@ export class StatePart {
   readonly #top: Subtree;
 
   /** Reads a part, checks that it has this root, and opens its values. */
-  constructor(reader: Reader, root: Uint8Array, cipher: Uint8Array | undefined) {
+  constructor(reader: Reader, root: Uint8Array, keys: Keyring) {
     const shown: [Subtree, Entry][] = [];
     const way: boolean[] = [];
     // Each leaf lies where its key leads. So no key is shown twice, not even under the root of a malformed tree.
@@ -71,7 +72,7 @@ export class StatePart {
     };
     this.#top = read();
     if (!same(this.#top.hash, root)) refuse("the state after the block has something else for this key");
-    for (const [subtree, entry] of shown) this.#facts.push((subtree.fact = factOf(entry, cipher)));
+    for (const [subtree, entry] of shown) this.#facts.push((subtree.fact = factOf(entry, keys)));
   }
 
   get(map: string, key: Uint8Array): KeyFact {

@@ -8,6 +8,7 @@ import { Reader, VERSION } from "./codec";
 import { quorum } from "./faults";
 import { hashIn, ZEROS } from "./hash";
 import { bytesIn, type Json } from "./json";
+import { Keyring } from "./keyring";
 import { viewSigned } from "./keys";
 import { checkCosigned } from "./note";
 import { refuse, TooOld } from "./refused";
@@ -70,7 +71,7 @@ export function checkProof(file: Json, trust: Trust): Proven {
   const reader = readerOf(file, "proof");
   const ground = checkBasis(reader, trust);
   const { block, standing } = ground;
-  const claim = checkClaim(reader, block, trust.seed?.cipher ?? trust.cipher);
+  const claim = checkClaim(reader, block, trust.keys ?? new Keyring(trust.seed?.cipher ?? trust.cipher));
   reader.finish(VERSION.history);
   if ((file["group_id"] ?? block.group) !== block.group)
     refuse(`the file names another group than its block, which is of ${block.group}`);

@@ -4,6 +4,7 @@ import { same, toUuid } from "./bytes";
 import { Reader, UNBOUNDED, VERSION } from "./codec";
 import type { Value } from "./content";
 import { leafHash, mac, merkleRoot, sha256 } from "./hash";
+import type { Keyring } from "./keyring";
 import { refuse } from "./refused";
 import { isForMembers, openCommitted, openForMembers } from "./sealed";
 import { hashOfKey, MAX_KEY, MAX_MAP_NAME } from "./tree";
@@ -56,15 +57,18 @@ export function readStateEntry(outer: Reader): Entry {
   return { map, key, keyHash, hash, salt, version, kind, isDeleted: kind === TOMBSTONE, rest, disclosed };
 }
 
-/** Opens an entry with its disclosed key. Without one, the group's cipher key opens a sealed value. */
-export function openEntry(entry: Entry, cipher: Uint8Array | undefined): Value {
+/** Opens an entry with its disclosed key. Without one, the group's key of its generation opens a sealed value. */
+export function openEntry(entry: Entry, keys: Keyring): Value {
   const { map, key, kind, rest, disclosed } = entry;
   const sealed = rest.subarray(GENERATION);
   if (disclosed.length === 0) {
     if (kind === TOMBSTONE) return null;
     if (kind === PLAIN) return rest;
-    const own = cipher && kind === SEALED ? mac(cipher, "value", entry.keyHash, entry.salt) : undefined;
-    return (own && openCommitted(own, sealed)) ?? "unreadable";
+    if (kind !== SEALED) return "unreadable";
+    const generation = Reader.plain(rest, "an entry").u32();
+    const group =
+      keys.get(generation) ?? keys.missing(`the node withholds the group's key of generation ${generation}`);
+    return (group && openCommitted(mac(group, "value", entry.keyHash, entry.salt), sealed)) ?? "unreadable";
   }
   const value =
     kind === SEALED

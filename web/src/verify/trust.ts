@@ -3,6 +3,7 @@ import { KIND, looksLikeAnchor, readAnchor, type Anchor } from "./anchor";
 import { FORMAT_WITH_HISTORY, type Header } from "./block";
 import { same } from "./bytes";
 import { ownersOf, signersOf, type Committee, type Votes } from "./certificate";
+import type { Keyring } from "./keyring";
 import type { WitnessPolicy } from "./note";
 import { refuse } from "./refused";
 import { isOfSeed, readSeed, type Seed } from "./seed";
@@ -16,6 +17,8 @@ export interface Trust {
   certificate?: string | undefined;
   /** The group's key, if the verifier has it without a seed. */
   cipher?: Uint8Array | undefined;
+  /** Of a client, which gets further generations from its node. They replace the other keys. */
+  keys?: Keyring | undefined;
   allowTakeover?: boolean | undefined;
   witnesses?: WitnessPolicy | undefined;
   /** The earliest time that the block may have, in nanoseconds since 1970. */

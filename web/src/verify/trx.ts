@@ -13,6 +13,7 @@ const MOST_DATA = { consensus: 768 * KIB, other: 300 * KIB };
 export const MAX_TRX = MOST_DATA.consensus + KIB;
 
 export const CONSENSUS = 2;
+export const GOVERN = 20;
 /** Names of the types that a ledger holds. */
 export const TRX_TYPES: Readonly<Record<number, string>> = {
   0: "POST",

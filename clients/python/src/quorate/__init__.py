@@ -8,17 +8,36 @@ from .errors import (
     InvalidInput,
     MissingHistory,
     NodeError,
+    NotAdmitted,
     NotFinal,
     QuorateError,
+    QuotaExceeded,
     Rejected,
     StaleAnswer,
     Unreachable,
     Unverifiable,
     VerificationFailed,
 )
+from .governance import Governance
 from .group import Group
 from .offline import check_proof
-from .results import ANY, Change, Post, Progress, Proved, Receipt, Value, Write
+from .results import (
+    ANY,
+    Change,
+    Invitation,
+    Member,
+    NamedKey,
+    Owners,
+    Post,
+    Progress,
+    Proposal,
+    ProposalChange,
+    Proved,
+    Receipt,
+    Value,
+    Vote,
+    Write,
+)
 from .signer import Signer
 from .verify.basis import Basis
 
@@ -29,16 +48,25 @@ __all__ = [
     "Client",
     "ClientClosed",
     "ConditionFailed",
+    "Governance",
     "Group",
     "InvalidInput",
+    "Invitation",
+    "Member",
     "MissingHistory",
+    "NamedKey",
     "NodeError",
+    "NotAdmitted",
     "NotFinal",
+    "Owners",
     "PendingPost",
     "Post",
     "Progress",
+    "Proposal",
+    "ProposalChange",
     "Proved",
     "QuorateError",
+    "QuotaExceeded",
     "Receipt",
     "Rejected",
     "Signer",
@@ -47,6 +75,7 @@ __all__ = [
     "Unverifiable",
     "Value",
     "VerificationFailed",
+    "Vote",
     "Write",
     "check_proof",
 ]

@@ -1,5 +1,6 @@
 """Verified answers of `poa` and `bft` groups: by the view chain in block formats 1 to 4, and by proofs in format 5."""
 
+import math
 import re
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -12,12 +13,14 @@ from ._block_stream import BlockStream, events_of, in_batches
 from ._changes import old_step
 from ._committees import Committees
 from ._http import Http, Query
-from ._ledger import Frame, Ledger, Step
+from ._keys import GroupKeys
+from ._ledger import E, Frame, Ledger, Meanwhile, Step
+from ._members import Members
 from ._position import Position
 from ._proved import post_of, receipt_of, values_of
 from ._prover import UPGRADE, Prover
 from ._sent import check_writes
-from .errors import MissingHistory, NodeError, StaleAnswer
+from .errors import InvalidInput, MissingHistory, NodeError, StaleAnswer
 from .results import Post, Receipt, Value
 from .signer import Signer
 from .verify.anchor import Anchor, Kind
@@ -35,6 +38,7 @@ from .verify.claim import Claim, opened
 from .verify.codec import binary, member, require
 from .verify.hashes import hash_fields
 from .verify.items import Item, read_items, read_records
+from .verify.keyring import Keyring
 from .verify.maps import MapWrite, is_encrypted
 from .verify.proof import KIND, Proof, read_proof
 from .verify.trust import Trust
@@ -61,8 +65,10 @@ class BlockLedger(Ledger):
     def __init__(
         self, http: Http, trust: Trust, allow_unverified: bool, seen: Position | None, signer: Signer | None = None
     ) -> None:
-        super().__init__(http, trust, allow_unverified, seen)
+        super().__init__(http, replace(trust, ring=Keyring(trust.cipher, can_ask=True)), allow_unverified, seen)
         self.signer = signer
+        self.keys = GroupKeys(http, self.path, self.trust.keys, lambda map, key: self.system_value(map, key)[0])
+        self.members = Members(self.system_value)
         self._prover: Prover | None = None
         self._begin([anchor for anchor in (trust.anchor, self.seen.anchor) if anchor])
 
@@ -77,7 +83,7 @@ class BlockLedger(Ledger):
         if latest.head > self.seen.block:
             self.seen = Position.of(latest)
         if _needs_proofs(latest) or not seed:
-            self._prover = Prover(self.http, self.trust, latest)
+            self._prover = Prover(self.http, self.trust, self.keys, latest)
             self.unmatched = {old for old in self.unmatched if (old.block, old.hash) != (latest.head, latest.head_hash)}
 
     @property
@@ -96,7 +102,7 @@ class BlockLedger(Ledger):
                 inherited = Basis("signed", warnings=weaknesses(way, views[-1].parent_signers, by_owner))
                 with self.lock():
                     if not self._prover:
-                        self._prover = Prover(self.http, self.trust, views[-1].anchor(), inherited)
+                        self._prover = Prover(self.http, self.trust, self.keys, views[-1].anchor(), inherited)
                         self.unmatched = self.unmatched | ({self.seen} if self.seen.block else set())
         return self._prover
 
@@ -115,6 +121,33 @@ class BlockLedger(Ledger):
             if view >= len(self._committees.views):
                 self._committees.fetch()
         return bool(self.prover())
+
+    @property
+    def is_private(self) -> bool:
+        return super().is_private or self.keys.is_private
+
+    def require_keys(self) -> None:
+        if not self.trust.cipher:
+            self.keys.refresh()
+        if not self.trust.cipher:
+            why = self.keys.refusal.message if self.keys.refusal else "it has given none"
+            raise InvalidInput(
+                f"an anchor only reads, unless the node gives the group's keys: {why}",
+                "use the token of a member in a group of block format 5, or open the group with its seed",
+            )
+
+    def system_value(self, map: str, key: bytes) -> tuple[bytes | None, int]:
+        """The value of a key in a system map after the anchor's head or a later block, and that block."""
+        proof = self._upgraded().prove({"map": map, "key_hex": key.hex()}, is_present=True)
+        require([one[:2] for one in proof.claim.values] == [(map, key)], "the proof is of another key")
+        return proof.claim.values[0].value, proof.block.id
+
+    def named(self, event: E) -> E:
+        if not event.sender or not self._prover or self._prover.anchor.kind != Kind.HISTORY:
+            return event
+        with self.http.call():
+            name = self.members.name_of(event.sender, event.block)
+        return replace(event, sender_name=name) if name else event
 
     def anchor(self) -> None:
         if prover := self.prover():
@@ -184,7 +217,8 @@ class BlockLedger(Ledger):
         prover = self._upgraded()
         checked = anchor or prover.anchor
         demands = {"checkpoint": "true"} if self.trust.witnesses else {}
-        proof = read_proof(prover.fetch({**query, **demands}, anchor), replace(self.trust, anchor=checked))
+        file = prover.fetch({**query, **demands}, anchor)
+        proof = self.keys.opening(lambda: read_proof(file, replace(self.trust, anchor=checked)))
         prover.require_block(proof.block.id, proof.block.hash)
         return proof
 
@@ -295,8 +329,8 @@ class BlockLedger(Ledger):
         assert item
         return receipt_of(proof, item, at), item
 
-    def final(self, trx_id: str, once: bool = False) -> tuple[Receipt, Item]:
-        """Waits until a transaction is in a certified block, or asks once."""
+    def final(self, trx_id: str, once: bool = False, meanwhile: Meanwhile = None) -> tuple[Receipt, Item]:
+        """Waits until a transaction is in a certified block, or asks once. `meanwhile` runs while none has it."""
         is_first = True
 
         def look() -> tuple[Receipt, Item] | None:
@@ -309,6 +343,8 @@ class BlockLedger(Ledger):
             if is_first and not self._prover:
                 is_first = False
                 self.require_kept(trx_id)
+            if meanwhile:
+                meanwhile()
             return None
 
         return self.await_final(trx_id, look, once)
@@ -316,16 +352,18 @@ class BlockLedger(Ledger):
     def receipt(self, trx_id: str, once: bool) -> Receipt:
         return self.final(trx_id, once)[0]
 
-    def own_final(self, trx_id: str, once: bool = False) -> tuple[Receipt, Item]:
+    def own_final(self, trx_id: str, once: bool = False, meanwhile: Meanwhile = None) -> tuple[Receipt, Item]:
         """As `final`, for a transaction of this client."""
-        receipt, item = self.final(trx_id, once)
+        receipt, item = self.final(trx_id, once, meanwhile)
         require(
             not self.signer or receipt.sender == self.signer.key, "the transaction is not signed by the client's key"
         )
         return receipt, item
 
-    def confirm(self, trx_id: str, writes: list[MapWrite], idempotency_key: str) -> Receipt:
-        receipt, item = self.own_final(trx_id)
+    def confirm(
+        self, trx_id: str, writes: list[MapWrite], idempotency_key: str, meanwhile: Meanwhile = None
+    ) -> Receipt:
+        receipt, item = self.own_final(trx_id, meanwhile=meanwhile)
         is_open = check_writes(item, writes, self.is_hidden)
         if receipt.status is None and any(write.is_conditional for write in writes):
             self._no_results()
@@ -390,7 +428,9 @@ class BlockLedger(Ledger):
         return in_batches(frames, first, self._prover) if self._prover else frames
 
     def verifier(self) -> Callable[[Frame], Step]:
-        self.prover()
+        if self.prover() and not self.trust.cipher:
+            # Without the keys each post needs a request of its own.
+            self.keys.refresh(max_age=math.inf)
         stream: BlockStream | None = None
 
         def place(header: Header, frame: Frame) -> tuple[Position, Basis]:
@@ -400,15 +440,21 @@ class BlockLedger(Ledger):
             return self.note(at, header.previous), basis
 
         def step(frame: Frame) -> Step:
-            data, cipher = binary(frame.block, "block"), self.trust.cipher
+            data, keys = binary(frame.block, "block"), self.keys
             if not _has_history(data):
                 return self._old_step(frame, data, place)
-            header, items = read_items(data, cipher)
+            header, items = keys.opening(lambda: read_items(data, keys.ring))
             lacks_writes = frame.block.get("writes") is None
-            records = [] if lacks_writes else read_records(binary(frame.block, "writes"), header, cipher)
+            records = (
+                []
+                if lacks_writes
+                else keys.opening(lambda: read_records(binary(frame.block, "writes"), header, keys.ring))
+            )
             at, basis = place(header, frame)
-            events = list(events_of(header, items, records, at, basis, bool(cipher) and not self.is_private))
-            return Step(at, events, header.previous, lacks_writes=lacks_writes)
+            events = list(events_of(header, items, records, at, basis, bool(keys.ring.first) and not self.is_private))
+            whole = Step(at, events, header.previous, lacks_writes=lacks_writes)
+            self.members.passed(whole)
+            return whole
 
         return step
 

@@ -34,7 +34,7 @@ def _versions(block: Block, cipher: bytes) -> dict[Key, list[Version]]:
     for place, trx in enumerate(block.trxs):
         if block.results and block.results[place] != "done":
             continue
-        writes = own_writes(trx, cipher, at_once=block.header.format >= _FORMAT_WITH_WAITING)
+        writes = own_writes(trx, decrypt(cipher, trx.data), at_once=block.header.format >= _FORMAT_WITH_WAITING)
         may_have_failed = not block.results and any(write.is_conditional for write in writes)
         for key, value in {(write.map, write.key): write.value for write in writes}.items():
             found.setdefault(key, []).append(Version(value, trx, may_have_failed))

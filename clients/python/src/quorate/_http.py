@@ -16,7 +16,16 @@ import httpx
 from ._deadline import left, outlasts_restarts, within
 from ._process import PerProcess
 from ._transport import Transport, proxy_for
-from .errors import ClientClosed, InvalidInput, MissingHistory, NodeError, QuorateError, Unreachable, VerificationFailed
+from .errors import (
+    ClientClosed,
+    InvalidInput,
+    MissingHistory,
+    NodeError,
+    QuorateError,
+    QuotaExceeded,
+    Unreachable,
+    VerificationFailed,
+)
 from .verify.codec import require
 
 T = TypeVar("T")
@@ -86,6 +95,8 @@ def _refusal(response: httpx.Response, body: bytes) -> QuorateError:
         )
     if re.fullmatch("[0-9]{1,9}", seconds := response.headers.get("retry-after", "")):
         refusal.retry_after = int(seconds)
+    if refusal.cause == "over_quota":
+        return QuotaExceeded(refusal.message)
     return MissingHistory(refusal.message, refusal.hint) if refusal.cause == "pruned" else refusal
 
 

@@ -11,13 +11,16 @@ from typing import Any, NamedTuple, TypeVar
 from ._http import MAX_ANSWER, Http, may_pass, parse
 from ._position import Position
 from ._process import PerProcess
-from .errors import MissingHistory, NodeError, NotFinal, Unreachable, Unverifiable
+from .errors import InvalidInput, MissingHistory, NodeError, NotFinal, Unreachable, Unverifiable
 from .results import Change, Post, Receipt, Value
 from .verify.codec import binary, member, require
 from .verify.maps import MapWrite
 from .verify.trust import Trust
 
 T = TypeVar("T")
+E = TypeVar("E", bound=Post | Change)
+Meanwhile = Callable[[], None] | None
+"""What a client does between two looks for its transaction."""
 
 
 @dataclass(frozen=True)
@@ -98,7 +101,6 @@ class Ledger(ABC):
         self.trust = trust
         self.path = f"/api/v1/group/{trust.group}"
         self.allow_unverified = allow_unverified
-        self.is_private = bool(trust.seed and trust.seed.is_private)
         self.genesis = Position(0, 0, trust.seed.genesis_hash if trust.seed else b"")
         self.seen = seen or self.genesis
         given = [self.seen, Position.of(trust.anchor)] if trust.anchor else [self.seen]
@@ -106,6 +108,19 @@ class Ledger(ABC):
         """The caller's blocks, or one from before a recovery, that the client has yet to find on this node."""
         self.lock = PerProcess(threading.Lock)
         self._is_anchored = False
+
+    @property
+    def is_private(self) -> bool:
+        return bool(self.trust.seed and self.trust.seed.is_private)
+
+    def require_keys(self) -> None:
+        """Returns only if the client has the group's key, which writes need."""
+        if not self.trust.seed:
+            raise InvalidInput("an anchor only reads", "open the group with its seed to write")
+
+    def named(self, event: E) -> E:
+        """Adds the name of the sender to a verified post or change."""
+        return event
 
     def newest(self) -> str:
         """The anchor of the newest verified block."""
@@ -286,7 +301,9 @@ class Ledger(ABC):
         """Waits until a transaction is final, or asks once."""
 
     @abstractmethod
-    def confirm(self, trx_id: str, writes: list[MapWrite], idempotency_key: str) -> Receipt:
+    def confirm(
+        self, trx_id: str, writes: list[MapWrite], idempotency_key: str, meanwhile: Meanwhile = None
+    ) -> Receipt:
         """Waits until a transaction is final, and checks that it has these writes and this key."""
 
     @abstractmethod

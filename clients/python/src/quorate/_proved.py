@@ -19,7 +19,8 @@ def values_of(proof: Proof, at: Position) -> list[Value]:
 
 def receipt_of(proof: Proof, item: Item, at: Position) -> Receipt:
     trx = item.trx
-    return Receipt(trx.id, at.block, str(at), proof.block.time, trx.sender, item.status, proof.file, basis=proof.basis)
+    place = at.block, str(at), proof.block.time
+    return Receipt(trx.id, *place, trx.sender, item.status, proof.file, basis=proof.basis, reason=item.reason)
 
 
 def post_of(item: Item, receipt: Receipt) -> Post:

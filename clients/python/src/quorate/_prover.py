@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from ._deadline import left
 from ._http import Http, Query
+from ._keys import GroupKeys
 from ._position import Position
 from ._process import PerProcess
 from .errors import MissingHistory, NodeError, QuorateError, StaleAnswer, Unreachable, Unverifiable, VerificationFailed
@@ -47,9 +48,11 @@ def _translated(error: NodeError, anchor: Anchor | None) -> QuorateError:
 class Prover:
     """Its requests need an enclosing `Http.call`."""
 
-    def __init__(self, http: Http, trust: Trust, anchor: Anchor, inherited: Basis | None = None) -> None:
+    def __init__(
+        self, http: Http, trust: Trust, keys: GroupKeys, anchor: Anchor, inherited: Basis | None = None
+    ) -> None:
         """`inherited` is what the anchor itself rests on, if the client has made it."""
-        self._http, self._trust = http, trust
+        self._http, self._trust, self._keys = http, trust, keys
         self.anchor = anchor
         self.given = anchor
         """The latest anchor that the caller has vouched for. `anchor` moves on by the word of producers."""
@@ -91,7 +94,9 @@ class Prover:
         demands |= {"checkpoint": "true"} if self._trust.witnesses else {}
         file, trust = self.fetch({**query, **demands, "links": _LINKS}, anchor), replace(self._trust, anchor=anchor)
         has_more = isinstance(file, dict) and file.get("more") is True
-        proof = read_proof(file, replace(trust, witnesses=())) if has_more else read_proof(file, trust, nonce)
+        if has_more:
+            trust, nonce = replace(trust, witnesses=()), None
+        proof = self._keys.opening(lambda: read_proof(file, trust, nonce))
         if proof.basis.level == "signed":
             kind = StaleAnswer if proof.block.id < anchor.head else VerificationFailed
             raise kind(f"the proof of block {proof.block.id} is not tied to block {anchor.head}, the anchor's head")

@@ -14,7 +14,6 @@ from .verify.hashes import sha256
 from .verify.items import Item
 from .verify.maps import MapWrite, encode_writes, open_value, seal_for_readers, seal_value, writes_of
 from .verify.proto import field
-from .verify.trust import Trust
 from .verify.trx import MAP_WRITE, POST, VERSION
 
 
@@ -46,7 +45,7 @@ def payload_of(writes: list[MapWrite], cipher: bytes, readers: list[str] | None)
 def check_writes(item: Item, writes: list[MapWrite], is_hidden: Callable[[str], bool]) -> bool:
     """Checks that a transaction has exactly these writes. False if some of its values are closed to the client."""
     otherwise, is_open = "the transaction has other writes than the client has sent", True
-    asked, found = _as_ordered(writes), writes_of(item.trx, item.cipher)
+    asked, found = _as_ordered(writes), writes_of(item.trx, item.content)
     require(len(asked) == len(found), otherwise)
     for own, sent in zip(asked, found, strict=True):
         require((own.map, own.key, own.is_conditional) == (sent.map, sent.key, sent.is_conditional), otherwise)
@@ -63,15 +62,15 @@ def check_writes(item: Item, writes: list[MapWrite], is_hidden: Callable[[str], 
 
 
 def signed_request(
-    signer: Signer, trust: Trust, trx_id: str, kind: int, payload: bytes, readers: list[str] | None = None
+    signer: Signer, group: str, key: bytes, trx_id: str, kind: int, payload: bytes, readers: list[str] | None = None
 ) -> dict[str, str]:
-    """The body for the node's path of light clients."""
+    """The body for the node's path of light clients. `key` is the generation in force."""
     nonce, now = secrets.token_bytes(12), time.time_ns()
     if kind == POST and readers is not None:
         data = seal_file(readers, payload)
     else:
-        data = nonce + AESGCM(trust.cipher).encrypt(nonce, payload, None)
-    fields: dict[int, bytes | int] = {1: trx_id.encode(), 2: kind, 3: trust.group.encode(), 4: data, 5: now}
+        data = nonce + AESGCM(key).encrypt(nonce, payload, None)
+    fields: dict[int, bytes | int] = {1: trx_id.encode(), 2: kind, 3: group.encode(), 4: data, 5: now}
     fields |= {6: VERSION.encode(), 10: signer.key.encode()}
     signature = signer.sign(sha256(b"".join(field(number, value) for number, value in fields.items() if value)))
     return {

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from functools import partial
 
 from ._http import Http, parse
-from ._ledger import Event, Frame, Ledger, Step, claimed
+from ._ledger import Event, Frame, Ledger, Meanwhile, Step, claimed
 from ._position import Position
 from .errors import NodeError, Rejected, StaleAnswer, Unreachable, VerificationFailed
 from .results import Change, Receipt, Value
@@ -288,7 +288,9 @@ class ServiceLedger(Ledger):
     def receipt(self, trx_id: str, once: bool) -> Receipt:
         return self._final(trx_id, once)[0]
 
-    def confirm(self, trx_id: str, writes: list[MapWrite], idempotency_key: str) -> Receipt:
+    def confirm(
+        self, trx_id: str, writes: list[MapWrite], idempotency_key: str, meanwhile: Meanwhile = None
+    ) -> Receipt:
         receipt, entry = self._final(trx_id, once=False)
         asked = {(write.map, write.key): write.value for write in writes if not self.is_hidden(write.map)}
         found = {(row.map, row.key): row.value for row in entry.rows if not row.map.startswith(_RESERVED)}

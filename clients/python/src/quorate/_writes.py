@@ -13,7 +13,7 @@ from typing import Any
 from ._blocks import BlockLedger
 from ._deadline import left
 from ._http import Http, Query, checked_timeout, did_nothing, may_pass
-from ._ledger import Ledger
+from ._ledger import Ledger, Meanwhile
 from ._sent import payload_of, signed_request
 from ._service import ServiceLedger
 from .errors import (
@@ -21,6 +21,7 @@ from .errors import (
     InvalidInput,
     NodeError,
     QuorateError,
+    QuotaExceeded,
     Rejected,
     StaleAnswer,
     Unreachable,
@@ -37,6 +38,10 @@ _SHORTEST_WAIT = 1.0
 """Seconds that a `wait` has at least, so that its first request can end."""
 _KNOWN_ID = "trx is on the ledger already", "another trx has this id"
 """The messages of the cause `trx_id_taken`. Nodes before 0.4.0 name no cause."""
+_KEY_CHECK = 1.0
+"""Seconds between two questions whether the group's key has changed under a signed transaction that waits."""
+_OVER_QUOTA, _NOT_A_MEMBER = 27, 28
+"""Reasons for which a block refuses a transaction."""
 _DESCRIPTION_AGE = 60.0
 """Seconds after which the client asks again whether a node was upgraded."""
 
@@ -73,14 +78,15 @@ class Request:
     def __init__(self, ledger: Ledger, key: str | None) -> None:
         if key is not None and not (isinstance(key, str) and re.fullmatch("[!-~]{1,64}", key)):
             raise InvalidInput("the idempotency key is not valid", "use 1 to 64 visible ASCII characters")
-        if not ledger.trust.seed:
-            raise InvalidInput("an anchor only reads", "open the group with its seed to write")
+        with ledger.http.call(outlasts_restarts=True):
+            ledger.require_keys()
         self.ledger = ledger
         self.key = key or secrets.token_hex(16)
         self.is_key_given = key is not None
         self.is_keyed = True
         """False if the node ignores the key, and chooses the id."""
         self.trx_id = ledger.id_of(self.key)
+        self.meanwhile: Meanwhile = None
 
     @contextmanager
     def call(self, seconds: float | None = None) -> Iterator[None]:
@@ -150,20 +156,49 @@ def _readers(ledger: BlockLedger) -> list[str] | None:
     return [str(key) for key in keys]
 
 
+class _Signed:
+    """A transaction with the application's signature. No node can encrypt it again when the group's key changes."""
+
+    def __init__(self, ledger: BlockLedger, request: Request, kind: int, payload: bytes) -> None:
+        self._ledger, self._request, self._kind, self._payload = ledger, request, kind, payload
+        self._readers = _readers(ledger) if kind == POST else None
+        self._accepted_under, self._sent_at = 0, 0.0
+        if ledger.prover():
+            ledger.keys.refresh(max_age=math.inf)
+
+    def send(self) -> None:
+        ledger, request, group = self._ledger, self._request, self._ledger.trust.group
+        assert ledger.signer
+        (generation, key), self._sent_at = ledger.keys.in_force(), time.monotonic()
+        body = signed_request(ledger.signer, group, key, request.trx_id, self._kind, self._payload, self._readers)
+        try:
+            answer = request.send(f"/api/v1/node/{group}/trx", body, dict, lambda: True)
+        except NodeError as error:
+            if error.cause == "trx_id_taken" or (error.status == 400 and error.message.startswith(_KNOWN_ID)):
+                # This is a repetition, or another party has taken the id. The receipt tells which.
+                return None
+            if error.cause == "old_key_generation":
+                ledger.keys.refresh()
+                if ledger.keys.generation > generation:
+                    return self.send()
+            if self._kind == MAP_WRITE and error.status == 400 and "signature" in error.message:
+                error.hint = "nodes before 0.4.0 take only posts that an application has signed: upgrade the node"
+            raise
+        require(request.answered_id(answer, "trx_id") == request.trx_id, "the transaction has another idempotency key")
+        self._accepted_under = generation
+
+    def renew(self) -> None:
+        """Sends it again if the key has changed while it has waited."""
+        if self._ledger.prover() and time.monotonic() - self._sent_at > _KEY_CHECK:
+            self._ledger.keys.refresh(max_age=_KEY_CHECK)
+            if self._ledger.keys.generation > self._accepted_under:
+                self.send()
+
+
 def _submit_signed(ledger: BlockLedger, request: Request, kind: int, payload: bytes) -> None:
-    assert ledger.signer
-    readers = _readers(ledger) if kind == POST else None
-    body = signed_request(ledger.signer, ledger.trust, request.trx_id, kind, payload, readers)
-    try:
-        answer = request.send(f"/api/v1/node/{ledger.trust.group}/trx", body, dict, lambda: True)
-    except NodeError as error:
-        if error.cause == "trx_id_taken" or (error.status == 400 and error.message.startswith(_KNOWN_ID)):
-            # This is a repetition, or another party has taken the id. The receipt tells which.
-            return
-        if kind == MAP_WRITE and error.status == 400 and "signature" in error.message:
-            error.hint = "nodes before 0.4.0 take only posts that an application has signed: upgrade the node"
-        raise
-    require(request.answered_id(answer, "trx_id") == request.trx_id, "the transaction has another idempotency key")
+    signed = _Signed(ledger, request, kind, payload)
+    signed.send()
+    request.meanwhile = signed.renew
 
 
 def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -> None:
@@ -196,6 +231,17 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
     request.trx_id = answered
 
 
+def require_effect(receipt: Receipt) -> None:
+    """Raises Rejected if the block has refused the transaction."""
+    refusal = f"block {receipt.block} refuses transaction {receipt.trx_id}"
+    if receipt.reason == _OVER_QUOTA:
+        raise QuotaExceeded(f"{refusal}: its member would be above its quota", verified=True)
+    if receipt.reason == _NOT_A_MEMBER:
+        raise Rejected(f"{refusal}: the sender is no member", "let a partner or writer register the signer", True)
+    if receipt.status == "refused":
+        raise Rejected(refusal, verified=True)
+
+
 def write(request: Request, writes: list[MapWrite]) -> Receipt:
     ledger = request.ledger
     hidden = [write for write in writes if ledger.is_hidden(write.map)]
@@ -219,15 +265,14 @@ def write(request: Request, writes: list[MapWrite]) -> Receipt:
         _submit_writes(request, writes, by_receipt)
         # An election in a `cft` group may undo a write before it is committed.
         with suppress(Rejected):
-            receipt = ledger.confirm(request.trx_id, writes, request.key)
+            receipt = ledger.confirm(request.trx_id, writes, request.key, request.meanwhile)
             break
     else:
         raise Rejected(f"an election has undone transaction {request.trx_id}", "send the write again")
     verified = receipt.verified and not (hides and isinstance(ledger, ServiceLedger))
     if receipt.status == "condition_failed":
         raise ConditionFailed(f"a key had another value than expected in block {receipt.block}", verified=verified)
-    if receipt.status == "refused":
-        raise Rejected(f"block {receipt.block} refuses transaction {receipt.trx_id}", verified=True)
+    require_effect(receipt)
     return replace(receipt, verified=verified, idempotency_key=request.key)
 
 
@@ -248,7 +293,7 @@ class PendingPost:
         ledger, is_keyed = self._ledger, self._request.is_keyed
         seconds, once = waiting(self._ledger.http, timeout)
         with self._request.call(seconds):
-            receipt, item = ledger.own_final(self.trx_id, once)
+            receipt, item = ledger.own_final(self.trx_id, once, self._request.meanwhile)
             is_closed = ledger.is_private and item.disclosed is None
             same = item.trx.type == POST and (is_closed or item.content == self._data)
             require(same, "the transaction has other content than the client has sent")

@@ -11,7 +11,7 @@ from ._options import Demands, demanding, is_service, trust_in
 from ._position import Position
 from ._service import ServiceLedger
 from ._writes import PostKeys
-from .errors import InvalidInput, NodeError
+from .errors import InvalidInput, NodeError, NotAdmitted
 from .group import Group
 from .signer import Signer
 from .verify.anchor import Kind
@@ -67,7 +67,8 @@ class Client:
     ) -> Group:
         """Opens a group that the node has, without a request. Take seed and anchor from a source that you trust.
 
-        An anchor in place of the seed only reads, and needs no secret. `anchor` replaces the seed's own. `seen` is
+        An anchor in place of the seed needs no secret to read. It writes if the node gives the group's keys.
+        `anchor` replaces the seed's own. `seen` is
         `Group.seen` of an earlier run. `signer` signs all posts and writes in place of the node. `allow_unverified`
         accepts answers for which no proof exists; all others are still verified. `service_certificate` (PEM) is trusted
         for a `cft` group in place of the seed. The demands are `max_age`, `allow_takeover`, `witnesses` and
@@ -91,24 +92,45 @@ class Client:
         **demands: Unpack[Demands],
     ) -> Group:
         """Creates a group that the node owns, by default with block format 4. Store its `seed`."""
-        request: dict[str, str | int] = {
-            "group_name": name,
-            "consensus_type": protocol,
-            "encryption_type": "private" if private else "public",
-            "app_key": app_key,
-        }
+        fields: dict[str, str | int] = {"app_key": app_key}
         if block_format is not None and (protocol == "cft" or type(block_format) is not int):
             raise InvalidInput(
                 f"{block_format!r} is no block format of a {protocol} group", "leave it out, or pass 5 for poa and bft"
             )
         if protocol != "cft":
-            request["block_format"] = _USUAL_FORMAT if block_format is None else block_format
+            fields["block_format"] = _USUAL_FORMAT if block_format is None else block_format
+        return self._create((name, protocol, private), fields, signer, allow_unverified, demands)
+
+    def create_consortium(
+        self,
+        name: str,
+        member_name: str,
+        *,
+        app_key: str = "quorate",
+        signer: Signer | None = None,
+        **demands: Unpack[Demands],
+    ) -> Group:
+        """Founds a closed `bft` group that a majority of its partners owns. The node's member is the first."""
+        fields: dict[str, str | int] = {"app_key": app_key, "consortium": True, "member_name": member_name}
+        return self._create((name, "bft", False), fields, signer, False, demands)
+
+    def _create(
+        self,
+        kind: tuple[str, str, bool],
+        fields: dict[str, str | int],
+        signer: Signer | None,
+        allow_unverified: bool,
+        demands: Demands,
+    ) -> Group:
+        name, protocol, private = kind
+        encryption = "private" if private else "public"
+        request = {"group_name": name, "consensus_type": protocol, "encryption_type": encryption, **fields}
         demanded = demanding(Trust(""), **demands)
         _check_signer(signer, protocol == "cft")
         with self._http.call():
             url = member(self._http.post("/api/v1/group", request), "seed", str)
             seed = read_seed(url)
-            same = (seed.name, seed.protocol, seed.is_private) == (name, protocol, private)
+            same = (seed.name, seed.protocol, seed.is_private) == kind
             require(same and (not seed.anchor or seed.anchor.group == seed.group), "the seed is of another group")
             trust = replace(demanded, group=seed.group, seed=seed, anchor=seed.anchor)
             ledger = self._ledger(trust, allow_unverified, signer)
@@ -118,7 +140,10 @@ class Client:
     def join_group(
         self, seed: str, *, signer: Signer | None = None, allow_unverified: bool = False, **demands: Unpack[Demands]
     ) -> Group:
-        """Lets the node join a group, unless it has. A `cft` group answers only after `quorate member add`."""
+        """Lets the node join a group, unless it has. A `cft` group answers only after `quorate member add`.
+
+        `seed` can be an invitation. The call then raises NotAdmitted unless the owners approve within the timeout.
+        """
         trust = demanding(trust_in(seed), **demands)
         if not trust.seed:
             raise InvalidInput("an anchor admits nobody", "pass the URL that `quorate group seed GROUP` prints")
@@ -129,9 +154,26 @@ class Client:
             except NodeError as error:
                 if error.code != "already_joined":
                     raise
+            if trust.anchor and trust.anchor.kind in (Kind.BEFORE_HISTORY, Kind.HISTORY):
+                self._await_admission(ledger)
             if isinstance(ledger, BlockLedger):
                 ledger.check_genesis()
         return Group(ledger, seed, self._post_keys)
+
+    def _await_admission(self, ledger: Ledger) -> None:
+        """Waits until the group's members serve the node, and it has the head of the seed's anchor."""
+        waiting: NotAdmitted | None = None
+        for _ in self._http.attempts():
+            status = self._http.get(f"{ledger.path}/status")
+            head, said, waiting = member(status, "head", int), status.get("admission"), None
+            if said is not None:
+                waiting = NotAdmitted(
+                    member(said, "message", str), member(said, "state", str), member(said, "failed", bool)
+                )
+            if waiting.failed if waiting else head >= ledger.floor():
+                break
+        if waiting:
+            raise waiting
 
     def _ledger(
         self,

@@ -96,3 +96,21 @@ class ConditionFailed(Rejected):
     """A key had another value than the write expected."""
 
     hint = "read the key again, and decide with its present value"
+
+
+class QuotaExceeded(Rejected):
+    """A write would take its member above its quota of the state."""
+
+    hint = "delete values, or ask the owners for a larger quota"
+
+
+class NotAdmitted(QuorateError):
+    """The group has not admitted the node. If the join has not `failed`, the node goes on with it."""
+
+    def __init__(self, message: str, state: str = "", failed: bool = False) -> None:
+        super().__init__(
+            message, "ask a partner for an invitation" if failed else "call join_group again to wait longer"
+        )
+        self.state = state
+        """As `admission.state` in the group's status, for example `waits_for_approval`."""
+        self.failed = failed

@@ -1,6 +1,7 @@
 """The operations on one group."""
 
 import json
+import re
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing
 from typing import Any, Literal, overload
@@ -13,6 +14,7 @@ from ._ledger import Ledger, Step
 from ._position import Position, given_anchor
 from ._writes import PendingPost, PostKeys, Request, waiting
 from .errors import InvalidInput, StaleAnswer, Unverifiable
+from .governance import Governance
 from .results import ANY, Anything, Change, Post, Progress, Receipt, Value, Write
 from .verify.codec import binary, member, require
 from .verify.maps import MapWrite
@@ -60,8 +62,11 @@ class Group:
         self._post_keys = post_keys
         self.id = ledger.trust.group
         self.name = ledger.trust.seed.name if ledger.trust.seed else ""
-        self.seed = seed if ledger.trust.seed else ""
+        # An invitation is a seed with a further secret.
+        self.seed = re.sub(r"&\s*invitation=[^&]*", "", seed) if ledger.trust.seed else ""
         """The seed URL. It contains the group's cipher key. Empty, like `name`, if an anchor has opened the group."""
+        self.governance = Governance(ledger, lambda map, after, live: self.watch(map, after=after, live=live))
+        """Its owners, their proposals, and its members."""
 
     @property
     def seen(self) -> str:
@@ -351,12 +356,12 @@ class Group:
         return map
 
     def _allowed(self, change: Change) -> Change:
-        """Raises Unverifiable for a change without proof, unless the caller accepts those."""
+        """Raises Unverifiable for a change without proof, unless the caller accepts those. Names its sender."""
         if not change.verified:
             if self._ledger.is_hidden(change.map):
                 self._ledger.hidden_map()
             self._ledger.unverifiable(f"block {change.block} has format 1, and does not prove which conditions held")
-        return change
+        return self._ledger.named(change)
 
     def _for_posts(self) -> BlockLedger:
         if not isinstance(self._ledger, BlockLedger):
@@ -364,10 +369,10 @@ class Group:
         return self._ledger
 
     def _revealed(self, post: Post) -> Post:
-        if post.verified:
-            return post
-        with self._ledger.http.call():
-            return self._for_posts().revealed(post)
+        if not post.verified:
+            with self._ledger.http.call():
+                post = self._for_posts().revealed(post)
+        return self._ledger.named(post)
 
     def _given_id(self, trx_id: str) -> str:
         if not isinstance(trx_id, str) or not self._ledger.id_pattern.fullmatch(trx_id):

@@ -8,10 +8,12 @@ through a node that ignores idempotency keys. `basis` says who could have forged
 import enum
 import json
 from dataclasses import dataclass, field
-from typing import Any, Final
+from datetime import datetime
+from typing import Any, Final, Literal
 
 from .verify.basis import Basis
 from .verify.block import Status
+from .verify.members import Role, StoredStatus
 
 
 class Anything(enum.Enum):
@@ -53,6 +55,8 @@ class Receipt:
     idempotency_key: str | None = field(default=None, compare=False)
     """The key of the caller's request. None from `wait`, which knows no request."""
     basis: Basis | None = field(default=None, compare=False, repr=False)
+    reason: int | None = None
+    """Why the block has refused it, as the ledger format numbers the reasons. Only in block format 5."""
 
 
 @dataclass(frozen=True)
@@ -90,6 +94,8 @@ class Post:
     position: str
     verified: bool = True
     basis: Basis | None = field(default=None, compare=False, repr=False)
+    sender_name: str | None = field(default=None, compare=False)
+    """The sender's name, if it is a member with one. A proof shows it."""
 
     def json(self) -> Any:
         """Parses `data`. Raises ValueError if it is unreadable or not JSON: light clients can post any bytes."""
@@ -113,6 +119,8 @@ class Change:
     unreadable: bool = False
     verified: bool = True
     basis: Basis | None = field(default=None, compare=False, repr=False)
+    sender_name: str | None = field(default=None, compare=False)
+    """As in `Post`."""
 
 
 @dataclass(frozen=True)
@@ -141,3 +149,88 @@ class Proved:
     post: Post | None = None
     changes: list[Change] = field(default_factory=list)
     """The writes of the receipt's transaction if it has taken effect, or those that the file shows of the block."""
+
+
+@dataclass(frozen=True)
+class NamedKey:
+    """A key, and the name of its member if it has one."""
+
+    key: str
+    name: str | None
+
+
+@dataclass(frozen=True)
+class Owners:
+    owners: list[NamedKey]
+    threshold: int
+    """How many of them must approve an act."""
+    verified: bool = True
+
+
+@dataclass(frozen=True)
+class Member:
+    """A proof shows all but `usage` and `quota`, which are the node's word."""
+
+    key: str
+    name: str
+    """Of an application: SPONSOR/NAME."""
+    role: Role
+    sponsor: str | None
+    """The key of the member that has registered an application."""
+    removed: int | None
+    """The block that has removed it."""
+    usage: int = 0
+    """Bytes of the state for which its account pays."""
+    quota: int | None = None
+
+
+Verdict = Literal["approve", "reject", "withdraw", "accept"]
+ProposalStatus = Literal[StoredStatus, "expired"]
+
+
+@dataclass(frozen=True)
+class Vote:
+    voter: NamedKey
+    verdict: Verdict
+
+
+@dataclass(frozen=True)
+class Proposal:
+    """A proposal as the node describes it."""
+
+    id: str
+    status: ProposalStatus
+    reason: str | None
+    """Why it has failed."""
+    words: list[str]
+    """What it does, one sentence for each act."""
+    memo: str
+    """The proposer's own text, which binds nobody."""
+    proposer: NamedKey
+    expires_at: datetime
+    votes: list[Vote]
+    threshold: int
+    missing: list[NamedKey]
+    """The owners that have not voted."""
+    verified: bool = False
+    """Whether a proof shows `status`."""
+
+
+@dataclass(frozen=True)
+class Invitation:
+    text: str = field(repr=False)
+    """For `Client.join_group` and `quorate group join`. It is a secret."""
+    proposal: Proposal
+    """The invitation admits nobody before this is done."""
+
+
+@dataclass(frozen=True)
+class ProposalChange:
+    """The status of a proposal after a verified block. The ledger deletes each proposal after its expiry."""
+
+    id: str
+    status: Literal[StoredStatus, "deleted"]
+    block: int
+    time_ns: int | None
+    position: str
+    basis: Basis | None = field(default=None, compare=False, repr=False)

@@ -6,6 +6,7 @@ from .block import FORMAT_WITH_HISTORY, Certificate, Header, Row, read_receipt, 
 from .codec import Reader, require
 from .hashes import path_root
 from .items import Item, read_item
+from .keyring import Keyring
 from .maps import open_value
 from .state import RECORD, Record, StatePart, Stored, read_record
 from .value import ValueProof
@@ -46,26 +47,26 @@ def _read_old(kind: int, data: bytes, cipher: bytes) -> tuple[Header, Claim]:
     return header, Claim(written=[opened(row, cipher) for row in read_writes(reader, header)])
 
 
-def read_claim(reader: Reader, block: Header, cipher: bytes) -> Claim:
+def read_claim(reader: Reader, block: Header, keys: Keyring) -> Claim:
     kind, otherwise = reader.tag("a claim", *range(8)), "the claim is about another block, or one of another format"
     if kind == _BLOCK:
         return Claim()
     if kind >= _OLD_RECEIPT:
-        header, claim = _read_old(kind, reader.string(), cipher)
+        header, claim = _read_old(kind, reader.string(), keys.first)
         require(header.hash == block.hash, otherwise)
         return claim
     # The roots of other formats mean other things: a value of format 4 could pass for an entry.
     require(block.format == FORMAT_WITH_HISTORY, otherwise)
     if kind == _VALUES:
-        keys = reader.many(lambda: (reader.text(), reader.string()))
-        reader.require(keys, "it names no key")
-        part = StatePart(reader, block.state_root, cipher)
-        return Claim([part.get(map, key) for map, key in keys])
+        names = reader.many(lambda: (reader.text(), reader.string()))
+        reader.require(names, "it names no key")
+        part = StatePart(reader, block.state_root, keys)
+        return Claim([part.get(map, key) for map, key in names])
     if kind == _MAP:
         map = reader.text()
-        return Claim(StatePart(reader, block.state_root, cipher).whole(map), map)
+        return Claim(StatePart(reader, block.state_root, keys).whole(map), map)
     if kind == _ITEM:
-        return Claim(item=read_item(reader, block, cipher))
+        return Claim(item=read_item(reader, block, keys))
     index, record, path = reader.number(4), reader.raw(RECORD), reader.many(reader.digest)
     require(path_root(record, index, block.writes, path) == block.write_set, f"block {block.id} has no such write")
-    return Claim(write=read_record(record, reader, block.id, cipher), write_index=index)
+    return Claim(write=read_record(record, reader, block.id, keys), write_index=index)

@@ -10,6 +10,7 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, utils
 from cryptography.hazmat.primitives.hashes import SHA256
 
+from ..errors import VerificationFailed
 from .codec import from_base64url, to_base64url
 
 SIGNATURE = 65
@@ -58,6 +59,17 @@ def _candidates(digest: bytes, r: int, s: int) -> list[bytes]:
 
 def _address(point: bytes) -> str:
     return "0x" + keccak.new(data=point, digest_bits=256).digest()[12:].hex()
+
+
+def address_of(member: str) -> bytes:
+    """The Ethereum address of a member that is named by its key or that address."""
+    try:
+        if not member.lower().startswith("0x"):
+            point = _secp_key(from_base64url(member, "a member's key")).public_numbers()
+            member = _address(point.x.to_bytes(32) + point.y.to_bytes(32))
+        return bytes.fromhex(member[2:])
+    except ValueError:
+        raise VerificationFailed("a member has no valid key") from None
 
 
 def member_signed(member: str, digest: bytes, signature: bytes) -> bool:

@@ -89,16 +89,16 @@ def read_writes_in(payload: bytes) -> list[MapWrite]:
     return _entries(Payload(payload))
 
 
-def writes_of(trx: Trx, cipher: bytes) -> list[MapWrite]:
+def writes_of(trx: Trx, plain: bytes | None) -> list[MapWrite]:
     """The writes that a MAP_WRITE transaction asks for, with values as stored. Other types have none."""
-    return read_writes_in((decrypt(cipher, trx.data) if trx.type == MAP_WRITE else None) or b"")
+    return read_writes_in((plain if trx.type == MAP_WRITE else None) or b"")
 
 
-def own_writes(trx: Trx, cipher: bytes, *, at_once: bool = False) -> list[MapWrite]:
+def own_writes(trx: Trx, plain: bytes | None, *, at_once: bool = False) -> list[MapWrite]:
     """What a transaction writes to the group's maps, if it takes effect. `at_once`: only if it waits for no chain."""
     if trx.type != PARALLEL:
-        return writes_of(trx, cipher)
-    item = Payload(decrypt(cipher, trx.data) or b"")
+        return writes_of(trx, plain)
+    item = Payload(plain or b"")
     parts = {part.data(1): _entries(part.message(2)) for part in map(Payload, item.repeated(4))}
     own = parts.pop(b"", [])
     # A condition in a parallel chain decides later whether the group's own part is written.

@@ -60,7 +60,7 @@ def read_proof(file: object, trust: Trust, nonce: bytes | None = None) -> Proof:
     footing = read_footing(reader, trust)
     block, latest, view = footing.block, footing.latest, footing.view
     require(file.get("group_id") in (None, block.group), "the file names another group than its proof")
-    claim = read_claim(reader, block, trust.cipher)
+    claim = read_claim(reader, block, trust.keys)
     reader.finish()
     basis = trust.cosigned(footing.basis, file, block.id, block.hash)
     if nonce:

@@ -6,6 +6,7 @@ from uuid import UUID
 
 from .codec import Reader, require, with_length
 from .hashes import mac, sha256
+from .keyring import Keyring
 from .maps import open_for_readers
 from .trx import decrypt
 
@@ -65,15 +66,16 @@ class _Entry:
         self._encoded, self._disclosed = reader.string(), reader.string()
         self.key_hash, self.hash = key_hash(self.map, self.key), sha256(self._encoded)
 
-    def opened(self, cipher: bytes) -> Stored:
-        """`cipher` is the group's key, or empty."""
+    def opened(self, keys: Keyring) -> Stored:
         reader = Reader(self._encoded, "an entry")
         salt, version, _payer = reader.raw(16), _read_version(reader), reader.raw(20)
         kind, key = reader.tag("an entry", _TOMBSTONE, _PLAIN, _SEALED, _FOR_READERS), self._disclosed
         if kind == _SEALED:
             generation, committed, text = reader.number(4), reader.digest(), reader.raw(reader.left)
-            if not key and cipher and not generation:
-                key = mac(cipher, "value", self.key_hash, salt)
+            if not key and keys.get(generation):
+                key = mac(keys.get(generation), "value", self.key_hash, salt)
+            if not key:
+                keys.missing(f"the node withholds the group's key of generation {generation}")
             value = decrypt(key, bytes(12) + text) if len(key) == 32 and commitment(key) == committed else None
             require(value is not None or not key, "the disclosed key does not open the value")
             return Stored(self.map, self.key, value, value is None, version)
@@ -96,12 +98,12 @@ class Record:
     stored: Stored
 
 
-def read_record(encoded: bytes, reader: Reader, block: int, cipher: bytes) -> Record:
+def read_record(encoded: bytes, reader: Reader, block: int, keys: Keyring) -> Record:
     """Reads the key and entry that follow an encoded record. The caller checks that the block has the record."""
     fields, entry = Reader(encoded, "a write record"), _Entry(reader)
     key, replaced, item, digest = fields.digest(), _read_version(fields), fields.raw(16), fields.digest()
     require((key, digest) == (entry.key_hash, entry.hash), f"block {block} has written something else")
-    stored = entry.opened(cipher)
+    stored = entry.opened(keys)
     holds = stored.version and stored.version.block == block and replaced < stored.version
     require(holds, f"a write of block {block} has an impossible version")
     return Record(replaced, str(UUID(bytes=item)) if any(item) else None, stored)
@@ -114,12 +116,12 @@ RECORD = 92
 class StatePart:
     """A part of the state tree."""
 
-    def __init__(self, reader: Reader, root: bytes, cipher: bytes) -> None:
+    def __init__(self, reader: Reader, root: bytes, keys: Keyring) -> None:
         self._ends: dict[tuple[int, int], bytes | None] = {}
         """By depth and way, the key hash of each leaf; None for a subtree without entries."""
         self._entries: dict[bytes, _Entry] = {}
         require(self._read(reader, 0, 0) == root, "the value is not in the state of the block")
-        self._stored = {key: entry.opened(cipher) for key, entry in self._entries.items()}
+        self._stored = {key: entry.opened(keys) for key, entry in self._entries.items()}
 
     def _read(self, reader: Reader, depth: int, way: int) -> bytes:
         tag = reader.tag("a node", _NOTHING, _HASH, _SPLIT, _ENTRY, _OTHER_LEAF)

@@ -7,6 +7,7 @@ from .anchor import Anchor
 from .basis import Basis
 from .codec import require
 from .cosignatures import Witness, cosigners
+from .keyring import Keyring
 from .seed import Seed
 
 
@@ -21,11 +22,17 @@ class Trust:
     allow_takeover: bool = False
     witnesses: tuple[Witness, ...] = ()
     min_cosignatures: int = 0
+    ring: Keyring | None = None
+    """That of a client, which gets further generations from its node."""
+
+    @property
+    def keys(self) -> Keyring:
+        return self.ring or Keyring(self.seed.cipher if self.seed else b"")
 
     @property
     def cipher(self) -> bytes:
-        """The group's key; empty without a seed, and then it opens nothing."""
-        return self.seed.cipher if self.seed else b""
+        """Generation 0 of the group's key; empty if the verifier lacks it, and then it opens nothing."""
+        return self.keys.first
 
     def is_too_old(self, time_ns: int | None, now_ns: int) -> bool:
         return self.max_age is not None and (time_ns is None or now_ns - time_ns > self.max_age * 10**9)

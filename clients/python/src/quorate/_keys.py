@@ -1,0 +1,84 @@
+"""Gets the generations of a group's key from the node, and takes only those to which the ledger commits."""
+
+import re
+import time
+from collections.abc import Callable
+from typing import TypeVar
+
+from ._http import Http, may_pass
+from .errors import NodeError
+from .verify.codec import member, require
+from .verify.keyring import KeyMissing, Keyring
+from .verify.state import commitment
+
+T = TypeVar("T")
+
+_PRIVATE_AT = 123
+"""Where the charter says whether the group is private. The commitment to generation 0 follows."""
+
+
+class GroupKeys:
+    """Its requests need an enclosing `Http.call`."""
+
+    def __init__(self, http: Http, path: str, ring: Keyring, read: Callable[[str, bytes], bytes | None]) -> None:
+        """`read` gives the proved value of a key in a system map."""
+        self._http, self._path, self._read = http, path, read
+        self.ring = ring
+        self.generation = 0
+        """The generation in force, as the node has last said. A transaction under another one has no effect."""
+        self.is_private = False
+        """What the charter says, if the client has no seed."""
+        self.refusal: NodeError | None = None
+        """Why the node has not given the keys at the last request."""
+        self._asked_at: float | None = None
+
+    def refresh(self, max_age: float = 0) -> None:
+        """Asks the node, unless the client has done so in the last `max_age` seconds."""
+        began = time.monotonic()
+        if self._asked_at is not None and began - self._asked_at < max_age:
+            return
+        try:
+            answer = self._http.get(f"{self._path}/keys")
+        except NodeError as error:
+            if may_pass(error) or error.status == 401:
+                raise
+            self.refusal, self._asked_at = error, began
+            return
+        for one in member(answer, "keys", list):
+            generation, key = member(one, "generation", int), member(one, "key", str)
+            require(0 <= generation < 2**32 and re.fullmatch("[0-9a-f]{64}", key), "the answer has no valid key")
+            if not self.ring.get(generation) and not self._take(generation, bytes.fromhex(key)):
+                break
+        self.generation = max(self.generation, member(answer, "generation", int))
+        self.refusal, self._asked_at = None, began
+
+    def _take(self, generation: int, key: bytes) -> bool:
+        """False if the proved block has no such generation. With witnesses it can be older than the node's head."""
+        place = ("quorate.keys", generation.to_bytes(4)) if generation else ("quorate.group", b"charter")
+        stored = self._read(*place)
+        if stored is None:
+            return False
+        holds = stored[0 if generation else _PRIVATE_AT + 1 :].startswith(commitment(key))
+        require(holds, f"the ledger does not commit to the node's key of generation {generation}")
+        if not generation:
+            self.is_private = stored[_PRIVATE_AT] == 1
+        self.ring.add(generation, key)
+        return True
+
+    def in_force(self) -> tuple[int, bytes]:
+        generation = self.generation
+        require(self.ring.get(generation), f"the node withholds the group's key of generation {generation}")
+        return generation, self.ring.get(generation)
+
+    def opening(self, check: Callable[[], T]) -> T:
+        """Runs a check of the verifier, and again with the node's keys if one is missing."""
+        try:
+            return check()
+        except KeyMissing:
+            self.refresh()
+        if self.refusal and self.refusal.status == 403:
+            hint = "open the group with an anchor in place of the seed, or use a member's token of the role post"
+            raise NodeError(
+                f"the group has a later key than the client: {self.refusal.message}", hint, 403, "forbidden"
+            )
+        return check()

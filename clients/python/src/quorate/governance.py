@@ -1,0 +1,242 @@
+"""The owners of a group, their proposals, and its members."""
+
+import re
+from collections.abc import Callable, Generator, Iterator
+from dataclasses import replace
+from datetime import datetime
+from typing import Any, Literal, TypeVar, get_args
+
+from ._blocks import BlockLedger
+from ._ledger import Ledger
+from ._writes import require_effect
+from .errors import InvalidInput, QuorateError, VerificationFailed
+from .results import (
+    Change,
+    Invitation,
+    Member,
+    NamedKey,
+    Owners,
+    Proposal,
+    ProposalChange,
+    ProposalStatus,
+    Verdict,
+    Vote,
+)
+from .signer import Signer
+from .verify.codec import member, require, uuid_bytes
+from .verify.hashes import hash_in
+from .verify.keys import address_of
+from .verify.members import PROPOSALS, read_owners, read_status
+
+T = TypeVar("T")
+
+_ID = re.compile("[0-9a-f]{64}")
+_LISTINGS = 3
+"""How often the client lists the members, if one has joined between the list and its proofs."""
+
+
+def _optional(answer: Any, name: str, kind: type[T]) -> T | None:
+    return None if answer.get(name) is None else member(answer, name, kind)
+
+
+def _one_of(known: object, answer: object, name: str) -> Any:
+    require(member(answer, name, str) in get_args(known), f'the answer has no valid "{name}"')
+    return member(answer, name, str)
+
+
+def _named(answer: object) -> NamedKey:
+    return NamedKey(member(answer, "key", str), _optional(answer, "name", str))
+
+
+def _proposal(answer: object) -> Proposal:
+    words = member(answer, "words", list)
+    require(all(isinstance(sentence, str) for sentence in words), 'the answer has no valid "words"')
+    try:
+        expiry = datetime.fromisoformat(member(answer, "expires_at", str))
+    except ValueError:
+        raise VerificationFailed('the answer has no valid "expires_at"') from None
+    return Proposal(
+        member(answer, "proposal_id", str),
+        _one_of(ProposalStatus, answer, "status"),
+        _optional(answer, "reason", str),
+        words,
+        member(answer, "memo", str),
+        _named(member(answer, "proposer", dict)),
+        expiry,
+        [Vote(_named(vote), _one_of(Verdict, vote, "verdict")) for vote in member(answer, "votes", list)],
+        member(answer, "threshold", int),
+        [_named(owner) for owner in member(answer, "missing", list)],
+    )
+
+
+def _given_id(id: str) -> str:
+    if not isinstance(id, str) or not _ID.fullmatch(id):
+        raise InvalidInput(f"{id!r} is not the id of a proposal", "pass all 64 hexadecimal digits")
+    return id
+
+
+class Governance:
+    """`Group.governance`. The node's member proposes and votes, so those calls need the rights of the node's operator.
+
+    `memo` is a text for the other owners, and `expires_in` the seconds until a proposal expires: by default 7 days.
+    """
+
+    def __init__(self, ledger: Ledger, watch: Callable[[str, str | None, bool], Iterator[Change]]) -> None:
+        self._ledger = ledger
+        self._watch = watch
+
+    def owners(self) -> Owners:
+        """The owners, by a proof. In a `cft` group they are the node's word."""
+        with self._ledger.http.call():
+            if not isinstance(self._ledger, BlockLedger):
+                answer = self._get("owners")
+                owners = [_named(owner) for owner in member(answer, "owners", list)]
+                return Owners(owners, member(answer, "threshold", int), verified=False)
+            ledger = self._with_members()
+            value, block = ledger.system_value("quorate.group", b"owners")
+            keys, threshold = read_owners(value or b"")
+            return Owners([NamedKey(key, ledger.members.name_of(key, block)) for key in keys], threshold)
+
+    def members(self) -> list[Member]:
+        """All members by name, also applications and removed ones. Proofs show each, and that none is missing."""
+        with self._ledger.http.call():
+            members = self._with_members().members
+            for _ in range(_LISTINGS):
+                found = {}
+                for said in member(self._get("members"), "members", list):
+                    if _named(said).name is None:
+                        continue
+                    if not (one := members.get(said["key"])):
+                        raise VerificationFailed("the node names a member that the ledger lacks")
+                    found[one.key] = replace(one, usage=member(said, "usage", int), quota=_optional(said, "quota", int))
+                if members.count()[0] == len(found):
+                    return sorted(found.values(), key=lambda one: one.name)
+        raise VerificationFailed("the node's list lacks members that the ledger has")
+
+    def proposals(self) -> list[Proposal]:
+        """The proposals until their expiry, open ones first, as the node describes them."""
+        with self._ledger.http.call():
+            return [_proposal(one) for one in member(self._get("proposals"), "proposals", list)]
+
+    def proposal(self, id: str) -> Proposal:
+        """One proposal as the node describes it. If it is `verified`, a proof shows its `status`."""
+        with self._ledger.http.call():
+            return self._proposal(_given_id(id))
+
+    def approve(self, id: str) -> Proposal:
+        """Casts the vote of the node's member, and returns the proposal once that vote is final."""
+        return self._vote(id, "approve")
+
+    def reject(self, id: str) -> Proposal:
+        return self._vote(id, "reject")
+
+    def withdraw(self, id: str) -> Proposal:
+        """Ends a proposal that the node's member has made."""
+        return self._vote(id, "withdraw")
+
+    def accept(self, id: str) -> Proposal:
+        """Agrees to a proposal that makes the node's member an owner."""
+        return self._vote(id, "accept")
+
+    def invite(
+        self,
+        name: str,
+        role: Literal["partner", "writer", "reader"],
+        *,
+        key: str | None = None,
+        memo: str | None = None,
+        expires_in: int | None = None,
+    ) -> Invitation:
+        """Proposes to admit one key under this name. With `key` only that key can use the invitation."""
+        with self._ledger.http.call():
+            answer = self._act("invitations", name=name, role=role, key=key, memo=memo, expires_in=expires_in)
+            return Invitation(member(answer, "invitation", str), self._proposal(member(answer, "proposal_id", str)))
+
+    def remove(self, name_or_key: str, *, memo: str | None = None, expires_in: int | None = None) -> Proposal:
+        """Proposes to remove a member, and to give the others a new key."""
+        with self._ledger.http.call():
+            answer = self._act("members", action="remove", member=name_or_key, memo=memo, expires_in=expires_in)
+            return self._proposal(member(answer, "proposal_id", str))
+
+    def register(self, signer: Signer, name: str) -> str:
+        """Lets a signer write in a closed group, on the quota of the node's member. Returns its name, SPONSOR/NAME."""
+        if not isinstance(signer, Signer) or not isinstance(name, str) or not name.isascii():
+            raise InvalidInput("an application needs a signer and a name", "pass a Signer and an ASCII text")
+        with self._ledger.http.call():
+            ledger = self._with_members()
+            everybody = member(self._get("members"), "members", list)
+            own = next((member(one, "key", str) for one in everybody if member(one, "own", bool)), None)
+            if not own:
+                raise InvalidInput("the node's member has no name in this group", "use the node of a partner or writer")
+
+            def registered() -> str:
+                one = ledger.members.get(signer.key)
+                return (
+                    one.name
+                    if one and (one.sponsor, one.removed) == (own, None) and one.name.endswith(f"/{name}")
+                    else ""
+                )
+
+            if before := registered():
+                return before
+            consent = hash_in("application", uuid_bytes(ledger.trust.group), address_of(own), name.encode())
+            self._act(
+                "applications", action="register", name=name, key=signer.key, signature=signer.sign(consent).hex()
+            )
+            require(after := registered(), "the ledger lacks the application that the node has registered")
+            return after
+
+    def unregister(self, name: str) -> None:
+        """Removes an application of the node's member. Its key writes nothing any more."""
+        with self._ledger.http.call():
+            self._act("applications", action="remove", name=name)
+
+    def watch(self, after: str | None = None, *, live: bool = True) -> Generator[ProposalChange, None, None]:
+        """As `Group.follow`: an event for each block that stores a proposal, a vote on it or its end, or deletes it."""
+        with self._ledger.http.call():
+            self._with_members()
+        for one in self._watch(PROPOSALS, after, live):
+            stored = None if one.value is None else read_status(one.value)
+            yield ProposalChange(one.key.hex(), stored or "deleted", one.block, one.time_ns, one.position, one.basis)
+
+    def _get(self, path: str) -> Any:
+        return self._ledger.http.get(f"{self._ledger.path}/{path}")
+
+    def _with_members(self) -> BlockLedger:
+        if not isinstance(self._ledger, BlockLedger):
+            raise InvalidInput("a cft group has no members with names, and no proofs of proposals", "use a bft group")
+        if not self._ledger.has_proofs():
+            raise InvalidInput("owners and members need block format 5", "run `quorate group upgrade GROUP`")
+        return self._ledger
+
+    def _act(self, path: str, **fields: str | int | None) -> Any:
+        """Sends a request once, and waits until its transaction has taken effect."""
+        ledger, body = self._ledger, {name: value for name, value in fields.items() if value is not None}
+        answer = ledger.http.post(f"{ledger.path}/{path}", body)
+        trx_id = member(answer, "trx_id", str)
+        require(ledger.id_pattern.fullmatch(trx_id), "the answer has no valid transaction id")
+        try:
+            require_effect(ledger.receipt(trx_id, once=False))
+        except QuorateError as error:
+            error.trx_id = trx_id
+            raise
+        return answer
+
+    def _vote(self, id: str, verdict: Verdict) -> Proposal:
+        with self._ledger.http.call():
+            self._act(f"proposals/{_given_id(id)}", action=verdict)
+            return self._proposal(id)
+
+    def _proposal(self, id: str) -> Proposal:
+        require(_ID.fullmatch(id), "the answer has no valid id of a proposal")
+        said = _proposal(self._get(f"proposals/{id}"))
+        require(said.id == id, "the node shows another proposal")
+        if not isinstance(self._ledger, BlockLedger):
+            return said
+        value, _ = self._ledger.system_value(PROPOSALS, bytes.fromhex(id))
+        status = None if value is None else read_status(value)
+        # The node sees before the ledger says so that a proposal has expired or must fail. The proof is later.
+        if status and (status != "open" or said.status == "open"):
+            return replace(said, status=status, verified=True)
+        require(not status or said.status != "done", "the node calls a proposal approved that the ledger has as open")
+        return said

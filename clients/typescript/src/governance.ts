@@ -1,0 +1,226 @@
+/** The owners of a group, their proposals, and its members. */
+import { fromHex, fromUuid, toHex, utf8ToBytes } from "#verify/bytes";
+import { hashIn } from "#verify/hash";
+
+import { ensure, type Answer } from "./answer.js";
+import { BlockLedger } from "./blocks.js";
+import { Call } from "./call.js";
+import { InvalidInput, VerificationFailed } from "./errors.js";
+import type { Ledger } from "./ledger.js";
+import { addressBytes, systemValue } from "./members.js";
+import type { Signer } from "./signer.js";
+import type {
+  Change,
+  FollowOptions,
+  Invitation,
+  Member,
+  NamedKey,
+  Owners,
+  Proposal,
+  ProposalChange,
+  ProposalOptions,
+  ProposalStatus,
+  Role,
+  Verdict,
+} from "./types.js";
+import { accepted, answeredId, naming, requireEffect } from "./writes.js";
+
+const PROPOSALS = "quorate.proposals";
+/** By the first byte of a stored proposal. It has three ways to fail. */
+const STORED = ["open", "done", "rejected", "withdrawn", "failed", "failed", "failed"] as const;
+const VERDICTS = ["approve", "reject", "withdraw", "accept"] as const;
+/** How often the client lists the members again, if one has joined between the list and its proofs. */
+const LISTINGS = 3;
+
+function statusIn(stored: Uint8Array): (typeof STORED)[number] {
+  const status = STORED[stored[0] ?? STORED.length];
+  ensure(status, "a proposal has an unknown status");
+  return status;
+}
+
+function oneOf<T extends string>(known: readonly T[], answer: Answer, name: string): T {
+  const found = known.find((one) => one === answer.text(name));
+  ensure(found, `the answer has no valid "${name}"`);
+  return found;
+}
+
+const named = (one: Answer): NamedKey => ({ key: one.text("key"), name: one.has("name") ? one.text("name") : null });
+
+function proposalIn(answer: Answer): Proposal {
+  const words = answer.json["words"];
+  ensure(Array.isArray(words) && words.every((one) => typeof one === "string"), 'the answer has no valid "words"');
+  return {
+    id: answer.text("proposal_id"),
+    status: oneOf<ProposalStatus>([...STORED, "expired"], answer, "status"),
+    reason: answer.has("reason") ? answer.text("reason") : null,
+    ...{ words, memo: answer.text("memo"), proposer: named(answer.object("proposer")) },
+    expiresAt: new Date(answer.text("expires_at")),
+    votes: answer.list("votes").map((vote) => ({ ...named(vote), verdict: oneOf(VERDICTS, vote, "verdict") })),
+    ...{ threshold: answer.number("threshold"), missing: answer.list("missing").map(named), verified: false },
+  };
+}
+
+function givenId(id: string): string {
+  if (typeof id === "string" && /^[0-9a-f]{64}$/.test(id)) return id;
+  throw new InvalidInput(`"${id}" is not the id of a proposal`, "pass all 64 hexadecimal digits");
+}
+
+const fieldsOf = ({ memo, expiresIn }: ProposalOptions): object => ({ memo, expires_in: expiresIn });
+
+/** `Group.governance`. The node's member proposes and votes, so these calls need the rights of the node's operator. */
+export class Governance {
+  readonly #ledger: Ledger;
+  readonly #watch: (map: string, options: FollowOptions) => AsyncIterable<Change>;
+
+  /** @internal */
+  constructor(ledger: Ledger, watch: (map: string, options: FollowOptions) => AsyncIterable<Change>) {
+    [this.#ledger, this.#watch] = [ledger, watch];
+  }
+
+  /** The owners, by a proof. In a `cft` group they are the node's word. */
+  async owners(): Promise<Owners> {
+    const [ledger, call] = [this.#ledger, new Call(this.#ledger.http)];
+    if (ledger instanceof BlockLedger) return (await this.#withMembers(call)).members.owners(call);
+    const answer = await call.get(`${ledger.path}/owners`);
+    return { owners: answer.list("owners").map(named), threshold: answer.number("threshold"), verified: false };
+  }
+
+  /** All members by name, also applications and removed ones. Proofs show each, and that none is missing. */
+  async members(): Promise<Member[]> {
+    const call = new Call(this.#ledger.http);
+    const { members, path } = await this.#withMembers(call);
+    for (let left = LISTINGS; left > 0; left -= 1) {
+      const found = new Map<string, Member>();
+      for (const said of (await call.get(`${path}/members`)).list("members").filter((one) => one.has("name"))) {
+        const member = await members.get(call, addressBytes(said.text("key")));
+        ensure(member, "the node names a member that the ledger lacks");
+        // A quota can exceed the integers that `number` accepts.
+        const quota = said.has("quota") ? Number(said.json["quota"]) : null;
+        found.set(member.key, { ...member, usage: said.number("usage"), quota });
+      }
+      if ((await members.count(call)).count === found.size)
+        return [...found.values()].sort((one, other) => (one.name < other.name ? -1 : 1));
+    }
+    throw new VerificationFailed("the node's list lacks members that the ledger has");
+  }
+
+  /** The proposals until their expiry, open ones first, as the node describes them. */
+  async proposals(): Promise<Proposal[]> {
+    return (await new Call(this.#ledger.http).get(`${this.#ledger.path}/proposals`)).list("proposals").map(proposalIn);
+  }
+
+  /** One proposal as the node describes it. If it is `verified`, a proof shows its `status`. */
+  async proposal(id: string): Promise<Proposal> {
+    return this.#proposal(new Call(this.#ledger.http), givenId(id));
+  }
+
+  /** Casts the vote of the node's member, and returns the proposal once that vote is final. */
+  async approve(id: string): Promise<Proposal> {
+    return this.#vote(id, "approve");
+  }
+
+  async reject(id: string): Promise<Proposal> {
+    return this.#vote(id, "reject");
+  }
+
+  /** Ends a proposal that the node's member has made. */
+  async withdraw(id: string): Promise<Proposal> {
+    return this.#vote(id, "withdraw");
+  }
+
+  /** Agrees to a proposal that makes the node's member an owner. */
+  async accept(id: string): Promise<Proposal> {
+    return this.#vote(id, "accept");
+  }
+
+  /** Proposes to admit one key under this name. With the option `key` only that key can use the invitation. */
+  async invite(
+    name: string,
+    role: Exclude<Role, "application">,
+    options: ProposalOptions & { key?: string | undefined } = {},
+  ): Promise<Invitation> {
+    const call = new Call(this.#ledger.http);
+    const answer = await this.#act(call, "invitations", { name, role, key: options.key, ...fieldsOf(options) });
+    return { text: answer.text("invitation"), proposal: await this.#proposal(call, answer.text("proposal_id")) };
+  }
+
+  /** Proposes to remove the member with this name or key, and to give the others a new key. */
+  async remove(member: string, options: ProposalOptions = {}): Promise<Proposal> {
+    const call = new Call(this.#ledger.http);
+    const answer = await this.#act(call, "members", { action: "remove", member, ...fieldsOf(options) });
+    return this.#proposal(call, answer.text("proposal_id"));
+  }
+
+  /** Lets a signer write in a closed group, on the quota of the node's member. Returns its name, `SPONSOR/NAME`. */
+  async register(signer: Signer, name: string): Promise<string> {
+    const call = new Call(this.#ledger.http);
+    const { members, path, id } = await this.#withMembers(call);
+    const own = (await call.get(`${path}/members`)).list("members").find((one) => one.has("own"));
+    if (!own)
+      throw new InvalidInput("the node's member has no name in this group", "use the node of a partner or writer");
+    const consent = hashIn("application", fromUuid(id, "the group"), addressBytes(own.text("key")), utf8ToBytes(name));
+    const isRegistered = async (): Promise<string | undefined> => {
+      const found = await members.get(call, addressBytes(signer.key));
+      return found?.sponsor === own.text("key") && !found.removed && found.name.endsWith(`/${name}`)
+        ? found.name
+        : undefined;
+    };
+    const before = await isRegistered();
+    if (before !== undefined) return before;
+    const signature = toHex(signer.sign(consent));
+    await this.#act(call, "applications", { action: "register", name, key: signer.key, signature });
+    const after = await isRegistered();
+    ensure(after !== undefined, "the ledger lacks the application that the node has registered");
+    return after;
+  }
+
+  /** Removes an application of the node's member. Its key writes nothing any more. */
+  async unregister(name: string): Promise<void> {
+    await this.#act(new Call(this.#ledger.http), "applications", { action: "remove", name });
+  }
+
+  /** As `Group.follow`: an event for each block that stores a proposal, a vote on it or its end, or deletes it. */
+  async *watch(options: FollowOptions = {}): AsyncGenerator<ProposalChange, void> {
+    await this.#withMembers(new Call(this.#ledger.http, { signal: options.signal }));
+    for await (const { key, value, block, time, position, basis } of this.#watch(PROPOSALS, options))
+      yield { id: toHex(key), status: value ? statusIn(value) : "deleted", block, time, position, basis };
+  }
+
+  async #withMembers(call: Call): Promise<BlockLedger> {
+    const ledger = this.#ledger;
+    if (!(ledger instanceof BlockLedger))
+      throw new InvalidInput("a cft group has no members with names, and no proofs of proposals", "use a bft group");
+    await ledger.learnFormat(call);
+    if (ledger.hasHistory) return ledger;
+    throw new InvalidInput("owners and members need block format 5", "run `quorate group upgrade GROUP`");
+  }
+
+  /** Sends a request once, and waits until its transaction has taken effect. */
+  async #act(call: Call, path: string, body: object): Promise<Answer> {
+    const ledger = this.#ledger;
+    const answer = await call.post(`${ledger.path}/${path}`, body);
+    const trxId = answeredId(ledger, answer, "trx_id");
+    await naming({ trxId }, async () => requireEffect((await accepted(trxId, ledger.final(call, trxId))).receipt));
+    return answer;
+  }
+
+  async #vote(id: string, action: Verdict): Promise<Proposal> {
+    const call = new Call(this.#ledger.http);
+    await this.#act(call, `proposals/${givenId(id)}`, { action });
+    return this.#proposal(call, id);
+  }
+
+  async #proposal(call: Call, id: string): Promise<Proposal> {
+    const ledger = this.#ledger;
+    ensure(/^[0-9a-f]{64}$/.test(id), "the answer has no valid id of a proposal");
+    const said = proposalIn(await call.get(`${ledger.path}/proposals/${id}`));
+    ensure(said.id === id, "the node shows another proposal");
+    if (!(ledger instanceof BlockLedger)) return said;
+    const { value } = await systemValue(ledger.prover, call, PROPOSALS, fromHex(id, "the id"));
+    const status = value && statusIn(value);
+    // The node sees before the ledger says so that a proposal has expired or must fail. The proof is the later answer.
+    if (status && (status !== "open" || said.status === "open")) return { ...said, status, verified: true };
+    ensure(!status || said.status !== "done", "the node calls a proposal approved that the ledger has as open");
+    return said;
+  }
+}

@@ -1,0 +1,103 @@
+/** Owners and members, as proofs of the system maps show them. */
+import { fromHex, toBase64Url, toHex, utf8ToBytes } from "#verify/bytes";
+import { Reader, UNBOUNDED } from "#verify/codec";
+import { addressOf, memberKey, readMember } from "#verify/keys";
+
+import { ensure, verifying } from "./answer.js";
+import type { Call } from "./call.js";
+import type { Step } from "./ledger.js";
+import type { Prover } from "./prover.js";
+import { factIn } from "./records.js";
+import type { Member, Owners, Role } from "./types.js";
+
+const MEMBERS = "quorate.members";
+const ROLES: readonly Role[] = ["partner", "writer", "reader", "application"];
+/** Senders without a name that the client remembers. An open group has any number. */
+const MAX_NAMELESS = 4096;
+
+export type Admitted = Pick<Member, "key" | "name" | "role" | "sponsor" | "removed">;
+
+/** The address of a sender, which is a key or an address already. */
+export function addressBytes(sender: string): Uint8Array {
+  const key = memberKey(sender);
+  const address = key ? addressOf(key) : sender;
+  ensure(/^0x[0-9a-f]{40}$/i.test(address), "a member has no valid key");
+  return fromHex(address.slice(2), "an address");
+}
+
+/** The value of a key in a system map, and the block after which the key has it. */
+export async function systemValue(
+  prover: Prover,
+  call: Call,
+  map: string,
+  key: Uint8Array,
+): Promise<{ value: Uint8Array | null; block: number }> {
+  const proved = await prover.present(call, { map, key });
+  const { value } = factIn(proved, map, key);
+  ensure(proved.claim.kind === "values" && value !== "unreadable", "the proof is of another key");
+  return { value, block: proved.at.block };
+}
+
+export class Members {
+  /** By sender. A member keeps its name, also after its removal. */
+  readonly #names = new Map<string, string>();
+  /** What holds up to the block `upTo`: whether the group has members at all, and which senders are none. */
+  #known = { upTo: -1, hasMembers: false, nameless: new Set<string>() };
+
+  constructor(private readonly prover: Prover) {}
+
+  async count(call: Call): Promise<{ count: number; block: number }> {
+    const { value, block } = await systemValue(this.prover, call, "quorate.maps", utf8ToBytes(MEMBERS));
+    return { count: value ? Number(verifying(() => Reader.plain(value, "a count").u64())) : 0, block };
+  }
+
+  async get(call: Call, address: Uint8Array, isSponsor = false): Promise<Admitted | undefined> {
+    const { value } = await systemValue(this.prover, call, MEMBERS, address);
+    if (!value) return undefined;
+    const { sponsorAt, ...member } = verifying(() => {
+      const reader = Reader.plain(value, "a member");
+      const key = toBase64Url(reader.raw(33));
+      // Its X25519 key.
+      reader.raw(32);
+      const [role, sponsorAt] = [ROLES[reader.u8()] ?? reader.wrong("unknown role"), reader.raw(20)];
+      return { key, role, sponsorAt, name: reader.text("a name", UNBOUNDED), removed: Number(reader.u64()) || null };
+    });
+    if (member.role !== "application") return { ...member, sponsor: null };
+    const sponsor = isSponsor ? undefined : await this.get(call, sponsorAt, true);
+    ensure(sponsor, `the application 0x${toHex(address)} has no sponsor`);
+    return { ...member, name: `${sponsor.name}/${member.name}`, sponsor: sponsor.key };
+  }
+
+  /** The name of the sender of something in this block. */
+  async nameOf(call: Call, sender: string, block: number): Promise<string | undefined> {
+    if (this.#names.has(sender)) return this.#names.get(sender);
+    if (block > this.#known.upTo) {
+      const { count, block: upTo } = await this.count(call);
+      this.#known = { upTo, hasMembers: count > 0, nameless: new Set() };
+    }
+    const { hasMembers, nameless } = this.#known;
+    if (!hasMembers || nameless.has(sender)) return undefined;
+    const name = (await this.get(call, addressBytes(sender)))?.name;
+    if (name !== undefined) this.#names.set(sender, name);
+    else if (nameless.size < MAX_NAMELESS) nameless.add(sender);
+    return name;
+  }
+
+  /** Notes a verified block, so that a stream needs no request while the members stay. */
+  pass({ at, events, lacksWrites }: Step): void {
+    const changes = events.some((event) => event.kind === "change" && event.map === MEMBERS);
+    if (at.block === this.#known.upTo + 1 && !lacksWrites && !changes) this.#known.upTo = at.block;
+  }
+
+  async owners(call: Call): Promise<Owners> {
+    const { value, block } = await systemValue(this.prover, call, "quorate.group", utf8ToBytes("owners"));
+    ensure(value, "the state has no owners");
+    const [threshold, keys] = verifying(() => {
+      const reader = Reader.plain(value, "the owners");
+      return [reader.u16(), reader.list("owners", UNBOUNDED, () => readMember(reader))] as const;
+    });
+    const owners: Owners["owners"] = [];
+    for (const key of keys) owners.push({ key, name: (await this.nameOf(call, key, block)) ?? null });
+    return { owners, threshold: threshold || Math.floor(keys.length / 2) + 1, verified: true };
+  }
+}

@@ -1,0 +1,125 @@
+/** A consortium: its members, the generations of its key, and a node that lies about them. */
+import { deepEqual, equal, match, ok, rejects } from "node:assert/strict";
+import { test } from "node:test";
+
+import { Client, InvalidInput, QuotaExceeded, Signer, text, type Group } from "quorate";
+
+import { all, ask, command, node, ONCE, otherNode, setting } from "./servers.js";
+import { json, proxy } from "./stand-ins.js";
+
+const [ALICE, BOB, SHOP] = ["Alice GmbH", "Bob Ltd", "Alice GmbH/shop"];
+
+async function join(group: Group, role: "partner" | "writer" | "reader"): Promise<Group> {
+  const { text, proposal } = await group.governance.invite(BOB, role);
+  deepEqual([proposal.status, proposal.verified], ["done", true]);
+  const bob = await otherNode.joinGroup(text);
+  ok(!bob.seed.includes("invitation"));
+  return bob;
+}
+
+function withToken({ id }: Group, role: string, ...more: string[]): Client {
+  const { token } = command("token", "create", "--name", role, "--role", role, "--for-group", id, ...more);
+  return new Client(setting("TEST_NODE"), { token: String(token) });
+}
+
+/** A client of a node that changes its answers to one path. */
+async function changing<T>(wanted: string, change: (answer: T) => unknown): Promise<Client> {
+  return new Client(
+    await proxy(async ({ path }, pass) =>
+      path.endsWith(wanted) ? json(change((await (await pass()).json()) as T)) : pass(),
+    ),
+  );
+}
+
+test("an anchor and a token read and write under every key of a consortium", async () => {
+  const group = await node.createConsortium("trade", ALICE);
+  const [anchor, signer, bob] = [group.seen, await Signer.generate(), await join(group, "writer")];
+  await rejects(node.group(anchor, { signer }).put("orders", "1", "unregistered"), /member/);
+  equal(await group.governance.register(signer, "shop"), SHOP);
+  const shop = withToken(group, "post", "--member", signer.key).group(anchor, { signer });
+  await shop.put("orders", "1", "ordered");
+  const post = await bob.post({ n: 1 });
+  await group.wait((await bob.put("orders", "1", "shipped", { expected: "ordered" })).trxId);
+  const live = node.group(group.seed).posts();
+  const next = async (): Promise<string | null> => text((await live.next()).value?.data ?? null);
+  equal(await next(), '{"n":1}');
+
+  match((await group.governance.remove(BOB)).words[0] ?? "", /Bob Ltd/);
+  await shop.put("orders", "1", "paid", { expected: "shipped" });
+  await shop.post({ n: 2 });
+  deepEqual([(await ask(`group/${group.id}/keys`))["generation"], await next()], [2, '{"n":2}']);
+  await live.return();
+
+  const auditor = withToken(group, "read").group(anchor);
+  await rejects(auditor.put("orders", "1", "lost"), InvalidInput);
+  for (const reader of [node.group(group.seed), node.group(anchor), auditor]) {
+    equal(text((await all(reader.entries("orders", "", { complete: true })))[0]?.value ?? null), "paid");
+    for (const changes of [reader.history("orders", "1"), reader.watch("orders", ONCE)]) {
+      const found = (await all(changes)).map(({ value, senderName }) => `${text(value)} by ${senderName}`);
+      deepEqual(found, [`ordered by ${SHOP}`, `shipped by ${BOB}`, `paid by ${SHOP}`]);
+    }
+    const posts = (await all(reader.posts(ONCE))).map((one) => `${text(one.data)} ${one.senderName} ${one.verified}`);
+    deepEqual(posts, [`{"n":1} ${BOB} true`, `{"n":2} ${SHOP} true`]);
+    equal((await reader.getPost(post.trxId)).senderName, BOB);
+  }
+  const members = (await auditor.governance.members()).map(({ name, role, removed }) => `${name} ${role} ${!removed}`);
+  deepEqual(members, [`${ALICE} partner true`, `${SHOP} application true`, `${BOB} writer false`]);
+});
+
+test("two partners decide together", async () => {
+  const group = await node.createConsortium("trade", ALICE);
+  const bob = (await join(group, "partner")).governance;
+  const { owners, threshold } = await bob.owners();
+  deepEqual([owners.map(({ name }) => name).sort(), threshold], [[ALICE, BOB], 2]);
+  const events = bob.watch({ after: await group.head() });
+  const first = (await group.governance.invite("Carol", "reader", { memo: "why not" })).proposal;
+  const second = (await group.governance.invite("Dave", "reader")).proposal;
+  deepEqual([first.status, first.memo, first.missing.map(({ name }) => name)], ["open", "why not", [BOB]]);
+  const saysDone = await changing<object>(first.id, (answer) => ({ ...answer, status: "done" }));
+  await rejects(saysDone.group(group.seed).governance.proposal(first.id), /ledger has as open/);
+  deepEqual([(await events.next()).value?.id, (await events.next()).value?.id], [first.id, second.id]);
+  deepEqual([(await bob.approve(first.id)).status, (await bob.reject(second.id)).status], ["done", "rejected"]);
+  deepEqual([(await events.next()).value?.status, (await events.next()).value?.status], ["done", "rejected"]);
+  await events.return();
+});
+
+test("a signed write that waits is sent again under a new key, and a full quota has its own error", async () => {
+  const [group, signer] = [await node.createConsortium("trade", ALICE), await Signer.generate()];
+  await group.governance.register(signer, "shop");
+  await join(group, "reader");
+  let isFirst = true;
+  const holding = await proxy(async ({ path }, pass) => {
+    if (!path.endsWith("/trx") || !isFirst) return pass();
+    isFirst = false;
+    await group.governance.remove(BOB);
+    return json({});
+  });
+  await new Client(holding).group(group.seed, { signer }).put("orders", "1", "late");
+  equal(text((await group.get("orders", "1")).value), "late");
+  const set = await ask(`group/${group.id}/quotas`, { action: "set", member: ALICE, bytes: 2000 });
+  await group.wait(String(set["trx_id"]));
+  for (const writer of [group, node.group(group.seed, { signer })])
+    await rejects(writer.put("orders", "2", "x".repeat(2000)), QuotaExceeded);
+});
+
+test("a node cannot choose the key or the members", async () => {
+  const group = await node.createConsortium("trade", ALICE);
+  await group.governance.register(await Signer.generate(), "shop");
+  const { trxId } = await group.post({ n: 1 });
+  const [seeds, later] = (await ask<{ keys: { key: string }[] }>(`group/${group.id}/keys`)).keys.map(({ key }) => key);
+  const withKeys = (...keys: unknown[]): Promise<Client> =>
+    changing("/keys", () => ({
+      generation: keys.length - 1,
+      keys: keys.map((key, generation) => ({ generation, key })),
+    }));
+  for (const [liar, why] of [
+    [await withKeys(seeds), /no key of the group|not what the sender has signed/],
+    [await withKeys(seeds, seeds), /not commit/],
+  ] as const) {
+    await rejects(all(liar.group(group.seed).posts(ONCE)), why);
+    await rejects(liar.group(group.seed).getPost(trxId), why);
+  }
+  await rejects((await withKeys(later, later)).group(group.seen).put("orders", "1", "lost"), /not commit/);
+  const short = await changing<{ members: unknown[] }>("/members", ({ members }) => ({ members: members.slice(0, 1) }));
+  await rejects(short.group(group.seed).governance.members(), /lacks members/);
+});
