@@ -88,6 +88,17 @@ export interface Judgement {
   findings: Finding[];
 }
 
+/** Where this node's member stands. */
+export interface Membership {
+  /** `null` if the owners have not admitted it. */
+  name: string | null;
+  removed: boolean;
+  closed: boolean;
+  proposals_open: number;
+  /** Those that wait for its vote. */
+  proposals_waiting: number;
+}
+
 export interface Status {
   group_id: string;
   head: number;
@@ -106,6 +117,10 @@ export interface Status {
   health: Judgement;
   /** The proofs of forks that the node has found. Earlier releases do not look for any. */
   forks?: { number: number; height: number; signed_both: string[] }[];
+  /** Only in a group that can have members and proposals. */
+  membership?: Membership;
+  /** Why this node's member does not take part. */
+  admission?: { state: string; failed: boolean; message: string; member: string } | null;
   /** Not of `cft` groups. */
   epoch?: number;
   protocol?: "poa" | "bft";

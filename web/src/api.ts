@@ -126,6 +126,14 @@ export async function get<T>(path: string, signal?: AbortSignal): Promise<T> {
  * `Forwarded` the node treats the request as one that came from elsewhere, and asks for the token.
  */
 export async function write<T>(path: string, body: string, headers: Record<string, string> = {}): Promise<T> {
+  // The node's policy forbids frames, but a proxy may have dropped that header.
+  if (window.top !== window.self)
+    throw new Problem(
+      0,
+      "framed",
+      "This page does not write from inside a frame.",
+      "Open it in a tab of its own.",
+    );
   const response = await call(path, {
     method: "POST",
     body,

@@ -9,3 +9,4 @@ export const keyLink = (group: string, map: string, key: Uint8Array): string =>
   path`#/group/${group}/maps/${map}/key/${spell(key)}`;
 export const postsLink = (group: string, by: "text" | "sender", wanted: string): string =>
   path`#/group/${group}/posts/${by}/${wanted}`;
+export const proposalLink = (group: string, id = ""): string => path`#/group/${group}/proposals/${id}`;

@@ -2,28 +2,23 @@
 import type { JSX } from "preact";
 
 import type { Block, Group } from "../answers";
-import { get, path } from "../api";
+import { readTrxs } from "../keys";
 import { Asking, Facts, Key, Part, Trouble, When, Whole } from "../parts/basics";
 import { blockPath } from "../parts/blocks";
 import { Trxs } from "../parts/payload";
 import { Prove } from "../parts/prove";
 import { milliseconds, number, plural } from "../format";
 import { useApi, usePoll } from "../use";
-import { readBlock } from "../verify/block";
-import { fromBase64, fromHex, toHex } from "../verify/bytes";
-import { contentOf, trxReport } from "../verify/content";
+import { fromBase64, toHex } from "../verify/bytes";
 import { refuse } from "../verify/refused";
 import type { GroupProps } from "./group";
 
-/** Reads the block's canonical bytes, because its JSON lacks the results of the transactions. */
 function Contents({ group, id, hash }: { group: Group; id: number; hash: string }): JSX.Element {
-  const from = path`api/v1/group/${group.group_id}/certified/${id}`;
-  const { data, problem } = usePoll(from, 0, async (signal) => {
-    const { block } = await get<{ block: string }>(from, signal);
-    const { header, trxs, results } = readBlock(fromBase64(block, "the block"));
-    if (toHex(header.hash) !== hash) refuse("The node has sent the transactions of another block.");
-    const cipher = fromHex(group.cipher_key, "the cipher key");
-    return trxs.map((trx, place) => trxReport(trx, results[place], contentOf(trx.type, trx.data, cipher)));
+  const { data, problem } = usePoll(hash, 0, async (signal) => {
+    const { header, trxs } = await readTrxs(group, id, signal);
+    return toHex(header.hash) === hash
+      ? trxs
+      : refuse("The node has sent the transactions of another block.");
   });
   return data ? <Trxs trxs={data} group={group.group_id} /> : <Asking problem={problem} />;
 }

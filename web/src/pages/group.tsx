@@ -1,11 +1,14 @@
 /** One group: how it is doing now, and the pages about its posts, maps, blocks, members, changes and protocol. */
 import type { JSX } from "preact";
+import { useContext, useMemo } from "preact/hooks";
 
 import type { Group, GroupAnchor, Status } from "../answers";
-import { get, path } from "../api";
-import { Facts, Foreign, Key, Kind, Part, Trouble, Whole } from "../parts/basics";
+import { get, path, type Problem } from "../api";
+import { GroupOwners, Names, useNames, useOwners } from "../consortium";
+import { Facts, Foreign, Key, Kind, Part, State, Trouble, Whole } from "../parts/basics";
 import { LatestBlocks } from "../parts/blocks";
 import { Health, Verdict, votersOf } from "../parts/health";
+import { OwnersFact, Standing, Waiting } from "../parts/owners";
 import { number } from "../format";
 import { useApi, usePoll, useTitle } from "../use";
 import { BlockPage } from "./block";
@@ -14,6 +17,7 @@ import { ChangesPage } from "./changes";
 import { FirstMaps, MapsPage } from "./maps/page";
 import { MembersPage } from "./members";
 import { LatestPosts, PostsPage } from "./posts";
+import { ProposalsPage } from "./proposals";
 import { BftPage } from "./protocols/bft";
 import { CftPage, ServiceMembersPage } from "./protocols/cft";
 import { PoaPage } from "./protocols/poa";
@@ -31,6 +35,7 @@ const TABS = {
     ["posts", "Posts"],
     ["maps", "Maps"],
     ["members", "Members"],
+    ["proposals", "Proposals"],
     ["changes", "Consensus history"],
     ["ordering", "Ordering"],
     ["chains", "Parallel chains"],
@@ -39,12 +44,14 @@ const TABS = {
     ["", "Overview"],
     ["maps", "Maps"],
     ["members", "Members"],
+    ["proposals", "Proposals"],
     ["ordering", "Ordering"],
   ],
 } as const;
 
 function Overview({ group, status }: GroupProps): JSX.Element {
   const service = group.consensus_type === "CFT";
+  const owners = useContext(GroupOwners);
   // Not with each block, because a text that keeps changing cannot be copied.
   const from = path`api/v1/group/${group.group_id}/anchor`;
   const { data: anchor } = usePoll(`${from} ${status.view} ${String(status.ready)}`, 0, (signal) =>
@@ -101,10 +108,15 @@ function Overview({ group, status }: GroupProps): JSX.Element {
               </>,
             ],
             status.block_format !== undefined && ["Block format", String(status.block_format)],
-            [
-              "Owner",
-              <Key key="owner" value={group.owner_pubkey} own={group.owner_pubkey === group.user_pubkey} />,
-            ],
+            owners
+              ? [
+                  owners.owners.length > 1 ? "Owners" : "Owner",
+                  <OwnersFact owners={owners} own={group.user_pubkey} />,
+                ]
+              : [
+                  status.membership && !service ? "Founder" : "Owner",
+                  <Key value={group.owner_pubkey} own={group.owner_pubkey === group.user_pubkey} />,
+                ],
             group.encryption_type === "PRIVATE" && [
               "Posts",
               "are encrypted to the owner and to the users that it approves",
@@ -141,6 +153,8 @@ function Content({ route, ...props }: GroupProps & { route: string[] }): JSX.Ele
       ) : (
         <MembersPage {...props} />
       );
+    case "proposals":
+      return <ProposalsPage {...props} id={second} />;
     case "changes":
       return <ChangesPage {...props} />;
     case "ordering":
@@ -160,49 +174,69 @@ function Content({ route, ...props }: GroupProps & { route: string[] }): JSX.Ele
   }
 }
 
+function OpenGroup({ route, ...props }: GroupProps & { route: string[] }): JSX.Element {
+  const { group, status } = props;
+  const [id, [first = ""]] = [group.group_id, route];
+  const [owners, named] = [useOwners(status), useNames(status)];
+  const names = useMemo(() => new Map(Object.entries(named ?? {})), [named]);
+  const { proposals_open: open = 0, proposals_waiting: waiting = 0, name } = status.membership ?? {};
+  useTitle(`${waiting > 0 ? `(${waiting}) ` : ""}${group.group_name}`);
+  const isGoverned = first === "proposals" || open > 0 || (owners?.owners.length ?? 0) > 1 || names.size > 0;
+  const tabs = (group.consensus_type === "CFT" ? TABS.service : TABS.blocks).filter(
+    ([to]) => to !== "proposals" || isGoverned,
+  );
+  return (
+    <Names.Provider value={names}>
+      <GroupOwners.Provider value={owners}>
+        <div class="masthead">
+          <h1>
+            <Foreign>{group.group_name}</Foreign>
+          </h1>
+          <span role="status">
+            <Verdict health={status.health} />
+          </span>
+          <span class="small">
+            <Kind name={status.protocol ?? group.consensus_type} />
+            {group.encryption_type === "PRIVATE" && " · private"} · can vote: {votersOf(status.health)}
+            {name && (
+              <>
+                {" · this node is "}
+                <Foreign>{name}</Foreign>
+              </>
+            )}
+          </span>
+        </div>
+        <Health status={status} />
+        <Standing status={status} />
+        {first !== "proposals" && <Waiting status={status} />}
+        <nav class="tabs" aria-label="Pages of this group">
+          {tabs.map(([to, title]) => (
+            <a key={to} href={`#/group/${id}/${to}`} aria-current={first === to ? "page" : undefined}>
+              {title} {to === "proposals" && waiting > 0 && <State mood="warn">{waiting}</State>}
+            </a>
+          ))}
+        </nav>
+        <Content {...props} route={route} />
+      </GroupOwners.Provider>
+    </Names.Provider>
+  );
+}
+
+function Unanswered({ problem }: { problem: Problem | undefined }): JSX.Element {
+  useTitle("Group");
+  if (!problem) return <p class="note">Asking the node…</p>;
+  return (
+    <>
+      <h1>Group</h1>
+      <Trouble problem={problem} />
+      <a href="#/">Show the groups of this node</a>
+    </>
+  );
+}
+
 export function GroupPage({ id, route }: { id: string; route: string[] }): JSX.Element {
   const { data: group, problem } = useApi<Group>(path`api/v1/group/${id}`);
   const { data: status, problem: silent } = useApi<Status>(path`api/v1/group/${id}/status`, 1000);
-  useTitle(group?.group_name ?? "Group");
-  const trouble = problem ?? silent;
-  if (trouble && !(group && status)) {
-    return (
-      <>
-        <h1>Group</h1>
-        <Trouble problem={trouble} />
-        <a href="#/">Show the groups of this node</a>
-      </>
-    );
-  }
-  if (!group || !status) return <p class="note">Asking the node…</p>;
-  const tabs = group.consensus_type === "CFT" ? TABS.service : TABS.blocks;
-  return (
-    <>
-      <div class="masthead">
-        <h1>
-          <Foreign>{group.group_name}</Foreign>
-        </h1>
-        <span role="status">
-          <Verdict health={status.health} />
-        </span>
-        <span class="small">
-          <Kind name={status.protocol ?? group.consensus_type} />
-          {group.encryption_type === "PRIVATE" && " · private"} · can vote: {votersOf(status.health)}
-        </span>
-      </div>
-      <Health status={status} />
-      <nav class="tabs" aria-label="Pages of this group">
-        {tabs.map(([to, name]) => (
-          <a
-            key={to}
-            href={`#/group/${id}/${to}`}
-            aria-current={(route[0] ?? "") === to ? "page" : undefined}
-          >
-            {name}
-          </a>
-        ))}
-      </nav>
-      <Content group={group} status={status} route={route} />
-    </>
-  );
+  if (!group || !status) return <Unanswered problem={problem ?? silent} />;
+  return <OpenGroup group={group} status={status} route={route} />;
 }

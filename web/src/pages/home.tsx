@@ -5,6 +5,7 @@ import type { Group, Groups, NodeInfo, Status } from "../answers";
 import { path } from "../api";
 import { Foreign, Kind, State, Trouble } from "../parts/basics";
 import { Verdict, votersOf } from "../parts/health";
+import { Standing, Waiting } from "../parts/owners";
 import { duration, number, plural } from "../format";
 import { machinesOf } from "../machines";
 import { useApi, useTitle } from "../use";
@@ -39,6 +40,8 @@ function Card({ group }: { group: Group }): JSX.Element {
       </div>
       {problem && !status && <Trouble problem={problem} />}
       {status && <Missing status={status} />}
+      {status && <Standing status={status} />}
+      {status && <Waiting status={status} />}
       <p class="small">
         <Kind name={status?.protocol ?? protocol} />
         {group.encryption_type === "PRIVATE" && " · private"} · {protocol === "cft" ? "transaction" : "block"}{" "}

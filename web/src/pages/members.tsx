@@ -1,12 +1,17 @@
 /** Everybody that this node knows in a group: role, and whether it can be reached. */
 import type { JSX } from "preact";
+import { useContext } from "preact/hooks";
 
 import type { Consensus, Group, Member, Peers } from "../answers";
 import { get, path } from "../api";
-import { Ago, Asking, Foreign, Key, State, Table } from "../parts/basics";
+import { GroupOwners, useRoster } from "../consortium";
+import { Ago, Asking, Facts, Foreign, Key, Table } from "../parts/basics";
+import { OwnersFact } from "../parts/owners";
+import { Reach } from "../parts/reach";
 import { plural } from "../format";
 import { usePoll } from "../use";
 import type { GroupProps } from "./group";
+import { RosterParts } from "./roster";
 
 interface Announced {
   AnnouncerPubkey: string;
@@ -36,19 +41,6 @@ export async function everybody(group: string, signal: AbortSignal): Promise<Eve
   };
 }
 
-/** Whether a member can be reached, and why not. */
-export function Reach({ member, own }: { member: Member | undefined; own: boolean }): JSX.Element {
-  if (own) return <State mood="good">this node</State>;
-  if (!member) return <State mood="plain">not known</State>;
-  if (member.connected) return <State mood="good">connected</State>;
-  return (
-    <span>
-      <State mood={member.role === "member" ? "plain" : "bad"}>not connected</State>{" "}
-      <Foreign>{member.message ?? "not known why"}</Foreign>
-    </span>
-  );
-}
-
 /** Who may read the posts of a private group, and who asks to. */
 async function readers(group: Group, signal: AbortSignal): Promise<Map<string, string>> {
   if (group.encryption_type !== "PRIVATE") return new Map();
@@ -59,11 +51,11 @@ async function readers(group: Group, signal: AbortSignal): Promise<Map<string, s
   return new Map([
     ...announced.users.map((one) => [one.AnnouncerPubkey, "asks to read posts"] as const),
     ...users.users.map((one) => [one.UserPubkey, "reads posts"] as const),
-    [group.owner_pubkey, "reads posts"] as const,
   ]);
 }
 
-export function MembersPage({ group }: GroupProps): JSX.Element {
+/** The keys of a group whose members have no names. */
+function KnownKeys({ group, owners }: { group: Group; owners: string[] }): JSX.Element {
   const { data, problem } = usePoll(group.group_id, 3000, async (signal) => {
     const [all, reading] = await Promise.all([everybody(group.group_id, signal), readers(group, signal)]);
     return { ...all, reading };
@@ -76,7 +68,7 @@ export function MembersPage({ group }: GroupProps): JSX.Element {
       ...announced.keys(),
       ...reading.keys(),
       ...known.keys(),
-      group.owner_pubkey,
+      ...owners,
       group.user_pubkey,
     ]),
   ];
@@ -93,8 +85,8 @@ export function MembersPage({ group }: GroupProps): JSX.Element {
           const [own, member] = [key === group.user_pubkey, known.get(key)];
           const roles = [
             producers.includes(key) ? "producer" : announced.has(key) ? "may become a producer" : "member",
-            key === group.owner_pubkey && "owner",
-            reading.get(key),
+            owners.includes(key) && "owner",
+            group.encryption_type === "PRIVATE" && owners.includes(key) ? "reads posts" : reading.get(key),
           ];
           return {
             key,
@@ -108,6 +100,20 @@ export function MembersPage({ group }: GroupProps): JSX.Element {
           };
         })}
       />
+    </>
+  );
+}
+
+export function MembersPage({ group, status }: GroupProps): JSX.Element {
+  const owners = useContext(GroupOwners);
+  const { data: roster, problem } = useRoster(status);
+  if (roster === undefined && status.membership) return <Asking problem={problem} />;
+  if (!roster?.members.some(({ name }) => name !== null))
+    return <KnownKeys group={group} owners={owners?.owners.map(({ key }) => key) ?? [group.owner_pubkey]} />;
+  return (
+    <>
+      {owners && <Facts rows={[["Owners", <OwnersFact owners={owners} own={group.user_pubkey} />]]} />}
+      <RosterParts group={group} roster={roster} />
     </>
   );
 }

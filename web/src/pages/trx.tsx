@@ -1,10 +1,11 @@
 /** One transaction: its content, and the proof that it is on the ledger. */
 import type { JSX } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useContext, useEffect, useState } from "preact/hooks";
 
 import type { Trx, TxStatus } from "../answers";
 import { isDropped, path } from "../api";
-import { Asking, Facts, Foreign, Part, Prose, Trouble, When, Whole } from "../parts/basics";
+import { Names } from "../consortium";
+import { Asking, Facts, Key, Part, Prose, Said, Trouble, When, Whole } from "../parts/basics";
 import { Payload, typeName } from "../parts/payload";
 import { Prove } from "../parts/prove";
 import { milliseconds } from "../format";
@@ -13,7 +14,7 @@ import { describeResult, type TrxResult } from "../verify/block";
 import type { GroupProps } from "./group";
 
 interface Receipt {
-  receipt: { header: { id: number; epoch: number }; result?: TrxResult };
+  receipt: { header: { id: number; epoch: number; history?: string }; result?: TrxResult };
 }
 
 /** Pause between two questions for a transaction that no block has, in milliseconds. */
@@ -51,10 +52,11 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
     if (trx) setFound(base);
   }, [trx, base]);
   const waiting = problem?.code === "not_found" && problem.cause !== "pruned";
-  const { data: proof } = useApi<Receipt>(
+  const { data: proof, problem: unproved } = useApi<Receipt>(
     trx ? path`api/v1/group/${group.group_id}/receipt/${id}` : undefined,
   );
   const { header, result } = proof?.receipt ?? {};
+  const names = useContext(Names);
   return (
     <>
       <h2 class="title">Transaction</h2>
@@ -68,7 +70,7 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
         <div class="banner bad" role="alert">
           <p class="strong">This node has dropped the transaction. No block has it.</p>
           <p>
-            <Foreign>{problem.message}</Foreign>
+            <Said>{problem.message}</Said>
           </p>
           <p>
             <Prose text={problem.hint} />
@@ -85,6 +87,7 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
             rows={[
               ["Id", <Whole key="id" value={trx.TrxId} />],
               ["Type", typeName(trx.Type)],
+              names.has(trx.SenderPubkey) && ["Member", <Key value={trx.SenderPubkey} />],
               ["Sender", <Whole key="sender" value={trx.SenderPubkey} />],
               ["Signed", <When key="at" at={milliseconds(trx.TimeStamp ?? 0)} />],
               header && [
@@ -109,7 +112,15 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
             }}
           />
           <Part title="Content">
-            <Payload trx={trx} group={group} />
+            {proof || unproved ? (
+              <Payload
+                trx={trx}
+                group={group}
+                block={header?.history === undefined ? undefined : header.id}
+              />
+            ) : (
+              <Asking problem={undefined} />
+            )}
           </Part>
         </>
       )}

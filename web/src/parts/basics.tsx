@@ -1,8 +1,9 @@
 /** Small parts that all pages use. */
 import { Fragment, type ComponentChildren, type JSX } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useContext, useEffect, useState } from "preact/hooks";
 
 import type { Problem } from "../api";
+import { Names } from "../consortium";
 import { duration, PROTOCOLS, short } from "../format";
 import { pattern } from "../text";
 
@@ -51,6 +52,12 @@ export function Kind({ name }: { name: string }): JSX.Element {
   );
 }
 
+/** A sentence of the node, with names in place of the members' keys. */
+export function Said({ children }: { children: string }): JSX.Element {
+  const names = useContext(Names);
+  return <Foreign>{children.replace(/[\w-]{44,}/g, (key) => names.get(key) ?? key)}</Foreign>;
+}
+
 /** A sentence with commands between backticks. */
 export function Prose({ text }: { text: string }): JSX.Element {
   const parts = text.split("`").map((part, place) => (
@@ -60,7 +67,7 @@ export function Prose({ text }: { text: string }): JSX.Element {
           <Foreign>{part}</Foreign>
         </code>
       ) : (
-        <Foreign>{part}</Foreign>
+        <Said>{part}</Said>
       )}
     </Fragment>
   ));
@@ -93,13 +100,29 @@ function Avatar({ of }: { of: string }): JSX.Element {
   );
 }
 
-/** A member's key, shortened. It leads to the whole of it and to the member's posts, or to another place. */
-export function Key({ value, to, own }: { value: string; to?: string; own?: boolean }): JSX.Element {
+interface KeyProps {
+  value: string;
+  /** Default: the name that the page's group has for the key. */
+  name?: string | null;
+  to?: string;
+  own?: boolean;
+}
+
+/** A member's name, or its key shortened. It leads to the whole key and to the member's posts, or to another place. */
+export function Key({ value, name, to, own }: KeyProps): JSX.Element {
+  const known = useContext(Names).get(value);
+  const shown = name ?? known;
   return (
     <span class="key">
       <a href={to ?? `#/search/${encodeURIComponent(value)}`}>
         <Avatar of={value} />
-        <Short value={value} />
+        {shown === undefined ? (
+          <Short value={value} />
+        ) : (
+          <span class="name" title={value}>
+            <Foreign>{shown}</Foreign>
+          </span>
+        )}
       </a>
       {own && <span class="tag">this node</span>}
     </span>
@@ -175,7 +198,7 @@ export function Trouble({ problem }: { problem: Problem }): JSX.Element {
   return (
     <div class="trouble" role="alert">
       <p>
-        <Foreign>{problem.message}</Foreign>
+        <Said>{problem.message}</Said>
       </p>
       {problem.hint !== "" && (
         <p class="hint">

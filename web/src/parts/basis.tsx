@@ -1,6 +1,7 @@
 /** What a check rests on. */
 import type { JSX } from "preact";
 
+import { Names } from "../consortium";
 import { plural } from "../format";
 import type { Report } from "../verify/file";
 import { Facts, Foreign, Keys, When } from "./basics";
@@ -30,7 +31,11 @@ export function Basis({ basis }: { basis: NonNullable<Report["basis"]> }): JSX.E
             "the check needs no signature"
           ) : (
             <>
-              {signers.length} of {plural(producers, "producer")}: <Keys values={signers} own="" />
+              {signers.length} of {plural(producers, "producer")}:{" "}
+              {/* A name is the node's word, and no part of the proof. */}
+              <Names.Provider value={new Map()}>
+                <Keys values={signers} own="" />
+              </Names.Provider>
             </>
           ),
         ],

@@ -3,7 +3,7 @@ import type { ComponentChildren, JSX } from "preact";
 
 import type { Finding, Judgement, Status, WaitingFor } from "../answers";
 import { duration, plural } from "../format";
-import { Foreign, Key, Prose, State, Table, type Mood } from "./basics";
+import { Foreign, Key, Prose, Said, State, Table, type Mood } from "./basics";
 
 /** The findings that `waiting_for` explains. */
 const WAITS = ["stands_still", "waits_to_join", "change_waits"];
@@ -69,7 +69,7 @@ function Banner({ finding, children }: { finding: Finding; children?: ComponentC
   return (
     <div class={finding.level === "warning" ? "banner finding warn" : "banner finding bad"}>
       <p class="strong">
-        <Foreign>{finding.message}</Foreign>
+        <Said>{finding.message}</Said>
       </p>
       {finding.remedy && (
         <p>

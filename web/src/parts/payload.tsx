@@ -1,19 +1,19 @@
 /**
- * What transactions contain. The page decrypts them with the group's cipher key. It asks the node for a post that this
- * key does not open: one of a private group, or any post if the reader's token may not have the key.
+ * What transactions contain. The page decrypts them with the group's keys. It asks the node for a post that these
+ * do not open: one of a private group, or any post if the reader's token may not have the keys.
  */
 import type { JSX } from "preact";
-import { useMemo } from "preact/hooks";
 
 import type { Group, Trx } from "../answers";
 import { path } from "../api";
 import { bytes, plural, short } from "../format";
-import { keyLink, trxLink } from "../links";
-import { useApi } from "../use";
+import { readTrxs } from "../keys";
+import { keyLink, proposalLink, trxLink } from "../links";
+import { useApi, usePoll } from "../use";
 import { describeResult } from "../verify/block";
 import { fromBase64, fromHex } from "../verify/bytes";
 import { contentOf, type Content, type TrxReport, type Write } from "../verify/content";
-import { TRX_TYPES } from "../verify/trx";
+import { GOVERN, TRX_TYPES } from "../verify/trx";
 import { Asking, Key, Short, State, Table, When } from "./basics";
 import { Pager, usePages } from "./pager";
 import { BriefPost, BriefValue, KeyName, MapName, WholeValue } from "./value";
@@ -152,13 +152,32 @@ function PostFromNode({ trx }: { trx: Trx }): JSX.Element {
   return <WholeValue value={fromBase64(post.Data ?? "", "the data")} />;
 }
 
-export function Payload({ trx, group }: { trx: Trx; group: Group }): JSX.Element {
+/** `block` is the one that has the transaction, if it has format 5: it tells which key was in force. */
+export function Payload({
+  trx,
+  group,
+  block,
+}: {
+  trx: Trx;
+  group: Group;
+  block: number | undefined;
+}): JSX.Element {
   const type = trx.Type ?? 0;
-  const content = useMemo(
-    () =>
-      contentOf(type, fromBase64(trx.Data ?? "", "the data"), fromHex(group.cipher_key, "the cipher key")),
-    [trx, group],
+  const { data: content, problem } = usePoll(`${trx.TrxId} ${block}`, 0, async (signal) =>
+    block === undefined
+      ? contentOf(type, fromBase64(trx.Data ?? "", "the data"), fromHex(group.cipher_key, "the cipher key"))
+      : (await readTrxs(group, block, signal)).trxs.find(({ id }) => id === trx.TrxId)?.content,
   );
+  if (!content) return <Asking problem={problem} />;
+  if (type === GOVERN) {
+    return (
+      <p>
+        A proposal, a vote, a join or a change of an application.{" "}
+        <a href={proposalLink(group.group_id)}>Proposals</a> and{" "}
+        <a href={`#/group/${group.group_id}/members`}>Members</a> show what has come of it.
+      </p>
+    );
+  }
   if (type === 0 && content.kind !== "post") return <PostFromNode trx={trx} />;
   return <WholeContent content={content} group={group.group_id} />;
 }

@@ -1,8 +1,10 @@
 /** Which members may write which maps and keys. */
 import type { JSX } from "preact";
+import { useContext } from "preact/hooks";
 
 import type { Group, WriterRule, Writers } from "../../answers";
 import { get, path } from "../../api";
+import { GroupOwners } from "../../consortium";
 import { plural } from "../../format";
 import { isSystem, ruleFor, type Place } from "../../maps";
 import { Asking, Foreign, Keys, Prose, Table } from "../../parts/basics";
@@ -51,8 +53,14 @@ function Scope({ rule: { map, prefix } }: { rule: WriterRule }): JSX.Element {
   );
 }
 
-const whoDecides = ({ votes_needed: votes }: Writers): string =>
-  `The owner${votes === null ? "" : `, or the committee by ${plural(votes, "vote")},`} changes the rules with \`quorate kv writers set\`.`;
+function WhoDecides({ writers: { votes_needed: votes } }: { writers: Writers }): JSX.Element {
+  const needed = useContext(GroupOwners)?.threshold ?? 1;
+  const text =
+    needed > 1
+      ? `\`quorate kv writers set\` proposes other rules, which ${needed} owners must approve.`
+      : `The owner${votes === null ? "" : `, or the committee by ${plural(votes, "vote")},`} changes the rules with \`quorate kv writers set\`.`;
+  return <Prose text={text} />;
+}
 
 export function KeyWriters({ place, ...props }: Props & { place: Place }): JSX.Element {
   const { data, problem } = useWriters(props);
@@ -76,7 +84,7 @@ export function KeyWriters({ place, ...props }: Props & { place: Place }): JSX.E
         ) : (
           "No rule covers this key."
         )}{" "}
-        <Prose text={whoDecides(data)} />
+        <WhoDecides writers={data} />
       </p>
     </>
   );
@@ -122,7 +130,7 @@ export function AllWriters(props: Props): JSX.Element {
         {EVERY_MEMBER} may write {data.rules.length > 0 ? "the keys that no rule covers" : "every key"}.
       </p>
       <p class="small">
-        <Prose text={whoDecides(data)} />
+        <WhoDecides writers={data} />
       </p>
     </>
   );

@@ -6,8 +6,9 @@ import { path } from "../../api";
 import { Ago, Asking, Facts, Foreign, Key, Kind, Part, State, Table } from "../../parts/basics";
 import { number, plural } from "../../format";
 import { useApi, usePoll } from "../../use";
+import { Reach } from "../../parts/reach";
 import type { GroupProps } from "../group";
-import { everybody, Reach } from "../members";
+import { everybody } from "../members";
 
 const ADMISSION: Readonly<Record<string, string>> = {
   votes: "votes of the committee",

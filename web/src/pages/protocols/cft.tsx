@@ -1,14 +1,17 @@
 /** Signed Raft: terms, how far each node's log matches the leader's, and nodes that retire. */
 import type { JSX } from "preact";
+import { useContext } from "preact/hooks";
 
 import type { Peers, ServiceMembers } from "../../answers";
 import { path } from "../../api";
+import { GroupOwners } from "../../consortium";
 import { Asking, Facts, Foreign, Key, Kind, Part, State, Table, type Mood } from "../../parts/basics";
 import { votersOf } from "../../parts/health";
+import { OwnersFact } from "../../parts/owners";
+import { Reach } from "../../parts/reach";
 import { number, plural } from "../../format";
 import { useApi, type Polled } from "../../use";
 import type { GroupProps } from "../group";
-import { Reach } from "../members";
 
 const useMembers = (group: string): Polled<ServiceMembers> =>
   useApi<ServiceMembers>(path`api/v1/group/${group}/node/members`, 1000);
@@ -88,11 +91,13 @@ function Nodes({ members, own }: { members: ServiceMembers; own: string }): JSX.
 
 export function ServiceMembersPage({ group, status }: GroupProps): JSX.Element {
   const { data, problem } = useMembers(group.group_id);
+  const owners = useContext(GroupOwners);
   if (!data) return <Asking problem={problem} />;
   return (
     <>
       <Facts
         rows={[
+          owners && ["Owners", <OwnersFact owners={owners} own={group.user_pubkey} />],
           ["Quorum", quorumOf(data)],
           ["Can vote", votersOf(status.health)],
         ]}

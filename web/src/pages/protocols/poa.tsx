@@ -10,8 +10,9 @@ import { number, plural } from "../../format";
 import { useApi, usePoll } from "../../use";
 import { faulty, quorum } from "../../verify/faults";
 import { useViews } from "../changes";
+import { Reach } from "../../parts/reach";
 import type { GroupProps } from "../group";
-import { everybody, Reach } from "../members";
+import { everybody } from "../members";
 
 /** How many epochs the page asks for: those of 100 s if the group has the shortest interval. */
 const ASKED = 200;

@@ -1,0 +1,97 @@
+/** Owners, proposals and members, as the API answers them, and how pages get them. */
+import { createContext } from "preact";
+
+import type { Status } from "./answers";
+import { get, path, Problem } from "./api";
+import { useLive, type Polled } from "./use";
+
+export interface NamedKey {
+  key: string;
+  name: string | null;
+}
+
+export interface Owners {
+  owners: NamedKey[];
+  threshold: number;
+  /** Whether the threshold stays more than half when owners come and go. */
+  majority: boolean;
+}
+
+export type Role = "partner" | "writer" | "reader" | "application";
+
+export interface RosterMember extends NamedKey {
+  role: Role | null;
+  owner: boolean;
+  producer: boolean;
+  own: boolean;
+  usage: number;
+  quota: number | null;
+  /** The block that has removed it. */
+  removed: number | null;
+  sponsor: NamedKey | null;
+}
+
+export interface Roster {
+  closed: boolean;
+  generation: number;
+  members: RosterMember[];
+  invitations: { name: string; role: Role; expires_at: string; key: string | null }[];
+}
+
+export type Verdict = "approve" | "reject" | "withdraw" | "accept";
+
+export interface Proposal {
+  proposal_id: string;
+  status: "open" | "done" | "rejected" | "withdrawn" | "failed" | "expired";
+  reason: string | null;
+  /** Whether the ledger has it. */
+  stored: boolean;
+  proposer: NamedKey;
+  words: string[];
+  memo: string;
+  expires_at: string;
+  votes: (NamedKey & { verdict: Verdict; stored: boolean })[];
+  approvals: number;
+  threshold: number;
+  missing: NamedKey[];
+  missing_acceptances: NamedKey[];
+  /** The votes that this node's member can cast now. */
+  own_verdicts: Verdict[];
+}
+
+export const waitsHere = ({ own_verdicts: verdicts }: Proposal): boolean =>
+  verdicts.includes("approve") || verdicts.includes("accept");
+
+/** The members' names by key, as the node says. */
+export const Names = createContext<ReadonlyMap<string, string>>(new Map());
+
+/** `undefined`: the group has no record of owners, or the node has not answered yet. */
+export const GroupOwners = createContext<Owners | undefined>(undefined);
+
+/** The longest time for which an answer stands while no block comes, in milliseconds. Proposals expire without one. */
+const REFRESH = 10_000;
+
+/** What a path of the group answers; `null` if the group has no such thing. */
+function useGoverned<T>(status: Status, what: string): Polled<T | null> {
+  const from = path`api/v1/group/${status.group_id}/${what}`;
+  const version = `${status.head} ${status.pool} ${status.membership?.proposals_open} ${Math.floor(Date.now() / REFRESH)}`;
+  return useLive(status.membership && from, version, (signal) =>
+    get<T>(from, signal).catch((error: unknown) => {
+      if (error instanceof Problem && [400, 404, 409].includes(error.status)) return null;
+      throw error;
+    }),
+  );
+}
+
+export const useProposals = (status: Status): Polled<{ proposals: Proposal[] } | null> =>
+  useGoverned(status, "proposals");
+
+export const useRoster = (status: Status): Polled<Roster | null> => useGoverned(status, "members");
+
+export function useOwners(status: Status): Owners | undefined {
+  const { data } = useGoverned<Owners>(status, "owners");
+  return data?.owners.length ? data : undefined;
+}
+
+export const useNames = (status: Status): Record<string, string> | undefined =>
+  useGoverned<{ names: Record<string, string> }>(status, "names").data?.names;

@@ -1,0 +1,249 @@
+/** The owners' proposals: what each does, who has voted, and the buttons with which this node's member votes. */
+import type { JSX } from "preact";
+import { useContext, useEffect, useRef, useState } from "preact/hooks";
+
+import { get, path, problemOf, write, type Problem } from "../api";
+import { GroupOwners, useProposals, waitsHere, type Proposal, type Verdict } from "../consortium";
+import { duration, short } from "../format";
+import { proposalLink } from "../links";
+import { Asking, Facts, Foreign, Key, Part, Prose, State, Trouble, When, Whole } from "../parts/basics";
+import { Named, OwnersFact } from "../parts/owners";
+import { usePage } from "../parts/payload";
+import { save } from "../parts/prove";
+import { Writing } from "../parts/write";
+import type { GroupProps } from "./group";
+
+const STATUSES = {
+  open: ["warn", "open"],
+  done: ["good", "approved"],
+  rejected: ["bad", "rejected"],
+  withdrawn: ["plain", "withdrawn"],
+  failed: ["bad", "failed"],
+  expired: ["plain", "expired"],
+} as const;
+
+/** The button, and the row of those who have voted so. */
+const VERDICTS = {
+  approve: ["Approve", "Approved by"],
+  accept: ["Accept ownership", "Ownership accepted by"],
+  reject: ["Reject", "Rejected by"],
+  withdraw: ["Withdraw", "Withdrawn by"],
+} as const;
+
+const ORDER = Object.keys(VERDICTS) as Verdict[];
+
+interface Vote {
+  proposal: Proposal;
+  verdict: Verdict;
+}
+
+const apiPath = (group: string, { proposal_id: id }: Proposal): string =>
+  path`api/v1/group/${group}/proposals/${id}`;
+
+function Words({ proposal }: { proposal: Proposal }): JSX.Element {
+  return (
+    <ul class="acts">
+      {proposal.words.map((sentence, place) => (
+        <li key={place}>
+          <Foreign>{sentence}</Foreign>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+/**
+ * Asks once more. The list moves when others propose, so the button under the pointer may have become that of another
+ * proposal. The dialog stays with one, and has no memo, which could pass for its words.
+ */
+function Confirm({ group, vote, close }: { group: string; vote: Vote; close: () => void }): JSX.Element {
+  const { proposal, verdict } = vote;
+  const dialog = useRef<HTMLDialogElement>(null);
+  const heading = useRef<HTMLHeadingElement>(null);
+  useEffect(() => {
+    dialog.current?.showModal();
+    // A key that is still pressed must not vote.
+    heading.current?.focus();
+  }, []);
+  const send = async (): Promise<undefined> => {
+    await write(apiPath(group, proposal), JSON.stringify({ action: verdict }));
+    close();
+  };
+  return (
+    <dialog ref={dialog} aria-labelledby="vote-title" onClose={close}>
+      <h2 id="vote-title" tabIndex={-1} ref={heading}>
+        Proposal {short(proposal.proposal_id)}
+      </h2>
+      <p>
+        <Key value={proposal.proposer.key} name={proposal.proposer.name} /> proposes:
+      </p>
+      <Words proposal={proposal} />
+      <Writing send={send} button={VERDICTS[verdict][0]} cancel={close}>
+        <p class="note">This node signs with its member's key. A vote cannot be taken back.</p>
+      </Writing>
+    </dialog>
+  );
+}
+
+function Expiry({ at }: { at: number }): JSX.Element {
+  return (
+    <>
+      <When at={at} /> {at > Date.now() && <span class="small">in {duration((at - Date.now()) / 1000)}</span>}
+    </>
+  );
+}
+
+interface CardProps {
+  group: string;
+  own: string;
+  proposal: Proposal;
+  vote: (vote: Vote) => void;
+}
+
+function Card({ group, own, proposal, vote }: CardProps): JSX.Element {
+  const {
+    proposal_id: id,
+    status,
+    proposer,
+    votes,
+    memo,
+    missing,
+    missing_acceptances: newcomers,
+  } = proposal;
+  const [mood, word] = STATUSES[status];
+  const isOpen = status === "open";
+  const [problem, setProblem] = useState<Problem>();
+  const saveFile = (): void => {
+    get<{ file: object }>(apiPath(group, proposal)).then(
+      ({ file }) => save(`proposal-${id.slice(0, 8)}.json`, file),
+      (error: unknown) => setProblem(problemOf(error)),
+    );
+  };
+  return (
+    <li class="proposal" aria-label={`Proposal ${short(id)}`}>
+      <p class="byline">
+        <State mood={mood}>{waitsHere(proposal) ? "waits for your vote" : word}</State>
+        <span>
+          proposed by <Key value={proposer.key} name={proposer.name} own={proposer.key === own} />
+        </span>
+        {(!proposal.stored || votes.some(({ stored }) => !stored)) && (
+          <State mood="plain">{proposal.stored ? "a vote waits for its block" : "waits for its block"}</State>
+        )}
+        <span class="end">
+          <a href={proposalLink(group, id)}>proposal {short(id)}</a>
+        </span>
+      </p>
+      <Words proposal={proposal} />
+      <Facts
+        rows={[
+          proposal.reason !== null && ["Why it has failed", <Foreign>{proposal.reason}</Foreign>],
+          isOpen && ["Approvals", `${proposal.approvals} of ${proposal.threshold} needed`],
+          ...ORDER.map((verdict) => {
+            const voters = votes.filter((one) => one.verdict === verdict);
+            return voters.length > 0 && ([VERDICTS[verdict][1], <Named keys={voters} own={own} />] as const);
+          }),
+          missing.length > 0 && ["Not voted yet", <Named keys={missing} own={own} />],
+          newcomers.length > 0 && ["Not accepted yet", <Named keys={newcomers} own={own} />],
+          (isOpen || status === "expired") && ["Expiry", <Expiry at={Date.parse(proposal.expires_at)} />],
+          memo !== "" && [
+            "The proposer's note",
+            <>
+              <p class="body memo">
+                <Foreign>{memo}</Foreign>
+              </p>
+              <p class="small">The note has no effect. Only the sentences above say what happens.</p>
+            </>,
+          ],
+        ]}
+      />
+      {isOpen && (
+        <div class="row">
+          {ORDER.filter((verdict) => proposal.own_verdicts.includes(verdict)).map((verdict) => (
+            <button
+              key={verdict}
+              type="button"
+              class={verdict === "approve" || verdict === "accept" ? undefined : "quiet"}
+              onClick={() => vote({ proposal, verdict })}
+            >
+              {VERDICTS[verdict][0]}
+            </button>
+          ))}
+          <button type="button" class="quiet" onClick={saveFile}>
+            Save for an offline key
+          </button>
+        </div>
+      )}
+      {problem && <Trouble problem={problem} />}
+    </li>
+  );
+}
+
+function List({ all, ...props }: Omit<CardProps, "proposal"> & { all: Proposal[] }): JSX.Element {
+  const [shown, pager] = usePage(all, "proposals");
+  return (
+    <>
+      <ul class="feed">
+        {shown.map((proposal) => (
+          <Card key={proposal.proposal_id} proposal={proposal} {...props} />
+        ))}
+      </ul>
+      {pager}
+    </>
+  );
+}
+
+/** With an `id` it shows only that proposal. */
+export function ProposalsPage({ group, status, id }: GroupProps & { id: string }): JSX.Element {
+  const polled = useProposals(status);
+  const owners = useContext(GroupOwners);
+  const [vote, setVote] = useState<Vote>();
+  if (!status.membership) {
+    return (
+      <p>
+        <Prose text="Proposals need block format 5: `quorate group upgrade GROUP`." />
+      </p>
+    );
+  }
+  if (polled.data === undefined) return <Asking problem={polled.problem} />;
+  const all = polled.data?.proposals ?? [];
+  const props = { group: group.group_id, own: group.user_pubkey, vote: setVote };
+  const open = all.filter((one) => one.status === "open");
+  const ended = all.filter((one) => one.status !== "open");
+  const chosen = all.filter(({ proposal_id: one }) => one === id);
+  const close = (): void => {
+    setVote(undefined);
+    polled.again();
+  };
+  return (
+    <>
+      {polled.problem && <Trouble problem={polled.problem} />}
+      {id !== "" ? (
+        <Part title="Proposal" action={<a href={proposalLink(group.group_id)}>All proposals</a>}>
+          <Facts rows={[["Id", <Whole value={id} />]]} />
+          {chosen.length === 0 && (
+            <p class="empty">This node has no such proposal. The ledger keeps one until its expiry.</p>
+          )}
+          <List all={chosen} {...props} />
+        </Part>
+      ) : (
+        <>
+          {owners && <Facts rows={[["Owners", <OwnersFact owners={owners} own={group.user_pubkey} />]]} />}
+          <Part title="Open">
+            {open.length === 0 && (
+              <p class="empty">
+                <Prose text="No proposal is open. A command that needs the owners makes one, such as `quorate group invite`." />
+              </p>
+            )}
+            <List all={[...open.filter(waitsHere), ...open.filter((one) => !waitsHere(one))]} {...props} />
+          </Part>
+          {ended.length > 0 && (
+            <Part title="Ended" note="The ledger keeps a proposal until its expiry.">
+              <List all={ended} {...props} />
+            </Part>
+          )}
+        </>
+      )}
+      {vote && <Confirm group={group.group_id} vote={vote} close={close} />}
+    </>
+  );
+}

@@ -1,0 +1,98 @@
+/** The members that the owners have admitted: their roles and quotas, open invitations, and those that were removed. */
+import type { JSX } from "preact";
+
+import type { Group, Peers } from "../answers";
+import type { Roster, RosterMember } from "../consortium";
+import { bytes, number, plural } from "../format";
+import { blockLink } from "../links";
+import { Foreign, Key, Part, State, Table, When } from "../parts/basics";
+import { Reach } from "../parts/reach";
+import { useApi } from "../use";
+
+/** The share of its quota from which a member is marked. */
+const NEARLY_FULL = 0.9;
+
+function Usage({ member: { usage, quota, sponsor } }: { member: RosterMember }): JSX.Element {
+  if (sponsor) return <>counts for its sponsor</>;
+  if (quota === null) return <>{bytes(usage)}, no limit</>;
+  const text = `${bytes(usage)} of ${bytes(quota)}`;
+  return (
+    <span class="usage">
+      <meter max={quota || 1} value={usage} high={NEARLY_FULL * quota} aria-label={text} /> {text}{" "}
+      {usage >= NEARLY_FULL * quota && (
+        <State mood={usage >= quota ? "bad" : "warn"}>{usage >= quota ? "full" : "nearly full"}</State>
+      )}
+    </span>
+  );
+}
+
+const rolesOf = ({ role, owner, producer }: RosterMember): string =>
+  [role, owner && "owner", producer && "producer"].filter(Boolean).join(", ");
+
+export function RosterParts({ group, roster }: { group: Group; roster: Roster }): JSX.Element {
+  const id = group.group_id;
+  const peers = useApi<Peers>("api/v1/peers", 3000).data?.members.filter((one) => one.group_id === id);
+  const present = roster.members.filter(({ removed }) => removed === null);
+  const removed = roster.members.filter(({ removed }) => removed !== null);
+  const who = ({ key, name, own }: RosterMember): JSX.Element => <Key value={key} name={name} own={own} />;
+  return (
+    <>
+      <p class="note">
+        {roster.closed
+          ? "This group is closed: only these members read and write."
+          : "This group is open: everybody with its seed can join, and the list has only those with a name."}
+      </p>
+      <Table
+        caption={plural(present.length, "member")}
+        columns={["Member", "Role", "State that it pays for", "Connection"]}
+        rows={present.map((member) => ({
+          key: member.key,
+          cells: [
+            who(member),
+            rolesOf(member),
+            <Usage member={member} />,
+            member.sponsor ? (
+              "has no node"
+            ) : (
+              <Reach member={peers?.find((one) => one.member === member.key)} own={member.own} />
+            ),
+          ],
+        }))}
+      />
+      {roster.invitations.length > 0 && (
+        <Part title="Open invitations" note="The owners have approved them. Each admits one key, once.">
+          <Table
+            caption={plural(roster.invitations.length, "invitation")}
+            columns={["Name", "Role", "Admits", "Expiry"]}
+            rows={roster.invitations.map(({ name, role, key, expires_at: expiry }, place) => ({
+              key: place,
+              cells: [
+                <Foreign>{name}</Foreign>,
+                role,
+                key === null ? "whoever has its text" : <Key value={key} />,
+                <When at={Date.parse(expiry)} />,
+              ],
+            }))}
+          />
+        </Part>
+      )}
+      {removed.length > 0 && (
+        <Part title="Removed" note="They write nothing any more. What they have signed before stays valid.">
+          <Table
+            caption={plural(removed.length, "removed member")}
+            columns={["Member", "Role", "Removed in", "State that it pays for"]}
+            rows={removed.map((member) => ({
+              key: member.key,
+              cells: [
+                who(member),
+                rolesOf(member),
+                <a href={blockLink(id, member.removed ?? 0)}>block {number(member.removed ?? 0)}</a>,
+                member.sponsor ? "counts for its sponsor" : bytes(member.usage),
+              ],
+            }))}
+          />
+        </Part>
+      )}
+    </>
+  );
+}

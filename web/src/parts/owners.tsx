@@ -1,0 +1,74 @@
+/** Who owns a group, and where this node's member stands in it. */
+import type { JSX } from "preact";
+
+import type { Status } from "../answers";
+import type { NamedKey, Owners } from "../consortium";
+import { plural } from "../format";
+import { proposalLink } from "../links";
+import { Key, Prose, Whole } from "./basics";
+
+export function Named({ keys, own }: { keys: readonly NamedKey[]; own: string }): JSX.Element {
+  return (
+    <span class="keys">
+      {keys.map(({ key, name }) => (
+        <Key key={key} value={key} name={name} own={key === own} />
+      ))}
+    </span>
+  );
+}
+
+export function OwnersFact({ owners, own }: { owners: Owners; own: string }): JSX.Element {
+  const count = owners.owners.length;
+  return (
+    <>
+      <Named keys={owners.owners} own={own} />
+      {count > 1 && (
+        <p class="small">
+          {owners.threshold} of {count} must approve each act{owners.majority && ": always more than half"}.
+        </p>
+      )}
+    </>
+  );
+}
+
+export function Waiting({ status }: { status: Status }): JSX.Element | null {
+  const count = status.membership?.proposals_waiting ?? 0;
+  if (count === 0) return null;
+  return (
+    <p class="banner warn" role="status">
+      <a href={proposalLink(status.group_id)}>
+        {plural(count, "proposal waits", "proposals wait")} for your vote
+      </a>
+    </p>
+  );
+}
+
+/** Says so if the group has put this node's member out, or has not taken it in yet. */
+export function Standing({ status: { admission, membership } }: { status: Status }): JSX.Element | null {
+  const isRemoved = membership?.removed === true || admission?.state === "removed";
+  if (!isRemoved && !admission) return null;
+  const failed = isRemoved || admission?.failed;
+  return (
+    <div class={failed ? "banner bad" : "banner warn"} role="status">
+      <p class="strong">
+        {isRemoved
+          ? "The owners have removed this node's member."
+          : failed
+            ? "The group does not admit this node."
+            : "This node waits to join the group."}
+      </p>
+      {admission && (
+        <p>
+          <Prose text={admission.message} />
+        </p>
+      )}
+      {isRemoved ? (
+        <p>The node shows the ledger as far as it has got it, and cannot write.</p>
+      ) : (
+        <p>
+          Its key: <Whole value={admission?.member ?? ""} />
+        </p>
+      )}
+    </div>
+  );
+}

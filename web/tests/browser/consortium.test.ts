@@ -1,0 +1,156 @@
+/** A consortium: a partner votes in the browser, and the pages have names, members and the state of a join. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+
+import type { Browser, Locator } from "playwright-core";
+import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { checkPage, checkSizes, HOSTILE, launch, look, PAGE, type Look } from "./browser";
+import { ask, endAll, quorate, startAlone, type Alone } from "./network";
+
+const [ALICE, BOB, CAROL] = ["Alice GmbH", "Bob Ltd", "Carol & Co"];
+
+let browser: Browser;
+let alice: Alone;
+let bob: Alone;
+let carol: Alone;
+let group: string;
+let view: Look;
+
+interface Invited {
+  invitation: string;
+  proposal_id: string;
+}
+
+const at = <T>(node: Alone, path: string, body?: object): Promise<T> =>
+  ask<T>(node.api, `api/v1/group/${group}/${path}`, body);
+const invite = (name: string, role: string, memo?: string): Promise<Invited> =>
+  at(alice, "invitations", { name, role, memo });
+const statusOf = async (id: string): Promise<string> =>
+  (await at<{ status: string }>(bob, `proposals/${id}`)).status;
+const text = (wanted: string | RegExp, { page } = view): Promise<void> =>
+  page.getByText(wanted).first().waitFor();
+const card = (name: string): Locator => view.page.locator(".proposal").filter({ hasText: name });
+
+async function vote(name: string, verdict: string): Promise<void> {
+  await card(name).getByRole("button", { name: verdict }).click();
+  await view.page.getByRole("dialog").getByRole("button", { name: verdict }).click();
+}
+
+async function enter({ page }: Look, ...flags: string[]): Promise<void> {
+  const token = await quorate("token", "create", "--name", `page${flags.length}`, ...flags, "--api", bob.api);
+  if (await page.getByRole("button", { name: "Forget token" }).count())
+    await page.getByRole("button", { name: "Forget token" }).click();
+  await page.getByRole("button", { name: "Enter token" }).click();
+  await page.getByRole("dialog").getByLabel("Token").fill(token);
+  await page.keyboard.press("Enter");
+}
+
+beforeAll(async () => {
+  [browser, alice, bob, carol] = await Promise.all([
+    launch(),
+    startAlone("node"),
+    startAlone("node"),
+    startAlone("node"),
+  ]);
+  const flags = ["--name", "trade", "--consortium", "--as", ALICE, "--output", "json", "--api", alice.api];
+  group = (JSON.parse(await quorate("group", "create", ...flags)) as { group_id: string }).group_id;
+  await quorate("group", "join", (await invite(BOB, "partner")).invitation, "--api", bob.api);
+  view = await look(browser, bob.api);
+});
+
+afterAll(async () => {
+  await browser.close();
+  await endAll();
+});
+
+test("a partner sees that a proposal waits, and only an operator's token outside a frame approves it", async () => {
+  const { invitation, proposal_id: id } = await invite(CAROL, "writer", HOSTILE.written);
+  await ask(carol.api, "api/v2/group/join", { seed: invitation });
+  const waiting = await look(browser, carol.api);
+  await waiting.open(`group/${group}`);
+  await text("This node waits to join", waiting);
+  await checkPage(waiting);
+
+  await view.page.getByRole("link", { name: "1 proposal waits for your vote" }).click();
+  await text(HOSTILE.shown);
+  expect(await card(CAROL).innerText()).toMatch(
+    /1 of 2.*Approved by\s+Alice GmbH.*Not voted yet\s+Bob Ltd.*in 6 d/s,
+  );
+  await checkSizes(view);
+  await card(CAROL).getByRole("button", { name: "Approve" }).click();
+  await text("Writing needs a token");
+  await checkPage(view);
+  await view.page.keyboard.press("Escape");
+  await enter(view, "--role", "post", "--for-group", group);
+  await vote(CAROL, "Approve");
+  await view.page.getByRole("dialog").getByRole("alert").waitFor();
+  await view.page.keyboard.press("Escape");
+  await enter(view);
+
+  // A proxy that drops the node's policy lets the page into a frame, where it has the tab's token.
+  const body = readFileSync(join(PAGE, "index.html"));
+  await view.page.route(/\/\?(outer|inner)$/, (route) =>
+    route.fulfill({
+      contentType: "text/html",
+      body: route.request().url().endsWith("inner")
+        ? body
+        : `<iframe src="?inner#/group/${group}/proposals">`,
+    }),
+  );
+  await view.page.goto(`${bob.api}/?outer`);
+  const frame = view.page.frameLocator("iframe");
+  await frame.getByRole("button", { name: "Approve" }).click();
+  await frame.getByRole("dialog").getByRole("button", { name: "Approve" }).click();
+  await frame.getByText("does not write from inside a frame").waitFor();
+  expect(await statusOf(id)).toBe("open");
+
+  await view.open(`group/${group}/proposals`);
+  await vote(CAROL, "Approve");
+  await card(CAROL).getByText("approved", { exact: true }).waitFor();
+  await text(`this node is ${CAROL}`, waiting);
+  await waiting.close();
+});
+
+test("a partner rejects a proposal, and the members' page has roles, quotas and open invitations", async () => {
+  await Promise.all([invite("Dave", "reader"), invite("Erin", "reader")]);
+  await vote("Dave", "Reject");
+  await card("Dave").getByText("rejected", { exact: true }).waitFor();
+  await vote("Erin", "Approve");
+  await view.open(`group/${group}/members`);
+  await view.page.getByRole("row", { name: /Erin reader whoever has its text/ }).waitFor();
+  await view.page.getByRole("row", { name: /Bob Ltd this node partner, owner, producer/ }).waitFor();
+  expect(await view.page.locator("main").innerText()).toMatch(/2 of 2 must approve.*writer\s+0 B of 268 MB/s);
+  await checkSizes(view);
+});
+
+test("history and transactions have names and open under each key, and a removed node says so", async () => {
+  const put = async (node: Alone, value: string): Promise<string> =>
+    quorate("kv", "put", "orders", "1", value, "--group", group, "--api", node.api);
+  await put(carol, "ordered");
+  await at(alice, "members", { action: "remove", member: CAROL });
+  await view.open(`group/${group}/proposals`);
+  await vote("Remove", "Approve");
+  await card("Remove").getByText("approved", { exact: true }).waitFor();
+  await put(bob, "shipped");
+  for (const [name, value] of [
+    [CAROL, "ordered"],
+    [BOB, "shipped"],
+  ] as const) {
+    await view.open(`group/${group}/maps/orders/key/1`);
+    const entry = view.page
+      .getByRole("list", { name: "History" })
+      .getByRole("listitem")
+      .filter({ hasText: name });
+    await entry.getByRole("link", { name: "transaction" }).click();
+    await view.page.getByRole("row", { name: `orders 1 ${value}` }).waitFor();
+  }
+  await view.page.getByRole("button", { name: "Check its proof" }).click();
+  await view.page.locator(".prove .banner").waitFor();
+  await view.open(`group/${group}/members`);
+  await view.page.getByRole("table", { name: "1 removed member" }).getByText(CAROL).waitFor();
+  await checkPage(view);
+  const removed = await look(browser, carol.api);
+  await text("The owners have removed this node's member.", removed);
+  await checkPage(removed);
+});
