@@ -7,6 +7,7 @@ mod ccf;
 mod codec;
 mod crypto;
 mod files;
+mod govern;
 mod group;
 mod http;
 mod incident;
@@ -40,6 +41,7 @@ targets! {
     "views": proofs::views, proofs::view_seeds;
     "anchored": anchored::check, anchored::seeds;
     "salted": salted::values, salted::seeds;
+    "govern": govern::check, govern::seeds;
     "tlog": tlog::check, tlog::seeds;
     "service": service::leader, service::seeds;
     "ccf-formats": ccf::formats, ccf::format_seeds;

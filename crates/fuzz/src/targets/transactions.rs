@@ -35,7 +35,7 @@ const NOW_NS: i64 = START_MS as i64 * 1_000_000;
 
 thread_local! {
     /// The view and the state of a `poa` and a `bft` group of four.
-    static STARTS: [(View, State); 2] = [0, 1].map(|scene| {
+    pub(super) static STARTS: [(View, State); 2] = [0, 1].map(|scene| {
         let net = group::scenes()[scene].begin();
         let state = net.members[0].driver.ledger().state().expect("a state").clone();
         (View::clone(&net.members[0].view()), state)

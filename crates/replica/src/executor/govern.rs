@@ -87,7 +87,7 @@ pub fn trial(
     message: &Message,
 ) -> Result<WriteSet, Refusal> {
     let position = some_block(view, timestamp);
-    let mut state = StateView::new(state);
+    let mut state = StateView::logged(state);
     execute(ground, &mut state, &position, (&TrxId::from_random([0; 16]), sender), message)?;
     Ok(state.into_writes())
 }
@@ -123,7 +123,7 @@ fn impossible((at, Denied(reason, text)): (u8, Denied)) -> Denied {
     Denied(reason, format!("act {} of the proposal: {text}", usize::from(at) + 1))
 }
 
-/// Executes a message whose signatures were checked. After an error `state` is as before.
+/// Executes a message whose signatures were checked, in a logged view. After an error the view is as before.
 pub(super) fn execute(
     ground: &RuleContext<'_>,
     state: &mut StateView<'_>,
@@ -163,13 +163,13 @@ fn count(
             acts::carry_out(scene, &mut unused, &record.proposal).map_err(impossible)?;
         }
         if record.tally() == Tally::Approved {
-            let mut next = state.clone();
-            record.status = match acts::carry_out(scene, &mut next, &record.proposal) {
-                Ok(()) => {
-                    *state = next;
-                    Status::Done
+            state.begin();
+            record.status = match acts::carry_out(scene, state, &record.proposal) {
+                Ok(()) => Status::Done,
+                Err((at, Denied(reason, _))) => {
+                    state.undo();
+                    Status::Failed(Failure::Act(at, reason))
                 }
-                Err((at, Denied(reason, _))) => Status::Failed(Failure::Act(at, reason)),
             };
         }
     }

@@ -29,6 +29,7 @@ use crate::blocks::replica::genesis;
 use crate::testing::{START, config, env, member};
 
 mod entries;
+mod govern;
 mod order;
 mod parallel;
 mod planning;

@@ -78,7 +78,7 @@ impl Fixture {
         let refusal = {
             let ground = self.ground();
             super::super::parallel::admit(
-                &ground.descriptor.owner,
+                || admitted.sender.is(&ground.descriptor.owner),
                 self.view.format,
                 ground.state,
                 &admitted.sender,

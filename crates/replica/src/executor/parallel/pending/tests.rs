@@ -221,7 +221,7 @@ fn a_write_to_several_chains_has_no_condition_in_a_chain() {
     let Group { member, state, .. } = Group::new(Format::WITH_REFUSALS);
     let admits = |format, write| {
         let item = Item::Write(vec![part("a", vec![put("k", "")]), part("b", vec![write])]);
-        admit(&member, format, &state, &Sender::Key(member), &item).is_ok()
+        admit(|| true, format, &state, &Sender::Key(member), &item).is_ok()
     };
     assert!(admits(Format::WITH_REFUSALS, put("k", "")));
     assert!(!admits(Format::WITH_REFUSALS, set_if("k", None, "")));

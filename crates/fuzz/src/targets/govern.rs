@@ -1,0 +1,126 @@
+//! Proposals, votes and joins: their decoders, their words, and their execution.
+
+use prost::Message as _;
+use quorate_crypto::recipient::EncryptKey;
+use quorate_ledger::codec::Canonical;
+use quorate_ledger::format::Format;
+use quorate_ledger::govern::{
+    self, Act, Application, Draft, Head, Invitation, Join, Member, Message, Names, Owners,
+    Proposal, ProposalFile, Record, Role, Status,
+};
+use quorate_ledger::keyring::next_key;
+use quorate_ledger::proto::{ParallelItem, TrxType};
+use quorate_ledger::state::State;
+use quorate_ledger::trx::Sender;
+use quorate_replica::executor::{self, Payload, RuleContext};
+use quorate_testbed::signatures;
+
+use super::codec::canonical;
+use super::transactions::{STARTS, parallel_items};
+use crate::fixtures::group::{self, GROUP, member_key};
+use crate::fixtures::{START_MS, rng};
+use crate::input::{Case, choose, tagged};
+
+const NOW_NS: i64 = START_MS as i64 * 1_000_000;
+const CASES: &[Case] = &[message, record, file, approved];
+
+pub fn check(input: &[u8]) {
+    let _signatures = signatures::stand_in();
+    choose(CASES, input);
+}
+
+fn message(bytes: &[u8]) {
+    canonical::<Message>(bytes);
+    if let Ok(message) = Message::from_bytes(bytes) {
+        let _ = message.verify(GROUP, &[0; 20]);
+    }
+}
+
+/// The short reader of a stored proposal agrees with the whole one.
+fn record(bytes: &[u8]) {
+    canonical::<Record>(bytes);
+    let Ok(record) = Record::from_bytes(bytes) else { return };
+    let (head, state) = (Head::of(&bytes[1..]).expect("a head"), State::new());
+    assert_eq!((head.status, head.expiry), (record.status, record.proposal.expiry));
+    let owners = &record.proposal.owners;
+    let status = head.overtaken(&state, owners).map_or(head.status, Status::Failed);
+    assert_eq!(status, record.status_in(&state, owners));
+    let _ = record.tally();
+}
+
+fn file(bytes: &[u8]) {
+    let Ok(file) = ProposalFile::read(bytes) else { return };
+    assert_printable(&file.words());
+    assert_eq!(ProposalFile::read(file.to_json().to_string().as_bytes()), Ok(file));
+}
+
+fn assert_printable(words: &[String]) {
+    assert!(words.concat().bytes().all(|byte| (b' '..=b'~').contains(&byte)), "{words:?}");
+}
+
+/// The sole owner of a `poa` and of a `bft` group approves these acts.
+fn approved(bytes: &[u8]) {
+    let Ok(Proposal { acts, .. }) = Proposal::from_bytes(bytes) else { return };
+    let (descriptor, owner) = (group::descriptor(), member_key(0));
+    for (mut view, state) in STARTS.with(Clone::clone) {
+        view.format = Format::WITH_HISTORY;
+        let Some(proposal) = draft(&state, acts.clone()) else { return };
+        let words = govern::words(&proposal, &Names::State(&state));
+        assert_printable(&words);
+        let message = Message::propose(&owner, proposal);
+        let ground =
+            RuleContext { descriptor: &descriptor, state: &state, keys: &descriptor.cipher_key };
+        let sender = Sender::Key(owner.public());
+        let tried = executor::govern::trial(&ground, &state, (&view, NOW_NS), &sender, &message);
+        let Ok(writes) = tried else { continue };
+        assert!(writes.len() <= Payload::Govern(Box::new(message)).writes(view.format));
+        assert!(!words.iter().any(|act| act.starts_with("Nothing")), "{words:?}");
+    }
+}
+
+fn draft(state: &State, acts: Vec<Act>) -> Option<Proposal> {
+    let (proposer, memo) = (member_key(0).public(), "memo".to_owned());
+    let draft = Draft { group: GROUP, nonce: [0; 16], proposer, expiry: NOW_NS, acts, memo };
+    draft.into_proposal(state, Owners::founder(proposer)).ok()
+}
+
+pub fn seeds() -> Vec<Vec<u8>> {
+    let _signatures = signatures::stand_in();
+    let (state, encrypt_key) = (State::new(), EncryptKey::generate(&mut rng(0)).public());
+    let name = |text: &str| text.parse().expect("a name");
+    let admit = |(number, text)| {
+        Act::Admit(Member::new(member_key(number).public(), encrypt_key, Role::Partner, name(text)))
+    };
+    let mut closing: Vec<_> = (0..).zip(["Ann", "Bob", "Cy", "Di", "Ed"]).map(admit).collect();
+    closing.extend([Act::Close, Act::Remove(member_key(4).public().address())]);
+    closing.push(next_key(&mut rng(0), GROUP, &state, &closing));
+    let invitation =
+        Invitation { role: Role::Reader, name: name("Fay"), expiry: NOW_NS, bound_to: None };
+    let others = vec![
+        Act::Owners(Owners::founder(member_key(0).public())),
+        Act::Invite { key: member_key(5).public(), invitation },
+        Act::Quota { account: None, bytes: Some(1) },
+    ];
+    let item = |item: &ParallelItem| {
+        Act::of_trx(TrxType::Parallel, &item.encode_to_vec()).expect("an item")
+    };
+    let items = parallel_items().iter().map(|one| vec![item(one)]).collect::<Vec<_>>();
+    let join = Join::sign(GROUP, &member_key(5), &member_key(6), encrypt_key);
+    let application = Application::sign(GROUP, &[0; 20], &member_key(6), name("till"));
+    let mut seeds = vec![
+        tagged(0, Message::Join(Box::new(join)).to_bytes()),
+        tagged(0, Message::Register(Box::new(application)).to_bytes()),
+    ];
+    for acts in [closing, others].into_iter().chain(items) {
+        let proposal = draft(&state, acts).expect("a proposal");
+        let mut file = ProposalFile::new(proposal.clone(), &[], &state);
+        file.sign(&member_key(0), govern::Verdict::Approve).expect("the owner signs");
+        seeds.extend([
+            tagged(1, file.record.to_bytes()),
+            tagged(2, file.to_json().to_string()),
+            tagged(0, file.into_message().to_bytes()),
+            tagged(3, proposal.to_bytes()),
+        ]);
+    }
+    seeds
+}
