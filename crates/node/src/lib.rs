@@ -14,6 +14,7 @@
 //! | [`backup`] | one sealed file with everything that a node needs to be restored |
 //! | [`incident`] | the ring that records the turns of groups, and the files that are made from it |
 //! | [`resources`] | measures disk and memory, and warns before the disk is full |
+//! | [`govern`] | the owners, proposals and members of a group |
 //! | `verify` | checks packets on a few threads |
 //! | [`groups`] | runs each group and parallel chain on a thread of its own |
 //! | [`cosigner`] | cosigns the checkpoints of other logs |
@@ -36,6 +37,7 @@ pub mod config;
 pub mod cosigner;
 pub mod data_dir;
 pub mod dropped;
+pub mod govern;
 pub mod groups;
 pub mod health;
 pub mod incident;

@@ -1,6 +1,7 @@
 //! A running node: starts everything, holds the groups, stops everything.
 
 mod address;
+mod consortium;
 mod groups;
 mod invitation;
 mod main_service;
@@ -127,6 +128,9 @@ pub enum NodeError {
     /// A group of quorum cannot be continued on this node.
     #[error("the group cannot be taken over: {0}")]
     TakeOver(&'static str),
+    /// The first block of a new consortium has not closed it.
+    #[error("the consortium was not founded: {0}")]
+    NotFounded(String),
     /// A `cft` group cannot be private.
     #[error(
         "cft groups have no users who could be approved: choose consensus_type poa or bft for a \
@@ -380,11 +384,12 @@ impl Node {
         by: Option<&Grant>,
     ) -> Result<String, NodeError> {
         let urls = if with_url { vec![self.chain_url(group, by)?] } else { Vec::new() };
-        let owner = group.is_owner().then_some(&group.keys().member);
-        let seed = match owner {
+        // Whoever owns the group now, a seed is checked with the founder's key.
+        let own = &group.keys().member;
+        let seed = match Some(own).filter(|own| own.public() == group.descriptor().owner) {
             Some(key) => Seed::new(group.descriptor().clone(), urls, Some(key)),
             None => {
-                // Other members pass on the seed that the owner has signed.
+                // Other members pass on the seed that the founder has signed.
                 let record =
                     self.inner.files.read(group.id())?.ok_or(NodeError::NotFound(group.id()))?;
                 Seed { urls, ..Seed::parse(&record.seed)? }

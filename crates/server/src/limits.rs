@@ -168,3 +168,6 @@ pub const MAX_UNSENT_BYTES: usize = 512 * 1024;
 /// Largest number of parts of a streamed ledger that wait for the client. When there are so many,
 /// the node stops reading the ledger. The connection has buffers of its own.
 pub const MAX_STREAM_PARTS: usize = 1;
+
+/// Longest wait of one request for a proposal, in milliseconds. It ends before the request's own 30 s.
+pub const MAX_PROPOSAL_WAIT_MS: usize = 25_000;

@@ -3,6 +3,7 @@
 pub mod backup;
 pub mod checkpoint;
 pub mod committee;
+pub mod govern;
 pub mod health;
 pub mod incident;
 pub mod keys;

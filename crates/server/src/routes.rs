@@ -8,6 +8,7 @@ use quorate_node::node::NodeKind;
 pub(crate) use self::line::endpoint;
 pub use self::line::{Body, Endpoint, Field, Kind, Manner, Method, Tag, may, must};
 use crate::kv::{self, Term};
+use crate::own::govern::{DRAFT, EXPIRES_IN, MEMO};
 use crate::own::{
     self, backup, checkpoint, committee, health, incident, parallel, peers, status, stream, tlog,
     tokens, users, witnesses, writers,
@@ -43,6 +44,7 @@ pub fn endpoints(kind: NodeKind) -> Vec<Endpoint> {
             (Tag::Consensus, of_consensus()),
             (Tag::Consensus, producers::endpoints()),
             (Tag::Parallel, parallel::endpoints().into_iter().map(Endpoint::strict).collect()),
+            (Tag::Groups, own::govern::endpoints()),
             (Tag::Settings, of_settings()),
             (Tag::Settings, users::endpoints()),
             (Tag::Settings, writers::endpoints()),
@@ -83,7 +85,8 @@ fn of_groups() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/group", Operate, groups::create, "Makes a group",
             [must("group_name", Text), must("consensus_type", OneOf(groups::CONSENSUS_TYPES)),
              may("main_group_id", Text), must("encryption_type", OneOf(groups::ENCRYPTION_TYPES)),
-             must("app_key", Text), may("include_chain_url", Boolean), may("block_format", Integer)];
+             must("app_key", Text), may("include_chain_url", Boolean), may("block_format", Integer),
+             may("consortium", Boolean), may("member_name", Text), MEMO, EXPIRES_IN, DRAFT];
             act("create group")),
         endpoint!(POST "/api/v2/group/join", Operate, groups::join, "Joins a group by its seed URL",
             [must("seed", Text), may("from_checkpoint", Boolean), may("take_over", Boolean)];
@@ -175,7 +178,8 @@ fn of_consensus() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/group/{gid}/committee", Operate, committee::vote,
             "Votes about the committee of a bft group",
             [must("action", OneOf(committee::ACTIONS)), may("member", Text), may("weight", Integer),
-             may("faulty", Integer), may("rotate_after", Integer), may("admission", Text)];
+             may("faulty", Integer), may("rotate_after", Integer), may("admission", Text),
+             MEMO, EXPIRES_IN, DRAFT];
             act("vote on committee")),
         endpoint!(GET "/api/v1/group/{gid}/consensus", Status, consensus::info, "Who orders, and how"),
         endpoint!(GET "/api/v1/group/{gid}/consensus/proof/last", Status, consensus::last,
@@ -191,7 +195,7 @@ fn of_settings() -> Vec<Endpoint> {
     vec![
         endpoint!(POST "/api/v1/group/chainconfig", Chain, config::chain, "The owner sets permissions",
             [must("group_id", Text), must("type", OneOf(config::CHAIN_TYPES)), must("config", Text),
-             may("memo", Text)]; act("change permissions")),
+             MEMO, EXPIRES_IN, DRAFT]; act("change permissions")),
         endpoint!(GET "/api/v1/group/{gid}/trx/auth/{trx_type}", Read, config::auth_mode,
             "Default permission of a trx type"),
         endpoint!(GET "/api/v1/group/{gid}/trx/allowlist", Read, config::allow_list, "Who may"),
@@ -199,7 +203,7 @@ fn of_settings() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/group/appconfig", Chain, config::app,
             "The owner sets a setting of the application",
             [must("group_id", Text), must("action", OneOf(config::APP_ACTIONS)), must("name", Text),
-             must("type", OneOf(config::APP_TYPES)), may("value", Text), may("memo", Text)];
+             must("type", OneOf(config::APP_TYPES)), may("value", Text), MEMO, EXPIRES_IN, DRAFT];
             act("change setting")),
         endpoint!(GET "/api/v1/group/{gid}/appconfig/keylist", Read, config::app_keys,
             "Names of settings"),

@@ -15,19 +15,26 @@ use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::post::{self, Opener};
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::sealed;
-use quorate_ledger::state::{Key, MapName, Value};
+use quorate_ledger::state::{Key, MapName, Maps, Value};
 
 use super::data::{Origin, Post, Write};
 use super::{Event, EventKind, Filter, Offset, is_hidden};
+use crate::answers::consortium::name_in;
 
-fn post_event(block: &Block, offset: Offset, trx: &Trx, opener: Option<&Opener>) -> Event {
+fn post_event(
+    block: &Block,
+    offset: Offset,
+    trx: &Trx,
+    opener: Option<&Opener>,
+    names: &dyn Maps,
+) -> Event {
     let plain = opener.and_then(|opener| opener.open(Some(block.header.id), &trx.data));
     let content = plain.as_deref().and_then(post::json);
     let bytes = || STANDARD.encode(plain.as_deref().unwrap_or(&trx.data));
     let post = Post {
         trx_id: trx.trx_id.clone(),
         sender: trx.sender_pubkey.clone(),
-        sender_name: None,
+        sender_name: name_in(names, &trx.sender_pubkey),
         time: trx.time_stamp.to_string(),
         content,
         content_base64: content.is_none().then(bytes),
@@ -52,14 +59,20 @@ pub fn count_posts(block: &Block) -> u32 {
 }
 
 /// The events of a block's posts after `from`. `opener` decrypts the posts. Without it the events
-/// have the posts as they are in the ledger.
+/// have the posts as they are in the ledger. The state `names` has the names of their senders.
 #[must_use]
-pub fn posts(block: &Block, opener: Option<&Opener>, filter: &Filter, from: Offset) -> Vec<Event> {
+pub fn posts(
+    block: &Block,
+    opener: Option<&Opener>,
+    names: &dyn Maps,
+    filter: &Filter,
+    from: Offset,
+) -> Vec<Event> {
     let offsets = (1..).map(|event| Offset::new(block.header.id.0, event));
     let posts = offsets.zip(posts_of(block));
     posts
         .filter(|(offset, _)| *offset > from && filter.wants(EventKind::Post))
-        .map(|(offset, trx)| post_event(block, offset, trx, opener))
+        .map(|(offset, trx)| post_event(block, offset, trx, opener, names))
         .collect()
 }
 

@@ -8,6 +8,7 @@ pub mod data;
 mod error;
 mod events;
 mod follower;
+mod named;
 mod sse;
 mod verifier;
 

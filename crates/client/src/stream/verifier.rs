@@ -351,13 +351,16 @@ impl BlockVerifier {
         self.values.apply(&writes.writes, &self.filter);
         // In a private group only members' keys decrypt posts.
         let opener = (!self.keys.is_private()).then(|| Opener::Group(self.keys.ring().clone()));
-        let mut events = changes::posts(&block, opener.as_ref(), &self.filter, after);
+        let names = self.roll.state();
+        let mut events = changes::posts(&block, opener.as_ref(), names, &self.filter, after);
         let (start, time) =
             (Offset::new(id.0, changes::count_posts(&block)), block.header.timestamp);
         let all = writes.writes.iter().enumerate();
         let changes = changes::of_writes(start, time, &writes, all, &self.filter, after);
         let values = ValueOpener::new(self.keys.ring().clone(), None);
-        events.extend(changes.iter().map(|change| change.event(&values)));
+        events.extend(
+            changes.iter().filter_map(|change| change.event_for(&self.filter, &values, names)),
+        );
         if self.filter.wants(EventKind::Block) {
             let data = BlockEnd { verified: true, ..BlockEnd::of(&block) };
             events.push(Event::new(EventKind::Block, self.place, &data));

@@ -14,6 +14,7 @@ use quorate_ledger::change::{Contract, VerifiedRequest};
 use quorate_ledger::checkpoint::{CertifiedCheckpoint, Checkpoint, Segments};
 use quorate_ledger::codec::Canonical;
 use quorate_ledger::format::Format;
+use quorate_ledger::govern::{Message, Name, Role, Verdict};
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
 use quorate_ledger::heads::{Heads, SignedHead};
 use quorate_ledger::history::Frontier;
@@ -85,6 +86,7 @@ macro_rules! encoded {
 encoded! {
     Block, BlockHeader, BlockVote, Certificate, CertifiedCheckpoint, Charter, Checkpoint, Frontier,
     GenesisDocuments, Heads, SignedHead, Summary, Takeover,
+    Message, Name,
     GroupDescriptor, Protocol, Segments, View
     => |value| Canonical::to_bytes(value), |bytes| Canonical::from_bytes(bytes).ok()
 }
@@ -100,6 +102,11 @@ encoded! {
 }
 encoded! {
     MapName, Title => |text| text.as_str().as_bytes(), |bytes| str::from_utf8(bytes).ok()?.parse().ok()
+}
+encoded!(Role => |role| role.as_str().as_bytes(), |bytes| str::from_utf8(bytes).ok()?.parse().ok());
+encoded! {
+    Verdict => |verdict| [*verdict as u8],
+    |bytes| [Self::Approve, Self::Reject, Self::Withdraw, Self::Accept].into_iter().find(|one| bytes == [*one as u8])
 }
 encoded!(Key => |key| key, |bytes| Some(bytes.into()));
 encoded!(Uuid => |id| id.as_bytes(), |bytes| Self::from_slice(bytes).ok());

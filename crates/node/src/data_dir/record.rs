@@ -36,6 +36,9 @@ pub struct GroupRecord {
     /// The block format that the owner has chosen for the genesis documents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<Format>,
+    /// Whether the group is to be a consortium, and the block that closes it is not final yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub founding: bool,
 }
 
 /// A group of a data directory, as far as a command can read it.

@@ -10,6 +10,7 @@ mod generations;
 mod keeper;
 mod lag;
 mod limit;
+mod names;
 mod notices;
 mod permissions;
 mod recent;
@@ -49,6 +50,7 @@ use quorate_replica::blocks::api::{
     Command, CommandError, Decided, GroupConfig, GroupStatus, Input, Output, REFUSED, Reply,
 };
 use quorate_replica::blocks::author::{Author, Draft};
+use quorate_replica::blocks::govern::Request;
 use quorate_replica::blocks::query::BlockLedger;
 use quorate_replica::blocks::wire::{VerifiedLookup, VerifyContext};
 use quorate_replica::blocks::{BlockDriver, OpenError as ReplicaError};
@@ -75,6 +77,7 @@ use generations::GenerationStore;
 use keeper::ProducerKeyStore;
 pub(crate) use lag::Lag;
 pub(crate) use limit::Retention;
+pub use names::with_names;
 pub use permissions::Permissions;
 use recent::Recent;
 pub use seed_anchor::UnreachedAnchor;
@@ -514,12 +517,6 @@ impl Group {
         &self.dir
     }
 
-    /// Whether this node's member is the owner.
-    #[must_use]
-    pub fn is_owner(&self) -> bool {
-        self.keys.member.public() == self.descriptor.owner
-    }
-
     /// The group's status, and whether it is stalled.
     #[must_use]
     pub fn live(&self) -> Arc<Live> {
@@ -567,13 +564,19 @@ impl Group {
         self.reach_anchor().await?;
         let (answer, wait) = oneshot::channel();
         queue(answer)?;
-        let reply = wait.await.map_err(|_| AskError::Stopped)??;
+        let reply = wait.await.map_err(|_| AskError::Stopped)?;
+        let reply = reply.map_err(|error| self.named_error(error))?;
         Ok(pick(reply).expect("each command has one kind of reply"))
     }
 
     /// Gives the group a command that leads to a trx, and returns the id of that trx.
     pub async fn order(&self, command: Command) -> Result<TrxId, AskError> {
         self.command(command, |reply| reply.trx_id()).await
+    }
+
+    /// See [`Command::Govern`].
+    pub(crate) async fn govern(&self, request: Request) -> Result<Reply, AskError> {
+        self.command(Command::Govern(Box::new(request)), Some).await
     }
 
     /// Announces this node's member. Returns the signed item and its trx.

@@ -77,10 +77,13 @@ impl Hosted {
         }
     }
 
-    /// Whether this node's member is the owner.
+    /// The handle of a `poa` or `bft` group, if it is one.
     #[must_use]
-    pub fn is_owner(&self) -> bool {
-        self.keys().member.public() == self.descriptor().owner
+    pub const fn blocks(&self) -> Option<&Arc<Group>> {
+        match self {
+            Self::Group(group) => Some(group),
+            Self::Cft(_) => None,
+        }
     }
 
     /// The handle of a `cft` group, if it is one.

@@ -2,9 +2,11 @@
 
 use std::fmt::Write as _;
 
+use quorate_client::answers::consortium::Membership;
 use quorate_client::answers::own::Health;
 
 use super::Observer;
+use crate::govern::Governance;
 use crate::groups::Hosted;
 
 /// Reads a gauge's value; `None` if there is none.
@@ -18,6 +20,16 @@ const GAUGES: [(&str, Reader); 7] = [
     ("quorate_voters", |health| Some(health.voters?.total as f64)),
     ("quorate_voters_available", |health| Some(health.voters?.available as f64)),
     ("quorate_voters_spare", |health| Some(health.voters?.spare as f64)),
+];
+
+/// Reads a gauge of this node's member in a group.
+type OfMember = fn(&Membership) -> Option<u64>;
+
+const OF_MEMBER: [(&str, OfMember); 4] = [
+    ("quorate_usage_bytes", |member| Some(member.usage)),
+    ("quorate_quota_bytes", |member| member.quota),
+    ("quorate_proposals_open", |member| Some(member.proposals_open as u64)),
+    ("quorate_proposals_waiting", |member| Some(member.proposals_waiting as u64)),
 ];
 
 /// The gauges in the text format of Prometheus. They bypass the process's recorder, so that they are never older
@@ -37,6 +49,17 @@ pub fn gauges(observer: &Observer, groups: &[Hosted], starting: bool) -> String 
         for (labels, health) in &series {
             if let Some(value) = read(health) {
                 writeln!(text, "{name}{{{labels}}} {value}").expect("a text takes everything");
+            }
+        }
+    }
+    let members = groups.iter().filter_map(|of| Some((of.id(), Governance::of(of).membership()?)));
+    let members: Vec<_> = members.collect();
+    for (name, read) in OF_MEMBER {
+        writeln!(text, "# TYPE {name} gauge").expect("a text takes everything");
+        for (id, member) in &members {
+            if let Some(value) = read(member) {
+                writeln!(text, "{name}{{group=\"{id}\"}} {value}")
+                    .expect("a text takes everything");
             }
         }
     }

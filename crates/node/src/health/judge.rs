@@ -15,6 +15,8 @@ use super::{Absence, Behind, Facts, Kind, Voter, Wait};
 
 const AT_RISK: &str = "works, but is at risk";
 const NEEDS_ATTENTION: &str = "works, but needs attention";
+/// The percentage of its quota from which a member is warned, while it still has time to ask the owners.
+const QUOTA_WARNING: u128 = 80;
 const START_THEM: &str = "start the missing nodes, or mend the way to them";
 
 fn finding(code: &str, level: Level, summary: &'static str, message: &str) -> Finding {
@@ -277,7 +279,19 @@ fn of_voter(facts: &Facts, voter: &Voter) -> Option<Finding> {
 fn notes(facts: &Facts) -> impl Iterator<Item = Finding> {
     let change = facts.waiting.as_ref().filter(|wait| !wait.what.stops_group());
     let clock = |what| finding("wrong_clock", Warning, NEEDS_ATTENTION, what);
-    change.map(|wait| of_wait(facts, wait)).into_iter().chain(facts.clock.as_deref().map(clock))
+    let change = change.map(|wait| of_wait(facts, wait));
+    [change, facts.clock.as_deref().map(clock), of_quota(facts)].into_iter().flatten()
+}
+
+fn of_quota(facts: &Facts) -> Option<Finding> {
+    let (usage, quota) = facts.quota?;
+    (usage > 0 && u128::from(usage) * 100 >= u128::from(quota) * QUOTA_WARNING).then(|| {
+        let message = format!("this node's member uses {usage} of its {quota} bytes of the state");
+        finding("quota", Warning, NEEDS_ATTENTION, &message).remedy(format!(
+            "delete values, or have the owners raise the quota: `quorate group quota {} SIZE --member NAME`",
+            facts.group
+        ))
+    })
 }
 
 /// A chain's trouble is a warning for its main group, which goes on without the chain.

@@ -14,7 +14,8 @@ use quorate_replica::parallel::member::Reason;
 
 use super::lag::{self, Claim, Own};
 use super::{Absence, Behind, Facts, Kind, Voter, Wait, judge};
-use crate::groups::blocks::Group;
+use crate::govern::Governance;
+use crate::groups::blocks::{Group, with_names};
 use crate::groups::cft::CftGroup;
 use crate::groups::parallel::{Followed, Followers};
 use crate::groups::{Hosted, Registry};
@@ -39,7 +40,15 @@ impl Observer {
 
     /// The health of a group on this node.
     pub fn of(&self, group: &Hosted) -> Health {
-        judge(&observe(self, group).0)
+        let governance = Governance::of(group);
+        let (usage, quota) = governance.own_usage();
+        let facts = Facts { quota: quota.map(|quota| (usage, quota)), ..observe(self, group).0 };
+        let mut health = judge(&facts);
+        let of_chains = health.chains.values_mut().flat_map(|chain| &mut chain.findings);
+        for finding in health.findings.iter_mut().chain(of_chains) {
+            finding.message = with_names(governance.state(), &finding.message);
+        }
+        health
     }
 
     /// Updates what this node tells its peers about its own part in a group.

@@ -38,7 +38,7 @@ impl Node {
     /// Changes the groups after all earlier changes are complete. The change continues even if its
     /// caller does not wait any more. Otherwise a group that is half open could be opened a second
     /// time on the same files.
-    async fn change<T: Send + 'static>(
+    pub(super) async fn change<T: Send + 'static>(
         &self,
         change: impl Future<Output = Result<T, NodeError>> + Send + 'static,
     ) -> Result<T, NodeError> {
@@ -64,7 +64,7 @@ impl Node {
     pub async fn create_group(&self, new: NewGroup) -> Result<Hosted, NodeError> {
         let node = self.clone();
         let (id, key) = (GroupId(Uuid::new_v4()), SymmetricKey::generate(&mut rand::rng()));
-        self.change(async move { node.create_alone(new, id, key).await }).await
+        self.change(async move { node.create_alone(new, id, key, false).await }).await
     }
 
     /// Begins a new ledger for a group of quorum whose owner's keys are in the keystore. The group
@@ -97,16 +97,17 @@ impl Node {
             }
             let (consensus, format) = (Protocol::Poa, Some(Format::OF_NEW_GROUPS));
             let new = NewGroup { name, app_key, encryption, consensus, format };
-            node.create_alone(new, id, cipher_key).await
+            node.create_alone(new, id, cipher_key, false).await
         })
         .await
     }
 
-    async fn create_alone(
+    pub(super) async fn create_alone(
         &self,
         new: NewGroup,
         id: GroupId,
         cipher_key: SymmetricKey,
+        founding: bool,
     ) -> Result<Hosted, NodeError> {
         supported(new.consensus, new.encryption)?;
         self.room()?;
@@ -128,7 +129,8 @@ impl Node {
             seed: seed.to_url()?,
             create: true,
             format: new.format,
-            joined: true,
+            joined: !founding,
+            founding,
             place,
             ..GroupRecord::default()
         };
@@ -207,8 +209,15 @@ impl Node {
             _ => NEVER_OPEN,
         };
         let format = before.and_then(|record| record.format);
-        let record =
-            GroupRecord { seed: url, create, joined: true, place, from_checkpoint, format };
+        let record = GroupRecord {
+            seed: url,
+            create,
+            joined: true,
+            place,
+            from_checkpoint,
+            format,
+            founding: false,
+        };
         self.inner.files.write(id, &record)?;
         let opened = match self.open_group(descriptor.clone(), create).await {
             Ok(group) => {
@@ -232,7 +241,7 @@ impl Node {
         self.change(async move { node.leave_alone(id).await }).await
     }
 
-    async fn leave_alone(&self, id: GroupId) -> Result<(), NodeError> {
+    pub(super) async fn leave_alone(&self, id: GroupId) -> Result<(), NodeError> {
         if !self.inner.groups.has(id) {
             return Err(NodeError::NotFound(id));
         }
@@ -261,7 +270,7 @@ impl Node {
         .await
     }
 
-    fn clear_alone(&self, id: GroupId) -> Result<(), NodeError> {
+    pub(super) fn clear_alone(&self, id: GroupId) -> Result<(), NodeError> {
         if self.inner.groups.has(id) {
             return Err(NodeError::Joined);
         }
@@ -285,6 +294,10 @@ impl Node {
     pub(super) async fn restore(&self) -> Result<(), NodeError> {
         for (id, record) in self.inner.files.all()? {
             let opened = match record {
+                Ok(record) if record.founding => {
+                    self.remove_unfounded(id);
+                    continue;
+                }
                 Ok(record) if !record.joined => continue,
                 Ok(record) => self.open_record(id, &record).await,
                 Err(error) => Err((None, error.into())),

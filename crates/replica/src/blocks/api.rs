@@ -18,6 +18,7 @@ use quorate_ledger::heads::{Heads, Nonce};
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
 use quorate_ledger::keyring::{Generation, KeyRing, Recipient};
 use quorate_ledger::proto;
+use quorate_ledger::result::Reason;
 use quorate_ledger::summary::CharterError;
 use quorate_ledger::view::{Protocol, View};
 
@@ -166,6 +167,8 @@ pub enum Command {
     },
     /// The node is about to leave the group or to stop.
     Leave,
+    /// Act as an owner, vote on a proposal, or send what others have signed for one.
+    Govern(Box<crate::blocks::govern::Request>),
 }
 
 /// Answer to a [`Command`]. The caller receives it only after everything that it promises is
@@ -191,6 +194,17 @@ pub enum Reply {
         /// Request id.
         req_id: String,
     },
+    /// The proposal is durable here with this member's approval, and will be ordered.
+    Proposed {
+        /// Its trx.
+        trx_id: TrxId,
+        /// Its id.
+        proposal: Digest,
+        /// Its expiry, in nanoseconds since the Unix epoch.
+        expiry: i64,
+    },
+    /// Nothing was sent. Owners can sign this file.
+    Drafted(Box<quorate_ledger::govern::ProposalFile>),
     /// The blocks before this one are removed.
     Pruned {
         /// The first block that this node still has.
@@ -209,8 +223,9 @@ impl Reply {
         match self {
             Self::Accepted { trx_id }
             | Self::Announced { trx_id, .. }
+            | Self::Proposed { trx_id, .. }
             | Self::ChangeStarted { trx_id, .. } => Some(*trx_id),
-            Self::Pruned { .. } | Self::Heads(..) | Self::Left => None,
+            Self::Drafted(_) | Self::Pruned { .. } | Self::Heads(..) | Self::Left => None,
         }
     }
 }
@@ -251,6 +266,15 @@ pub enum CommandError {
     /// Only the owner may do this.
     #[error("Only group owner can do this")]
     NotOwner,
+    /// The act needs a proposal, and the caller may not make this member's key vote.
+    #[error("only an administrator of this node makes its key propose or vote")]
+    NeedsAdmin,
+    /// The rules about members and proposals refuse this member's trx.
+    #[error("{1}")]
+    Refused(Reason, String),
+    /// An act of the proposal that was asked for is not possible.
+    #[error("{1}")]
+    Impossible(Reason, String),
     /// The lists of the group do not allow this key to send trxs of this type.
     #[error("{0}")]
     Forbidden(String),

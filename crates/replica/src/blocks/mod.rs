@@ -12,6 +12,7 @@
 //! | [`compact`] | proposals that name their trxs by hash |
 //! | [`block_maker`] | decision to block, votes to certificate |
 //! | [`change`] | consensus change: owner's and participants' side, key generation |
+//! | [`govern`] | what an owner asks for, and the acts of its proposal |
 //! | [`author`] | trxs of this node's member, made on any thread |
 //! | [`catchup`] | fetching, verifying and serving certified blocks; skipping blockless epochs |
 //! | [`history`] | the tree over the hashes of all blocks, in tiles |
@@ -25,6 +26,7 @@ pub mod change;
 pub mod compact;
 mod download;
 pub mod dropped;
+pub mod govern;
 pub mod history;
 mod machine;
 pub mod pool;

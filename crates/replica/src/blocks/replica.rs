@@ -23,6 +23,7 @@ mod dropping;
 mod earlier_ids;
 mod fetched;
 pub(crate) mod genesis;
+mod govern;
 mod handover;
 mod heads;
 mod image;

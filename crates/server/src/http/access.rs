@@ -76,10 +76,22 @@ impl Authorization {
         self.grant().is_none_or(|grant| permits(grant, Access::GroupKey, &group.to_string()))
     }
 
+    /// Whether the caller may read the content of a group.
+    pub fn reads(&self, group: GroupId) -> bool {
+        self.grant().is_none_or(|grant| permits(grant, Access::Read, &group.to_string()))
+    }
+
     /// Whether the caller may post or write to a group as this node's member.
     pub fn posts_to(&self, group: GroupId) -> bool {
         self.is_trusted
             || self.grant().is_none_or(|grant| permits(grant, Access::Post, &group.to_string()))
+    }
+
+    /// Whether the caller may make this node's key propose and vote. The token of another member never may.
+    pub fn is_admin(&self) -> bool {
+        self.grant().map_or(self.is_trusted, |grant| {
+            grant.claims.role == Role::Chain && grant.holder.is_none()
+        })
     }
 
     /// Whether the caller's token is still valid.

@@ -18,12 +18,16 @@ use crate::routes::Endpoint;
 use crate::{ApiError, Context};
 
 /// The fields of a request that a record repeats, if the endpoint declares them. None of them holds a secret.
-const OF_REQUEST: [&str; 32] = [
+const OF_REQUEST: [&str; 42] = [
     "action",
     "add",
     "addresses",
     "all",
+    "asset",
+    "bytes",
     "config",
+    "consortium",
+    "draft",
     "every_ms",
     "everyone",
     "from_peer",
@@ -35,15 +39,21 @@ const OF_REQUEST: [&str; 32] = [
     "keyname",
     "map",
     "member",
+    "member_name",
+    "members",
     "name",
     "origin",
+    "owners",
     "peer",
     "peer_id",
     "prefix",
     "producer_pubkey",
+    "producers",
     "remove",
+    "role",
     "seeds",
     "seeds_of",
+    "threshold",
     "title",
     "to_peer",
     "type",
@@ -53,7 +63,8 @@ const OF_REQUEST: [&str; 32] = [
     "writers",
 ];
 /// The fields of an answer that a record repeats.
-const OF_ANSWER: [&str; 7] = ["expires_at", "group_id", "groups", "id", "ids", "role", "trx_id"];
+const OF_ANSWER: [&str; 8] =
+    ["expires_at", "group_id", "groups", "id", "ids", "proposal_id", "role", "trx_id"];
 
 /// An administrative act that an endpoint carries out.
 #[derive(Clone)]
@@ -149,9 +160,8 @@ mod tests {
 
     #[test]
     fn every_change_that_needs_an_administrator_is_recorded() {
-        // These change nothing, or the ledger has the record.
-        let exempt =
-            ["/tools/", "/startsync", "/group/producer", "/members/plan", "/trx/ack", "/assets"];
+        // These change nothing of the node or its groups.
+        let exempt = ["/tools/", "/startsync", "/group/producer", "/members/plan", "/trx/ack"];
         for endpoint in &routes::endpoints(NodeKind::Full) {
             let restricted =
                 matches!(endpoint.access, Access::Operate | Access::Archive | Access::Chain);

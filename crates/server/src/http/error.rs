@@ -190,8 +190,9 @@ impl ApiError {
 
     /// The member is not the owner.
     pub fn not_owner() -> Self {
-        Self::new(StatusCode::BAD_REQUEST, "not_owner", "Only group owner can do this")
-            .hint("ask the owner's node")
+        Self::new(StatusCode::BAD_REQUEST, "not_owner", "Only group owner can do this").hint(
+            "ask an owner's node; if the owners' keys are offline, ask for a draft (`--out FILE`)",
+        )
     }
 
     /// The lists of the group do not allow this.
@@ -323,6 +324,10 @@ impl From<CommandError> for ApiError {
                 .hint("if this repeats a request, look the transaction up by its id; otherwise sign it with a new id"),
             CommandError::User(error) => crate::own::users::refused(&error),
             CommandError::NotOwner => Self::not_owner(),
+            CommandError::NeedsAdmin => Self::forbidden(message)
+                .hint("use a token of the role chain that belongs to no member"),
+            CommandError::Refused(reason, _) => crate::own::govern::refused(reason, message),
+            CommandError::Impossible(reason, _) => crate::own::govern::impossible(reason, message),
             CommandError::Forbidden(_) => Self::forbidden(message)
                 .hint("the group's owner sets who may send what: chainconfig"),
             CommandError::NotAWriter(_) => Self::forbidden(message).cause(Cause::NotAWriter).hint(
@@ -456,6 +461,7 @@ impl From<NodeError> for ApiError {
             NodeError::Joined => {
                 Self::new(StatusCode::BAD_REQUEST, "still_joined", message).hint("leave it first")
             }
+            NodeError::NotFounded(_) => Self::stalled(message),
             NodeError::TakeOver(_) => Self::invalid(message),
             NodeError::Unsupported(_) => {
                 Self::new(StatusCode::BAD_REQUEST, "not_supported", message)

@@ -6,6 +6,7 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use quorate_client::answers::kv::{BlockRange, Change, History};
 use quorate_client::stream::{EventKind, Filter, Offset};
+use quorate_node::govern::Governance;
 use quorate_node::groups::Hosted;
 use quorate_node::kv::{Code, Error};
 use quorate_node::stream::StreamedLedger;
@@ -101,13 +102,14 @@ async fn history(
     }
     let found = page(&group, &query, head).await.map_err(Error::History)?;
     let Page { changes, next, missing } = found.ok_or(Error::Indexing)?;
+    let names = Governance::of(&group);
     let opener = StreamedLedger::Group(group).value_opener();
     // Decrypting the values of a private group takes long.
     let answer = tokio::task::spawn_blocking(move || {
         let changes = changes.iter().map(|change| Change {
             offset: change.offset.to_string(),
             block: change.offset.block,
-            write: change.data(&opener),
+            write: change.named_data(&opener, names.state()),
         });
         let next = next.map(|next| next.to_string());
         let missing = (missing > 0).then_some(BlockRange { first: 1, last: missing });

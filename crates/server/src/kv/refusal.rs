@@ -5,6 +5,7 @@ use axum::response::{IntoResponse, Response};
 use quorate_client::answers::error::{Cause, ErrorBody, NestedError};
 use quorate_client::answers::kv::{StreamError, StreamRefusal};
 use quorate_ledger::ids::BlockId;
+use quorate_ledger::result::Reason;
 use quorate_node::groups::AskError;
 use quorate_node::kv::prover::Unproved;
 use quorate_node::kv::{Code, Content, Error, Position};
@@ -221,6 +222,9 @@ impl From<Error> for Refusal {
             Error::NotAWriter { id, block, .. } => {
                 in_block(AskError::from(CommandError::NotAWriter(message)).into(), id, block)
             }
+            Error::NoEffect { id, block, reason: reason @ (Reason::Quota | Reason::NotAMember | Reason::WrongRole) } => {
+                in_block(AskError::from(CommandError::Refused(reason, message)).into(), id, block)
+            }
             Error::NoEffect { id, block, .. } => in_block(Self::lost(message), id, block),
             Error::Dropped { id, dropped } => {
                 let (_, message, hint) = ApiError::dropped(&dropped, false).parts();
@@ -305,6 +309,7 @@ pub fn refusal_of(error: ApiError) -> Refusal {
             return Refusal::of(Code::RequestBodyTooLarge, message).cause(cause);
         }
         StatusCode::UNAUTHORIZED => "Unauthorized",
+        StatusCode::FORBIDDEN if cause == Some(Cause::OverQuota) => "QuotaExceeded",
         StatusCode::FORBIDDEN => "Forbidden",
         _ => Code::NodeCannotHandleRequest.name(),
     };

@@ -1,14 +1,16 @@
 //! The committee of a `bft` group: the members that can be chosen, and votes about them.
 
-use axum::Json;
 use axum::extract::{Path, State};
-use prost::Message as _;
+use axum::{Extension, Json};
 use quorate_client::answers::own::{Committee, CommitteeMember, CommitteeVote};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::proto::{Admission, CommitteeAction, CommitteeItem};
 use quorate_ledger::trx::TrxType;
-use quorate_replica::blocks::api::Command;
+use quorate_node::govern::Governance;
+use quorate_node::groups::Hosted;
 
+use super::govern::{self, Directory};
+use crate::http::access::Authorization;
 use crate::http::group::PathGroup;
 use crate::http::input::ExactInput;
 use crate::{ApiError, Context};
@@ -16,6 +18,7 @@ use crate::{ApiError, Context};
 /// `GET /api/v1/group/:gid/committee`
 pub async fn show(PathGroup(group): PathGroup) -> Result<Json<Committee>, ApiError> {
     let (roster, view) = group.read(|ledger| ledger.committee()).await?;
+    let governance = Governance::of(&Hosted::Group(group));
     let member = |(member, weight): (&MemberPublicKey, &u8)| CommitteeMember {
         member: member.to_string(),
         weight: *weight,
@@ -32,7 +35,7 @@ pub async fn show(PathGroup(group): PathGroup) -> Result<Json<Committee>, ApiErr
         rotate_after: roster.rotate_after,
         admission: roster.admission.as_str_name().to_owned(),
         votes_needed: quorate_consensus::committee::Committee::new(view.producers.len()).correct(),
-        names: Default::default(),
+        names: governance.names(roster.members.keys().map(ToString::to_string)),
     }))
 }
 
@@ -42,19 +45,22 @@ pub const ACTIONS: &[&str] = &["add", "remove", "leave", "rotate", "cancel", "se
 /// `POST /api/v1/group/:gid/committee`: this node's member votes, or leaves.
 pub async fn vote(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
     ExactInput(input): ExactInput,
 ) -> Result<Json<CommitteeVote>, ApiError> {
     let action = input.one_of("action", ACTIONS)?;
     let group = ctx.group(&gid)?;
     let (roster, view) = group.read(|ledger| ledger.committee()).await?;
+    let (group, terms) = (Hosted::Group(group), govern::terms(&pass, &input)?);
     let item = CommitteeItem {
         group_id: group.id().to_string(),
         view: view.number.0,
         ..CommitteeItem::default()
     };
     let named = || {
-        let member: Result<MemberPublicKey, _> = input.required_text("member")?.parse();
+        let member = Directory::of(&group).resolve(input.required_text("member")?)?;
+        let member: Result<MemberPublicKey, _> = member.parse();
         member.map_err(|_| ApiError::invalid("member must be the key of a member"))
     };
     let small = |name: &str, default: u32| match input.number(name)? {
@@ -95,14 +101,7 @@ pub async fn vote(
             ..item
         },
     };
-    let payload = item.encode_to_vec();
-    let trx_id = group.order(Command::Submit { kind: TrxType::Committee, payload }).await?;
+    let (trx_id, proposed) = govern::order(&group, TrxType::Committee, &item, terms).await?;
     let CommitteeItem { group_id, member, .. } = item;
-    Ok(Json(CommitteeVote {
-        group_id,
-        trx_id: trx_id.to_string(),
-        action,
-        member,
-        proposed: Default::default(),
-    }))
+    Ok(Json(CommitteeVote { group_id, trx_id, action, member, proposed }))
 }

@@ -7,6 +7,7 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::{Extension, Json};
+use quorate_client::answers::consortium::Proposed;
 use quorate_client::answers::error::Cause;
 use quorate_client::answers::kv::Entries;
 use quorate_client::answers::own::{
@@ -38,6 +39,7 @@ use quorate_replica::parallel::block::Block;
 use quorate_replica::parallel::member::Status;
 use serde_json::Value;
 
+use super::govern::{self, DRAFT, Directory, EXPIRES_IN, MEMO};
 use super::strings;
 use crate::http::access::{Authorization, members};
 use crate::http::input::{ExactInput, JsonInput, Params, texts};
@@ -65,7 +67,8 @@ pub fn endpoints() -> Vec<Endpoint> {
             "Founds a parallel chain, follows or unfollows it on this node, or changes its members",
             [must("action", OneOf(CHAIN_ACTIONS)), must("title", Text), may("member", Text),
              may("members", Texts), may("empty_block_interval", Integer), may("proposal", Text),
-             may("approve", Boolean), may("force", Boolean)]; act("change parallel chain")),
+             may("approve", Boolean), may("force", Boolean), MEMO, EXPIRES_IN, DRAFT];
+            act("change parallel chain")),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}", Status, show, "One parallel chain";
             obeys(OF_CHAINS)),
         endpoint!(POST "/api/v1/group/{gid}/parallel/{title}/write", Post, write,
@@ -74,7 +77,8 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/group/{gid}/assets", Chain, pay,
             "Issues an asset, pays, or moves some to a parallel chain and back",
             [must("action", OneOf(ASSET_ACTIONS)), must("asset", Text), must("amount", Integer),
-             may("to", Text), may("title", Text), may("entries", ListOf(schema::<ChainWrite>))]),
+             may("to", Text), may("title", Text), may("entries", ListOf(schema::<ChainWrite>)),
+             MEMO, EXPIRES_IN, DRAFT]; act("move asset")),
         endpoint!(GET "/api/v1/group/{gid}/assets/{asset}", Read, balance,
             "What a member has of an asset", [may("member", Text)]; obeys(OF_CHAINS)),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/value", Read, value,
@@ -153,7 +157,11 @@ impl From<FollowError> for ApiError {
 }
 
 /// `POST /api/v1/group` with `consensus_type: "para"`.
-pub async fn found(ctx: &Context, input: &JsonInput) -> Result<Json<CreatedGroup>, ApiError> {
+pub async fn found(
+    ctx: &Context,
+    pass: &Authorization,
+    input: &JsonInput,
+) -> Result<Json<CreatedGroup>, ApiError> {
     let main = input.text("main_group_id")?;
     if main.is_empty() {
         return Err(ApiError::invalid("a parallel chain belongs to a group: main_group_id")
@@ -171,8 +179,9 @@ pub async fn found(ctx: &Context, input: &JsonInput) -> Result<Json<CreatedGroup
         empty_block_interval: EMPTY_BLOCK_INTERVAL,
         ..ParallelItem::default()
     };
-    let (group_id, trx_id) = (group.id().to_string(), submit(&group, item).await?.to_string());
-    Ok(Json(CreatedGroup { group_id, title: title.to_string(), trx_id, ..CreatedGroup::default() }))
+    let (trx_id, proposed) = carry_out(pass, &group, item, input).await?;
+    let (group_id, title) = (group.id().to_string(), title.to_string());
+    Ok(Json(CreatedGroup { group_id, title, trx_id, proposed, ..CreatedGroup::default() }))
 }
 
 /// The writes of an item to the maps of the main group.
@@ -180,41 +189,55 @@ fn main_writes(item: &ParallelItem) -> impl Iterator<Item = &MapWriteBatch> {
     item.parts.iter().filter(|part| part.title.is_empty()).flat_map(|part| &part.writes)
 }
 
-/// As [`submit`], if the member of the caller's token could send the trx itself.
-async fn submit_for(
+/// Lets the group order a PARALLEL trx, or propose it if it is an act of several owners. The member of the caller's token
+/// must be able to send the trx itself.
+async fn carry_out(
     pass: &Authorization,
     group: &Hosted,
     item: ParallelItem,
-) -> Result<TrxId, ApiError> {
-    if let Hosted::Group(group) = group {
-        members::check_sender(pass, group, TrxType::Parallel, &[])?;
+    input: &JsonInput,
+) -> Result<(String, Proposed), ApiError> {
+    use ParallelAction::{Add, Create, Issue, Remove};
+    if let Hosted::Group(blocks) = group {
+        members::check_sender(pass, blocks, TrxType::Parallel, &[])?;
         for ParallelPart { title, writes } in &item.parts {
             let writes = writes.as_ref().map_or(&[][..], |batch| &batch.entries);
-            members::check_sender_in(pass, group, TrxType::Parallel, title, writes)?;
+            members::check_sender_in(pass, blocks, TrxType::Parallel, title, writes)?;
+        }
+        if matches!(item.action(), Create | Add | Remove | Issue) {
+            let item = ParallelItem { group_id: group.id().to_string(), ..item };
+            let ordered =
+                govern::order(group, TrxType::Parallel, &item, govern::terms(pass, input)?);
+            return ordered.await.map_err(|error| refusal(group, error, None, false));
         }
     }
-    submit(group, item).await
-}
-
-/// Lets the group order a PARALLEL trx. The group's refusals are texts, so this finds their cause.
-async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, ApiError> {
+    govern::refuse_draft(input)?;
     let reserved =
         main_writes(&item).flat_map(|own| &own.entries).any(|write| is_reserved(&write.map));
-    parallel::submit(group, item).await.map_err(|(id, error)| {
-        let cause = match (group, &error) {
-            (Hosted::Group(group), AskError::Command(CommandError::Invalid(_))) => {
-                let format = group.port().context().views.last().map(|view| view.format);
-                format
-                    .is_some_and(|format| format < Format::WITH_NEXT_VIEW)
-                    .then_some(Cause::OldBlockFormat)
-            }
-            (_, AskError::Cft(error)) if reserved && error.code == Code::InvalidInput => {
-                Some(Cause::ReservedMap)
-            }
-            _ => None,
-        };
-        ApiError::of_submission(error, id).cause(cause)
-    })
+    match parallel::submit(group, item).await {
+        Ok(id) => Ok((id.to_string(), Proposed::default())),
+        Err((id, error)) => Err(refusal(group, error, Some(id), reserved)),
+    }
+}
+
+/// The group's refusals are texts, so this finds their cause. `reserved`: the trx writes a map of the system.
+fn refusal(group: &Hosted, error: AskError, id: Option<TrxId>, reserved: bool) -> ApiError {
+    let cause = match (group, &error) {
+        (Hosted::Group(group), AskError::Command(CommandError::Invalid(_))) => {
+            let format = group.port().context().views.last().map(|view| view.format);
+            let is_old = format.is_some_and(|format| format < Format::WITH_NEXT_VIEW);
+            is_old.then_some(Cause::OldBlockFormat)
+        }
+        (_, AskError::Cft(error)) if reserved && error.code == Code::InvalidInput => {
+            Some(Cause::ReservedMap)
+        }
+        _ => None,
+    };
+    let error = match id {
+        Some(id) => ApiError::of_submission(error, id),
+        None => error.into(),
+    };
+    if cause.is_some() { error.cause(cause) } else { error }
 }
 
 fn progress(status: &Status) -> ChainProgress {
@@ -317,6 +340,7 @@ pub async fn change(
     let title = title_of(&input.required_text("title")?)?;
     let group_id = group.id().to_string();
     if matches!(action.as_str(), "follow" | "unfollow" | "recommit") {
+        govern::refuse_draft(&input)?;
         let founded = founded(&group, &title).await?;
         let node = &ctx.node;
         let key = node.keystore().storage_key(group.id());
@@ -332,12 +356,13 @@ pub async fn change(
             title: title.to_string(),
             action,
             trx_id: None,
-            proposed: Default::default(),
+            proposed: Proposed::default(),
         }));
     }
+    let directory = Directory::of(&group);
     let own = || group.keys().member.public().to_string();
     let member = || -> Result<Vec<String>, ApiError> {
-        let text = input.text("member")?;
+        let text = directory.resolve(input.text("member")?)?;
         if text.is_empty() {
             return if matches!(action.as_str(), "join" | "quit") {
                 Ok(vec![own()])
@@ -356,6 +381,8 @@ pub async fn change(
                 Some(named) => texts(named)
                     .ok_or_else(|| ApiError::invalid("members must be a list of keys"))?,
             };
+            let members = members.into_iter().map(|member| directory.resolve(member));
+            let members = members.collect::<Result<Vec<_>, _>>()?;
             let members = if members.is_empty() { vec![own()] } else { members };
             members.iter().try_for_each(|member| check_key(member))?;
             let interval = input.number("empty_block_interval")?;
@@ -382,14 +409,9 @@ pub async fn change(
             ParallelItem { action: action as i32, members: member()?, ..item }
         }
     };
-    let trx_id = Some(submit_for(&pass, &group, item).await?.to_string());
-    Ok(Json(ChainChange {
-        group_id,
-        title: title.to_string(),
-        action,
-        trx_id,
-        proposed: Default::default(),
-    }))
+    let (trx_id, proposed) = carry_out(&pass, &group, item, &input).await?;
+    let (title, trx_id) = (title.to_string(), Some(trx_id));
+    Ok(Json(ChainChange { group_id, title, action, trx_id, proposed }))
 }
 
 fn check_key(text: &str) -> Result<(), ApiError> {
@@ -464,7 +486,7 @@ pub async fn write(
     let parts = main.into_iter().chain([part(title.to_string(), own)]).collect();
     let action = ParallelAction::Write as i32;
     let item = ParallelItem { action, parts, ..ParallelItem::default() };
-    Ok(Json(AcceptedTrx { trx_id: submit_for(&pass, &group, item).await?.to_string() }))
+    Ok(Json(AcceptedTrx { trx_id: carry_out(&pass, &group, item, &input).await?.0 }))
 }
 
 /// `POST /api/v1/group/:gid/assets`
@@ -481,7 +503,7 @@ pub async fn pay(
     let group = ctx.hosted(&gid)?;
     let to = match input.text("to")? {
         own if own.is_empty() && action != "pay" => group.keys().member.public().to_string(),
-        named => named,
+        named => Directory::of(&group).resolve(named)?,
     };
     check_key(&to)?;
     let title = input.text("title")?;
@@ -502,13 +524,8 @@ pub async fn pay(
         amount,
         ..ParallelItem::default()
     };
-    let trx_id = submit_for(&pass, &group, item).await?.to_string();
-    Ok(Json(AssetMovement {
-        group_id: group.id().to_string(),
-        action,
-        trx_id,
-        proposed: Default::default(),
-    }))
+    let (trx_id, proposed) = carry_out(&pass, &group, item, &input).await?;
+    Ok(Json(AssetMovement { group_id: group.id().to_string(), action, trx_id, proposed }))
 }
 
 /// `GET /api/v1/group/:gid/assets/:asset`
@@ -520,9 +537,10 @@ pub async fn balance(
     let (group, asset) = (ctx.hosted(&gid)?, title_of(&asset)?);
     let member = match JsonInput::from(params).text("member")? {
         own if own.is_empty() => group.keys().member.public(),
-        named => {
-            named.parse().map_err(|_| ApiError::invalid("a member must be named by its key"))?
-        }
+        named => Directory::of(&group)
+            .resolve(named)?
+            .parse()
+            .map_err(|_| ApiError::invalid("a member must be named by its key"))?,
     };
     let of = asset.clone();
     let own =

@@ -5,6 +5,7 @@ use axum::{Extension, Json};
 use quorate_client::answers::own::{
     self, AdmissionState, BlocksStatus, CftStatus, Clock, GroupStatus, KindStatus, Witness,
 };
+use quorate_node::govern::Governance;
 use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
 use quorate_node::node::Node;
@@ -24,7 +25,8 @@ pub async fn status(
 ) -> Result<Json<GroupStatus>, ApiError> {
     let (group, node) = (ctx.hosted(&gid)?, &ctx.node);
     let id = group.id();
-    let (group_id, owner) = (id.to_string(), group.is_owner());
+    let governance = Governance::of(&group);
+    let (group_id, owner) = (id.to_string(), governance.is_owner());
     let peers = node.network().group_peers(id).len();
     let waiting_for = waiting::of(&group, node.network());
     let health = Some(node.health().of(&group));
@@ -32,6 +34,8 @@ pub async fn status(
         node.witnesses().list(|pair| pair.group_id == id && pass.sees(pair.witness_id));
     let servers = node.witnesses().servers().list(|group| group == id);
     witnesses.extend(servers.into_iter().map(|server| Witness { url: None, ..server }));
+    let awaited = waiting_for.iter().flat_map(|waiting| &waiting.members).map(|member| &member.key);
+    let (membership, names) = (governance.membership(), governance.names(awaited));
     let forks = node.forks().list(id);
     Ok(Json(match &group {
         Hosted::Group(group) => {
@@ -69,8 +73,8 @@ pub async fn status(
                 health,
                 witnesses,
                 forks,
-                membership: None,
-                names: Default::default(),
+                membership,
+                names,
                 kind,
             }
         }
@@ -103,8 +107,8 @@ pub async fn status(
                 health,
                 witnesses,
                 forks,
-                membership: None,
-                names: Default::default(),
+                membership,
+                names,
                 kind,
             }
         }

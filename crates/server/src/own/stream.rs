@@ -17,6 +17,7 @@ use axum::{Extension, Json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt as _;
+use quorate_client::answers::consortium::name_in;
 use quorate_client::answers::own::{DecidedEpoch, Epochs, IncludedProposal, Leaders};
 use quorate_client::stream::changes::{self, Change};
 use quorate_client::stream::data::{BlockEnd, End, Failure, Gap};
@@ -70,7 +71,7 @@ pub fn endpoints() -> Vec<Endpoint> {
              may("known", Integer), may("hashes", Boolean), may("hash", Text),
              may("overwritten", Boolean)];
             strict().gives(Events).statuses(&[200, 204])
-            .note("events post, write, block, missing, state, state_end, heartbeat; the id of an event is the offset to go on from")),
+            .note("events post, write, proposal, block, missing, state, state_end, heartbeat; the id of an event is the offset to go on from")),
         endpoint!(GET "/api/v1/group/{gid}/epochs", Status, epochs,
             "What the last epochs have included, as far as this node has ordered them",
             [may("num", Integer)]; tag(Tag::Consensus)),
@@ -92,17 +93,24 @@ fn flag(params: &Params, name: &str, default: bool) -> Result<bool, ApiError> {
 fn filter(params: &Params) -> Result<Filter, ApiError> {
     let names = params.get("type").unwrap_or_default();
     let kind = |name: &str| {
-        let found = EventKind::SELECTABLE.into_iter().find(|kind| kind.name() == name);
-        found.ok_or_else(|| ApiError::invalid("type must be some of post, write and block"))
+        let mut known = EventKind::SELECTABLE.into_iter().chain([EventKind::Proposal]);
+        let found = known.find(|kind| kind.name() == name);
+        found.ok_or_else(|| {
+            ApiError::invalid("type must be some of post, write, block and proposal")
+        })
     };
     let names = names.split(',').filter(|name| !name.is_empty());
-    Ok(Filter {
+    let filter = Filter {
         kinds: names.map(kind).collect::<Result<_, _>>()?,
         map: params.get("map").filter(|map| !map.is_empty()).map(str::to_owned),
         prefix: params.get("prefix").unwrap_or_default().as_bytes().to_vec(),
         key: None,
         overwritten: flag(params, "overwritten", false)?,
-    })
+    };
+    if filter.wants_proposals() && (filter.map.is_some() || !filter.prefix.is_empty()) {
+        return Err(ApiError::invalid("the type proposal goes with neither map nor prefix"));
+    }
+    Ok(filter)
 }
 
 /// The offset after which a reader wants to begin; `None` for `latest`.
@@ -202,7 +210,9 @@ pub async fn serve_filtered(
         return Err(ApiError::invalid("the stream of a parallel chain has no proofs")
             .hint("`quorate para proof` proves a final height"));
     }
-    let state = flag(&params, "state", true)?;
+    // The state has no events of proposals.
+    let has_writes = !filter.wants_proposals() || filter.kinds.contains(&EventKind::Write);
+    let state = flag(&params, "state", true)? && has_writes;
     let known = match params.get("known") {
         None | Some("") => 0,
         Some(text) => {
@@ -396,6 +406,12 @@ impl StreamState {
         }
     }
 
+    /// A state with the members' names. It is never older than an entry that the stream has.
+    fn names(&self) -> quorate_ledger::state::State {
+        let known = self.group.blocks().and_then(|group| group.permissions());
+        known.map(|known| known.state().clone()).unwrap_or_default()
+    }
+
     /// Moves the offset past the new entries that have no event for this reader.
     fn skip_unwanted(&mut self, reader: &mut Subscription) {
         if let Some((last, hash)) = reader.skip_unwanted() {
@@ -413,9 +429,10 @@ impl StreamState {
         if self.filter.wants(EventKind::Post) && entry.has_posts() {
             let (entry, filter, group) = (Arc::clone(&entry), self.filter.clone(), &self.group);
             let opener = Opener::new(group.descriptor(), group.key_ring(), &group.keys().encrypt);
+            let names = self.names();
             let posts = self.decrypting(move || match &entry.entry {
                 FinalEntry::Block { block, .. } => {
-                    changes::posts(block, Some(&opener), &filter, from)
+                    changes::posts(block, Some(&opener), &names, &filter, from)
                 }
                 _ => Vec::new(),
             });
@@ -428,7 +445,10 @@ impl StreamState {
             self.tell_changes(&entry.changes(&self.filter, from), reader).await?;
         }
         if self.filter.wants(EventKind::Block) || self.proof {
-            let data = self.block_end(&entry.entry).await?;
+            let (mut data, names) = (self.block_end(&entry.entry).await?, self.names());
+            for failed in &mut data.failed {
+                failed.sender_name = name_in(&names, &failed.sender);
+            }
             self.add(Event::new(EventKind::Block, Some(Offset::after(entry.number())), &data));
         }
         Ok(())
@@ -459,7 +479,9 @@ impl StreamState {
                 rest = &rest[1..];
             }
             let values = self.ledger.value_opener();
-            let events = move || some.iter().map(|change| change.event(&values)).collect();
+            let (filter, names) = (self.filter.clone(), self.names());
+            let event = move |change: &Change| change.event_for(&filter, &values, &names);
+            let events = move || some.iter().filter_map(event).collect();
             let events = self.decrypting(events).await?;
             self.tell_events(events).await?;
         }

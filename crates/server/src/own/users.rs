@@ -1,20 +1,24 @@
 //! The users of private groups, whom the owner approves and removes.
 
-use axum::Json;
 use axum::extract::State;
-use prost::Message as _;
+use axum::{Extension, Json};
 use quorate_client::answers::error::Cause;
 use quorate_client::answers::own::{UserChange, Users};
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::proto::{ActionType, UpdGroupUserItem};
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::trx::{Sender, TrxType};
+use quorate_node::govern::Governance;
+use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
-use quorate_replica::blocks::api::Command;
-use quorate_replica::executor::users::{UserError, member};
+use quorate_replica::executor::gate::owning_founder;
+use quorate_replica::executor::users::UserError;
 
+use super::govern::{self, DRAFT, Directory, EXPIRES_IN, MEMO};
+use crate::http::access::Authorization;
 use crate::http::group::PathGroup;
 use crate::http::input::JsonInput;
-use crate::routes::{Endpoint, endpoint, may, must};
+use crate::routes::{Endpoint, endpoint, must};
 use crate::{ApiError, Context};
 
 /// The paths of this module. Quorum has both spellings of the first one.
@@ -23,10 +27,10 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/group/upduser", Chain, update,
             "The owner approves or removes a user of a private group",
             [must("group_id", Text), must("user_pubkey", Text), must("action", Text),
-             may("memo", Text)]; act("change users")),
+             MEMO, EXPIRES_IN, DRAFT]; act("change users")),
         endpoint!(POST "/api/v1/group/user", Chain, update, "As upduser",
             [must("group_id", Text), must("user_pubkey", Text), must("action", Text),
-             may("memo", Text)]; act("change users")),
+             MEMO, EXPIRES_IN, DRAFT]; act("change users")),
         endpoint!(GET "/api/v1/group/{gid}/users", Read, list, "Approved users of a private group"),
     ]
 }
@@ -64,6 +68,7 @@ pub fn refused(error: &UserError) -> ApiError {
 /// `POST /api/v1/group/upduser` and `POST /api/v1/group/user`
 async fn update(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     input: JsonInput,
 ) -> Result<Json<UserChange>, ApiError> {
     let id = input.group_id()?;
@@ -74,10 +79,9 @@ async fn update(
     if !is_private(&group) {
         return Err(not_private());
     }
-    if !group.is_owner() {
-        return Err(ApiError::not_owner());
-    }
-    let user = member(&group.descriptor().owner, &user).map_err(|error| refused(&error))?;
+    let (group, terms) = (Hosted::Group(group), govern::terms(&pass, &input)?);
+    govern::check_owner(&group, &terms)?;
+    let user = user_of(&group, Directory::of(&group).resolve(user)?)?;
     let change = if action == "add" { ActionType::Add } else { ActionType::Remove };
     let item = UpdGroupUserItem {
         group_id: id.to_string(),
@@ -85,17 +89,18 @@ async fn update(
         action: change as i32,
         memo,
     };
-    let command = Command::Submit { kind: TrxType::User, payload: item.encode_to_vec() };
-    let trx_id = group.order(command).await?.to_string();
+    let (trx_id, proposed) = govern::order(&group, TrxType::User, &item, terms).await?;
     let UpdGroupUserItem { group_id, user_pubkey, memo, .. } = item;
-    Ok(Json(UserChange {
-        group_id,
-        user_pubkey,
-        action,
-        memo,
-        trx_id,
-        proposed: Default::default(),
-    }))
+    Ok(Json(UserChange { group_id, user_pubkey, action, memo, trx_id, proposed }))
+}
+
+/// The member whom a change of the users names. The rules refuse the same, with less helpful words.
+fn user_of(group: &Hosted, text: String) -> Result<MemberPublicKey, ApiError> {
+    let Some(Sender::Key(user)) = Sender::parse(&text) else {
+        return Err(refused(&UserError::Key));
+    };
+    let founder = owning_founder(&group.descriptor().owner, Governance::of(group).state());
+    if founder == Some(user) { Err(refused(&UserError::Owner)) } else { Ok(user) }
 }
 
 /// `GET /api/v1/group/:gid/users`

@@ -1,25 +1,27 @@
 //! The rules that name the writers of maps in `poa` and `bft` groups.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use axum::Json;
 use axum::extract::{Path, State};
+use axum::{Extension, Json};
 use prost::Message as _;
 use quorate_client::answers::error::Cause;
-use quorate_client::answers::own::{Writers, WritersRule, WritersVote};
-use quorate_client::answers::quorum::AcceptedTrx;
+use quorate_client::answers::own::{Writers, WritersChange, WritersRule, WritersVote};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::format::Format;
 use quorate_ledger::proto::{TrxType, WritersItem};
-use quorate_node::groups::AskError;
-use quorate_replica::blocks::api::{Command, CommandError};
+use quorate_node::govern::Governance;
+use quorate_node::groups::{AskError, Hosted};
+use quorate_replica::blocks::api::CommandError;
 use quorate_replica::executor::writers::{authority, rules, votes, votes_needed};
 
+use super::govern::{self, DRAFT, Directory, EXPIRES_IN, MEMO};
 use super::strings;
+use crate::http::access::Authorization;
 use crate::http::error::UPGRADE;
 use crate::http::group::PathGroup;
 use crate::http::input::{ExactInput, JsonInput, texts};
-use crate::quorum::content::accepted;
 use crate::routes::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context};
 
@@ -34,7 +36,7 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/group/{gid}/writers", Chain, change,
             "Sets or removes the writers of a map or prefix, or votes for that",
             [must("action", OneOf(ACTIONS)), must("map", Text), may("prefix", Text),
-             may("writers", Texts), may("everyone", Boolean)]; act("change writers").strict()),
+             may("writers", Texts), may("everyone", Boolean), MEMO, EXPIRES_IN, DRAFT]; act("change writers").strict()),
     ]
 }
 
@@ -62,16 +64,19 @@ async fn list(PathGroup(group): PathGroup) -> Result<Json<Writers>, ApiError> {
         rule: rule(item),
         voters,
     };
-    Ok(Json(Writers {
-        rules: rules.into_iter().map(rule).collect(),
-        votes: open.into_values().map(vote).collect(),
-        owner: group.descriptor().owner.to_string(),
-        votes_needed: votes_needed(&view),
-        names: Default::default(),
-    }))
+    let rules: Vec<_> = rules.into_iter().map(rule).collect();
+    let votes: Vec<_> = open.into_values().map(vote).collect();
+    let governance = Governance::of(&Hosted::Group(group));
+    let owner = governance.first_owner().to_string();
+    let named =
+        rules.iter().chain(votes.iter().map(|vote| &vote.rule)).flat_map(|rule| &rule.writers);
+    let names = governance.names(named.chain([&owner]));
+    // Producers cannot stand in for several owners.
+    let votes_needed = votes_needed(&view).filter(|_| governance.owners().needed() == 1);
+    Ok(Json(Writers { rules, votes, owner, votes_needed, names }))
 }
 
-fn item_of(input: &JsonInput) -> Result<WritersItem, ApiError> {
+fn item_of(directory: &Directory, input: &JsonInput) -> Result<WritersItem, ApiError> {
     let remove = input.one_of("action", ACTIONS)? == "remove";
     let (map, prefix) = (input.required_text("map")?, input.text("prefix")?);
     let everyone = input.flag("everyone", false)?;
@@ -83,6 +88,7 @@ fn item_of(input: &JsonInput) -> Result<WritersItem, ApiError> {
     };
     let mut writers = BTreeSet::new();
     for text in named {
+        let text = directory.resolve(text)?;
         writers.insert(text.parse::<MemberPublicKey>().map_err(|_| no_keys())?.as_bytes().to_vec());
     }
     Ok(WritersItem { map, prefix, writers: writers.into_iter().collect(), everyone, remove })
@@ -91,22 +97,26 @@ fn item_of(input: &JsonInput) -> Result<WritersItem, ApiError> {
 /// `POST /api/v1/group/:gid/writers`
 async fn change(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
     ExactInput(input): ExactInput,
-) -> Result<Json<AcceptedTrx>, ApiError> {
-    let (payload, group) = (item_of(&input)?.encode_to_vec(), ctx.group(&gid)?);
-    let (_, view) = group.read(|ledger| ledger.committee()).await?;
+) -> Result<Json<WritersChange>, ApiError> {
+    let group = ctx.group(&gid)?;
+    let hosted = Hosted::Group(Arc::clone(&group));
+    let (item, terms) = (item_of(&Directory::of(&hosted), &input)?, govern::terms(&pass, &input)?);
+    let (state, view) =
+        group.read(|ledger| Ok((ledger.state()?.clone(), Arc::clone(ledger.view()?)))).await?;
     if view.format < Format::WITH_REFUSALS {
         let message = format!("rules about writers need block format 4, not {}", view.format);
         return Err(ApiError::invalid(message).cause(Cause::OldBlockFormat).hint(UPGRADE));
     }
-    match group.order(Command::Submit { kind: TrxType::Writers, payload }).await {
+    match govern::order(&hosted, TrxType::Writers, &item, terms).await {
+        Ok((trx_id, proposed)) => Ok(Json(WritersChange { trx_id, proposed })),
         Err(AskError::Command(CommandError::Forbidden(_))) => {
-            let state = group.read(|ledger| ledger.state().cloned()).await?;
-            let authority = authority(&group.descriptor().owner, &state, &view);
+            let authority = group.with_names(authority(&group.descriptor().owner, &state, &view));
             Err(ApiError::forbidden(format!("only {authority} can change the writers"))
                 .hint("send the request to the node of such a member"))
         }
-        ordered => Ok(accepted(ordered?)),
+        Err(error) => Err(error.into()),
     }
 }

@@ -1,8 +1,9 @@
 //! Permissions and application settings, which only the owner can change.
 
-use axum::Json;
 use axum::extract::{Path, State};
+use axum::{Extension, Json};
 use prost::Message as _;
+use quorate_client::answers::consortium::Proposed;
 use quorate_client::answers::quorum::{
     AppSetting, AppSettingName, AuthMode, ListedSender, SignedSetting,
 };
@@ -13,11 +14,13 @@ use quorate_ledger::proto::{
 use quorate_ledger::trx::{Sender, TrxType};
 use quorate_node::clock::now_ns;
 use quorate_node::config::text;
-use quorate_replica::blocks::api::Command;
+use quorate_node::groups::Hosted;
 use quorate_replica::executor::{ListEntry, configurable, sign_app_config, sign_chain_config};
 
+use crate::http::access::Authorization;
 use crate::http::group::PathGroup;
 use crate::http::input::JsonInput;
+use crate::own::govern::{self, Directory};
 use crate::{ApiError, Context};
 
 fn trx_type(text: &str) -> Result<TrxType, ApiError> {
@@ -29,12 +32,12 @@ fn trx_type(text: &str) -> Result<TrxType, ApiError> {
     })
 }
 
-fn list_rule(input: &JsonInput) -> Result<Vec<u8>, ApiError> {
+fn list_rule(group: &Hosted, input: &JsonInput) -> Result<Vec<u8>, ApiError> {
     let action = match input.one_of("action", &["add", "remove"])?.as_str() {
         "add" => ActionType::Add,
         _ => ActionType::Remove,
     };
-    let pubkey = input.required_text("pubkey")?;
+    let pubkey = Directory::of(group).resolve(input.required_text("pubkey")?)?;
     if Sender::parse(&pubkey).is_none() {
         return Err(ApiError::invalid("pubkey is neither a key nor an Ethereum address"));
     }
@@ -63,20 +66,19 @@ pub const CHAIN_TYPES: &[&str] = &["set_trx_auth_mode", "upd_alw_list", "upd_dny
 /// `POST /api/v1/group/chainconfig`
 pub async fn chain(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     input: JsonInput,
 ) -> Result<Json<SignedSetting>, ApiError> {
     let id = input.group_id()?;
     let kind = input.one_of("type", CHAIN_TYPES)?;
     let config = input.nested("config")?;
     let memo = input.text("memo")?;
-    let group = ctx.group_of(id)?;
-    if !group.is_owner() {
-        return Err(ApiError::not_owner());
-    }
+    let (group, terms) = (Hosted::Group(ctx.group_of(id)?), govern::terms(&pass, &input)?);
+    govern::check_owner(&group, &terms)?;
     let (kind, data) = match kind.as_str() {
         "set_trx_auth_mode" => (ChainConfigType::SetTrxAuthMode, mode_rule(&config)?),
-        "upd_alw_list" => (ChainConfigType::UpdAlwList, list_rule(&config)?),
-        _ => (ChainConfigType::UpdDnyList, list_rule(&config)?),
+        "upd_alw_list" => (ChainConfigType::UpdAlwList, list_rule(&group, &config)?),
+        _ => (ChainConfigType::UpdDnyList, list_rule(&group, &config)?),
     };
     let mut item = ChainConfigItem {
         group_id: id.to_string(),
@@ -87,16 +89,25 @@ pub async fn chain(
         ..ChainConfigItem::default()
     };
     sign_chain_config(&group.keys().member, &mut item);
-    let trx_id = group
-        .order(Command::Submit { kind: TrxType::ChainConfig, payload: item.encode_to_vec() })
-        .await?;
+    let (trx_id, proposed) = govern::order(&group, TrxType::ChainConfig, &item, terms).await?;
+    let ChainConfigItem { group_id, owner_pubkey, owner_signature, .. } = item;
+    let signature = direct_signature(owner_signature, &proposed);
     Ok(Json(SignedSetting {
-        group_id: item.group_id,
-        owner_pubkey: Some(item.owner_pubkey),
-        signature: item.owner_signature,
-        trx_id: trx_id.to_string(),
-        proposed: Default::default(),
+        group_id,
+        owner_pubkey: Some(owner_pubkey),
+        signature,
+        trx_id,
+        proposed,
     }))
+}
+
+/// A proposal has votes in place of the owner's signature of its item.
+fn direct_signature(signature: String, proposed: &Proposed) -> String {
+    if proposed.proposal_id.is_none() && proposed.draft.is_none() {
+        signature
+    } else {
+        String::new()
+    }
 }
 
 /// `GET /api/v1/group/:gid/trx/auth/:trx_type`
@@ -153,6 +164,7 @@ pub const APP_TYPES: &[&str] = &["int", "bool", "string"];
 /// `POST /api/v1/group/appconfig`
 pub async fn app(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     input: JsonInput,
 ) -> Result<Json<SignedSetting>, ApiError> {
     let id = input.group_id()?;
@@ -171,10 +183,8 @@ pub async fn app(
         ActionType::Remove => input.text("value")?,
     };
     let memo = input.text("memo")?;
-    let group = ctx.group_of(id)?;
-    if !group.is_owner() {
-        return Err(ApiError::not_owner());
-    }
+    let (group, terms) = (Hosted::Group(ctx.group_of(id)?), govern::terms(&pass, &input)?);
+    govern::check_owner(&group, &terms)?;
     if action == ActionType::Add && !fits(kind, &value) {
         return Err(ApiError::invalid("type/value mismatch")
             .hint("value is a text: of an int like \"-5\", of a bool \"true\" or \"false\""));
@@ -192,17 +202,9 @@ pub async fn app(
     if !sign_app_config(&group.keys().member, &mut item) {
         return Err(ApiError::internal("an unknown action or type"));
     }
-    let trx_id = group
-        .order(Command::Submit { kind: TrxType::AppConfig, payload: item.encode_to_vec() })
-        .await?;
-    let (group_id, signature) = (item.group_id, item.owner_sign);
-    Ok(Json(SignedSetting {
-        group_id,
-        owner_pubkey: None,
-        signature,
-        trx_id: trx_id.to_string(),
-        proposed: Default::default(),
-    }))
+    let (trx_id, proposed) = govern::order(&group, TrxType::AppConfig, &item, terms).await?;
+    let (group_id, signature) = (item.group_id, direct_signature(item.owner_sign, &proposed));
+    Ok(Json(SignedSetting { group_id, owner_pubkey: None, signature, trx_id, proposed }))
 }
 
 fn type_name(item: &AppConfigItem) -> String {

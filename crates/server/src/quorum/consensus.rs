@@ -11,6 +11,8 @@ use quorate_ledger::change::{ChangeResult, Contract, MAX_NUMBER, MAX_TICK_COUNT,
 use quorate_ledger::format::Format;
 use quorate_ledger::proto::{AnnounceType, ChangeConsensusResult, ChangeConsensusResultBundle};
 use quorate_ledger::view::Protocol;
+use quorate_node::govern::Governance;
+use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
 use quorate_replica::blocks::api::{Command, CommandError};
 use quorate_replica::blocks::change::answers::{Answers, answers};
@@ -152,7 +154,7 @@ pub async fn info(PathGroup(group): PathGroup) -> Result<Json<ConsensusInfo>, Ap
         curr_epoch: info.status.epoch.0,
         curr_block_id: info.status.head.0,
         last_update: info.status.last_update,
-        names: Default::default(),
+        names: Governance::of(&Hosted::Group(group)).names([""; 0]),
     }))
 }
 

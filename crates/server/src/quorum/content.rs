@@ -164,12 +164,12 @@ pub async fn list(
     // Clients of quorum may parse a post as a protobuf message, which has no such field.
     let with_block = params.flag("with_block", false)?;
     let show = move |block: BlockId, (trx, content): FoundPost| ShownTrx {
+        sender_name: None,
         unreadable: content.is_none(),
         // Clients read `Data` as a JSON object, so a post that this node cannot read has an empty one.
         trx: Trx { data: content.unwrap_or_else(|| b"{}".to_vec()), ..trx },
         result: None,
         block_id: with_block.then_some(block.0),
-        sender_name: None,
     };
     ctx.searches.pages(&group, &params)?.answer(show).await
 }

@@ -8,9 +8,11 @@ use quorate_client::answers::quorum::{
     CreatedGroup, GroupInfo, Groups, JoinedGroup, LeftGroup, PrunedGroup, SeedUrl, UnopenedGroup,
 };
 use quorate_ledger::format::Format;
+use quorate_ledger::govern::Name;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::Protocol;
+use quorate_node::govern::Governance;
 use quorate_node::groups::parallel::PruneError;
 use quorate_node::groups::{Hosted, Unopened};
 use quorate_node::node::{NewGroup, Node, NodeError};
@@ -19,6 +21,7 @@ use serde_json::Value;
 
 use crate::http::access::Authorization;
 use crate::http::input::{JsonInput, Params};
+use crate::own::govern;
 use crate::{ApiError, Context};
 
 /// The last one founds a parallel chain, and no group.
@@ -36,8 +39,9 @@ pub async fn create(
         if let Some(grant) = pass.grant().filter(|grant| grant.claims.role != Role::Chain) {
             return Err(ApiError::not_allowed(grant));
         }
-        return crate::own::parallel::found(&ctx, &input).await;
+        return crate::own::parallel::found(&ctx, &pass, &input).await;
     }
+    govern::refuse_draft(&input)?;
     let name = input.sized_text("group_name", 2, 100)?;
     // Quorum knows the type `pos`, too, but no group can have it. It is refused below, as there.
     let consensus = match input.text("consensus_type")? {
@@ -54,10 +58,43 @@ pub async fn create(
     let encryption = Encryption::from_name(&encryption)
         .ok_or_else(|| ApiError::invalid("encryption_type must be one of [public private]"))?;
     let format = genesis_format(&input, consensus)?;
-    let new = NewGroup { name, app_key, encryption, consensus, format };
-    let group = ctx.node.create_group(new).await?;
+    let (group, proposal) = match founder(&input, consensus)? {
+        Some(founder) => {
+            let founded = ctx.node.create_consortium(name, app_key, encryption, founder).await?;
+            (founded.0, Some(founded.1))
+        }
+        None => {
+            let new = NewGroup { name, app_key, encryption, consensus, format };
+            (ctx.node.create_group(new).await?, None)
+        }
+    };
     let seed = ctx.node.seed(&group, with_url, pass.grant()).await?;
-    Ok(Json(CreatedGroup { seed, group_id: group.id().to_string(), ..CreatedGroup::default() }))
+    let mut created =
+        CreatedGroup { seed, group_id: group.id().to_string(), ..CreatedGroup::default() };
+    if let Some(proposal) = proposal {
+        created.anchor = govern::anchor(&group).await;
+        created.proposed.proposal_id = Some(proposal.to_string());
+    }
+    Ok(Json(created))
+}
+
+/// The name of the first partner, if the request asks for a consortium.
+fn founder(input: &JsonInput, protocol: Protocol) -> Result<Option<Name>, ApiError> {
+    if !input.flag("consortium", false)? {
+        let unused = || {
+            ApiError::invalid("member_name is only for a consortium").hint("set consortium to true")
+        };
+        return input.value("member_name").map_or(Ok(None), |_| Err(unused()));
+    }
+    let format = Format::WITH_HISTORY;
+    if protocol != Protocol::Bft
+        || input.number("block_format")?.is_some_and(|n| n != u64::from(format.0))
+    {
+        return Err(ApiError::invalid(format!(
+            "a consortium has consensus_type bft and block_format {format}"
+        )));
+    }
+    govern::name_of("member_name", &input.required_text("member_name")?).map(Some)
 }
 
 /// The block format for the genesis request. The request names none for the protocol's first format, as
@@ -117,8 +154,9 @@ pub async fn leave(
     input: JsonInput,
 ) -> Result<Json<LeftGroup>, ApiError> {
     let id = input.group_id()?;
+    let ownership = ctx.node.group(id).and_then(|group| Governance::of(&group).ownership());
     ctx.node.leave_group(id).await?;
-    Ok(Json(LeftGroup { group_id: id.to_string(), ownership: None }))
+    Ok(Json(LeftGroup { group_id: id.to_string(), ownership }))
 }
 
 /// `POST /api/v1/group/clear`
@@ -167,10 +205,12 @@ fn info(ctx: &Context, pass: &Authorization, group: &Hosted) -> GroupInfo {
     };
     let key =
         if pass.sees_key(group.id()) { descriptor.cipher_key.to_string() } else { String::new() };
+    let (owner, founder) = (Governance::of(group).first_owner(), descriptor.owner);
     GroupInfo {
         group_id: descriptor.id.to_string(),
         group_name: descriptor.name.clone(),
-        owner_pubkey: descriptor.owner.to_string(),
+        owner_pubkey: owner.to_string(),
+        founder_pubkey: (founder != owner).then(|| founder.to_string()),
         user_pubkey: user.to_string(),
         user_eth_addr: user.eth_address(),
         consensus_type: descriptor.consensus.name().to_uppercase(),

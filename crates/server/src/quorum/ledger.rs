@@ -2,6 +2,7 @@
 
 use axum::extract::Path;
 use axum::{Extension, Json};
+use quorate_client::answers::consortium::name_in;
 use quorate_client::answers::quorum::{ShownBlock, ShownTrx};
 use quorate_ledger::block::BlockInfo;
 use quorate_ledger::ids::{BlockId, TrxId};
@@ -24,7 +25,12 @@ pub async fn trx(
     seeds::check_reader(&pass, &group)?;
     let id = trx_id_of(&trx_id)?;
     match group.read(move |ledger| ledger.trx_with_result(id)).await {
-        Ok((trx, result)) => Ok(Json(ShownTrx::new(trx, result))),
+        Ok((trx, result)) => {
+            // The token of a seed reads nothing that is encrypted, and names are.
+            let known = group.permissions().filter(|_| pass.reads(group.id()));
+            let sender_name = known.and_then(|known| name_in(known.state(), &trx.sender_pubkey));
+            Ok(Json(ShownTrx { sender_name, ..ShownTrx::new(trx, result) }))
+        }
         Err(AskError::Query(QueryError::NotFound(_))) => Err(missing::trx(&group, id).await),
         Err(error) => Err(error.into()),
     }

@@ -15,6 +15,8 @@ use quorate_client::answers::quorum::{
 use quorate_crypto::hash::Hasher;
 use quorate_ledger::proto::{AnnounceItem, AnnounceType, Trx};
 use quorate_ledger::trx::TrxType;
+use quorate_node::govern::Governance;
+use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
 use quorate_node::node::NodeError;
 use serde_json::{Value, json};
@@ -152,7 +154,7 @@ pub async fn info(PathGroup(group): PathGroup) -> Result<Json<SignedGroupInfo>, 
         .finish();
     Ok(Json(SignedGroupInfo {
         group_id: group.id().to_string(),
-        owner: group.descriptor().owner.to_string(),
+        owner: Governance::of(&Hosted::Group(group.clone())).first_owner().to_string(),
         epoch,
         latest_update: update,
         provider: key.public().to_string(),

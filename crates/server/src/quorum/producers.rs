@@ -9,6 +9,8 @@ use quorate_client::answers::quorum::ListedProducer;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proto::AnnounceType;
+use quorate_node::govern::Governance;
+use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
 use quorate_node::node::NodeError;
 use serde_json::json;
@@ -50,9 +52,10 @@ pub async fn list(PathGroup(group): PathGroup) -> Result<Json<Vec<ListedProducer
     let last = info.view.parent.0;
     let time = chosen_at(&group, last).await;
     let blocks = info.status.head.0.saturating_sub(last.0);
+    let owner = Governance::of(&Hosted::Group(group)).first_owner().to_string();
     let list = info.producers.into_iter().map(|producer| ListedProducer {
         producer_pubkey: producer.producer_pubkey,
-        owner_pubkey: group.descriptor().owner.to_string(),
+        owner_pubkey: owner.clone(),
         owner_sign: sign.clone(),
         time_stamp: time,
         block_produced: blocks,

@@ -147,8 +147,8 @@ pub struct ProposalEvent {
     pub proposer: NamedKey,
     pub words: Vec<String>,
     pub memo: String,
-    /// RFC 3339.
-    pub expires_at: String,
+    /// Nanoseconds since 1970.
+    pub expiry: String,
     pub votes: Vec<ProposalVote>,
     /// The block's time, in nanoseconds since 1970.
     pub time: Option<String>,

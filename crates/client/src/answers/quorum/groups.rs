@@ -64,7 +64,11 @@ pub struct PrunedGroup {
 pub struct GroupInfo {
     pub group_id: String,
     pub group_name: String,
+    /// One of the owners: the founder, as long as it is one.
     pub owner_pubkey: String,
+    /// The key in the group's seed, if it is no owner any more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub founder_pubkey: Option<String>,
     /// The key of this node's member.
     pub user_pubkey: String,
     pub user_eth_addr: String,

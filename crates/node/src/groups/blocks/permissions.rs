@@ -49,7 +49,28 @@ impl BlockWorker {
     }
 }
 
+impl Group {
+    /// Whether this node's member is one of the owners.
+    #[must_use]
+    pub fn is_owner(&self) -> bool {
+        let (own, founder) = (self.keys.member.public(), &self.descriptor.owner);
+        self.permissions().map_or(own == *founder, |known| known.is_owner(founder, &own))
+    }
+}
+
 impl Permissions {
+    /// The state after that block.
+    #[must_use]
+    pub const fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// The view in force after it.
+    #[must_use]
+    pub fn view(&self) -> &View {
+        &self.view
+    }
+
     fn lists(&self) -> &ChainConfig {
         self.lists.get_or_init(|| chain_config(&self.state))
     }

@@ -65,7 +65,7 @@ pub async fn require_effect(
             let (_, view) = group.read(|ledger| ledger.committee()).await?;
             let state = group.read(|ledger| ledger.state().cloned()).await?;
             let authority = authority(&group.descriptor().owner, &state, &view);
-            Err(Error::NotAWriter { id, block, authority })
+            Err(Error::NotAWriter { id, block, authority: group.with_names(authority) })
         }
         Effect::Refused(reason) => Err(Error::NoEffect { id, block, reason }),
         Effect::ConditionFailed(entry) => {

@@ -33,6 +33,7 @@ impl From<Refusal> for CommandError {
     fn from(refusal: Refusal) -> Self {
         match refusal {
             Refusal::NotOwner | Refusal::Govern(Reason::NotAnOwner, _) => Self::NotOwner,
+            Refusal::Govern(reason, why) => Self::Refused(reason, why),
             Refusal::OtherKey(generation) => Self::OtherKey(generation),
             Refusal::NoKey(_) => Self::Stalled(refusal.to_string()),
             Refusal::Forbidden(_) => Self::Forbidden(refusal.to_string()),
@@ -73,6 +74,7 @@ impl<C: Core> Replica<C> {
             Command::FreshHeads(_) => {
                 unreachable!("the turn takes it, because its reply comes later")
             }
+            Command::Govern(request) => self.govern(env, journal, *request, out),
             Command::Resume => self.ordering.resume_speaking(),
             Command::SignTakeover(block, signed) => self.sign_takeover(&block, &signed, out),
             Command::GiveUpVote(block) => self.give_up_vote(&block, out),

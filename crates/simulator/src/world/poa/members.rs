@@ -251,6 +251,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 Output::Reply(ticket, Ok(Reply::Heads(view, heads))) => {
                     self.got_heads(place, ticket, view, heads)
                 }
+                Output::Reply(_, Ok(Reply::Proposed { .. } | Reply::Drafted(_))) => {}
                 Output::Reply(_, Ok(Reply::ChangeStarted { .. } | Reply::Left)) => {}
                 Output::Reply(ticket, Err(error)) => {
                     if self.play.groups[place.group].refusable.remove(&ticket) {

@@ -1,0 +1,160 @@
+//! The owners, proposals and members of a group, as callers see them.
+//!
+//! A [`Governance`] is a copy of the final state, so status, health and metrics read it without the group's thread.
+
+mod members;
+mod names;
+mod proposals;
+
+use std::collections::BTreeMap;
+
+use quorate_client::answers::consortium::{NamedKey, Owners as ShownOwners, Ownership};
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_ledger::govern::{self, Owners, Record};
+use quorate_ledger::ids::GroupId;
+use quorate_ledger::state::State;
+use quorate_replica::blocks::api::{CommandError, Reply};
+use quorate_replica::blocks::govern::Request;
+
+pub use self::proposals::Until;
+use crate::groups::{AskError, Hosted};
+
+/// Who owns a group, who belongs to it and what is proposed, after one block.
+#[derive(Clone, Debug)]
+pub struct Governance {
+    group: GroupId,
+    founder: MemberPublicKey,
+    /// The key of this node's member.
+    own: MemberPublicKey,
+    /// Empty until the node has the group's first documents.
+    state: State,
+    owners: Owners,
+    /// The producers of the view in force.
+    producers: Vec<MemberPublicKey>,
+    /// Whether the group's format has members and proposals.
+    has_proposals: bool,
+    /// The proposals that wait in the pool, or have votes that do, each with all known votes.
+    waiting: BTreeMap<Digest, Record>,
+}
+
+impl Governance {
+    /// That of a group's last final block on this node, without what waits in the pool.
+    #[must_use]
+    pub fn of(group: &Hosted) -> Self {
+        let known = match group {
+            Hosted::Group(group) => group.permissions(),
+            Hosted::Cft(_) => None,
+        };
+        match known {
+            Some(known) => Self::new(group, known.state().clone(), Some(known.view())),
+            None => Self::new(group, State::new(), None),
+        }
+    }
+
+    /// As [`Self::of`], with the proposals and votes that wait in the pool.
+    pub async fn with_pool(group: &Hosted) -> Result<Self, AskError> {
+        let Hosted::Group(blocks) = group else { return Ok(Self::of(group)) };
+        // One read, because a block moves proposals from the pool to the state.
+        let read = blocks.read(|ledger| {
+            Ok((ledger.state()?.clone(), ledger.view()?.clone(), ledger.waiting_proposals()?))
+        });
+        let (state, view, waiting) = read.await?;
+        Ok(Self { waiting, ..Self::new(group, state, Some(&view)) })
+    }
+
+    fn new(group: &Hosted, state: State, view: Option<&quorate_ledger::view::View>) -> Self {
+        let founder = group.descriptor().owner;
+        let producers = view.into_iter().flat_map(|view| &view.producers);
+        Self {
+            group: group.id(),
+            founder,
+            own: group.keys().member.public(),
+            owners: govern::owners_or(&state, &founder),
+            producers: producers.map(|producer| producer.member).collect(),
+            has_proposals: view.is_some_and(|view| view.format.has_history()),
+            state,
+            waiting: BTreeMap::new(),
+        }
+    }
+
+    /// The state from which names are read.
+    #[must_use]
+    pub const fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// The owners' record.
+    #[must_use]
+    pub const fn owners(&self) -> &Owners {
+        &self.owners
+    }
+
+    /// Whether this node's member is one of the owners.
+    #[must_use]
+    pub fn is_owner(&self) -> bool {
+        self.owners.contains(&self.own)
+    }
+
+    /// The key for answers that have room for one owner: the founder as long as it is an owner.
+    #[must_use]
+    pub fn first_owner(&self) -> MemberPublicKey {
+        let first = self.owners.keys().first().filter(|_| !self.owners.contains(&self.founder));
+        first.copied().unwrap_or(self.founder)
+    }
+
+    fn named(&self, key: &MemberPublicKey) -> NamedKey {
+        NamedKey::of(&self.state, key)
+    }
+
+    /// The owners as the API shows them.
+    #[must_use]
+    pub fn shown_owners(&self) -> ShownOwners {
+        let mut owners: Vec<_> = self.owners.keys().iter().map(|key| self.named(key)).collect();
+        owners.sort_by_key(|owner| (owner.name.is_none(), owner.to_string()));
+        ShownOwners {
+            group_id: self.group.to_string(),
+            owners,
+            threshold: self.owners.needed(),
+            majority: self.owners.threshold() == 0,
+            own: self.is_owner(),
+        }
+    }
+
+    /// What it means for the group if this node leaves; `None` if its member is no owner.
+    #[must_use]
+    pub fn ownership(&self) -> Option<Ownership> {
+        let (others, threshold) = (self.owners.keys().len() - 1, self.owners.needed());
+        let others_suffice = others >= threshold;
+        let group = self.group;
+        let warning = if others_suffice {
+            format!(
+                "this node's key stays an owner of the group until the other owners remove it; they reach the \
+                 threshold of {threshold} without it"
+            )
+        } else {
+            format!(
+                "this node's key is an owner of the group, and without it nobody can change the group's owners, \
+                 members, producers or rules: keep the keystore, or join again and hand the group over with \
+                 `quorate group owners set {group}`"
+            )
+        };
+        self.is_owner().then_some(Ownership { others, threshold, others_suffice, warning })
+    }
+}
+
+/// Lets this node's member act as an owner, vote, or send what others have signed.
+pub async fn request(group: &Hosted, request: Request) -> Result<Reply, AskError> {
+    match group {
+        Hosted::Group(group) => group.govern(request).await,
+        Hosted::Cft(_) => {
+            Err(CommandError::Invalid("a cft group takes no such request".to_owned()).into())
+        }
+    }
+}
+
+/// Draws the secret key of an invitation. It never reaches the group's thread, whose inputs can be recorded.
+#[must_use]
+pub fn invitation_secret() -> MemberKey {
+    MemberKey::generate(&mut rand::rng())
+}

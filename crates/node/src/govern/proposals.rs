@@ -1,0 +1,165 @@
+//! Proposals with their votes, from the state and from the pool.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_client::answers::consortium::{Proposal, ProposalStatus, ProposalVote, Proposals};
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::govern::{self, Head, Names, ProposalFile, Record, Status, Verdict, maps};
+use tokio::time::{Instant, sleep_until};
+
+use super::Governance;
+use crate::clock::{self, now_ns};
+use crate::groups::{AskError, Hosted};
+
+/// How often a waiting caller looks at a proposal while no block comes: it may expire, or leave the pool.
+const LOOK_AGAIN: Duration = Duration::from_millis(250);
+
+/// A time in nanoseconds as RFC 3339 writes it.
+pub(super) fn utc(time_ns: i64) -> String {
+    clock::utc(u64::try_from(time_ns / 1_000_000).unwrap_or_default())
+}
+
+/// What a caller waits for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Until {
+    /// The ledger has the proposal and all votes that this node knows, or the proposal has ended.
+    Stored,
+    /// The proposal has ended.
+    Ended,
+}
+
+impl Until {
+    fn holds(self, proposal: &Proposal) -> bool {
+        proposal.status != ProposalStatus::Open
+            || (self == Self::Stored && proposal.votes.iter().all(|vote| vote.stored))
+    }
+
+    /// The proposal with this id once this holds, or as it is at the deadline. `None` if the node does not know it.
+    pub async fn wait(
+        self,
+        group: &Hosted,
+        id: Digest,
+        deadline: Instant,
+    ) -> Result<Option<Proposal>, AskError> {
+        loop {
+            let (now, head) = (Instant::now(), group.blocks().map(|of| of.live().status.head));
+            let found = Governance::with_pool(group).await?.proposal(&id);
+            if now >= deadline || found.as_ref().is_none_or(|proposal| self.holds(proposal)) {
+                return Ok(found);
+            }
+            let next = deadline.min(now + LOOK_AGAIN);
+            match group.blocks().zip(head) {
+                Some((group, head)) => drop(group.reaches(head.next(), next).await),
+                None => sleep_until(next).await,
+            }
+        }
+    }
+}
+
+fn has_voted(record: &Record, key: &MemberPublicKey) -> bool {
+    record.votes.iter().any(|vote| vote.key == *key && vote.verdict != Verdict::Withdraw)
+}
+
+impl Governance {
+    /// The stored proposals, each with whether it is open and with its expiry. Their acts stay unread.
+    fn heads(&self) -> impl Iterator<Item = (Digest, bool, i64)> {
+        let now = now_ns();
+        self.state.iter(maps::PROPOSALS).filter_map(move |(id, value)| {
+            let head = Head::of(value)?;
+            let is_open = head.status == Status::Open
+                && now <= head.expiry
+                && head.overtaken(&self.state, &self.owners).is_none();
+            Some((Digest::from_slice(id)?, is_open, head.expiry))
+        })
+    }
+
+    /// How many stored proposals are open, and how many of these wait for a vote of this node's member.
+    #[must_use]
+    pub fn count_open(&self) -> (usize, usize) {
+        let open = self.heads().filter(|(_, is_open, _)| *is_open);
+        let open: Vec<_> = open.filter_map(|(id, ..)| govern::proposal(&self.state, &id)).collect();
+        let waits = |record: &&Record| {
+            record.proposal.consent(&self.own).is_some() && !has_voted(record, &self.own)
+        };
+        (open.len(), open.iter().filter(waits).count())
+    }
+
+    /// All open proposals, and the `ended` others with the latest expiry.
+    #[must_use]
+    pub fn proposals(&self, ended: usize) -> Proposals {
+        let waiting = self.waiting.iter().map(|(id, one)| (*id, true, one.proposal.expiry));
+        let known: BTreeMap<_, _> = waiting
+            .chain(self.heads())
+            .map(|(id, is_open, expiry)| (id, (is_open, expiry)))
+            .collect();
+        let mut known: Vec<_> = known.into_iter().collect();
+        known.sort_by_key(|(_, order)| Reverse(*order));
+        let open = known.iter().filter(|(_, (is_open, _))| *is_open).count();
+        let listed = known.iter().take(open.saturating_add(ended));
+        let mut proposals: Vec<_> = listed.filter_map(|(id, _)| Some(self.find(id)?.0)).collect();
+        proposals.sort_by_key(|proposal| proposal.status != ProposalStatus::Open);
+        Proposals { group_id: self.group.to_string(), proposals }
+    }
+
+    /// The proposal with this id, and its file.
+    #[must_use]
+    pub fn proposal(&self, id: &Digest) -> Option<Proposal> {
+        let (shown, Record { proposal, votes, .. }) = self.find(id)?;
+        let file = ProposalFile::new(proposal, &votes, &self.state);
+        Some(Proposal { file: Some((&file).into()), ..shown })
+    }
+
+    /// A proposal as the API shows it, and with all known votes.
+    fn find(&self, id: &Digest) -> Option<(Proposal, Record)> {
+        let stored = govern::proposal(&self.state, id);
+        let record = self.waiting.get(id).or(stored.as_ref())?;
+        let proposal = &record.proposal;
+        let (status, reason) = match record.status_in(&self.state, &self.owners) {
+            Status::Open if now_ns() > proposal.expiry => (ProposalStatus::Expired, None),
+            status => ProposalStatus::of(status),
+        };
+        let is_open = status == ProposalStatus::Open;
+        let missing = |keys: &[MemberPublicKey], consent| -> Vec<_> {
+            let keys = keys.iter().filter(|key| is_open && !has_voted(record, key));
+            let keys = keys.filter(|key| proposal.consent(key) == Some(consent));
+            keys.map(|key| self.named(key)).collect()
+        };
+        let agreed = || record.voters(Verdict::Approve).chain(record.voters(Verdict::Accept));
+        let next = proposal.next_owners();
+        let next =
+            next.filter(|next| agreed().filter(|key| next.contains(key)).count() < next.needed());
+        let is_stored = |vote| stored.as_ref().is_some_and(|stored| stored.votes.contains(vote));
+        let votes = record.votes.iter();
+        let shown = Proposal {
+            proposal_id: id.to_string(),
+            status,
+            reason,
+            stored: stored.is_some(),
+            proposer: self.named(&proposal.proposer),
+            words: govern::words(proposal, &Names::State(&self.state)),
+            memo: proposal.memo.clone(),
+            expires_at: utc(proposal.expiry),
+            votes: votes.map(|vote| ProposalVote::of(&self.state, vote, is_stored(vote))).collect(),
+            approvals: record.voters(Verdict::Approve).count(),
+            threshold: proposal.owners.needed(),
+            missing: missing(proposal.owners.keys(), Verdict::Approve),
+            missing_acceptances: next
+                .map_or_else(Vec::new, |next| missing(next.keys(), Verdict::Accept)),
+            own_verdicts: self.own_verdicts(record).filter(|_| is_open).map(Into::into).collect(),
+            file: None,
+        };
+        Some((shown, record.clone()))
+    }
+
+    /// The votes that this node's member can cast on an open proposal.
+    fn own_verdicts(&self, record: &Record) -> impl Iterator<Item = Verdict> {
+        let consent = record.proposal.consent(&self.own).filter(|_| !has_voted(record, &self.own));
+        let withdraws = record.proposal.proposer == self.own
+            && record.voters(Verdict::Withdraw).next().is_none();
+        let verdicts = consent.into_iter().flat_map(|consent| [consent, Verdict::Reject]);
+        verdicts.chain(withdraws.then_some(Verdict::Withdraw))
+    }
+}

@@ -1,0 +1,111 @@
+//! What a caller asks of this node's member as an owner or sponsor, in [`Command::Govern`](super::api::Command::Govern).
+//!
+//! The replica turns an [`Intent`] into the acts of a proposal, from the state that it has. It refuses at once what
+//! the next block would refuse.
+
+pub(crate) mod acts;
+
+use quorate_consensus::image::Image;
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::govern::{DEFAULT_LIFETIME_NS, Message, Name, Role, Verdict};
+use quorate_ledger::trx::TrxType;
+
+/// A command about the owners' proposals or about applications.
+#[derive(Clone, Debug, Image)]
+pub enum Request {
+    /// Carry out an act of the owners: directly if this member may, else by a proposal.
+    Act(Intent, Terms),
+    /// Cast this member's vote on the proposal with this id. An approval and an acceptance stand for each other.
+    Vote(Digest, Verdict),
+    /// Order a message whose signatures others have made. This member only sends it.
+    Send(Message),
+}
+
+/// A key that the owners admit without an invitation. Its announcement has its encryption key.
+#[derive(Clone, Debug, Image)]
+pub struct Admission {
+    /// Its key.
+    pub key: MemberPublicKey,
+    /// Its name.
+    pub name: Name,
+    /// Its role.
+    pub role: Role,
+}
+
+/// What an owner wants.
+#[derive(Clone, Debug, Image)]
+pub enum Intent {
+    /// What a trx of a sole owner does. Only this one can be carried out directly.
+    Item {
+        /// USER, CHAIN_CONFIG, APP_CONFIG, COMMITTEE, PARALLEL or WRITERS.
+        kind: TrxType,
+        /// The plain payload, signed by this member if its type has a signature.
+        payload: Vec<u8>,
+    },
+    /// Make a new group a consortium whose only partner is this member, with this name.
+    Found(Name),
+    /// Set the owners.
+    Owners {
+        /// Their keys, in any order.
+        keys: Vec<MemberPublicKey>,
+        /// Whether the producers of the view in force are among them, too.
+        producers: bool,
+        /// 0: always more than half.
+        threshold: u16,
+    },
+    /// Invite the holder of a secret key. The invitation expires with the proposal.
+    Invite {
+        /// The public half of that key.
+        key: MemberPublicKey,
+        /// The new member's name.
+        name: Name,
+        /// Its role.
+        role: Role,
+        /// The only member key that can use the invitation.
+        bound_to: Option<MemberPublicKey>,
+    },
+    /// Admit a key.
+    Admit(Admission),
+    /// Give a member another role. Only partners stay owners and producers.
+    Role(MemberPublicKey, Role),
+    /// Remove a member, also as owner and producer, and make a new group key for the others.
+    Remove(MemberPublicKey),
+    /// Admit these keys, and close the group to all but its members.
+    Close(Vec<Admission>),
+    /// Set or delete a quota.
+    Quota {
+        /// Whose it is; `None` for the default one.
+        member: Option<MemberPublicKey>,
+        /// `None` deletes it.
+        bytes: Option<u64>,
+    },
+}
+
+/// What the member does with an act that it cannot carry out directly.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
+pub enum Manner {
+    /// It proposes the act, and so approves it.
+    Propose,
+    /// It refuses, because the caller may not make this member's key vote.
+    Refuse,
+    /// It sends nothing, even if it could act directly, and returns a file for owners whose keys are offline.
+    Draft,
+}
+
+/// The terms of the proposal that an act may need.
+#[derive(Clone, Debug, Image)]
+pub struct Terms {
+    /// Whether there may be one.
+    pub manner: Manner,
+    /// Nanoseconds until it expires.
+    pub lifetime_ns: i64,
+    /// The proposer's comment.
+    pub memo: String,
+}
+
+impl Default for Terms {
+    fn default() -> Self {
+        Self { manner: Manner::Propose, lifetime_ns: DEFAULT_LIFETIME_NS, memo: String::new() }
+    }
+}

@@ -1,0 +1,184 @@
+//! The acts for what an owner wants.
+
+use std::collections::BTreeSet;
+
+use quorate_crypto::member::MemberPublicKey;
+use quorate_crypto::recipient::EncryptPublicKey;
+use quorate_ledger::govern::{self, Act, Invitation, Member, Owners, Role};
+use quorate_ledger::result::Reason;
+use quorate_ledger::state::State;
+use quorate_ledger::view::View;
+
+use super::{Admission, Intent};
+use crate::blocks::api::CommandError;
+use crate::executor::{announced_producer, announced_user};
+
+/// The default quota of a new consortium, in bytes. The states of some dozen members then fit into a small server.
+const FIRST_QUOTA: u64 = 256 * 1024 * 1024;
+
+/// The acts of a proposal, without those that need randomness or a signature.
+#[derive(Debug, Default)]
+pub(crate) struct Plan {
+    pub acts: Vec<Act>,
+    /// Whether a new group key must follow them.
+    pub needs_key: bool,
+    /// The member that may not order afterwards.
+    pub leaving: Option<MemberPublicKey>,
+}
+
+impl From<Act> for Plan {
+    fn from(act: Act) -> Self {
+        Self { acts: vec![act], ..Self::default() }
+    }
+}
+
+/// What the planning member knows.
+pub(crate) struct Planner<'a> {
+    pub state: &'a State,
+    pub view: &'a View,
+    pub owners: &'a Owners,
+    pub own: (MemberPublicKey, EncryptPublicKey),
+    /// The expiry of the proposal, in nanoseconds since the Unix epoch.
+    pub expiry: i64,
+}
+
+fn impossible(reason: Reason, why: impl Into<String>) -> CommandError {
+    CommandError::Impossible(reason, why.into())
+}
+
+impl Planner<'_> {
+    /// The acts for an intent. The executor checks them afterwards, so this refuses only what it can say better.
+    pub fn plan(&self, intent: Intent) -> Result<Plan, CommandError> {
+        Ok(match intent {
+            Intent::Item { kind, payload } => Act::of_trx(kind, &payload)
+                .map_err(|error| CommandError::Invalid(error.to_string()))?
+                .into(),
+            Intent::Found(name) => {
+                let (key, encrypt_key) = self.own;
+                let acts = vec![
+                    Act::Admit(Member::new(key, encrypt_key, Role::Partner, name)),
+                    self.owners_act(vec![key], 0)?,
+                    Act::Quota { account: None, bytes: Some(FIRST_QUOTA) },
+                    Act::Close,
+                ];
+                Plan { acts, needs_key: true, leaving: None }
+            }
+            Intent::Owners { mut keys, producers, threshold } => {
+                keys.extend(self.view.producers.iter().map(|one| one.member).filter(|_| producers));
+                self.owners_act(keys, threshold)?.into()
+            }
+            Intent::Invite { key, name, role, bound_to } => {
+                let invitation = Invitation { role, name, expiry: self.expiry, bound_to };
+                Act::Invite { key, invitation }.into()
+            }
+            Intent::Admit(admission) => self.with_role(self.admitted(admission)?)?,
+            Intent::Role(key, role) => {
+                let member = self.member(&key)?;
+                if member.role == role || member.sponsor.is_some() {
+                    let why = format!("{key} has the role {}, and keeps it", member.role);
+                    return Err(impossible(Reason::InvalidAct, why));
+                }
+                self.with_role(Member { role, ..member })?
+            }
+            Intent::Remove(key) => {
+                self.member(&key)?;
+                if key == self.own.0 {
+                    let why = "a member cannot draw the key that it is not to know: another owner's node \
+                               proposes its removal";
+                    return Err(impossible(Reason::NeedsNewKey, why));
+                }
+                Plan { acts: vec![Act::Remove(key.address())], needs_key: true, leaving: Some(key) }
+            }
+            Intent::Close(admissions) => self.close(admissions)?,
+            Intent::Quota { member, bytes } => {
+                let account = member.map(|key| key.address());
+                if account.is_some_and(|own| govern::account(self.state, &own) != own) {
+                    let why = "an application has no quota of its own: its sponsor pays";
+                    return Err(impossible(Reason::InvalidAct, why));
+                }
+                Act::Quota { account, bytes }.into()
+            }
+        })
+    }
+
+    fn owners_act(&self, keys: Vec<MemberPublicKey>, threshold: u16) -> Result<Act, CommandError> {
+        let keys: Vec<_> = BTreeSet::from_iter(keys).into_iter().collect();
+        let count = keys.len();
+        match Owners::new(threshold, keys) {
+            Some(next) if next == *self.owners => {
+                Err(impossible(Reason::InvalidAct, "the group has these owners and this threshold"))
+            }
+            Some(next) => Ok(Act::Owners(next)),
+            None if usize::from(threshold) > count => Err(impossible(
+                Reason::InvalidAct,
+                format!(
+                    "the threshold {threshold} is above the number of different owners, {count}"
+                ),
+            )),
+            None => Err(too_many_owners()),
+        }
+    }
+
+    /// A member that was not removed.
+    fn member(&self, key: &MemberPublicKey) -> Result<Member, CommandError> {
+        let member = govern::member_by_key(self.state, key).filter(|one| one.removed.is_none());
+        member.ok_or_else(|| impossible(Reason::NoSuchMember, format!("{key} is no member")))
+    }
+
+    fn admitted(&self, Admission { key, name, role }: Admission) -> Result<Member, CommandError> {
+        let announced = || {
+            let item = announced_user(self.state, &key).or(announced_producer(self.state, &key));
+            item?.content?.encrypt_pubkey.parse().ok()
+        };
+        let known = govern::member_by_key(self.state, &key).and_then(|member| member.encrypt_key);
+        let encrypt_key = (key == self.own.0).then_some(self.own.1).or(known).or_else(announced);
+        let encrypt_key = encrypt_key.ok_or_else(|| {
+            impossible(Reason::NotAnnounced, format!("{key} has announced no encryption key"))
+        })?;
+        Ok(Member::new(key, encrypt_key, role, name))
+    }
+
+    /// In a closed group a member is an owner and may order exactly while it is a partner, as after a join.
+    fn with_role(&self, member: Member) -> Result<Plan, CommandError> {
+        let (key, is_partner) = (member.key, member.role == Role::Partner);
+        let was_partner = self.member(&key).is_ok_and(|before| before.role == Role::Partner);
+        let mut plan = Plan::from(Act::Admit(member));
+        if !govern::is_closed(self.state) || is_partner == was_partner {
+            return Ok(plan);
+        }
+        let next = if is_partner {
+            self.owners.with(key).ok_or_else(too_many_owners)?
+        } else {
+            plan.leaving = Some(key);
+            let last = || impossible(Reason::LastOwner, Reason::LastOwner.to_string());
+            self.owners.without(&key.address()).ok_or_else(last)?
+        };
+        plan.acts.extend((next != *self.owners).then_some(Act::Owners(next)));
+        Ok(plan)
+    }
+
+    fn close(&self, admissions: Vec<Admission>) -> Result<Plan, CommandError> {
+        let role = |key: &MemberPublicKey| {
+            let named = admissions.iter().rfind(|admission| admission.key == *key);
+            named.map(|admission| admission.role).or_else(|| Some(self.member(key).ok()?.role))
+        };
+        let producers = self.view.producers.iter().map(|producer| &producer.member);
+        let others = producers.filter(|key| role(key) != Some(Role::Partner));
+        let others: Vec<String> = others.map(ToString::to_string).collect();
+        if !others.is_empty() {
+            let why = format!("these producers must stay as partners: {}", others.join(", "));
+            return Err(impossible(Reason::NotAPartner, why));
+        }
+        if role(&self.own.0).is_none() {
+            let why = format!("this node's member {} must be among those that stay", self.own.0);
+            return Err(impossible(Reason::InvalidAct, why));
+        }
+        let admitted = admissions.into_iter().map(|one| self.admitted(one).map(Act::Admit));
+        let acts = admitted.chain([Ok(Act::Close)]).collect::<Result<_, _>>()?;
+        Ok(Plan { acts, needs_key: true, leaving: None })
+    }
+}
+
+fn too_many_owners() -> CommandError {
+    impossible(Reason::TooManyMembers, format!("a group has 1 to {} owners", govern::MAX_OWNERS))
+}

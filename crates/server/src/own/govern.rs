@@ -1,0 +1,201 @@
+//! What all paths of the owners share: the terms of a proposal, who may make this node's key vote, and names.
+
+mod members;
+mod proposals;
+
+use axum::Json;
+use axum::http::StatusCode;
+use quorate_client::answers::consortium::{OwnersAct, Proposed};
+use quorate_client::answers::error::Cause;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::govern::{DEFAULT_LIFETIME_NS, MAX_LIFETIME_NS};
+use quorate_ledger::result::Reason;
+use quorate_ledger::trx::{Sender, TrxType};
+use quorate_node::govern::{self, Governance};
+use quorate_node::groups::{AskError, Hosted};
+use quorate_node::kv;
+use quorate_replica::blocks::api::{CommandError, Reply};
+use quorate_replica::blocks::govern::{Intent, Manner, Request, Terms};
+
+pub use self::members::name_of;
+use crate::ApiError;
+use crate::http::access::Authorization;
+use crate::http::error::UPGRADE;
+use crate::http::input::JsonInput;
+use crate::routes::{Endpoint, Field, Kind, may};
+
+/// The field that asks for a file in place of a proposal. Each path that declares it is an act of the owners.
+pub const DRAFT: Field = may("draft", Kind::Boolean);
+/// The field with the seconds until a proposal expires.
+pub const EXPIRES_IN: Field = may("expires_in", Kind::Integer);
+/// The field with the proposer's comment.
+pub const MEMO: Field = may("memo", Kind::Text);
+
+const SECOND_NS: i64 = 1_000_000_000;
+
+/// The paths for owners, proposals and members.
+pub fn endpoints() -> Vec<Endpoint> {
+    members::endpoints().into_iter().chain(proposals::endpoints()).map(Endpoint::strict).collect()
+}
+
+fn check_admin(pass: &Authorization) -> Result<(), ApiError> {
+    if pass.is_admin() { Ok(()) } else { Err(CommandError::NeedsAdmin.into()) }
+}
+
+/// The terms of the proposal that a request may lead to.
+pub fn terms(pass: &Authorization, input: &JsonInput) -> Result<Terms, ApiError> {
+    let manner = match input.flag(DRAFT.name, false)? {
+        true => check_admin(pass).map(|()| Manner::Draft)?,
+        false if pass.is_admin() => Manner::Propose,
+        false => Manner::Refuse,
+    };
+    let most = MAX_LIFETIME_NS / SECOND_NS;
+    let lifetime_ns = match input.number(EXPIRES_IN.name)?.map(i64::try_from) {
+        None => DEFAULT_LIFETIME_NS,
+        Some(Ok(seconds)) if (1..=most).contains(&seconds) => seconds * SECOND_NS,
+        Some(_) => {
+            return Err(ApiError::invalid(format!("expires_in must be from 1 to {most} seconds")));
+        }
+    };
+    Ok(Terms { manner, lifetime_ns, memo: input.text(MEMO.name)? })
+}
+
+/// Refuses a request for a draft where the action is no act of the owners, and would be carried out at once.
+pub fn refuse_draft(input: &JsonInput) -> Result<(), ApiError> {
+    if input.flag(DRAFT.name, false)? {
+        return Err(ApiError::invalid("this is no act of the owners, so it has no draft"));
+    }
+    Ok(())
+}
+
+/// Refuses a node whose member is no owner before the rest of its request is looked at, as quorum does.
+pub fn check_owner(group: &Hosted, terms: &Terms) -> Result<(), ApiError> {
+    let may_ask = terms.manner == Manner::Draft || Governance::of(group).is_owner();
+    if may_ask { Ok(()) } else { Err(ApiError::not_owner()) }
+}
+
+/// The id of a reply's trx, which is empty for a draft, and what the answer says about a proposal.
+pub fn shown(reply: &Reply) -> (String, Proposed) {
+    let proposed = match reply {
+        Reply::Proposed { proposal, .. } => {
+            Proposed { proposal_id: Some(proposal.to_string()), draft: None }
+        }
+        Reply::Drafted(file) => Proposed { proposal_id: None, draft: Some((&**file).into()) },
+        _ => Proposed::default(),
+    };
+    (reply.trx_id().map(|id| id.to_string()).unwrap_or_default(), proposed)
+}
+
+/// Has the payload of an owner's trx carried out. The replica chooses between that trx and a proposal.
+pub async fn order(
+    group: &Hosted,
+    kind: TrxType,
+    item: &impl prost::Message,
+    terms: Terms,
+) -> Result<(String, Proposed), AskError> {
+    let intent = Intent::Item { kind, payload: item.encode_to_vec() };
+    Ok(shown(&govern::request(group, Request::Act(intent, terms)).await?))
+}
+
+/// The anchor of a group for the answer of an act, which has happened even if there is none.
+pub async fn anchor(group: &Hosted) -> Option<String> {
+    let store = kv::Store { group: group.clone(), caller: kv::Local };
+    store.anchor().await.ok().map(|found| found.anchor.to_string())
+}
+
+/// The answer of a path that always makes a proposal.
+async fn answer(group: &Hosted, reply: &Reply) -> OwnersAct {
+    let ((trx_id, proposed), anchor) = (shown(reply), anchor(group).await);
+    OwnersAct { group_id: group.id().to_string(), trx_id, anchor, proposed }
+}
+
+async fn propose(
+    group: &Hosted,
+    intent: Intent,
+    terms: Terms,
+) -> Result<Json<OwnersAct>, ApiError> {
+    let reply = govern::request(group, Request::Act(intent, terms)).await?;
+    Ok(Json(answer(group, &reply).await))
+}
+
+/// Reads the members that a request names by name or by key.
+pub struct Directory(Governance);
+
+impl Directory {
+    /// The names of a group now.
+    pub fn of(group: &Hosted) -> Self {
+        Self(Governance::of(group))
+    }
+
+    /// The key of a member.
+    pub fn key(&self, text: &str) -> Result<MemberPublicKey, ApiError> {
+        text.parse().ok().or_else(|| self.0.key_of(text)).ok_or_else(|| {
+            let shown: String = text.chars().take(100).collect();
+            ApiError::invalid(format!("{shown:?} is neither a key nor the name of a member"))
+                .cause(Cause::UnknownMember)
+                .hint("`quorate group members GROUP` lists the members")
+        })
+    }
+
+    /// The text with a name replaced by its key. In a group without names every text stays as it is, so that the
+    /// path refuses it with the words that its callers know.
+    pub fn resolve(&self, text: String) -> Result<String, ApiError> {
+        if text.is_empty() || !self.0.has_names() || Sender::parse(&text).is_some() {
+            return Ok(text);
+        }
+        self.key(&text).map(|key| key.to_string())
+    }
+}
+
+/// The error for what the next block would refuse for this reason.
+pub fn refused(reason: Reason, message: String) -> ApiError {
+    const PROPOSAL: &str = "`quorate proposal show GROUP ID` shows the proposal and its votes";
+    let invalid = |cause, hint| ApiError::invalid(&message).cause(cause).hint(hint);
+    match reason {
+        Reason::OldFormat => invalid(Cause::OldBlockFormat, UPGRADE),
+        Reason::Quota => ApiError::forbidden(&message).cause(Cause::OverQuota).hint(
+            "delete values of this member, or have the owners raise its quota; `quorate group members GROUP` \
+             shows usage and quota",
+        ),
+        Reason::NotAMember | Reason::WrongRole => ApiError::forbidden(&message)
+            .cause(Cause::NotAMember)
+            .hint("`quorate group members GROUP` shows the roles; the owners invite members and change roles"),
+        Reason::NotAnOwner | Reason::NotTheProposer => ApiError::new(StatusCode::BAD_REQUEST, "not_owner", &message).hint(
+            "ask an owner's node; if the owner's key is offline, ask for a draft (`--out FILE`) and sign that",
+        ),
+        Reason::NoSuchProposal => ApiError::missing(&message)
+            .cause(Cause::UnknownProposal)
+            .hint("`quorate proposal list GROUP` lists the proposals; a new one may need a moment to reach this node"),
+        Reason::ProposalEnded | Reason::Expired | Reason::GroupChanged => {
+            invalid(Cause::ProposalEnded, PROPOSAL)
+        }
+        Reason::AlreadyVoted => invalid(Cause::AlreadyVoted, PROPOSAL),
+        Reason::TooManyProposals => invalid(
+            Cause::InvalidAct,
+            "withdraw open proposals of this owner, or wait until earlier ones expire",
+        ),
+        _ => impossible(reason, message),
+    }
+}
+
+/// The error for an act that the ledger would not carry out for this reason.
+pub fn impossible(reason: Reason, message: String) -> ApiError {
+    let (cause, hint) = match reason {
+        Reason::InUse => (
+            Cause::NameTaken,
+            "choose another name: case, punctuation and look-alikes do not count, and removed members keep theirs",
+        ),
+        Reason::NoSuchMember => {
+            (Cause::UnknownMember, "`quorate group members GROUP` lists the members")
+        }
+        Reason::NotAnnounced => (
+            Cause::InvalidAct,
+            "the key announces itself first on its own node: `quorate announce GROUP --as user`",
+        ),
+        _ => (
+            Cause::InvalidAct,
+            "nothing was proposed; `quorate group members GROUP` shows owners and roles",
+        ),
+    };
+    ApiError::invalid(message).cause(cause).hint(hint)
+}

@@ -1,0 +1,279 @@
+//! Owners, members, invitations, quotas and applications.
+
+use axum::extract::{Path, State};
+use axum::{Extension, Json};
+use quorate_client::answers::consortium::{
+    ApplicationChange, Invited, MemberNames, MemberRole, Members, Owners, OwnersAct, name_in,
+};
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::{MemberPublicKey, MemberSignature};
+use quorate_ledger::govern::{Application, MAX_OWNERS, Message, Name, Role};
+use quorate_ledger::result::Reason;
+use quorate_node::clock::utc;
+use quorate_node::govern::{self, Governance};
+use quorate_node::groups::Hosted;
+use quorate_replica::api::QueryError;
+use quorate_replica::blocks::api::Reply;
+use quorate_replica::blocks::govern::{Admission, Intent, Request};
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use super::{
+    DRAFT, Directory, EXPIRES_IN, MEMO, answer, check_admin, propose, refused, shown, terms,
+};
+use crate::http::access::Authorization;
+use crate::http::input::{ExactInput, JsonInput};
+use crate::http::openapi::answers::schema;
+use crate::routes::{Endpoint, endpoint, may, must};
+use crate::{ApiError, Context};
+
+const ROLES: &[&str] = &["partner", "writer", "reader"];
+const OF_MEMBERS: &[&str] = &["admit", "role", "remove"];
+const OF_QUOTAS: &[&str] = &["set", "remove"];
+const OF_APPLICATIONS: &[&str] = &["register", "remove"];
+
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![
+        endpoint!(GET "/api/v1/group/{gid}/owners", Status, owners, "The keys that own a group"),
+        endpoint!(POST "/api/v1/group/{gid}/owners", Chain, set_owners, "Proposes other owners",
+            [may("owners", Texts), may("producers", Boolean), may("threshold", Integer),
+             MEMO, EXPIRES_IN, DRAFT]; act("change owners")),
+        endpoint!(GET "/api/v1/group/{gid}/members", Status, list,
+            "The members of a group, and its open invitations"),
+        endpoint!(GET "/api/v1/group/{gid}/names", Status, names, "The names of the members"),
+        endpoint!(POST "/api/v1/group/{gid}/members", Chain, change,
+            "Proposes to admit or remove a member, or to give it another role",
+            [must("action", OneOf(OF_MEMBERS)), must("member", Text), may("name", Text),
+             may("role", OneOf(ROLES)), MEMO, EXPIRES_IN, DRAFT]; act("change members")),
+        endpoint!(POST "/api/v1/group/{gid}/invitations", Chain, invite, "Proposes an invitation",
+            [must("name", Text), must("role", OneOf(ROLES)), may("key", Text),
+             MEMO, EXPIRES_IN, DRAFT]; act("invite member")),
+        endpoint!(POST "/api/v1/group/{gid}/close", Chain, close,
+            "Proposes to close a group to all but its members",
+            [may("members", ListOf(schema::<NewMember>)), MEMO, EXPIRES_IN, DRAFT];
+            act("close group")),
+        endpoint!(POST "/api/v1/group/{gid}/quotas", Chain, quota, "Proposes a quota of the state",
+            [must("action", OneOf(OF_QUOTAS)), may("member", Text), may("bytes", Integer),
+             MEMO, EXPIRES_IN, DRAFT]; act("change quota")),
+        endpoint!(POST "/api/v1/group/{gid}/applications", Chain, application,
+            "Registers or removes an application of this node's member",
+            [must("action", OneOf(OF_APPLICATIONS)), must("name", Text), may("key", Text),
+             may("signature", Text)]; act("change applications")),
+    ]
+}
+
+/// A key that becomes a member when its group is closed.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewMember {
+    key: String,
+    name: String,
+    role: MemberRole,
+}
+
+/// Reads the name of a member from the field `field`.
+pub fn name_of(field: &str, text: &str) -> Result<Name, ApiError> {
+    text.parse().map_err(|error| {
+        ApiError::invalid(format!("{field}: {error}")).hint("a name like \"Alice GmbH\" is allowed")
+    })
+}
+
+fn role_of(text: &str) -> Result<Role, ApiError> {
+    text.parse().map_err(|error| ApiError::invalid(format!("role: {error}")))
+}
+
+fn key_of(field: &str, text: &str) -> Result<MemberPublicKey, ApiError> {
+    text.parse().map_err(|_| ApiError::invalid(format!("{field} must be a member's public key")))
+}
+
+/// Refuses fields that an action does not read, because their sender expects an effect.
+fn unused(input: &JsonInput, action: &str, fields: &[&str]) -> Result<(), ApiError> {
+    match fields.iter().find(|field| input.value(field).is_some()) {
+        Some(field) => Err(ApiError::invalid(format!("the action {action} takes no {field}"))),
+        None => Ok(()),
+    }
+}
+
+/// The governance of a group whose state this node has. Before that it would show the founder as the owner.
+fn known(group: &Hosted) -> Result<Governance, ApiError> {
+    if group.blocks().is_some_and(|group| group.permissions().is_none()) {
+        return Err(QueryError::NotReady.into());
+    }
+    Ok(Governance::of(group))
+}
+
+/// `GET /api/v1/group/:gid/owners`
+async fn owners(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+) -> Result<Json<Owners>, ApiError> {
+    Ok(Json(known(&ctx.hosted(&gid)?)?.shown_owners()))
+}
+
+/// `GET /api/v1/group/:gid/members`
+async fn list(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+) -> Result<Json<Members>, ApiError> {
+    Ok(Json(known(&ctx.hosted(&gid)?)?.members()))
+}
+
+/// `GET /api/v1/group/:gid/names`
+async fn names(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+) -> Result<Json<MemberNames>, ApiError> {
+    Ok(Json(MemberNames { names: Governance::of(&ctx.hosted(&gid)?).all_names() }))
+}
+
+/// `POST /api/v1/group/:gid/owners`
+async fn set_owners(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    ExactInput(input): ExactInput,
+) -> Result<Json<OwnersAct>, ApiError> {
+    let (terms, producers) = (terms(&pass, &input)?, input.flag("producers", false)?);
+    let named = input.value("owners").map(|_| input.required_texts("owners")).transpose()?;
+    let named = named.unwrap_or_default();
+    if (named.is_empty() && !producers) || named.len() > MAX_OWNERS {
+        return Err(ApiError::invalid(format!("owners must have 1 to {MAX_OWNERS} names or keys"))
+            .hint("producers true makes the present producers the owners"));
+    }
+    let threshold = match input.number("threshold")?.map(u16::try_from) {
+        None => 0,
+        Some(Ok(threshold @ 1..)) => threshold,
+        Some(_) => {
+            return Err(ApiError::invalid("threshold must be from 1 to the number of owners")
+                .hint("without a threshold more than half of the owners decide"));
+        }
+    };
+    let group = ctx.hosted(&gid)?;
+    let directory = Directory::of(&group);
+    let keys = named.iter().map(|text| directory.key(text)).collect::<Result<_, _>>()?;
+    propose(&group, Intent::Owners { keys, producers, threshold }, terms).await
+}
+
+/// `POST /api/v1/group/:gid/members`
+async fn change(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    ExactInput(input): ExactInput,
+) -> Result<Json<OwnersAct>, ApiError> {
+    let (terms, action) = (terms(&pass, &input)?, input.one_of("action", OF_MEMBERS)?);
+    let (member, group) = (input.required_text("member")?, ctx.hosted(&gid)?);
+    let key = Directory::of(&group).key(&member)?;
+    let role = || role_of(&input.one_of("role", ROLES)?);
+    let intent = match action.as_str() {
+        "admit" => {
+            let name = name_of("name", &input.required_text("name")?)?;
+            Intent::Admit(Admission { key, name, role: role()? })
+        }
+        "role" => {
+            unused(&input, &action, &["name"]).and(role()).map(|role| Intent::Role(key, role))?
+        }
+        _ => unused(&input, &action, &["name", "role"]).map(|()| Intent::Remove(key))?,
+    };
+    propose(&group, intent, terms).await
+}
+
+/// `POST /api/v1/group/:gid/invitations`
+async fn invite(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    ExactInput(input): ExactInput,
+) -> Result<Json<Invited>, ApiError> {
+    let terms = terms(&pass, &input)?;
+    let name = name_of("name", &input.required_text("name")?)?;
+    let role = role_of(&input.one_of("role", ROLES)?)?;
+    let bound_to = input.value("key").map(|_| key_of("key", &input.text("key")?)).transpose()?;
+    let (group, secret) = (ctx.hosted(&gid)?, govern::invitation_secret());
+    let intent = Intent::Invite { key: secret.public(), name, role, bound_to };
+    let reply = govern::request(&group, Request::Act(intent, terms)).await?;
+    let (proposal, expiry) = match &reply {
+        Reply::Proposed { proposal, expiry, .. } => (*proposal, *expiry),
+        // The id of a draft depends on who signs it first.
+        Reply::Drafted(file) => (Digest([0; 32]), file.record.proposal.expiry),
+        _ => unreachable!("an invitation is always a proposal"),
+    };
+    Ok(Json(Invited {
+        invitation: ctx.node.invitation(&group, secret, proposal, expiry).await?,
+        expires_at: utc(expiry.unsigned_abs() / 1_000_000),
+        act: answer(&group, &reply).await,
+    }))
+}
+
+/// `POST /api/v1/group/:gid/close`
+async fn close(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    ExactInput(input): ExactInput,
+) -> Result<Json<OwnersAct>, ApiError> {
+    let terms = terms(&pass, &input)?;
+    let named = input.value("members").map(Vec::<NewMember>::deserialize).transpose();
+    let named = named.map_err(|error| ApiError::invalid(format!("members: {error}")))?;
+    let admission = |NewMember { key, name, role }| {
+        let (key, name) = (key_of("key", &key)?, name_of("name", &name)?);
+        Ok(Admission { key, name, role: role_of(role.name())? })
+    };
+    let members = named.into_iter().flatten().map(admission).collect::<Result<_, ApiError>>()?;
+    propose(&ctx.hosted(&gid)?, Intent::Close(members), terms).await
+}
+
+/// `POST /api/v1/group/:gid/quotas`
+async fn quota(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    ExactInput(input): ExactInput,
+) -> Result<Json<OwnersAct>, ApiError> {
+    let (terms, action) = (terms(&pass, &input)?, input.one_of("action", OF_QUOTAS)?);
+    let bytes = input.number("bytes")?;
+    if action == "remove" {
+        unused(&input, &action, &["bytes"])?;
+    } else if bytes.is_none() {
+        return Err(ApiError::invalid("bytes is a required field"));
+    }
+    let group = ctx.hosted(&gid)?;
+    // An empty name must not stand for the default quota.
+    let member = input.value("member").map(|_| Directory::of(&group).key(&input.text("member")?));
+    propose(&group, Intent::Quota { member: member.transpose()?, bytes }, terms).await
+}
+
+/// `POST /api/v1/group/:gid/applications`
+async fn application(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    ExactInput(input): ExactInput,
+) -> Result<Json<ApplicationChange>, ApiError> {
+    check_admin(&pass)?;
+    let (action, text) = (input.one_of("action", OF_APPLICATIONS)?, input.required_text("name")?);
+    let group = ctx.hosted(&gid)?;
+    let governance = known(&group)?;
+    let sponsor = name_in(governance.state(), &group.keys().member.public().to_string());
+    let sponsor = sponsor.ok_or_else(|| {
+        let why = "only a partner or writer with a name can have applications";
+        refused(Reason::NotAMember, why.to_owned())
+    })?;
+    let own = text.strip_prefix(&sponsor).and_then(|rest| rest.strip_prefix('/'));
+    let name = name_of("name", own.unwrap_or(&text))?;
+    let whole = format!("{sponsor}/{name}");
+    let (key, message) = if action == "register" {
+        let key = key_of("key", &input.required_text("key")?)?;
+        let mut signature = MemberSignature([0; 65]);
+        hex::decode_to_slice(input.required_text("signature")?, &mut signature.0)
+            .map_err(|_| ApiError::invalid("signature must be 65 bytes in hexadecimal"))?;
+        (key, Message::Register(Box::new(Application { key, name, signature })))
+    } else {
+        unused(&input, &action, &["key", "signature"])?;
+        let key = Directory(governance).key(&whole)?;
+        (key, Message::Unregister(key.address()))
+    };
+    let (trx_id, _) = shown(&govern::request(&group, Request::Send(message)).await?);
+    let (group_id, key) = (group.id().to_string(), key.to_string());
+    Ok(Json(ApplicationChange { group_id, trx_id, name: whole, key }))
+}

@@ -1,0 +1,135 @@
+//! The proposals of a group's owners, and votes on them.
+
+use std::time::Duration;
+
+use axum::extract::{Path, State};
+use axum::{Extension, Json};
+use quorate_client::answers::consortium::{Proposal, ProposalFile, Proposals, Voted};
+use quorate_crypto::hash::Digest;
+use quorate_ledger::govern::Verdict;
+use quorate_ledger::result::Reason;
+use quorate_node::govern::{self, Governance, Until};
+use quorate_node::groups::Hosted;
+use quorate_replica::blocks::govern::Request;
+use serde::Deserialize as _;
+use tokio::time::Instant;
+
+use super::{check_admin, refused, shown};
+use crate::http::access::Authorization;
+use crate::http::input::{ExactInput, Params, one_of};
+use crate::limits::MAX_PROPOSAL_WAIT_MS;
+use crate::routes::{Endpoint, endpoint, may, must};
+use crate::{ApiError, Context};
+
+const VERDICTS: &[&str] = &["approve", "reject", "withdraw", "accept"];
+const STATUSES: &[&str] = &["open", "done", "rejected", "withdrawn", "failed", "expired"];
+const UNTIL: &[&str] = &["ended", "stored"];
+/// How many ended proposals a list has if the request does not say.
+const ENDED: usize = 100;
+
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![
+        endpoint!(GET "/api/v1/group/{gid}/proposals", Read, list,
+            "The proposals of the owners, also those that wait in the pool",
+            [may("status", OneOf(STATUSES)), may("num", Integer)]),
+        endpoint!(POST "/api/v1/group/{gid}/proposals", Chain, hand_in,
+            "Hands in a proposal and votes that were signed offline", [must("file", Object)];
+            act("hand in proposal")),
+        endpoint!(GET "/api/v1/group/{gid}/proposals/{proposal_id}", Read, show,
+            "One proposal, with its file; can wait for its end",
+            [may("until", OneOf(UNTIL)), may("timeout_ms", Integer)]),
+        endpoint!(POST "/api/v1/group/{gid}/proposals/{proposal_id}", Chain, vote,
+            "This node's member votes on a proposal", [must("action", OneOf(VERDICTS))];
+            act("vote on proposal")),
+    ]
+}
+
+fn id_of(text: &str) -> Result<Digest, ApiError> {
+    text.parse().map_err(|_| {
+        ApiError::invalid("the id of a proposal has 64 hexadecimal digits")
+            .hint("`quorate proposal list GROUP` lists the proposals")
+    })
+}
+
+/// `GET /api/v1/group/:gid/proposals`
+async fn list(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    params: Params,
+) -> Result<Json<Proposals>, ApiError> {
+    let status = params.get("status").map(|text| one_of("status", text, STATUSES)).transpose()?;
+    let ended = if status == Some("open") { 0 } else { params.number("num", ENDED)? };
+    let governance = Governance::with_pool(&ctx.hosted(&gid)?).await?;
+    // Each key in a proposal takes arithmetic on a curve.
+    let list = tokio::task::spawn_blocking(move || governance.proposals(ended)).await;
+    let mut list = list.map_err(|error| ApiError::internal(error.to_string()))?;
+    list.proposals.retain(|proposal| status.is_none_or(|status| proposal.status.name() == status));
+    Ok(Json(list))
+}
+
+/// `GET /api/v1/group/:gid/proposals/:proposal_id`
+async fn show(
+    State(ctx): State<Context>,
+    Path((gid, id)): Path<(String, String)>,
+    params: Params,
+) -> Result<Json<Proposal>, ApiError> {
+    let until = params.get("until").map(|text| one_of("until", text, UNTIL)).transpose()?;
+    let wait_ms = params.number("timeout_ms", until.map_or(0, |_| MAX_PROPOSAL_WAIT_MS))?;
+    if wait_ms > MAX_PROPOSAL_WAIT_MS {
+        return Err(ApiError::invalid(format!(
+            "timeout_ms must be at most {MAX_PROPOSAL_WAIT_MS}"
+        ))
+        .hint("ask again for as long as the proposal is open"));
+    }
+    let until = if until == Some("stored") { Until::Stored } else { Until::Ended };
+    let (group, id) = (ctx.hosted(&gid)?, id_of(&id)?);
+    let found =
+        until.wait(&group, id, Instant::now() + Duration::from_millis(wait_ms as u64)).await?;
+    let unknown = || refused(Reason::NoSuchProposal, format!("this node knows no proposal {id}"));
+    found.map(Json).ok_or_else(unknown)
+}
+
+async fn send(group: &Hosted, id: Digest, request: Request) -> Result<Json<Voted>, ApiError> {
+    let (trx_id, _) = shown(&govern::request(group, request).await?);
+    Ok(Json(Voted { group_id: group.id().to_string(), proposal_id: id.to_string(), trx_id }))
+}
+
+/// `POST /api/v1/group/:gid/proposals/:proposal_id`
+async fn vote(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path((gid, id)): Path<(String, String)>,
+    ExactInput(input): ExactInput,
+) -> Result<Json<Voted>, ApiError> {
+    check_admin(&pass)?;
+    let verdict = match input.one_of("action", VERDICTS)?.as_str() {
+        "approve" => Verdict::Approve,
+        "reject" => Verdict::Reject,
+        "withdraw" => Verdict::Withdraw,
+        _ => Verdict::Accept,
+    };
+    let (group, id) = (ctx.hosted(&gid)?, id_of(&id)?);
+    send(&group, id, Request::Vote(id, verdict)).await
+}
+
+/// `POST /api/v1/group/:gid/proposals`
+async fn hand_in(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    ExactInput(input): ExactInput,
+) -> Result<Json<Voted>, ApiError> {
+    let wrong = |why: &dyn ToString| {
+        ApiError::invalid(format!("file: {}", why.to_string()))
+            .hint("send the file as `quorate proposal sign` has written it")
+    };
+    let file = ProposalFile::deserialize(input.object("file")?).map_err(|error| wrong(&error))?;
+    let group = ctx.hosted(&gid)?;
+    let file = file.decode().map_err(|error| wrong(&error))?;
+    if file.record.proposal.group != group.id() {
+        return Err(wrong(&format!("it is of group {}", file.record.proposal.group)));
+    }
+    if file.record.votes.is_empty() {
+        return Err(wrong(&"no owner has signed this draft"));
+    }
+    send(&group, file.record.proposal.digest(), Request::Send(file.into_message())).await
+}
