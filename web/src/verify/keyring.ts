@@ -46,10 +46,9 @@ export class Keyring {
     return this.#keys.get(generation);
   }
 
-  /** What remains to be done where no key fits. */
-  missing(why: string): undefined {
+  /** Returns only if the reader has no way to get the key that it lacks. */
+  missing(why: string): void {
     if (this.isStrict) throw new KeyMissing(why);
-    return undefined;
   }
 
   *#opened(data: Uint8Array): Generator<[{ number: number; key: Uint8Array }, Uint8Array]> {
@@ -72,6 +71,7 @@ export class Keyring {
       if (same(contentHash(mac(salts, "content", u32(place)).subarray(0, 16), plaintext), hash))
         return plaintext;
     }
-    return this.missing("no key of the group opens a transaction to the content that its block names");
+    this.missing("no key of the group opens a transaction to the content that its block names");
+    return undefined;
   }
 }

@@ -66,8 +66,8 @@ export function openEntry(entry: Entry, keys: Keyring): Value {
     if (kind === PLAIN) return rest;
     if (kind !== SEALED) return "unreadable";
     const generation = Reader.plain(rest, "an entry").u32();
-    const group =
-      keys.get(generation) ?? keys.missing(`the node withholds the group's key of generation ${generation}`);
+    const group = keys.get(generation);
+    if (!group) keys.missing(`the node withholds the group's key of generation ${generation}`);
     return (group && openCommitted(mac(group, "value", entry.keyHash, entry.salt), sealed)) ?? "unreadable";
   }
   const value =
