@@ -67,7 +67,7 @@ pub const METRICS: &[(&str, &str)] = &[
     ("quorate_peers", "Connected peers."),
     ("quorate_queued_bytes", "Bytes that wait to be sent to peers."),
     ("quorate_packets_late_total", "Packets of members that waited 50 ms or more for their check."),
-    ("quorate_frames_dropped_total", "Frames and packets dropped because of a full queue or a missing peer."),
+    ("quorate_frames_dropped_total", "Frames and packets dropped because of a full queue, a missing peer or an outsider's limit."),
     ("quorate_packets_refused_total", "Packets that were not valid."),
     ("quorate_peer_misdeeds_total", "Violations of the protocol by peers."),
     ("quorate_peers_banned_total", "Peers that were disconnected for violations of the protocol."),

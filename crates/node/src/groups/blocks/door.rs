@@ -45,7 +45,7 @@ impl Door {
             return true;
         }
         let has_key = credential.is_some_and(|credential| credential.has_key);
-        if wire::holds_trxs(packet) || (!has_key && packet.len() > MAX_KEYLESS_PACKET) {
+        if wire::is_bundle(packet) || (!has_key && packet.len() > MAX_KEYLESS_PACKET) {
             return false;
         }
         let (since, counts) = &mut *self.outsiders.lock();
