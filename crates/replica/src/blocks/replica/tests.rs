@@ -3,6 +3,7 @@
 mod batches;
 mod clocks;
 mod committee;
+mod door;
 mod dropping;
 mod earlier_ids;
 mod formats;
