@@ -200,7 +200,7 @@ pub const MAX_FETCH_TILES: usize = 32;
 pub const MAX_FETCH_KEYS: usize = 16;
 /// The first pause between two questions for keys, in milliseconds.
 pub const KEYS_MS: u64 = 250;
-/// The longest such pause. A removed member asks for ever.
+/// The longest such pause.
 pub const KEYS_LATEST_MS: u64 = 8_000;
 
 /// Pause between two such turns, in milliseconds. A node then checks the hashes of 400,000 blocks in a second, with a

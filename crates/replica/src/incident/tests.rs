@@ -48,7 +48,7 @@ impl TestSink {
         Arc::new(Self { age_ms: age_ms.into(), ..Self::default() })
     }
 
-    fn of(net: &mut Net, node: usize, age_ms: u64) -> Arc<Self> {
+    pub(crate) fn of(net: &mut Net, node: usize, age_ms: u64) -> Arc<Self> {
         let sink = Self::new(age_ms);
         net.nodes[node].driver.as_mut().expect("it runs").record(Box::new(Arc::clone(&sink)));
         sink

@@ -111,8 +111,8 @@ impl<C: Core> Replica<C> {
                 && chain.keys.in_force() > Generation::SEED
                 && let Err(refusal) = checked.open(ground.descriptor, ground.keys)
             {
-                // KEY-6 has sealed those of its own member again, so they are ahead of a ledger that was cut back.
-                return (!(own && self.can_sign(trx))).then_some(refusal);
+                let forbidden = executor::permit(&ground, &checked.sender, checked.kind).err();
+                return forbidden.or(Some(refusal));
             }
             match checked.kind {
                 TrxType::Committee
@@ -147,6 +147,13 @@ impl<C: Core> Replica<C> {
             }
         };
         let expired = |id| executor::admit_id(chain.view().format, id, time).err();
+        // KEY-6 has sealed the trxs of this node's member again. Another key is ahead of a ledger that was cut back.
+        let stays = |trx: &CheckedTrx, refusal: &Refusal| match refusal {
+            Refusal::NoKey(_) => own,
+            Refusal::OtherKey(_) => own && self.can_sign(&trx.trx),
+            _ => false,
+        };
+        let refusal = |trx| refusal(trx).filter(|refusal| !stays(trx, refusal));
         self.pool
             .of_kind(own)
             .filter_map(|(id, trx)| Some((*id, expired(id).or_else(|| refusal(trx))?)))
@@ -213,9 +220,6 @@ impl<C: Core> Replica<C> {
 
     /// DRP-3: drops the own trxs that the rules refuse, unless this node lacks blocks.
     pub(super) fn drop_refused(&mut self, out: &mut Out) {
-        if self.lacks_key().is_some() {
-            return;
-        }
         let head = self.ledger.head_id();
         let waits = |since: Time| {
             let behind = if self.ordering.is_producer() {

@@ -3,8 +3,8 @@
 //! | line | rule |
 //! |---|---|
 //! | KEY-1 | A member takes each generation from its wrap in the certified state, and stores all that it holds as a secret. |
-//! | KEY-2 | While it lacks a generation that has come into force, it executes and fetches no block, and drops none of its clients' trxs. |
-//! | KEY-3 | It asks for these, and for the newest one, with growing pauses. Each time it asks other peers and members, and it takes only a key that the state commits to. So no peer can stall it or make it execute differently. |
+//! | KEY-2 | While it lacks a generation that has come into force, it executes and fetches no block. |
+//! | KEY-3 | Unless it is removed, it asks for these, and for the newest one, with growing pauses. Each time it asks other peers and members, and it takes only a key that the state commits to. So no peer can stall it or make it execute differently. |
 //! | KEY-4 | A node answers only for a partner, writer or reader that its own state has not removed. It encrypts to that member's key in the state, and gives no generation that is newer than the state. So one that is behind gives a removed member nothing new. |
 //! | KEY-5 | A node hands in no approval of a generation whose wrap for its own member is bad, or whose key was used before. So each approver's node holds the new key. |
 //! | KEY-6 | When the key in force changes, a node seals and signs the waiting trxs of its member again, under the same ids. It drops those that others have signed (DRP-2, DRP-3). |
@@ -20,6 +20,7 @@ use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::trx::TrxType;
 use rand::seq::IndexedRandom as _;
 
+use super::dropping::Scope;
 use super::ledger::Chain;
 use super::{Out, Replica, send};
 use crate::api::{Address, PeerRef};
@@ -102,6 +103,7 @@ impl<C: Core> Replica<C> {
             self.keeper.sealed_under = keys.in_force();
             out.trace(Trace::said("KEY-1", format!("generation {} is in force", keys.in_force())));
             self.reseal_pool(env, out);
+            self.pool.judge_later(env.now, self.ledger.head_id(), Scope::All);
         }
         self.author.set_key_ring(keys);
     }
@@ -110,7 +112,8 @@ impl<C: Core> Replica<C> {
     pub(super) fn fetch_keys(&mut self, env: &mut Env, out: &mut Out) {
         let Some(chain) = self.ledger.chain() else { return };
         let generations: Vec<Generation> = chain.keys.wanted().take(MAX_FETCH_KEYS).collect();
-        if generations.is_empty() {
+        let member = self.config.member.public();
+        if generations.is_empty() || govern::is_removed(&chain.state, &member.address()) {
             self.keeper.asking = None;
             return;
         }
@@ -121,7 +124,6 @@ impl<C: Core> Replica<C> {
             None => KEYS_MS,
         };
         // The state of a newcomer does not have it yet, and may have only members that have left since.
-        let member = self.config.member.public();
         let holders =
             govern::members(&chain.state).filter(|it| it.holds_keys() && it.key != member);
         let holders: Vec<Address> = holders.map(|it| Address::Member(it.key)).collect();

@@ -8,6 +8,7 @@ mod dropping;
 mod earlier_ids;
 mod formats;
 mod fresh;
+mod generations;
 mod history;
 mod intervals;
 mod late;
