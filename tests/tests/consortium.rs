@@ -3,6 +3,7 @@
 mod closed;
 pub mod firms;
 mod founder;
+mod generations;
 mod handover;
 mod invitations;
 mod offline;
