@@ -69,6 +69,10 @@ impl MemoryDisk {
         }
     }
 
+    fn stored<'a>(&self, all: &'a [Arc<[u8]>], id: BlockId) -> Option<&'a Arc<[u8]>> {
+        all.get(usize::try_from(id.0.checked_sub(self.base + 1)?).ok()?)
+    }
+
     fn allows(&self, record: &Record) -> bool {
         match record {
             Record::Note { topic, .. } | Record::Forget { topic, .. } => {
@@ -90,6 +94,11 @@ impl Durable for MemoryDisk {
         for record in records {
             assert!(self.allows(record), "this disk does not take {record:?}");
             match record.clone() {
+                // A member that cannot execute its whole ledger fetches the rest again.
+                Record::Block { id, bytes, .. }
+                    if self.stored(&self.blocks, id) == Some(&bytes) => {}
+                Record::Certificate { id, .. } if self.stored(&self.certificates, id).is_some() => {
+                }
                 Record::Block { id, bytes, trx_ids } => {
                     if self.blocks.is_empty() {
                         self.base = id.0 - 1;
