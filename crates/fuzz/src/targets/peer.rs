@@ -4,6 +4,7 @@ use futures::executor::block_on;
 use quorate_consensus::core::TileId;
 use quorate_consensus::ordering::OrderingMessage;
 use quorate_ledger::ids::{BlockId, ViewNumber};
+use quorate_ledger::keyring::Generation;
 use quorate_p2p::frame::{self, Frame, FrameKind};
 use quorate_p2p::presence::{self, Presence};
 use quorate_replica::blocks::wire::{self, Inbound, VerifyContext};
@@ -90,7 +91,10 @@ pub fn packet_seeds() -> Vec<Vec<u8>> {
     seeds.push(tagged(2, stream));
     let (id, tile) = (TileId { level: 0, index: 1 }, super::salted::tile().into());
     let question = wire::HeadQuestion { view: ViewNumber(0), nonce: [5; 32] };
+    let (member, generations) = (group::descriptor().owner, vec![Generation(1)]);
     let packets = [
+        wire::encode_fetch_keys(&GROUP, &wire::KeyQuestion { member, generations }),
+        wire::encode_keys(&GROUP, &[(Generation(1), [5; _])]),
         wire::encode_fetch_tiles(&GROUP, &[id]),
         wire::encode_tiles(&GROUP, &[(id, tile)]),
         wire::encode_fetch_signed_head(&GROUP, &question),

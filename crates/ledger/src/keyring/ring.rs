@@ -127,6 +127,12 @@ impl KeyRing {
         self.key(generation).filter(|_| generation <= self.0.newest)
     }
 
+    /// Whether it holds a generation that the state does not have yet.
+    #[must_use]
+    pub fn is_ahead(&self) -> bool {
+        self.0.held.last_key_value().is_some_and(|(last, _)| *last > self.0.newest)
+    }
+
     /// The held generations that have come into force, each with its first block. Oldest first.
     pub fn used(&self) -> impl DoubleEndedIterator<Item = (Generation, BlockId, &SymmetricKey)> {
         let later = self.0.first_blocks.iter().map(|(generation, block)| (*generation, *block));

@@ -45,7 +45,7 @@ impl GenerationStore {
 
     /// Adds the keystore's generations to those that the group's store has recovered.
     pub(super) fn give_back(&self, found: &mut Recovered) {
-        if !self.kept.is_empty() {
+        if !self.kept.is_empty() && found.secrets.get(KEYS_SECRET) != Some(&self.kept) {
             found.secrets.entry(KEYS_SECRET.to_owned()).or_default().extend(&self.kept);
         }
     }

@@ -216,6 +216,7 @@ impl<C: Core> Replica<C> {
         let now = self.now;
         let chain = self.ledger.chain().ok_or(CommandError::NotReady)?;
         let ground = Self::ground(&self.config, chain);
+        self.check_key_is_current(chain, &trx)?;
         let admitted = executor::admit(&ground, &trx, self.time(now))?;
         let id = admitted.id;
         if let executor::Payload::Consensus(_) = admitted.payload {

@@ -8,6 +8,7 @@
 //! | KEY-4 | A node answers only for a partner, writer or reader that its own state has not removed. It encrypts to that member's key in the state, and gives no generation that is newer than the state. So one that is behind gives a removed member nothing new. |
 //! | KEY-5 | A node hands in no approval of a generation whose wrap for its own member is bad, or whose key was used before. So each approver's node holds the new key. |
 //! | KEY-6 | When the key in force changes, a node seals and signs the waiting trxs of its member again, under the same ids. It drops those that others have signed (DRP-2, DRP-3). |
+//! | KEY-7 | A node that has lost blocks, and holds a generation from them, takes no content until it has them again. It would send that under a key which removed members have. A producer that orders has no later blocks to wait for. |
 
 use quorate_consensus::core::{Core, Env, Record, Time};
 use quorate_consensus::image::Image;
@@ -168,6 +169,22 @@ impl<C: Core> Replica<C> {
         if !wraps.is_empty() {
             send(Address::Peer(peer.clone()), wire::encode_keys(&self.group(), &wraps), out);
         }
+    }
+
+    /// KEY-7.
+    pub(super) fn check_key_is_current(
+        &self,
+        chain: &Chain,
+        trx: &CheckedTrx,
+    ) -> Result<(), CommandError> {
+        let is_content = matches!(trx.kind, TrxType::Post | TrxType::MapWrite | TrxType::Parallel);
+        let orders =
+            || self.ordering.is_producer() && self.ordering.silence(chain.head.id).is_none();
+        if is_content && chain.keys.is_ahead() && !orders() {
+            let why = "it has lost blocks, and the group has had a new key since; it must fetch them first";
+            return Err(CommandError::Stalled(why.to_owned()));
+        }
+        Ok(())
     }
 
     /// KEY-5: refuses a client's trx that approves a generation which this node could not use.

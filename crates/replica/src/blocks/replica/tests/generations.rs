@@ -219,6 +219,24 @@ fn newcomers_read_everything_and_keep_their_keys() {
 }
 
 #[test]
+fn a_node_that_has_lost_the_block_of_a_removal_sends_nothing_under_the_old_key() {
+    let mut net = closed(Protocol::Poa, 3, 1, 6);
+    rotate(&mut net, vec![remove(2)]);
+    follows(&mut net, 1);
+    net.kill(0);
+    net.kill(1);
+    net.nodes[1].journal.drop_last_block();
+    net.nodes[1].committed.clear();
+    net.start(1);
+    let refused = net.submit(1, TrxType::Post, b"{}".to_vec());
+    assert!(matches!(refused, Err(CommandError::Stalled(_))), "{refused:?}");
+    net.kill(2);
+    net.start(0);
+    follows(&mut net, 1);
+    net.order_posts(1, 0..1);
+}
+
+#[test]
 fn a_new_key_waits_until_the_removed_member_orders_no_more() {
     let mut net = closed(Protocol::Bft, 4, 4, 3);
     rotate(&mut net, vec![remove(3)]);
@@ -245,6 +263,7 @@ fn a_bad_wrap_stops_an_approval_and_neither_it_nor_a_liar_stops_a_producer() {
     let sealed = proposal(&net, acts);
     let id = send(&mut net, 0, &Message::propose(&member(0), sealed)).expect("accepted");
     net.run_until("it has the block", |net| net.nodes[2].has(&id));
+    assert_eq!(ring(&net, 2).lacks(), Some(Generation(2)));
     let (own, rng) = (config(2).recipient(), &mut env(1, net.now).rng);
     let place = (own.group, Generation(2));
     let lie = keyring::wrap(rng, place, &SymmetricKey([9; 32]), &own.key.public());
