@@ -88,7 +88,7 @@ impl<C: Core> Replica<C> {
             && chain.keys.lacks().is_none()
             && (chain.origin.is_none() || chain.edge.is_some())
             && !chain.is_being_taken_over()
-            && !self.taking.has_motion()
+            && self.taking.motion().is_none()
     }
 
     pub(super) fn plan<J: Journal>(

@@ -69,7 +69,7 @@ impl<C: Core> Replica<C> {
         let allows_takeover = self.ledger.chain().is_some_and(Chain::allows_takeover);
         let waits = allows_takeover && self.has_change_to_order();
         self.change_waits_since = waits.then(|| self.change_waits_since.unwrap_or(env.now));
-        if allows_takeover || self.taking.has_motion() {
+        if allows_takeover || self.taking.motion().is_some() {
             self.take_view_over(env, journal, out);
         } else if self.handover_due().is_some_and(|at| at <= env.now)
             && !self.sync.is_behind()

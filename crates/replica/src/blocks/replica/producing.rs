@@ -90,7 +90,7 @@ impl<C: Core> Replica<C> {
     /// LED-1: gives the core a message, unless it has a batch for which this member does not vote.
     fn core_message(&mut self, env: &mut Env, from: NodeIndex, message: C::Message, out: &mut Out) {
         // TKO-1: a producer that returns would decide a block, and could not consent to the takeover any more.
-        if self.taking.has_motion() {
+        if self.taking.motion().is_some() {
             return;
         }
         let format = self.view().map_or(Format::FIRST, |view| view.format);

@@ -69,9 +69,9 @@ impl Taking {
         Self { motion, leads: true, since: now, ..Self::default() }
     }
 
-    /// TKO-1: whether this member has a motion, so that it orders nothing.
-    pub(super) const fn has_motion(&self) -> bool {
-        self.motion.is_some()
+    /// TKO-1: while this member has a motion, it orders nothing.
+    pub(super) const fn motion(&self) -> Option<&Motion> {
+        self.motion.as_ref()
     }
 
     pub(super) fn wake(&self) -> Option<Time> {

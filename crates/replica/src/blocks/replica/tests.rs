@@ -13,6 +13,7 @@ mod history;
 mod intervals;
 mod late;
 mod overload;
+mod owners;
 mod private;
 mod protocols;
 mod prover;
@@ -20,6 +21,7 @@ mod refusal;
 mod seeds;
 mod state_root;
 mod takeover;
+mod takeover_by_owners;
 mod upgrade;
 mod votes;
 

@@ -3,7 +3,6 @@
 use quorate_ledger::certificate::{Takeover, Takeovers};
 use quorate_ledger::summary::KnownView;
 
-use super::late::follows;
 use super::votes::without_vote_of;
 use super::*;
 use crate::blocks::HistoryCheck;
@@ -26,15 +25,15 @@ fn last_takeover(block: &Block) -> BlockId {
     block.header.commitments().expect("format 5").last_takeover
 }
 
-/// Brings node 1 back, and checks the whole ledger as an auditor does.
-fn all_agree_again(net: &mut Net) {
+/// Brings a node back, and checks its whole ledger as an auditor does.
+pub(super) fn all_agree_again(net: &mut Net, index: usize) {
     net.cut_links.clear();
     net.lost_votes.clear();
-    net.start(1);
-    follows(net, 1);
-    net.restart_without_snapshot(1);
-    net.order_posts(1, 91..92);
-    let (node, ledger) = (&net.nodes[1], net.nodes[1].ledger());
+    net.restart(index);
+    net.order_posts(index, 91..92);
+    net.restart_without_snapshot(index);
+    net.order_posts(index, 92..93);
+    let (node, ledger) = (&net.nodes[index], net.nodes[index].ledger());
     let documents = Arc::unwrap_or_clone(ledger.genesis().expect("readable"));
     let mut check =
         HistoryCheck::<BlsGeneration>::new(&node.config.descriptor, documents).expect("true");
@@ -62,7 +61,7 @@ fn a_takeover_is_marked_and_passes_only_a_verifier_that_allows_it() {
         let before = KnownView::from(View::clone(view));
         let follow = |takeovers| link.follow::<BlsGeneration>(&before, None, takeovers);
         assert!(follow(Takeovers::Refused).is_err() && follow(Takeovers::Allowed).is_ok());
-        all_agree_again(&mut net);
+        all_agree_again(&mut net, 1);
     }
 }
 
@@ -77,7 +76,7 @@ fn the_block_that_the_silent_producer_may_have_certified_stays() {
     let [first, second] = &taken[..] else { panic!("{} blocks", taken.len()) };
     assert_eq!(first.block, *voted);
     assert_eq!(last_takeover(&second.block), second.block.header.id);
-    all_agree_again(&mut net);
+    all_agree_again(&mut net, 1);
 }
 
 #[test]
@@ -100,7 +99,7 @@ fn a_takeover_replaces_a_block_for_which_the_owner_has_not_voted() {
     net.kill(1);
     let taken = go_on_without_1(&mut net, vec![0]);
     assert!(taken[0].block.header.id == replaced.header.id && taken[0].block != *replaced);
-    all_agree_again(&mut net);
+    all_agree_again(&mut net, 1);
     ordered(&mut net, &[post]);
 }
 
@@ -177,7 +176,7 @@ fn an_owner_that_has_lost_its_last_block_takes_that_very_block_over() {
         let (mut net, posts) = owner_loses_blocks(protocol, 1);
         go_on_without_1(&mut net, vec![0]);
         assert!(net.nodes[0].has(&posts[0]), "{protocol:?}: a final post is gone");
-        all_agree_again(&mut net);
+        all_agree_again(&mut net, 1);
     }
 }
 

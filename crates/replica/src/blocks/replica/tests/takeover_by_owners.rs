@@ -1,0 +1,205 @@
+//! Two of three owners end a view that has lost one of its two or three producers.
+
+use quorate_crypto::hash::Digest;
+use quorate_ledger::certificate::TakeoverDraft;
+
+use super::owners::OFFLINE;
+use super::takeover::all_agree_again;
+use super::*;
+use crate::blocks::change::ChangeMessage;
+use crate::blocks::change::motion::Motion;
+use crate::blocks::query::change::TakeoverStanding;
+
+impl Node {
+    fn takeover(&self) -> Option<TakeoverStanding> {
+        self.ledger().takeover().expect("readable")
+    }
+
+    /// The owners that have signed the certificate of the head.
+    fn signers(&self) -> usize {
+        let takeover = self.chain().certificate.as_ref().and_then(|it| it.takeover());
+        takeover.map_or(0, |takeover| takeover.signers().count())
+    }
+}
+
+impl Net {
+    /// Lets two owners agree on these producers.
+    fn agree(&mut self, [proposer, other]: [usize; 2], producers: &[usize]) {
+        let id = self.propose_change(proposer, producers);
+        self.approve(other, &id);
+    }
+
+    fn await_draft(&mut self, index: usize) -> TakeoverDraft {
+        let draft = |net: &Self| net.nodes[index].takeover()?.draft;
+        self.run_until("the file for owners", |net| draft(net).is_some());
+        TakeoverDraft::from_bytes(&draft(self).expect("it is there").to_bytes()).expect("it is read")
+    }
+
+    fn hand_in(&mut self, index: usize, draft: &TakeoverDraft) -> Result<Reply, CommandError> {
+        self.ask(index, Command::SignTakeover(draft.header().hash(), Box::new(draft.takeover().clone())))
+    }
+
+    fn send_motion(&mut self, from: usize, to: usize, motion: &Motion) {
+        let (group, message) = (motion.block.header.group, ChangeMessage::Takeover(Box::new(motion.clone())));
+        let packet = wire::encode_member(&group, &member(from as u64), &self.nodes[to].key(), &message);
+        self.deliver(from, to, packet.bytes());
+    }
+
+    /// Runs until a node has a motion, and returns it.
+    fn await_motion(&mut self, index: usize) -> Motion {
+        let motion = |net: &Self| net.nodes[index].driver().replica().taking.motion().cloned();
+        self.run_until("a motion", |net| motion(net).is_some());
+        motion(self).expect("it is there")
+    }
+
+    /// Makes a running producer vote for a block with a stray post, as if a faulty one had made it decide that.
+    fn decide_alone(&mut self, index: usize, number: u8) -> Digest {
+        let block = self.nodes[index].build(&self.stray_post(number), |_| ());
+        let mut recovered = self.nodes[index].journal.recover();
+        let key = super::super::ledger::PENDING_NOTE;
+        recovered.notes.retain(|(_, known, _)| known != key);
+        recovered.notes.push((Topic::Group, key.to_vec(), block.to_bytes().into()));
+        self.kill(index);
+        self.try_start_with(index, recovered).expect("opens");
+        block.hash()
+    }
+}
+
+#[test]
+fn two_partners_go_on_without_the_founder_and_one_alone_does_not() {
+    for protocol in Protocol::ELIGIBLE {
+        let mut net = Net::owned(protocol, 3, 3, &[0, 1, 2], 40);
+        net.kill(0);
+        let id = net.propose_change(2, &[1, 2]);
+        net.assert_view_stays(1);
+        net.approve(1, &id);
+        net.await_producers(&[1, 2]);
+        let block = &net.nodes[1].committed.last().expect("a head").1;
+        let kinds: Vec<_> = block.trxs.iter().filter_map(Trx::trx_type).collect();
+        assert_eq!((kinds, net.nodes[1].signers()), (vec![TrxType::Govern, TrxType::Consensus], 2));
+        all_agree_again(&mut net, 0);
+    }
+}
+
+#[test]
+fn it_works_when_the_producer_stops_after_the_approval_and_all_restart_again_and_again() {
+    let mut net = Net::owned(Protocol::Bft, 4, 3, &[0, 1, 3], 41);
+    let id = net.propose_change(3, &[0, 2]);
+    net.approve(0, &id);
+    net.run_until("approved", |net| quorate_ledger::govern::approved_change(&net.nodes[0].chain().state).is_some());
+    net.kill(1);
+    net.loss = 20;
+    // Each survivor loses its memory right after each of its steps.
+    let mut seen = [None, None, None, None];
+    while net.nodes[0].chain().view().number == ViewNumber(1) {
+        let step = |node: &Node| node.takeover().map(|it| (it.awaited.len(), it.takeover.signatures.len()));
+        let has_moved = |net: &Net| [0, 2, 3].into_iter().find(|at| step(&net.nodes[*at]) != seen[*at]);
+        net.run_until("a step", |net| has_moved(net).is_some() || net.nodes[0].signers() > 0);
+        if let Some(index) = has_moved(&net) {
+            seen[index] = step(&net.nodes[index]);
+            net.restart(index);
+        }
+    }
+    net.loss = 0;
+    net.await_producers(&[0, 2]);
+    assert_eq!(net.nodes[3].signers(), 2, "the owner that orders nothing has signed");
+    all_agree_again(&mut net, 1);
+}
+
+#[test]
+fn one_of_two_partners_needs_the_signature_of_the_offline_owner() {
+    let mut net = Net::owned(Protocol::Bft, 2, 2, &[0, 1, OFFLINE], 42);
+    net.kill(1);
+    net.agree([0, OFFLINE], &[0]);
+    net.assert_view_stays(1);
+    let mut draft = net.await_draft(0);
+    assert!(draft.words(ToString::to_string)[1].ends_with(&format!(": {}.", net.nodes[0].key())));
+    net.hand_in(0, &draft).expect_err("it has only the node's own signature");
+    assert!(!draft.sign(&member(9)) && draft.sign(&member(OFFLINE as u64)));
+    net.restart(0);
+    net.hand_in(0, &draft).expect("it is the same takeover");
+    net.await_producers(&[0]);
+    all_agree_again(&mut net, 1);
+}
+
+#[test]
+fn a_producer_that_returns_in_the_middle_ends_the_view_without_the_owners() {
+    for protocol in Protocol::ELIGIBLE {
+        let mut net = Net::owned(protocol, 2, 2, &[0, OFFLINE], 43);
+        net.kill(1);
+        net.agree([0, OFFLINE], &[0]);
+        let hash = net.await_draft(0).header().hash();
+        net.start(1);
+        net.await_producers(&[0]);
+        assert_eq!((net.nodes[1].chain().head.hash, net.nodes[0].signers()), (hash, 0));
+        all_agree_again(&mut net, 1);
+    }
+}
+
+#[test]
+fn the_block_for_which_one_survivor_has_voted_comes_first() {
+    for (voter, producers) in [(1, &[0, 1][..]), (0, &[0, 1]), (1, &[0])] {
+        let mut net = Net::owned(Protocol::Bft, 3, 3, &[0, 1, 2], 44);
+        net.kill(2);
+        let (id, voted) = (net.nodes[0].head().next(), net.decide_alone(voter, 1));
+        net.agree([0, 1], producers);
+        net.await_producers(producers);
+        assert_eq!(net.nodes[1].ledger().block(id).expect("certified").block.hash(), voted);
+        all_agree_again(&mut net, 2);
+    }
+}
+
+#[test]
+fn survivors_that_have_voted_differently_wait_until_an_operator_decides() {
+    let mut net = Net::owned(Protocol::Bft, 3, 3, &[0, 1, 2], 45);
+    net.kill(2);
+    let (head, voted) = (net.nodes[0].head(), [0, 1].map(|at| net.decide_alone(at, at as u8 + 1)));
+    net.agree([0, 1], &[0, 1]);
+    net.assert_view_stays(1);
+    assert_eq!([net.nodes[0].head(), net.nodes[1].head()], [head; 2], "a vote was given up");
+    assert_eq!(net.nodes[1].takeover().expect("it waits").dissenters, [net.nodes[0].key()]);
+    net.ask(1, Command::GiveUpVote(voted[0])).expect_err("that is not its vote");
+    net.ask(1, Command::GiveUpVote(voted[1])).expect("it is");
+    net.await_producers(&[0, 1]);
+    assert_eq!(net.nodes[1].ledger().block(head.next()).expect("certified").block.hash(), voted[0]);
+}
+
+/// Node 1 lies, node 0 stays a producer, and node 3 is an owner that orders nothing.
+#[test]
+fn a_lying_survivor_gets_no_second_block_signed() {
+    let mut net = Net::owned(Protocol::Bft, 4, 3, &[0, 1, 3], 46);
+    net.kill(2);
+    net.agree([1, 0], &[0, 1]);
+    let first = net.await_motion(1);
+    net.cut.insert(1);
+    net.run_for(10);
+    let (replica, journal) = (net.nodes[1].driver().replica(), &net.nodes[1].journal);
+    let second = replica.own_motion(net.now.after(1), journal).expect("another block");
+    assert_ne!(first.block, second.block);
+    net.kill(1);
+    let signed = |motion: &Motion| {
+        let mut motion = motion.clone();
+        motion.consent(&member(1));
+        motion.takeover.sign(&member(1), &motion.block.hash());
+        motion
+    };
+    net.send_motion(1, 3, &signed(&second));
+    assert_eq!(net.nodes[3].takeover(), None, "an owner has signed without the correct keeper");
+    net.send_motion(1, 0, &first);
+    net.send_motion(1, 0, &signed(&second));
+    let own = net.nodes[0].takeover().map(|own| own.hash);
+    assert_eq!(own, Some(first.block.hash()), "a keeper has consented twice");
+    net.send_motion(1, 0, &signed(&first));
+    assert_eq!(net.nodes[0].chain().head.hash, first.block.hash());
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn the_bugs_of_takeovers_are_caught() {
+    use quorate_ledger::mutants::Mutant;
+
+    use super::owners::fails_with;
+    fails_with(Mutant::TakeoverByOneOwner, one_of_two_partners_needs_the_signature_of_the_offline_owner);
+    fails_with(Mutant::TakeoverAgainstVote, a_lying_survivor_gets_no_second_block_signed);
+    fails_with(Mutant::TakeoverWithoutConsent, a_lying_survivor_gets_no_second_block_signed);
+}
