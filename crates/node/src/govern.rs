@@ -96,6 +96,11 @@ impl Governance {
         self.owners.contains(&self.own)
     }
 
+    /// The producers of the view in force that were removed, or are no partners of a closed group.
+    pub fn barred_producers(&self) -> impl Iterator<Item = &MemberPublicKey> {
+        self.producers.iter().filter(|key| !govern::may_order(&self.state, key))
+    }
+
     /// The key for answers that have room for one owner: the founder as long as it is an owner.
     #[must_use]
     pub fn first_owner(&self) -> MemberPublicKey {

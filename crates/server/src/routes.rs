@@ -167,10 +167,10 @@ fn of_ledgers() -> Vec<Endpoint> {
 fn of_consensus() -> Vec<Endpoint> {
     vec![
         endpoint!(POST "/api/v1/group/updconsensus", Operate, consensus::update,
-            "The owner changes the consensus",
+            "The owners change the consensus",
             [must("group_id", Text), must("start_from_epoch", Integer),
              must("trx_epoch_tick", Integer), must("agreement_tick_length", Integer),
-             must("agreement_tick_count", Integer), must("producer_pubkey", Texts), may("memo", Text),
+             must("agreement_tick_count", Integer), must("producer_pubkey", Texts), MEMO, EXPIRES_IN, DRAFT,
              may("protocol", Text), may("block_format", Integer), may("blank_up_to", Integer)];
             act("change consensus")),
         endpoint!(GET "/api/v1/group/{gid}/committee", Status, committee::show,

@@ -258,7 +258,12 @@ pub enum ConsensusCommand {
         /// Length of the first round of the agreement in milliseconds, at least 1000.
         #[arg(long, default_value_t = 1000, value_name = "MS")]
         agreement_tick: u64,
+        /// The command always waits, unless it writes a draft.
+        #[command(flatten)]
+        owners: OwnerFlags,
     },
+    /// Show the takeover by which the owners end a view of two or three producers that lacks one.
+    Takeover(TakeoverArgs),
     /// List all consensus changes, with their dates and the producers that came and went.
     History {
         /// Id or name of the group.
@@ -312,9 +317,26 @@ pub struct ChangeArgs {
     /// owner know. No change lowers it. `1` keeps a group readable for users that still run a release without format 2.
     #[arg(long, value_name = "NUMBER")]
     pub block_format: Option<u8>,
-    /// Wait for the result.
-    #[arg(long)]
-    pub wait: bool,
+    /// How long the command waits, and the terms of its proposal.
+    #[command(flatten)]
+    pub owners: OwnerFlags,
+}
+
+/// Flags of `consensus takeover`.
+#[derive(Args, Clone, Debug)]
+pub struct TakeoverArgs {
+    /// Id or name of the group.
+    pub group: String,
+    /// Write the file that an offline owner signs with `quorate proposal sign`.
+    #[arg(long, value_name = "FILE")]
+    pub out: Option<PathBuf>,
+    /// How long to wait for that file, in seconds.
+    #[arg(long, default_value_t = 120, value_name = "SECONDS")]
+    pub timeout: u64,
+    /// Let this producer give up its vote for the block with this hash, because another survivor has voted for
+    /// another block. If the silent producer has a certificate of it, the ledger forks.
+    #[arg(long, value_name = "HASH", conflicts_with = "out")]
+    pub give_up_vote: Option<String>,
 }
 
 /// `quorate announce`.

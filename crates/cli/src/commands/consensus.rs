@@ -1,6 +1,7 @@
 //! `quorate consensus`.
 
 mod history;
+pub mod takeover;
 
 use std::time::Duration;
 
@@ -17,8 +18,8 @@ use quorate_replica::blocks::change::limits::MAX_ATTEMPT_TICKS;
 use serde_json::{Value, json};
 
 use super::trx::write_json;
-use super::{names, standing};
-use crate::args::{ChangeArgs, ConsensusCommand};
+use super::{names, proposal, standing};
+use crate::args::{ChangeArgs, ConsensusCommand, OwnerFlags};
 use crate::error::{CliError, Result};
 use crate::output::{Report, inline, or_blank, plain, print_note, spinner, table};
 use crate::wait::{Polled, TimedOut, until};
@@ -31,11 +32,12 @@ pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
     match command {
         ConsensusCommand::Show { group } => show_current(api, &group).await,
         ConsensusCommand::Change(args) => change(api, args, None).await,
-        ConsensusCommand::Renew { group, agreement_tick } => {
+        ConsensusCommand::Renew { group, agreement_tick, owners } => {
             // A later format would cut off members that run an earlier release.
             let format = block_format(api, &group).await?;
-            keep_committee(api, &group, (format, None), agreement_tick).await
+            keep_committee(api, &group, (format, None), agreement_tick, owners).await
         }
+        ConsensusCommand::Takeover(args) => takeover::run(api, args).await,
         ConsensusCommand::History { group } => history::run(api, &group).await,
         ConsensusCommand::Proof { group, req_id, out } => {
             let which = req_id.as_deref().unwrap_or("last");
@@ -139,8 +141,10 @@ async fn keep_committee(
     group: &str,
     (format, blank_up_to): (u8, Option<u64>),
     agreement_tick: u64,
+    mut owners: OwnerFlags,
 ) -> Result<Report> {
     let epoch = api.consensus(group).await?.curr_epoch;
+    owners.waiting.wait = owners.out.is_none();
     let args = ChangeArgs {
         group: group.to_owned(),
         producer: Vec::new(),
@@ -152,7 +156,7 @@ async fn keep_committee(
         agreement_count: 10,
         protocol: None,
         block_format: Some(format),
-        wait: true,
+        owners,
     };
     change(api, args, blank_up_to).await
 }
@@ -168,7 +172,8 @@ pub async fn upgrade(
     api.consensus(group).await?;
     let before = block_format(api, group).await?;
     if before < wanted {
-        let changed = keep_committee(api, group, (wanted, blank_up_to), 1000).await;
+        let changed =
+            keep_committee(api, group, (wanted, blank_up_to), 1000, OwnerFlags::default()).await;
         changed.map_err(|error| {
             let is_late = error.partial.get("result").is_some_and(|result| result == "TIMEOUT");
             if !is_late || !Format(wanted).has_history() {
@@ -216,6 +221,7 @@ async fn change(api: &Api, args: ChangeArgs, blank_up_to: Option<u64>) -> Result
         protocol: args.protocol.clone(),
         block_format: args.block_format,
         blank_up_to,
+        proposal: proposal::options(api, &args.group, &args.owners).await?,
     };
     let named = [&args.producer, &args.add, &args.remove].into_iter().any(|keys| !keys.is_empty());
     let has_terms = terms.protocol.is_some() || terms.block_format.is_some();
@@ -262,7 +268,12 @@ async fn change(api: &Api, args: ChangeArgs, blank_up_to: Option<u64>) -> Result
         ));
     }
     started[if stays_bft { "may_reset" } else { "resets" }] = reset.into();
-    if !args.wait {
+    if let Some(report) = proposal::outcome(api, &args.group, &started, &args.owners).await? {
+        let id = started["proposal_id"].as_str().filter(|_| args.owners.waiting.wait);
+        let Some(id) = id else { return Ok(report) };
+        return approved(api, &args.group, id, &change, report.value).await;
+    }
+    if !args.owners.waiting.wait {
         let human = format!(
             "the agreement runs; it succeeded when `quorate trx get {} {trx}` finds the trx",
             args.group
@@ -270,34 +281,63 @@ async fn change(api: &Api, args: ChangeArgs, blank_up_to: Option<u64>) -> Result
         return Ok(Report::new(started, human));
     }
     let known = api.proofs(&args.group).await?.len();
+    let look = async || result_of(api, &args.group, &trx, known).await;
+    ended(api, &args.group, &change, (&format!("trx {trx}"), look), started).await
+}
+
+/// Waits for the result of the change that a proposal has approved.
+async fn approved(
+    api: &Api,
+    group: &str,
+    id: &str,
+    change: &ConsensusChange,
+    started: Value,
+) -> Result<Report> {
+    let file = api.proposal(group, id).await?.answer.file.and_then(|file| file.decode().ok());
+    let req_id = file.and_then(|file| Some(file.record.proposal.change()?.req_id.clone()));
+    let req_id = req_id.ok_or_else(|| CliError::failed("the node's proposal has no change"))?;
+    let look = async || match api.proof(group, &req_id).await {
+        Ok(proof) => Polled::Done(proof.answer.result),
+        Err(error) => Polled::NotYet(error.to_string()),
+    };
+    ended(api, group, change, ("the result", look), started).await
+}
+
+/// Waits until `look` has the result of a change, and reports it. `what` names the trx of a success.
+async fn ended(
+    api: &Api,
+    group: &str,
+    change: &ConsensusChange,
+    (what, look): (&str, impl AsyncFn() -> Polled<String>),
+    mut started: Value,
+) -> Result<Report> {
     let ticks_ms = change.agreement_tick * change.agreement_count;
     let limit = Duration::from_millis(ticks_ms) + Duration::from_secs(30);
     let bar = spinner("waiting for the agreement");
-    let look = || result_of(api, &args.group, &trx, known);
-    let mut ended = until("the end of the agreement", limit, look).await;
-    if ended.is_err()
-        && api.status(&args.group).await.is_ok_and(|status| status.waiting_for.is_none())
-    {
+    let mut ended = until("the end of the agreement", limit, async || look().await).await;
+    if ended.is_err() && api.status(group).await.is_ok_and(|status| status.waiting_for.is_none()) {
         // No member is missing, so the agreement has lengthened its rounds and needs more time.
         let more = Duration::from_millis(ticks_ms.saturating_mul(MAX_ATTEMPT_TICKS - 1));
-        let again = until("the end of the agreement", more, look).await;
+        let again = until("the end of the agreement", more, async || look().await).await;
         ended = again.map_err(|late| TimedOut { limit: limit + more, ..late });
     }
     bar.finish_and_clear();
     let result = match ended {
         Ok(result) => result,
         Err(late) => {
-            let status = api.status(&args.group).await.ok();
+            let status = api.status(group).await.ok();
             let waiting = status.as_ref().and_then(|status| status.waiting_for.as_ref());
-            return Err(unfinished(late, &args.group, waiting, started));
+            return Err(unfinished(late, group, waiting, started));
         }
     };
     started["result"] = Value::String(result.clone());
     if result == ChangeResult::Success.as_str() {
-        let human = format!("changed: trx {trx} is ordered, the new committee works");
-        return Ok(Report::new(started, human));
+        return Ok(Report::new(
+            started,
+            format!("changed: {what} is ordered, the new committee works"),
+        ));
     }
-    let last = api.proof(&args.group, "last").await.map(|last| last.answer).unwrap_or_default();
+    let last = api.proof(group, "last").await.map(|last| last.answer).unwrap_or_default();
     started["missing_producer"] = json!(last.missing_producer);
     let missing = unanswered(&last);
     let text = format!("the agreement ended with {result}{missing}; nothing has changed");

@@ -15,6 +15,8 @@ use serde::{Deserialize as _, Serialize};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+pub use self::offline::write_for_owners;
+use super::consensus::takeover;
 use crate::args::{OwnerFlags, ProposalCommand, VoteArgs, WaitFlags};
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note, spinner};
@@ -226,6 +228,11 @@ async fn find(
 async fn vote(api: &Api, args: VoteArgs, verdict: Verdict) -> Result<Report> {
     let VoteArgs { group, proposal, waiting } = args;
     let voted = if !is_id(&proposal) && Path::new(&proposal).exists() {
+        if let Some((file, _)) =
+            takeover::read(Path::new(&proposal))?.filter(|_| verdict == Verdict::Approve)
+        {
+            return takeover::hand_in(api, &group, &file).await;
+        }
         api.hand_in(&group, &offline::read_for(Path::new(&proposal), verdict)?).await?
     } else {
         let found = find(api, &group, &proposal, waiting).await?;

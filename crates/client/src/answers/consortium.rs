@@ -6,6 +6,7 @@ mod file;
 mod members;
 mod proposals;
 mod shown;
+mod takeover;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,6 +18,7 @@ pub use self::file::ProposalFile;
 pub use self::members::*;
 pub use self::proposals::*;
 pub use self::shown::name_in;
+pub use self::takeover::*;
 
 /// The names of members, by key.
 pub type Names = BTreeMap<String, String>;

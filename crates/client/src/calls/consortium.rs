@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::answers::Received;
 use crate::answers::consortium::{
     ApplicationChange, Invited, MemberNames, MemberRole, Members, Names, Owners, OwnersAct,
-    Proposal, ProposalFile, Proposals, Verdict, Voted,
+    Proposal, ProposalFile, Proposals, TakeoverFile, Takeovers, Verdict, Voted,
 };
 use crate::answers::quorum::CreatedGroup;
 use crate::{Api, ApiError};
@@ -158,6 +158,31 @@ impl Api {
         file: &ProposalFile,
     ) -> Result<Received<Voted>, ApiError> {
         self.post(&format!("/api/v1/group/{group}/proposals"), &json!({ "file": file })).await
+    }
+
+    /// The takeover that waits on the node.
+    pub async fn takeover(&self, group: &str) -> Result<Received<Takeovers>, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/consensus/takeover")).await
+    }
+
+    /// Hands in the signatures that offline owners have added to the file of a takeover.
+    pub async fn sign_takeover(
+        &self,
+        group: &str,
+        file: &TakeoverFile,
+    ) -> Result<Received<Takeovers>, ApiError> {
+        let body = json!({ "action": "sign", "file": file });
+        self.post(&format!("/api/v1/group/{group}/consensus/takeover"), &body).await
+    }
+
+    /// Lets the node give up its vote for the block with this hash. If that block has a certificate, the ledger forks.
+    pub async fn give_up_vote(
+        &self,
+        group: &str,
+        block_hash: &str,
+    ) -> Result<Received<Takeovers>, ApiError> {
+        let body = json!({ "action": "give_up_vote", "block_hash": block_hash });
+        self.post(&format!("/api/v1/group/{group}/consensus/takeover"), &body).await
     }
 
     /// The members of a group, and its open invitations.

@@ -36,6 +36,8 @@ pub struct ChangeOptions {
     pub block_format: Option<u8>,
     /// In an upgrade to format 5: the last of the first blocks that its history leaves out, because no node has them.
     pub blank_up_to: Option<u64>,
+    /// For the proposal that a group with several owners makes of the change.
+    pub proposal: super::consortium::ProposalOptions,
 }
 
 impl Api {
@@ -200,7 +202,7 @@ impl Api {
     ) -> Result<StartedChange, ApiError> {
         self.post(
             "/api/v1/group/updconsensus",
-            &json!({
+            &terms.proposal.added_to(json!({
                 "group_id": group,
                 "start_from_epoch": change.start_from_epoch,
                 "trx_epoch_tick": change.epoch_tick,
@@ -210,7 +212,7 @@ impl Api {
                 "protocol": terms.protocol,
                 "block_format": terms.block_format,
                 "blank_up_to": terms.blank_up_to,
-            }),
+            })),
         )
         .await
     }

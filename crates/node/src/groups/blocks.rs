@@ -32,9 +32,11 @@ use quorate_consensus::core::Core;
 use quorate_consensus::ordering;
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::hash::Digest;
 use quorate_ledger::anchor::Anchor;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
+use quorate_ledger::certificate::TakeoverDraft;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::heads::{Heads, Nonce};
@@ -599,6 +601,18 @@ impl Group {
         let pick =
             |reply| if let Reply::Heads(view, heads) = reply { Some((view, heads)) } else { None };
         self.command(Command::FreshHeads(nonce), pick).await
+    }
+
+    /// See [`Command::SignTakeover`].
+    pub async fn sign_takeover(&self, signed: &TakeoverDraft) -> Result<(), AskError> {
+        let command =
+            Command::SignTakeover(signed.header().hash(), signed.takeover().clone().into());
+        self.command(command, |_| Some(())).await
+    }
+
+    /// See [`Command::GiveUpVote`].
+    pub async fn give_up_vote(&self, block: Digest) -> Result<(), AskError> {
+        self.command(Command::GiveUpVote(block), |_| Some(())).await
     }
 
     /// See [`Command::Resume`].

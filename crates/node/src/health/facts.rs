@@ -167,6 +167,8 @@ pub struct Facts {
     pub behind: Option<Behind>,
     /// Why this producer sends no protocol messages.
     pub silent: Option<String>,
+    /// The keys of the producers that may not order any more, and still do.
+    pub barred: Vec<String>,
     /// What the group waits for.
     pub waiting: Option<Wait>,
     /// What is wrong with this machine's clock.

@@ -174,7 +174,7 @@ fn of_wait(facts: &Facts, wait: &Wait) -> Finding {
             return remedy;
         }
         format!(
-            "{remedy}. If one is gone for ever, remove it on the owner's node: \
+            "{remedy}. If one is gone for ever, remove it on an owner's node: \
              `quorate consensus change {group} --remove KEY --wait`"
         )
     };
@@ -280,7 +280,22 @@ fn notes(facts: &Facts) -> impl Iterator<Item = Finding> {
     let change = facts.waiting.as_ref().filter(|wait| !wait.what.stops_group());
     let clock = |what| finding("wrong_clock", Warning, NEEDS_ATTENTION, what);
     let change = change.map(|wait| of_wait(facts, wait));
-    [change, facts.clock.as_deref().map(clock), of_quota(facts)].into_iter().flatten()
+    [change, of_barred(facts), facts.clock.as_deref().map(clock), of_quota(facts)]
+        .into_iter()
+        .flatten()
+}
+
+/// The change or election that a removal begins can fail, and the new group key waits for it.
+fn of_barred(facts: &Facts) -> Option<Finding> {
+    let (first, all) = (facts.barred.first()?, facts.barred.join(", "));
+    let message = format!(
+        "the owners have removed a producer, which still orders and reads new blocks: {all}"
+    );
+    Some(finding("removed_producer", Warning, NEEDS_ATTENTION, &message).remedy(format!(
+        "if that lasts, start the nodes of the other producers, and propose the change again: \
+         `quorate consensus change {} --remove {first}`",
+        facts.group
+    )))
 }
 
 fn of_quota(facts: &Facts) -> Option<Finding> {

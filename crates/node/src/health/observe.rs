@@ -42,7 +42,9 @@ impl Observer {
     pub fn of(&self, group: &Hosted) -> Health {
         let governance = Governance::of(group);
         let (usage, quota) = governance.own_usage();
-        let facts = Facts { quota: quota.map(|quota| (usage, quota)), ..observe(self, group).0 };
+        let barred = governance.barred_producers().map(ToString::to_string).collect();
+        let facts =
+            Facts { quota: quota.map(|quota| (usage, quota)), barred, ..observe(self, group).0 };
         let mut health = judge(&facts);
         let of_chains = health.chains.values_mut().flat_map(|chain| &mut chain.findings);
         for finding in health.findings.iter_mut().chain(of_chains) {

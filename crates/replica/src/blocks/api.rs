@@ -128,7 +128,7 @@ pub enum Command {
         /// Free text.
         memo: String,
     },
-    /// The owner changes the consensus.
+    /// An owner that may act alone changes the consensus. [`Self::Govern`] can also propose that.
     ChangeConsensus {
         /// The new committee, in order.
         producers: Vec<MemberPublicKey>,

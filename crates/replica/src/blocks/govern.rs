@@ -11,6 +11,8 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::govern::{DEFAULT_LIFETIME_NS, Message, Name, Role, Verdict};
 use quorate_ledger::trx::TrxType;
 
+use crate::blocks::change::Wish;
+
 /// A command about the owners' proposals or about applications.
 #[derive(Clone, Debug, Image)]
 pub enum Request {
@@ -36,13 +38,15 @@ pub struct Admission {
 /// What an owner wants.
 #[derive(Clone, Debug, Image)]
 pub enum Intent {
-    /// What a trx of a sole owner does. Only this one can be carried out directly.
+    /// What a trx of a sole owner does. A sole owner carries it out directly.
     Item {
         /// USER, CHAIN_CONFIG, APP_CONFIG, COMMITTEE, PARALLEL or WRITERS.
         kind: TrxType,
         /// The plain payload, signed by this member if its type has a signature.
         payload: Vec<u8>,
     },
+    /// Change the consensus. A sole owner does that directly, too.
+    Change(Wish),
     /// Make a new group a consortium whose only partner is this member, with this name.
     Found(Name),
     /// Set the owners.

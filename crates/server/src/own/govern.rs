@@ -2,6 +2,7 @@
 
 mod members;
 mod proposals;
+mod takeover;
 
 use axum::Json;
 use axum::http::StatusCode;
@@ -35,7 +36,12 @@ const SECOND_NS: i64 = 1_000_000_000;
 
 /// The paths for owners, proposals and members.
 pub fn endpoints() -> Vec<Endpoint> {
-    members::endpoints().into_iter().chain(proposals::endpoints()).map(Endpoint::strict).collect()
+    members::endpoints()
+        .into_iter()
+        .chain(proposals::endpoints())
+        .chain(takeover::endpoints())
+        .map(Endpoint::strict)
+        .collect()
 }
 
 fn check_admin(pass: &Authorization) -> Result<(), ApiError> {

@@ -2,25 +2,28 @@
 
 use std::collections::BTreeSet;
 
-use axum::Json;
 use axum::extract::{Path, State};
+use axum::{Extension, Json};
 use quorate_client::answers::error::Cause;
 use quorate_client::answers::quorum::{ChangeProof, ChangeProofs, ConsensusInfo, StartedChange};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::change::{ChangeResult, Contract, MAX_NUMBER, MAX_TICK_COUNT, MAX_TICK_MS};
 use quorate_ledger::format::Format;
-use quorate_ledger::proto::{AnnounceType, ChangeConsensusResult, ChangeConsensusResultBundle};
+use quorate_ledger::proto::{ChangeConsensusResult, ChangeConsensusResultBundle};
 use quorate_ledger::view::Protocol;
 use quorate_node::govern::Governance;
 use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
-use quorate_replica::blocks::api::{Command, CommandError};
+use quorate_replica::blocks::api::CommandError;
+use quorate_replica::blocks::change::Wish;
 use quorate_replica::blocks::change::answers::{Answers, answers};
+use quorate_replica::blocks::govern::{Intent, Request};
 use quorate_replica::executor;
 
-use super::announce::{announced, key_of};
+use crate::http::access::Authorization;
 use crate::http::group::PathGroup;
 use crate::http::input::JsonInput;
+use crate::own::govern::{self, Directory};
 use crate::{ApiError, Context};
 
 /// Shortest agreement tick, in milliseconds.
@@ -33,6 +36,7 @@ const MIN_EPOCH_TICK: u64 = 500;
 /// `POST /api/v1/group/updconsensus`. The checks and their order are those of quorum.
 pub async fn update(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     input: JsonInput,
 ) -> Result<Json<StartedChange>, ApiError> {
     let id = input.group_id()?;
@@ -41,11 +45,13 @@ pub async fn update(
     let agreement_tick_length = input.required_number("agreement_tick_length")?;
     let agreement_tick_count = input.required_number("agreement_tick_count")?;
     let names = input.required_texts("producer_pubkey")?;
-    let memo = input.text("memo")?;
-    let group = ctx.group_of(id)?;
-    if !group.is_owner() {
-        return Err(ApiError::not_owner());
-    }
+    let terms = govern::terms(&pass, &input)?;
+    let (memo, group) = (terms.memo.clone(), ctx.group_of(id)?);
+    let hosted = Hosted::Group(group.clone());
+    govern::check_owner(&hosted, &terms)?;
+    let directory = Directory::of(&hosted);
+    let names = names.into_iter().map(|name| directory.resolve(name));
+    let names = names.collect::<Result<Vec<_>, _>>()?;
     let producers = producers(&group, &names).await?;
     if agreement_tick_length < MIN_AGREEMENT_TICK {
         let text = "agreement tick length should be greater than 1000(ms)";
@@ -70,7 +76,7 @@ pub async fn update(
         }
     }
     let contract = contract(&input)?;
-    let command = Command::ChangeConsensus {
+    let wish = Wish {
         producers,
         start_from_epoch,
         trx_epoch_tick,
@@ -78,16 +84,17 @@ pub async fn update(
         agreement_tick_count,
         contract,
     };
-    let trx_id = group.order(command).await?;
+    let request = Request::Act(Intent::Change(wish), terms);
+    let (trx_id, proposed) = govern::shown(&quorate_node::govern::request(&hosted, request).await?);
     Ok(Json(StartedChange {
         group_id: id.to_string(),
         failable_producers: (names.len() - 1) / 3,
         producers: names,
         start_from_epoch,
         trx_epoch_tick,
-        trx_id: trx_id.to_string(),
+        trx_id,
         memo,
-        proposed: Default::default(),
+        proposed,
     }))
 }
 
@@ -112,7 +119,7 @@ fn contract(input: &JsonInput) -> Result<Contract, ApiError> {
 }
 
 /// Reads the list of producers. It must not be empty or name a producer twice, and all but the
-/// owner must have announced themselves.
+/// founder and the partners must have announced themselves.
 async fn producers(group: &Group, names: &[String]) -> Result<Vec<MemberPublicKey>, ApiError> {
     if names.is_empty() {
         return Err(ApiError::invalid("producer pubkey list empty"));
@@ -127,19 +134,16 @@ async fn producers(group: &Group, names: &[String]) -> Result<Vec<MemberPublicKe
     if repeated {
         return Err(ApiError::invalid("producer pubkey should be unique"));
     }
-    let items = announced(group, AnnounceType::AsProducer).await?;
-    let known: BTreeSet<&str> = items.iter().map(key_of).collect();
-    let owner = group.descriptor().owner;
+    let state = group.read(|ledger| Ok(ledger.state()?.clone())).await?;
+    let founder = group.descriptor().owner;
     names
         .iter()
         .zip(keys)
         .map(|(name, key)| {
-            key.filter(|key| *key == owner || known.contains(key.to_string().as_str())).ok_or_else(
-                || {
-                    ApiError::invalid(format!("producer <{name}> is not announced"))
-                        .cause(Cause::ProducerNotAnnounced)
-                },
-            )
+            key.filter(|key| executor::is_candidate(&state, &founder, key)).ok_or_else(|| {
+                ApiError::invalid(format!("producer <{name}> is not announced"))
+                    .cause(Cause::ProducerNotAnnounced)
+            })
         })
         .collect()
 }

@@ -71,7 +71,7 @@ async fn declare(State(ctx): State<Context>, input: JsonInput) -> Result<Infalli
     let add = input.one_of("action", &["add", "remove"])? == "add";
     let text = input.required_text("producer_pubkey")?;
     let group = ctx.group_of(id)?;
-    if !group.is_owner() {
+    if !Governance::of(&Hosted::Group(group.clone())).is_owner() {
         return Err(ApiError::not_owner());
     }
     let items = announced(&group, AnnounceType::AsProducer).await?;

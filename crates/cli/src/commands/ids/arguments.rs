@@ -9,9 +9,9 @@ use crate::args::{
     MemberCommand, MembersCommand, NatsArgs, OwnersArgs, OwnersCommand, ParaAmount, ParaAsset,
     ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject, PostgresArgs,
     ProposalCommand, RecoverArgs, RestoreArgs, RevokeTokenArgs, RuleArgs, ShowArgs, SinkArgs,
-    SinkCommand, StreamArgs, TokenCommand, TokenPlace, TrxCommand, TrxListArgs, TxCommand,
-    UserArgs, UserCommand, VerifyCommand, VerifyHistoryArgs, VoteArgs, WatchArgs, WitnessCommand,
-    WitnessPair, WriteFlags, WritersCommand,
+    SinkCommand, StreamArgs, TakeoverArgs, TokenCommand, TokenPlace, TrxCommand, TrxListArgs,
+    TxCommand, UserArgs, UserCommand, VerifyCommand, VerifyHistoryArgs, VoteArgs, WatchArgs,
+    WitnessCommand, WitnessPair, WriteFlags, WritersCommand,
 };
 
 /// The groups that a command names at a running node. Only `token create` and `witness` can have several.
@@ -66,6 +66,7 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
             ConsensusCommand::Show { group }
             | ConsensusCommand::Change(ChangeArgs { group, .. })
             | ConsensusCommand::Renew { group, .. }
+            | ConsensusCommand::Takeover(TakeoverArgs { group, .. })
             | ConsensusCommand::History { group }
             | ConsensusCommand::Proof { group, .. },
         )

@@ -8,6 +8,7 @@ use quorate_node::config::text;
 use serde_json::json;
 
 use crate::args::SignArgs;
+use crate::commands::consensus::takeover;
 use crate::commands::keys;
 use crate::commands::trx::write_json;
 use crate::error::{CliError, Result};
@@ -17,6 +18,11 @@ use crate::output::{Report, print_note, utc};
 pub fn write(path: &Path, file: Option<&ProposalFile>, group: &str) -> Result<()> {
     let file =
         file.ok_or_else(|| CliError::failed("the node's answer has no file of the proposal"))?;
+    write_for_owners(path, file, group)
+}
+
+/// Writes a file that `quorate proposal sign` takes, and says what to do with it.
+pub fn write_for_owners(path: &Path, file: &impl serde::Serialize, group: &str) -> Result<()> {
     // A slip of the hand must not cost a key, or votes that were collected.
     if path.exists() {
         return Err(CliError::usage(format!("{} exists", path.display()))
@@ -74,6 +80,9 @@ fn words(file: &govern::ProposalFile) -> String {
 
 /// `quorate proposal sign`. It shows the words before it asks for the password.
 pub fn sign(args: &SignArgs) -> Result<Report> {
+    if let Some(file) = takeover::read(&args.file)? {
+        return takeover::sign(args, file);
+    }
     let mut file = read(&args.file)?;
     print_note(&words(&file));
     let key = keys::file::open(&args.key_file, args.password_file.as_deref())?;

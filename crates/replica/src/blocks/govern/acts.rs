@@ -53,6 +53,7 @@ impl Planner<'_> {
             Intent::Item { kind, payload } => Act::of_trx(kind, &payload)
                 .map_err(|error| CommandError::Invalid(error.to_string()))?
                 .into(),
+            Intent::Change(_) => unreachable!("the replica signs its request"),
             Intent::Found(name) => {
                 let (key, encrypt_key) = self.own;
                 let acts = vec![

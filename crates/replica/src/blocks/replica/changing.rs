@@ -21,7 +21,7 @@ use super::ledger::Chain;
 use super::recovery::Notes;
 use super::{Out, Replica, adopt, earliest, send};
 use crate::api::{Address, Awaited, MissingMember, WaitingFor};
-use crate::blocks::api::{CommandError, GroupConfig, Notice, Output};
+use crate::blocks::api::{CommandError, GroupConfig, Notice, Output, Reply};
 use crate::blocks::change::{Change, ChangeContext, ChangeMessage, ChangeOutput, ChangeStep, Wish};
 use crate::blocks::history::Edge;
 use crate::blocks::wire::{self, MemberFrame};
@@ -117,6 +117,19 @@ impl<C: Core> Replica<C> {
     pub(super) fn change(&mut self) -> Option<(&mut Change<C::Generation>, ChangeContext<'_>)> {
         let ctx = change_context(&self.config, self.ledger.chain()?, &self.approvals);
         Some((self.changing.change.as_mut()?, ctx))
+    }
+
+    /// Starts the change of an owner that may act alone.
+    pub(super) fn start_change(
+        &mut self,
+        env: &mut Env,
+        wish: Wish,
+        out: &mut Out,
+    ) -> Result<Reply, CommandError> {
+        let (change, ctx) = self.change().ok_or(CommandError::NotReady)?;
+        let (trx_id, req_id, step) = change.start(env, &ctx, wish)?;
+        self.changed(env, step, out);
+        Ok(Reply::ChangeStarted { trx_id, req_id })
     }
 
     /// The request of act 1, which this node's member signs, and runs when the owners have approved it.

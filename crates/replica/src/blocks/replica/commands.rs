@@ -134,7 +134,6 @@ impl<C: Core> Replica<C> {
                 agreement_tick_count,
                 contract,
             } => {
-                let (change, ctx) = self.change().ok_or(CommandError::NotReady)?;
                 let wish = Wish {
                     producers,
                     start_from_epoch,
@@ -143,9 +142,7 @@ impl<C: Core> Replica<C> {
                     agreement_tick_count,
                     contract,
                 };
-                let (trx_id, req_id, step) = change.start(env, &ctx, wish)?;
-                self.changed(env, step, out);
-                Ok(Reply::ChangeStarted { trx_id, req_id })
+                self.start_change(env, wish, out)
             }
         }
     }

@@ -108,6 +108,17 @@ impl<C: Core> Replica<C> {
                 sent => return sent.map(|trx_id| Reply::Accepted { trx_id }),
             }
         }
+        if let Intent::Change(wish) = intent {
+            if self.acts_directly(terms) {
+                return self.start_change(env, wish, out);
+            }
+            if terms.manner != Manner::Draft && self.governed().is_err() {
+                return Err(CommandError::NotOwner);
+            }
+            self.may_propose(terms)?;
+            let act = Act::Change(Box::new(self.request_change(env, wish)?));
+            return self.propose_acts(env, journal, vec![act], terms, out);
+        }
         let (chain, owners) = self.may_propose(terms)?;
         let planner = Planner {
             state: &chain.state,

@@ -37,7 +37,11 @@ impl<C: Core> Replica<C> {
     }
 
     /// TKO-2, TKO-3, TKO-5: this producer's motion, if it knows its votes and a change can end the view.
-    pub(in crate::blocks::replica) fn own_motion<J: Journal>(&self, now: Time, journal: &J) -> Option<Motion> {
+    pub(in crate::blocks::replica) fn own_motion<J: Journal>(
+        &self,
+        now: Time,
+        journal: &J,
+    ) -> Option<Motion> {
         let chain = self.ledger.chain()?;
         if self.ordering.core().is_none() || self.ordering.lacks_voted_block(chain.head.id) {
             return None;

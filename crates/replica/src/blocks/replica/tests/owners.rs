@@ -22,7 +22,13 @@ fn key(index: usize) -> MemberPublicKey {
 
 impl Net {
     /// A group that the first `n` of `size` nodes order, and that two of these owners govern.
-    pub(super) fn owned(protocol: Protocol, size: usize, n: usize, owners: &[usize], seed: u64) -> Self {
+    pub(super) fn owned(
+        protocol: Protocol,
+        size: usize,
+        n: usize,
+        owners: &[usize],
+        seed: u64,
+    ) -> Self {
         let mut net = Self::with_history(protocol, size, n, seed);
         net.hand_over(0, owners);
         net
@@ -35,7 +41,9 @@ impl Net {
             self.await_proposal(&id, |_| true);
             if self.status_of(from, &id) == Some(Status::Open) {
                 self.approve(*owner, &id);
-                self.await_proposal(&id, |record| record.votes.iter().any(|it| it.key == key(*owner)));
+                self.await_proposal(&id, |record| {
+                    record.votes.iter().any(|it| it.key == key(*owner))
+                });
             }
         }
         self.await_proposal(&id, |record| record.status == Status::Done);
@@ -48,7 +56,8 @@ impl Net {
     fn await_proposal(&mut self, id: &ProposalId, wanted: impl Fn(&govern::Record) -> bool) {
         self.run_until("the proposal", |net| {
             let mut running = net.nodes.iter().filter(|node| node.driver.is_some());
-            running.all(|node| govern::proposal(&node.chain().state, id).is_some_and(|it| wanted(&it)))
+            running
+                .all(|node| govern::proposal(&node.chain().state, id).is_some_and(|it| wanted(&it)))
         });
     }
 
@@ -68,17 +77,27 @@ impl Net {
     /// Lets an owner approve as soon as its node knows the proposal. The first running node hands in an offline vote.
     pub(super) fn approve(&mut self, owner: usize, id: &ProposalId) {
         let runs = |index: &usize| self.nodes[*index].driver.is_some();
-        let at = if owner == OFFLINE { (0..self.nodes.len()).find(runs).expect("a node") } else { owner };
+        let at = if owner == OFFLINE {
+            (0..self.nodes.len()).find(runs).expect("a node")
+        } else {
+            owner
+        };
         let known = |net: &Self| {
             let (replica, chain) = (net.nodes[at].driver().replica(), net.nodes[at].chain());
-            replica.waiting_records(chain).remove(id).or_else(|| govern::proposal(&chain.state, id))
+            replica
+                .waiting_proposals(chain)
+                .remove(id)
+                .or_else(|| govern::proposal(&chain.state, id))
         };
         self.run_until("the owner sees the proposal", |net| known(net).is_some());
         let request = if owner == OFFLINE {
             let mut record = known(self).expect("it is known");
             let verdict = record.proposal.consent(&key(owner)).expect("an owner");
             record.votes.push(Vote::sign(&member(owner as u64), id, verdict));
-            Request::Send(Message::Propose { proposal: Box::new(record.proposal), votes: record.votes })
+            Request::Send(Message::Propose {
+                proposal: Box::new(record.proposal),
+                votes: record.votes,
+            })
         } else {
             Request::Vote(*id, Verdict::Approve)
         };
@@ -88,7 +107,9 @@ impl Net {
     /// Runs until exactly these nodes order at all running nodes.
     pub(super) fn await_producers(&mut self, producers: &[usize]) {
         let wanted = || producers.iter().map(|index| key(*index));
-        self.await_view("the producers", |view| view.producers.iter().map(|it| it.member).eq(wanted()));
+        self.await_view("the producers", |view| {
+            view.producers.iter().map(|it| it.member).eq(wanted())
+        });
     }
 
     /// Checks that no node leaves the view in force within half a minute.
@@ -122,10 +143,15 @@ impl Net {
         let (mut rng, now) = (env(1, self.now).rng, super::super::nanoseconds(self.now));
         let data = trx::encrypt_payload(&group.cipher_key, &mut rng, &bundle);
         let id = TrxId::from_random([request.nonce as u8 | 1; 16]);
-        let result = trx::build(&signer, group.id, TrxType::Consensus, data, id, now, trx::expiry(now));
+        let result =
+            trx::build(&signer, group.id, TrxType::Consensus, data, id, now, trx::expiry(now));
         let message = ChangeMessage::Request(Box::new(request.clone()));
         for to in 0..self.nodes.len() {
-            self.deliver(from, to, wire::encode_member(&group.id, &signer, &key(to), &message).bytes());
+            self.deliver(
+                from,
+                to,
+                wire::encode_member(&group.id, &signer, &key(to), &message).bytes(),
+            );
             self.gossip(from, to, &result);
         }
     }
@@ -186,7 +212,8 @@ fn the_founder_changes_nothing_after_it_has_handed_the_group_over() {
     let (chain, replica) = (net.nodes[1].chain(), net.nodes[1].driver().replica());
     let header = BlockHeader { timestamp: chain.head.timestamp, ..kept.header.clone() };
     let block = Arc::new(Block { header, ..Block::clone(&kept) });
-    let refused = replica.execute_block(&net.nodes[1].journal, &replica.config.descriptor, block, &|_| None);
+    let refused =
+        replica.execute_block(&net.nodes[1].journal, &replica.config.descriptor, block, &|_| None);
     let why = refused.expect("readable").expect_err("it is not approved");
     assert!(why.contains("have not approved"), "{why}");
 }
@@ -198,7 +225,11 @@ fn no_owner_blocks_changes_by_its_nonces_or_results() {
     net.force(0, &net.request(&member(0), MAX_NUMBER, &[0, 1, 2]));
     net.run_for(3_000);
     let last = ChangeMessage::Request(Box::new(net.request(&member(0), 1 + NONCE_WINDOW, &[1, 2])));
-    net.deliver(0, 1, wire::encode_member(&net.nodes[0].chain().view().group, &member(0), &key(1), &last).bytes());
+    net.deliver(
+        0,
+        1,
+        wire::encode_member(&net.nodes[0].chain().view().group, &member(0), &key(1), &last).bytes(),
+    );
     assert_eq!(net.nodes[1].driver().replica().changing.newest_nonce(), 1 + NONCE_WINDOW);
     net.hand_over(0, &[0, 1, 2]);
     let id = net.propose_change(1, &[2, 1]);
@@ -260,7 +291,10 @@ fn a_later_approval_replaces_a_change_and_one_from_before_that_fails() {
 #[test]
 fn the_bugs_of_changes_are_caught() {
     use quorate_ledger::mutants::Mutant;
-    fails_with(Mutant::ChangeByFounder, the_founder_changes_nothing_after_it_has_handed_the_group_over);
+    fails_with(
+        Mutant::ChangeByFounder,
+        the_founder_changes_nothing_after_it_has_handed_the_group_over,
+    );
     fails_with(Mutant::ChangeWithAnyNonce, no_owner_blocks_changes_by_its_nonces_or_results);
     fails_with(Mutant::ChangeApprovalStays, an_approval_ends_when_the_owners_change);
 }

@@ -32,16 +32,22 @@ impl Net {
     fn await_draft(&mut self, index: usize) -> TakeoverDraft {
         let draft = |net: &Self| net.nodes[index].takeover()?.draft;
         self.run_until("the file for owners", |net| draft(net).is_some());
-        TakeoverDraft::from_bytes(&draft(self).expect("it is there").to_bytes()).expect("it is read")
+        TakeoverDraft::from_bytes(&draft(self).expect("it is there").to_bytes())
+            .expect("it is read")
     }
 
     fn hand_in(&mut self, index: usize, draft: &TakeoverDraft) -> Result<Reply, CommandError> {
-        self.ask(index, Command::SignTakeover(draft.header().hash(), Box::new(draft.takeover().clone())))
+        self.ask(
+            index,
+            Command::SignTakeover(draft.header().hash(), Box::new(draft.takeover().clone())),
+        )
     }
 
     fn send_motion(&mut self, from: usize, to: usize, motion: &Motion) {
-        let (group, message) = (motion.block.header.group, ChangeMessage::Takeover(Box::new(motion.clone())));
-        let packet = wire::encode_member(&group, &member(from as u64), &self.nodes[to].key(), &message);
+        let (group, message) =
+            (motion.block.header.group, ChangeMessage::Takeover(Box::new(motion.clone())));
+        let packet =
+            wire::encode_member(&group, &member(from as u64), &self.nodes[to].key(), &message);
         self.deliver(from, to, packet.bytes());
     }
 
@@ -86,14 +92,19 @@ fn it_works_when_the_producer_stops_after_the_approval_and_all_restart_again_and
     let mut net = Net::owned(Protocol::Bft, 4, 3, &[0, 1, 3], 41);
     let id = net.propose_change(3, &[0, 2]);
     net.approve(0, &id);
-    net.run_until("approved", |net| quorate_ledger::govern::approved_change(&net.nodes[0].chain().state).is_some());
+    net.run_until("approved", |net| {
+        quorate_ledger::govern::approved_change(&net.nodes[0].chain().state).is_some()
+    });
     net.kill(1);
     net.loss = 20;
     // Each survivor loses its memory right after each of its steps.
     let mut seen = [None, None, None, None];
     while net.nodes[0].chain().view().number == ViewNumber(1) {
-        let step = |node: &Node| node.takeover().map(|it| (it.awaited.len(), it.takeover.signatures.len()));
-        let has_moved = |net: &Net| [0, 2, 3].into_iter().find(|at| step(&net.nodes[*at]) != seen[*at]);
+        let step = |node: &Node| {
+            node.takeover().map(|it| (it.awaited.len(), it.takeover.signatures.len()))
+        };
+        let has_moved =
+            |net: &Net| [0, 2, 3].into_iter().find(|at| step(&net.nodes[*at]) != seen[*at]);
         net.run_until("a step", |net| has_moved(net).is_some() || net.nodes[0].signers() > 0);
         if let Some(index) = has_moved(&net) {
             seen[index] = step(&net.nodes[index]);
@@ -199,7 +210,10 @@ fn the_bugs_of_takeovers_are_caught() {
     use quorate_ledger::mutants::Mutant;
 
     use super::owners::fails_with;
-    fails_with(Mutant::TakeoverByOneOwner, one_of_two_partners_needs_the_signature_of_the_offline_owner);
+    fails_with(
+        Mutant::TakeoverByOneOwner,
+        one_of_two_partners_needs_the_signature_of_the_offline_owner,
+    );
     fails_with(Mutant::TakeoverAgainstVote, a_lying_survivor_gets_no_second_block_signed);
     fails_with(Mutant::TakeoverWithoutConsent, a_lying_survivor_gets_no_second_block_signed);
 }

@@ -1,0 +1,141 @@
+//! `quorate consensus takeover`, and the file of a takeover in `quorate proposal sign` and `approve`.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use quorate_client::Api;
+use quorate_client::answers::Received;
+use quorate_client::answers::consortium::{NamedKey, TakeoverFile, Takeovers};
+use quorate_ledger::certificate::TakeoverDraft;
+use quorate_ledger::govern::Names;
+use quorate_node::config::text;
+use serde_json::{Value, json};
+
+use crate::args::{SignArgs, TakeoverArgs};
+use crate::commands::keys;
+use crate::commands::proposal::write_for_owners;
+use crate::commands::trx::write_json;
+use crate::error::{CliError, Result};
+use crate::output::{Report, inline, print_note, spinner};
+use crate::wait::{Polled, until};
+
+fn listed(keys: &[NamedKey]) -> String {
+    let names = Vec::from_iter(keys.iter().map(|key| inline(&key.to_string())));
+    if names.is_empty() { "nobody".to_owned() } else { names.join(", ") }
+}
+
+/// The standing of a takeover. `none` is the text if none waits.
+fn report(Received { answer, mut json }: Received<Takeovers>, group: &str, none: &str) -> Report {
+    let Some(now) = answer.takeover else { return Report::new(json, none) };
+    json["takeover"].as_object_mut().map(|fields| fields.remove("file"));
+    let mut human = format!(
+        "the takeover of block {} waits; its hash is {}",
+        now.block_id,
+        inline(&now.block_hash)
+    );
+    human.extend(now.words.iter().map(|sentence| format!("\n  {}", inline(sentence))));
+    human += &if now.missing_consents.is_empty() {
+        format!(
+            "\n{} owners must sign. Signed: {}. Missing: {}\nthe node of an owner signs by itself; \
+             `quorate consensus takeover {group} --out FILE` on a producer's node writes the file for an offline key",
+            now.threshold,
+            listed(&now.signed),
+            listed(&now.missing)
+        )
+    } else {
+        format!("\nthese producers must consent first: {}", listed(&now.missing_consents))
+    };
+    if !now.other_votes.is_empty() {
+        human += &format!(
+            "\nthese have voted for another block: {}. If that lasts, see docs/use/losses.md",
+            listed(&now.other_votes)
+        );
+    }
+    Report::new(json, human)
+}
+
+pub async fn run(api: &Api, args: TakeoverArgs) -> Result<Report> {
+    let TakeoverArgs { group, out, give_up_vote, timeout } = args;
+    if let Some(hash) = give_up_vote {
+        let now = api.give_up_vote(&group, &hash).await?;
+        return Ok(report(now, &group, "this node has given up its vote"));
+    }
+    let Some(path) = out else {
+        return Ok(report(api.takeover(&group).await?, &group, "no takeover waits on this node"));
+    };
+    // The node makes the file some seconds after the approval of the change.
+    let bar = spinner("waiting for the takeover");
+    let found = until("the takeover", std::time::Duration::from_secs(timeout), async || match api
+        .takeover(&group)
+        .await
+    {
+        Ok(now) if now.takeover.as_ref().is_none_or(|it| it.file.is_none()) => {
+            Polled::NotYet(String::new())
+        }
+        other => Polled::Done(other),
+    })
+    .await;
+    bar.finish_and_clear();
+    let now = found.map_err(|_| {
+        CliError::failed("no takeover waits for signatures on this node").hint(format!(
+            "ask the node of a producer that stays, after the owners have approved the change; \
+         `quorate consensus takeover {group}` shows who must consent first"
+        ))
+    })??;
+    write_for_owners(&path, &now.takeover.as_ref().and_then(|it| it.file.as_ref()), &group)?;
+    Ok(report(now, &group, ""))
+}
+
+/// The file of a takeover; `None` if the path has something else.
+pub fn read(path: &Path) -> Result<Option<(TakeoverFile, TakeoverDraft)>> {
+    let text = text::read(path).map_err(|error| CliError::file("read", path, &error))?;
+    let json = serde_json::from_str::<Value>(&text).ok();
+    let Some(json) = json.filter(|json| json["kind"] == TakeoverFile::KIND) else {
+        return Ok(None);
+    };
+    let wrong = |why: String| CliError::usage(format!("{}: {why}", path.display()));
+    let file: TakeoverFile =
+        serde_json::from_value(json).map_err(|error| wrong(error.to_string()))?;
+    let draft = file.decode().map_err(wrong)?;
+    Ok(Some((file, draft)))
+}
+
+/// `quorate proposal sign` of such a file. It shows the words before it asks for the password.
+pub fn sign(args: &SignArgs, (file, mut draft): (TakeoverFile, TakeoverDraft)) -> Result<Report> {
+    if args.reject || args.withdraw {
+        return Err(
+            CliError::usage("a takeover takes no vote against it").hint("leave the file unsigned")
+        );
+    }
+    let names = file.names.iter().filter_map(|(key, name)| key.parse().ok().zip(name.parse().ok()));
+    let names: BTreeMap<_, _> = names.collect();
+    let (words, group) = (draft.words(|key| Names::Claimed(&names).key(key)), draft.header().group);
+    print_note(&format!(
+        "a takeover in group {group}\n  {}\nsign only one file for block {}, and only one from a node that you trust",
+        words.join("\n  "),
+        draft.header().id
+    ));
+    let key = keys::file::open(&args.key_file, args.password_file.as_deref())?;
+    if !draft.sign(&key) {
+        return Err(CliError::failed(format!("key {} is no owner of the group", key.public())));
+    }
+    write_json(&args.file, &TakeoverFile::new(&draft, file.names))?;
+    let human = format!(
+        "signed the takeover; hand the file in at the node that has written it:\n  quorate proposal approve {group} {}",
+        args.file.display()
+    );
+    Ok(Report::new(
+        json!({ "group_id": group, "key": key.public(), "words": words, "file": args.file }),
+        human,
+    ))
+}
+
+/// `quorate proposal approve` of such a file.
+pub async fn hand_in(api: &Api, group: &str, file: &TakeoverFile) -> Result<Report> {
+    let now = api.sign_takeover(group, file).await?;
+    let done = format!(
+        "the owners have taken the block over. If the group still stands still, `quorate consensus takeover {group}` \
+         shows a second one"
+    );
+    Ok(report(now, group, &done))
+}
