@@ -51,13 +51,6 @@ impl Approvals {
     pub(super) const fn wake(&self) -> Option<Time> {
         self.count_at
     }
-
-    /// Notes a trx that may enter the pool.
-    pub(super) fn note(&mut self, now: Time, trx: &CheckedTrx) {
-        if trx.kind == TrxType::Govern {
-            self.count_at.get_or_insert(now.after(POOL_COUNT_MS));
-        }
-    }
 }
 
 /// A trx in the pool, and the record that the state would have with its votes.
@@ -79,7 +72,18 @@ fn merged(votings: &[Voting<'_>]) -> BTreeMap<Digest, Record> {
 impl<C: Core> Replica<C> {
     /// APR-1: whether this node keeps a gossiped trx.
     pub(super) fn keeps(&self, trx: &CheckedTrx) -> bool {
-        self.ordering.is_producer() || trx.kind == TrxType::Govern
+        self.ordering.is_producer() || self.may_have_votes(trx)
+    }
+
+    fn may_have_votes(&self, trx: &CheckedTrx) -> bool {
+        trx.kind == TrxType::Govern && self.view().is_some_and(|view| view.format.has_history())
+    }
+
+    /// APR-2: notes a trx that may enter the pool.
+    pub(super) fn count_later(&mut self, trx: &CheckedTrx) {
+        if self.may_have_votes(trx) {
+            self.approvals.count_at.get_or_insert(self.now.after(POOL_COUNT_MS));
+        }
     }
 
     fn governing(&self) -> impl Iterator<Item = &CheckedTrx> {

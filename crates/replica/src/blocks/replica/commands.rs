@@ -249,7 +249,7 @@ impl<C: Core> Replica<C> {
         if is_guest && !self.pool.has_room_for_guest(&trx) {
             return Err(CommandError::PoolFull { retry_ms });
         }
-        self.approvals.note(now, &trx);
+        self.count_later(&trx);
         let accepted = self.pool.accept(now, id, trx, out);
         accepted.map(|()| id).map_err(|_| CommandError::PoolFull { retry_ms })
     }

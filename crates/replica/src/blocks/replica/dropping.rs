@@ -199,8 +199,8 @@ impl<C: Core> Replica<C> {
     /// DRP-4: puts a gossiped trx that is not in the ledger into the pool if the rules allow it.
     /// Without room the producer ignores it, and its sender sends it again.
     pub(super) fn offer(&mut self, came: Time, id: TrxId, trx: CheckedTrx) {
+        self.count_later(&trx);
         let (true, Some(chain)) = (self.keeps(&trx), self.ledger.chain()) else { return };
-        self.approvals.note(self.now, &trx);
         match self.judge(chain, &trx) {
             Ok(()) => self.pool.keep_gossiped(self.now, trx, chain.accounts()),
             Err(
