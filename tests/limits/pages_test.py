@@ -39,6 +39,7 @@ NOT_TRIED = [
     ("threat-model.md", "| 1 to 3 |", NO_INPUT),
     ("verification.md", "covers up to 256 earlier blocks", CACHE),
     ("wire-format.md", "kind 18; at most 32", OF_PACKETS),
+    ("wire-format.md", "A question names at most 16", OF_PACKETS),
     ("wire-format.md", "signs up to 2,000 in a second", OF_PACKETS),
     ("wire-format.md", "waits for at most 256 callers", OF_PACKETS),
     ("wire-format.md", "bits 30 to 16: audience; bits 15 to 0", NO_INPUT),
