@@ -20,6 +20,7 @@ pub struct StreamArgs {
 
 /// Which events of a group a command wants.
 #[derive(Args, Clone, Debug)]
+#[command(group(clap::ArgGroup::new("trust").multiple(true)))]
 pub struct Selection {
     /// Only writes to this map.
     #[arg(long)]
@@ -28,20 +29,20 @@ pub struct Selection {
     #[arg(long)]
     pub prefix: Option<String>,
     /// Only events of these kinds. Without it: posts and writes.
-    #[arg(long = "type", value_name = "KIND", value_delimiter = ',', value_parser = ["post", "write", "block"])]
+    #[arg(long = "type", value_name = "KIND", value_delimiter = ',', value_parser = ["post", "write", "block", "proposal"])]
     pub kinds: Vec<String>,
     /// Exit after the last event that exists now.
     #[arg(long)]
     pub once: bool,
     /// Seed URL of the group. With it the command verifies the signatures of every block instead of
     /// trusting the node. Not for cft groups.
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", group = "trust")]
     pub seed: Option<String>,
-    /// Verify from this anchor, in place of the one in the seed.
-    #[arg(long, requires = "seed")]
+    /// Verify from this anchor, in place of the one in the seed. In block format 5 it needs no seed.
+    #[arg(long, group = "trust")]
     pub anchor: Option<Anchor>,
     /// Go on after the owners have ended a view of two or three producers. They and one producer can then forge.
-    #[arg(long, requires = "seed")]
+    #[arg(long, requires = "trust")]
     pub allow_takeover: bool,
 }
 

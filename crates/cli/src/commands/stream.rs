@@ -1,5 +1,6 @@
 //! Commands that print events: `quorate stream`, `para stream` and `ledger show`.
 
+use quorate_client::answers::consortium::ProposalEvent;
 use quorate_client::answers::quorum::GroupInfo;
 use quorate_client::stream::data::{BlockEnd, Gap, Origin, Post, Write};
 use quorate_client::stream::{self, Event, EventKind, FollowError, Follower};
@@ -13,7 +14,7 @@ use super::seed::verified;
 use super::trx::{UNREADABLE, describe};
 use crate::args::{Format, ParaStream, Selection, ShowArgs, StreamArgs};
 use crate::error::{CliError, Result};
-use crate::output::{is_obeyed, one_line, print_line, print_note};
+use crate::output::{count, is_obeyed, one_line, print_line, print_note};
 
 /// The selection that the flags name, with a verified seed.
 pub(super) fn selected(flags: Selection) -> Result<stream::Selection> {
@@ -230,6 +231,14 @@ fn human(event: &Event, map: Option<&str>) -> Option<String> {
             let content = post.content.map(ToString::to_string);
             let content = shown(content, post.content_base64, post.unreadable);
             format!("{place}  post of {}: {content}", post.sender_name.unwrap_or(post.sender))
+        }
+        EventKind::Proposal => {
+            let ProposalEvent { proposal_id, status, proposer, words, votes, .. } = event.read()?;
+            let (status, votes) = (status.name(), count(votes.len() as u64, "vote"));
+            format!(
+                "{place}  proposal {proposal_id} of {proposer}, {status} with {votes}: {}",
+                words.join(" ")
+            )
         }
         // A note has already said what is missing.
         EventKind::StateEnd | EventKind::Missing => return None,

@@ -56,7 +56,7 @@ pub fn read_for(path: &Path, verdict: Verdict) -> Result<ProposalFile> {
         return Err(CliError::usage(format!("no key has signed {path} to {verdict} its proposal"))
             .hint(format!("`quorate proposal sign {path} --key-file KEY` adds a vote; this node votes if you give the proposal's id")));
     }
-    serde_json::from_value(file.to_json()).map_err(|error| CliError::failed(error.to_string()))
+    Ok(ProposalFile::from(&file))
 }
 
 /// What the proposal in a file does, and who has voted. All of it but the names follows from the signed bytes.
