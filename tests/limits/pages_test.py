@@ -19,8 +19,11 @@ NO_INPUT = "it bounds no input"
 OUTGOING = "it bounds what a node sends; crates/p2p/src/links.rs tests the queues"
 CACHE = "it bounds what a program remembers, and refuses nothing"
 OF_PROOFS = "it bounds an answer; crates/replica/src/blocks/query/prover/claim.rs tests it for maps"
+OF_OWNERS = "crates/server/src/tests/consortium.rs tests it"
 OF_PACKETS = "it bounds packets between nodes, which these cases do not make"
 NOT_TRIED = [
+    ("api-consortium.md", "a quota of 256 MiB", OF_OWNERS),
+    ("api-consortium.md", "(at most 25,000)", OF_OWNERS),
     ("api-kv.md", "The latest 16 votes", CACHE),
     ("api-kv.md", "| 1 to 3 | 409", NO_INPUT),
     ("api-quorum.md", "the newest format up to 4", NO_INPUT),

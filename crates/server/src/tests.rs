@@ -1,5 +1,6 @@
 mod backup;
 mod callers;
+mod consortium;
 mod groups;
 mod metrics;
 mod older_clients;

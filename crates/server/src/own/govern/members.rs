@@ -161,10 +161,11 @@ async fn change(
     Path(gid): Path<String>,
     ExactInput(input): ExactInput,
 ) -> Result<Json<OwnersAct>, ApiError> {
+    let role = || role_of(&input.one_of("role", ROLES)?);
+    input.value("role").map(|_| role()).transpose()?;
     let (terms, action) = (terms(&pass, &input)?, input.one_of("action", OF_MEMBERS)?);
     let (member, group) = (input.required_text("member")?, ctx.hosted(&gid)?);
     let key = Directory::of(&group).key(&member)?;
-    let role = || role_of(&input.one_of("role", ROLES)?);
     let intent = match action.as_str() {
         "admit" => {
             let name = name_of("name", &input.required_text("name")?)?;
