@@ -82,6 +82,9 @@ pub struct EncodedReceipt {
     pub encoded: Encoded<Receipt>,
     #[schema(value_type = schemas::Receipt)]
     pub receipt: Receipt,
+    /// The name of the trx's sender, as the node says. The receipt proves only its key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sender_name: Option<String>,
 }
 
 /// The proofs of all views in canonical bytes, and the view in force.

@@ -4,6 +4,7 @@ use axum::Json;
 use axum::extract::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_client::answers::consortium::name_in;
 use quorate_client::answers::ledger::{
     BlockWrites, CertifiedBlock, EncodedReceipt, Genesis, Producer, ShownView, Views,
 };
@@ -97,7 +98,11 @@ pub async fn receipt(
 ) -> Result<Json<EncodedReceipt>, ApiError> {
     let id = trx_id_of(&trx_id)?;
     match group.read(move |ledger| ledger.receipt(id)).await {
-        Ok(receipt) => Ok(Json(EncodedReceipt { encoded: Encoded::new(&receipt), receipt })),
+        Ok(receipt) => {
+            let sender = &receipt.trx.sender_pubkey;
+            let sender_name = group.permissions().and_then(|known| name_in(known.state(), sender));
+            Ok(Json(EncodedReceipt { encoded: Encoded::new(&receipt), receipt, sender_name }))
+        }
         Err(AskError::Query(QueryError::NotFound(_))) => Err(missing::trx(&group, id).await),
         Err(error) => Err(error.into()),
     }

@@ -171,7 +171,7 @@ pub async fn list(
         result: None,
         block_id: with_block.then_some(block.0),
     };
-    ctx.searches.pages(&group, &params)?.answer(show).await
+    ctx.searches.pages(&group, &params)?.with_names().answer(show).await
 }
 
 #[cfg(test)]

@@ -11,6 +11,8 @@ use futures::{Stream, StreamExt as _, stream};
 use quorate_client::answers::quorum::ShownTrx;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::stored::posts;
+use quorate_node::govern::Governance;
+use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::query::search::{FoundPost, Search, SearchCriteria};
@@ -55,6 +57,17 @@ pub struct Pages {
 type Page = Vec<(BlockId, FoundPost)>;
 
 impl Pages {
+    /// The same search, in which the name of a member stands for its key. Light clients do not get to try names.
+    pub fn with_names(mut self) -> Self {
+        let names = Governance::of(&Hosted::Group(Arc::clone(&self.group)));
+        for sender in self.rest.iter_mut().flat_map(|rest| &mut rest.senders) {
+            if let Some(key) = names.key_of(sender) {
+                *sender = key.to_string();
+            }
+        }
+        self
+    }
+
     /// Whether all posts have been handed over.
     pub const fn has_ended(&self) -> bool {
         self.rest.is_none()

@@ -181,6 +181,10 @@ async fn answers_and_requests_have_names() {
     let posted = firm.post("content", json!({ "data": { "n": 1 } })).await;
     let trx = format!("/api/v1/trx/{}/{}", firm.id, text(&posted["trx_id"]));
     assert_eq!(firm.host.until(&trx, |_| true).await["SenderName"], "Alice GmbH");
+    let receipt = firm.get(&format!("receipt/{}", text(&posted["trx_id"]))).await;
+    assert_eq!(receipt["sender_name"], "Alice GmbH");
+    let search = format!("/app/api/v1/group/{}/content?senders=Alice%20GmbH", firm.id);
+    assert_eq!(firm.host.good(&search).await[0]["TrxId"], posted["trx_id"]);
     let posts = firm.plain(&firm.path("stream?from=genesis&follow=false&type=post")).await;
     assert!(posts.contains(r#""sender_name":"Alice GmbH""#), "{posts}");
 
