@@ -3,7 +3,7 @@
 
 use quorate_client::answers::consortium::{NamedKey, Proposal, ProposalStatus, Verdict};
 
-use crate::output::{count, inline, table};
+use crate::output::{count, inline};
 
 fn listed<'a>(keys: impl IntoIterator<Item = &'a NamedKey>) -> String {
     inline(&Vec::from_iter(keys.into_iter().map(ToString::to_string)).join(", "))
@@ -44,10 +44,14 @@ pub fn acts(words: &[String], memo: &str) -> String {
     lines
 }
 
+fn heading(proposal: &Proposal) -> String {
+    let (id, proposer) = (inline(&proposal.proposal_id), listed([&proposal.proposer]));
+    format!("proposal {id} of {proposer}{}", acts(&proposal.words, &proposal.memo))
+}
+
 /// What a proposal does, who has voted, and the command for those who have not.
 pub fn whole(proposal: &Proposal, group: &str) -> String {
-    let (id, proposer) = (inline(&proposal.proposal_id), listed([&proposal.proposer]));
-    let mut text = format!("proposal {id} of {proposer}{}", acts(&proposal.words, &proposal.memo));
+    let (id, mut text) = (inline(&proposal.proposal_id), heading(proposal));
     for (verdict, label) in [
         (Verdict::Approve, "approved"),
         (Verdict::Accept, "accepted"),
@@ -78,21 +82,11 @@ pub fn whole(proposal: &Proposal, group: &str) -> String {
     text
 }
 
-/// A table of proposals. It leaves out so many `ended` ones.
+/// A list of proposals. It leaves out so many `ended` ones.
 pub fn list(proposals: &[&Proposal], ended: usize, group: &str) -> String {
-    let mut rows =
-        table(["proposal", "by", "what it does", "status"]).with_ids(&["proposal", "by"]);
-    for proposal in proposals {
-        let words = Vec::from_iter(proposal.words.iter().map(|act| inline(act))).join("\n");
-        rows.add_row([
-            inline(&proposal.proposal_id),
-            listed([&proposal.proposer]),
-            words,
-            status(proposal),
-        ]);
-    }
-    let mut text =
-        if rows.is_empty() { "no proposal is open".to_owned() } else { rows.to_string() };
+    let entries = proposals.iter().map(|one| format!("{}\nstatus: {}", heading(one), status(one)));
+    let mut text = Vec::from_iter(entries).join("\n\n");
+    text += if proposals.is_empty() { "no proposal is open" } else { "\n" };
     if ended > 0 {
         text += &format!("\n--all also shows the {} that ended", count(ended as u64, "proposal"));
     }
@@ -101,5 +95,5 @@ pub fn list(proposals: &[&Proposal], ended: usize, group: &str) -> String {
             "\nthis node can vote: `quorate proposal approve {group} PROPOSAL`, or `reject`"
         );
     }
-    text
+    text.trim_end().to_owned()
 }

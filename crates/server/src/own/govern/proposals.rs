@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use super::{check_admin, refused, shown};
 use crate::http::access::Authorization;
 use crate::http::input::{ExactInput, Params, one_of};
+use crate::kv::policy::Term;
 use crate::limits::MAX_PROPOSAL_WAIT_MS;
 use crate::routes::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context};
@@ -37,7 +38,8 @@ pub fn endpoints() -> Vec<Endpoint> {
             act("hand in proposal")),
         endpoint!(GET "/api/v1/group/{gid}/proposals/{proposal_id}", Read, show,
             "One proposal, with its file; can wait for its end",
-            [may("until", OneOf(UNTIL)), may("timeout_ms", Integer)]),
+            [may("until", OneOf(UNTIL)), may("timeout_ms", Integer)];
+            obeys(&[Term::Session, Term::Consistency, Term::Wait])),
         endpoint!(POST "/api/v1/group/{gid}/proposals/{proposal_id}", Chain, vote,
             "This node's member votes on a proposal", [must("action", OneOf(VERDICTS))];
             act("vote on proposal")),
@@ -73,6 +75,10 @@ async fn show(
     Path((gid, id)): Path<(String, String)>,
     params: Params,
 ) -> Result<Json<Proposal>, ApiError> {
+    if params.get("wait").is_some() {
+        return Err(ApiError::invalid("this path does not obey the parameter `wait`")
+            .hint("`until=ended` waits for the proposal's end"));
+    }
     let until = params.get("until").map(|text| one_of("until", text, UNTIL)).transpose()?;
     let wait_ms = params.number("timeout_ms", until.map_or(0, |_| MAX_PROPOSAL_WAIT_MS))?;
     if wait_ms > MAX_PROPOSAL_WAIT_MS {
