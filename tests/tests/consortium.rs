@@ -6,5 +6,6 @@ mod founder;
 mod generations;
 mod handover;
 mod invitations;
+mod losses;
 mod offline;
 mod writes;

@@ -115,14 +115,21 @@ impl<C: Core> Replica<C> {
         merged(&self.votings(chain))
     }
 
-    /// AUT-1: keeps a result out of the pool, unless the owners stand behind its request.
-    pub(super) fn admit_signer(&self, chain: &Chain, admitted: &Admitted) -> Result<(), Refusal> {
+    /// AUT-1: keeps a result out of the pool, unless the owners stand behind its request now and at the time `sent`.
+    pub(super) fn admit_signer(
+        &self,
+        chain: &Chain,
+        admitted: &Admitted,
+        sent: i64,
+    ) -> Result<(), Refusal> {
         if !chain.view().format.has_history() || !matches!(admitted.payload, Payload::Consensus(_))
         {
             return Ok(());
         }
-        let (ground, time) =
-            (Self::ground(&self.config, chain), self.pool.expiry_time(self.now, &self.ledger));
+        let (ground, time) = (
+            Self::ground(&self.config, chain),
+            self.pool.expiry_time(self.now, &self.ledger).max(sent),
+        );
         let is_allowed = authority::request_of(&ground, admitted).is_some_and(|request| {
             self.approvals.requests.contains(request)
                 || Authority::of(&ground).allows(request, time)

@@ -61,7 +61,6 @@ impl<C: Core> Replica<C> {
             &admitted.id,
             self.pool.expiry_time(self.now, &self.ledger),
         )?;
-        self.admit_signer(chain, admitted)?;
         // With the trx's own time all nodes judge alike, and a vote that came too late does not
         // become a call for a new election by waiting.
         let time = match admitted.payload {
@@ -71,6 +70,7 @@ impl<C: Core> Replica<C> {
             }
             _ => trx.time_stamp.clamp(chain.head.timestamp, self.time(self.now)),
         };
+        self.admit_signer(chain, admitted, time)?;
         executor::admit_payload(&Self::ground(&self.config, chain), chain.view(), time, admitted)
     }
 

@@ -1,0 +1,149 @@
+//! Follows docs/use/losses.md from top to bottom, with one consortium.
+
+use std::collections::BTreeMap;
+
+use quorate_tests::prelude::*;
+
+use super::firms::{Consortium, field};
+
+/// The node for the first words of a comment on the page.
+const NODES: [(&str, &str); 5] = [
+    ("Alice", "p1"),
+    ("Bob", "p2"),
+    ("Dave", "p4"),
+    ("Carol's new node", "p5"),
+    ("the notary", "p2"),
+];
+
+/// A consortium whose partners type the commands of the page.
+struct Reader {
+    firms: Consortium,
+    /// What the placeholders of the page stand for now.
+    values: BTreeMap<&'static str, String>,
+}
+
+/// The commands under a heading, each with its comment.
+fn commands(heading: &str) -> Vec<(String, String)> {
+    let page = std::fs::read_to_string(root().join("docs/use/losses.md")).expect("the page");
+    let section = page.split("\n## ").find(|section| section.starts_with(heading)).expect(heading);
+    let lines = section.lines().filter_map(|line| line.strip_prefix("quorate ")?.split_once("# "));
+    lines.map(|(line, comment)| (line.trim().replace('"', "'"), comment.to_owned())).collect()
+}
+
+impl Reader {
+    /// Types the commands under a heading. The last ones must leave the members of these nodes as producers.
+    async fn follow(&mut self, heading: &str, producers: &[&str]) {
+        let mut waiting = Vec::new();
+        for (line, comment) in commands(heading) {
+            let (_, node) = NODES.iter().find(|(who, _)| comment.starts_with(who)).expect("a node");
+            // People type more slowly than blocks travel.
+            if line.starts_with("group invite") || line.starts_with("group remove") {
+                self.firms.partners.retain(|partner| producers.contains(&partner.as_str()));
+                self.firms.level(&[]).await;
+            }
+            if line.contains(" ID") && !self.values.contains_key("ID") {
+                let (api, group) = (self.firms.net.api(node), &self.firms.id);
+                let open = |all: &Value| all["proposals"][0]["status"] == "open";
+                let list = async || api.proposals(group).await.map(|all| all.json);
+                wait_ok("the proposal", &list, open).await;
+                let all = list().await.expect("the proposals");
+                self.values.insert("ID", field(&all["proposals"][0], "proposal_id").to_owned());
+            }
+            let words =
+                line.split(' ').map(|word| self.values.get(word).map_or(word, String::as_str));
+            let line = Vec::from_iter(words).join(" ");
+            let mut command = self.firms.command(node, &line);
+            command
+                .env("QUORATE_OUTPUT", "json")
+                .env("QUORATE_KEYSTORE_PASSWORD", self.firms.net.password());
+            if comment.ends_with("offline") {
+                command.args(["--password-file", "password"]).env("QUORATE_API", "none");
+            } else if comment.ends_with("who waits") {
+                self.values.remove("ID");
+                waiting.push(
+                    command
+                        .stdout(Stdio::piped())
+                        .stderr(Stdio::piped())
+                        .spawn()
+                        .expect("it starts"),
+                );
+                continue;
+            } else if comment.contains(", until") {
+                self.firms.ordered_by(node, producers).await;
+            }
+            let output = command.output().expect("the program starts");
+            assert!(output.status.success(), "{node}: {line}: {output:?}");
+            let answer = json_of(&output);
+            for (placeholder, name) in
+                [("ID", "proposal_id"), ("INVITATION", "invitation"), ("KEY", "key")]
+            {
+                self.values
+                    .extend(answer[name].as_str().map(|value| (placeholder, value.to_owned())));
+            }
+            if line.starts_with("group join") {
+                self.firms.level(&[node]).await;
+            } else if comment.ends_with("before he starts the node") {
+                self.firms.net.restart(node).await;
+            }
+        }
+        for command in waiting {
+            command.wait_with_output().expect("it ends").succeeded();
+        }
+        self.goes_on(producers).await;
+    }
+
+    /// Checks that these nodes order, that each can write, and that they have the first write.
+    async fn goes_on(&mut self, producers: &[&str]) {
+        self.firms.partners = producers.iter().map(|node| (*node).to_owned()).collect();
+        for node in producers {
+            self.firms.ordered_by(node, producers).await;
+        }
+        for node in producers {
+            self.firms.at(node, &format!("kv put alive {node} yes"));
+            assert!(self.firms.read(node, "kv get orders 1001").contains("paid"), "{node}");
+        }
+        self.firms.level(&[]).await;
+    }
+
+    /// How many owners have signed the takeover that has made the view in force.
+    async fn taken_over_by(&self, node: &str) -> usize {
+        let views = self.firms.net.api(node).views(&self.firms.id).await.expect("the views");
+        let chain = views.encoded.decode("encoded").expect("a chain");
+        let takeover = chain.links.last().and_then(|link| link.certificate().takeover());
+        takeover.map_or(0, |takeover| takeover.signers().count())
+    }
+}
+
+#[tokio::test]
+async fn a_consortium_survives_each_loss_by_the_steps_of_the_page() {
+    let firms = Consortium::found(3, 5).await;
+    firms.ordered_by("p2", &["p1", "p2", "p3"]).await;
+    firms.at("p3", "kv put orders 1001 paid");
+    std::fs::write(firms.net.file("password"), "at the notary's\n").expect("written");
+    let (backup, dir) = (firms.net.file("bob.backup"), firms.net.data_dir("p2"));
+    firms.net.with_password(&["backup", &backup, "--api", &firms.net.url("p2")]).succeeded();
+    let mut page = Reader { firms, values: BTreeMap::from([("DIR", dir.clone())]) };
+
+    // The thief's node keeps running.
+    page.follow("A partner's key is lost or stolen", &["p1", "p2", "p5"]).await;
+    page.firms.refused("p3", "kv put orders 1001 stolen");
+    page.firms.net.kill("p3");
+
+    page.firms.net.kill("p2");
+    std::fs::remove_dir_all(dir).expect("the disk is gone");
+    page.follow("A partner's machine is gone", &["p1", "p2", "p5"]).await;
+
+    page.follow("The founder leaves", &["p2", "p4", "p5"]).await;
+    page.firms.net.kill("p1");
+
+    page.firms.net.kill("p4");
+    page.follow("A partner of three never answers again", &["p2", "p5"]).await;
+    assert_eq!(page.taken_over_by("p5").await, 2);
+
+    page.follow("Two partners prepare a third key", &["p2", "p5"]).await;
+    page.firms.net.kill("p5");
+    page.follow("One of two partners is gone", &["p2"]).await;
+    assert_eq!(page.taken_over_by("p2").await, 2);
+
+    page.firms.net.stop_node("p2").await;
+}
