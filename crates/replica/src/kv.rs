@@ -59,9 +59,8 @@ pub enum Op {
         /// The value that the key gets.
         value: Option<Value>,
     },
-    /// Writes a signed trx about parallel chains, in its canonical encoding, and what the trx
-    /// changes.
-    Parallel(Value),
+    /// Writes what a signed PARALLEL or GOVERN trx changes. The trx is in its canonical encoding.
+    Signed(Value),
 }
 
 /// The result of an [`Op`]. Results are in the order of the request.

@@ -129,7 +129,7 @@ fn commands() -> Vec<Command> {
             now,
             0,
         );
-        commands.push(write(vec![Op::Parallel(trx.encode_to_vec().into())], number));
+        commands.push(write(vec![Op::Signed(trx.encode_to_vec().into())], number));
     }
     commands
 }

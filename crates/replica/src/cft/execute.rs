@@ -67,14 +67,14 @@ pub fn check(ops: &[Op], reads_only: bool, idempotency: Option<&[u8]>) -> Result
     let mut bytes = 0;
     for op in ops {
         let (map, key, values) = match op {
-            Op::Parallel(_) if reads_only => return Err(invalid("a read cannot write")),
-            Op::Parallel(_) if ops.len() > 1 => {
-                return Err(invalid("a PARALLEL trx is a request of its own"));
+            Op::Signed(_) if reads_only => return Err(invalid("a read cannot write")),
+            Op::Signed(_) if ops.len() > 1 => {
+                return Err(invalid("a signed trx is a request of its own"));
             }
-            Op::Parallel(trx) if trx.len() > MAX_TRX => {
+            Op::Signed(trx) if trx.len() > MAX_TRX => {
                 return too_large(format!("a trx has at most {MAX_TRX} bytes"));
             }
-            Op::Parallel(_) => continue,
+            Op::Signed(_) => continue,
             Op::Get { map, key } | Op::Delete { map, key } => (map, key, [None, None]),
             Op::Range { map, from, to, .. } => (map, from, [to.as_deref(), None]),
             Op::Put { map, key, value } => (map, key, [Some(&**value), None]),
@@ -162,7 +162,7 @@ pub fn execute(view: ReadState<'_>, ops: &[Op]) -> Result<ExecutionResult, Error
                 .map_err(too_large)?;
                 OpResult::Done
             }
-            Op::Parallel(_) => unreachable!("the member executes it with `parallel::execute`"),
+            Op::Signed(_) => unreachable!("the member executes it itself"),
         };
         out.results.push(result);
     }

@@ -18,6 +18,7 @@
 //! | [`history`] | examines entries that a resumed member has not executed |
 //! | `joining` | a node that asks to join, before its admission |
 //! | `download` | fetches a snapshot |
+//! | [`govern`] | the owners, and their proposals |
 //! | [`member`] | the state machine of one turn |
 //! | [`driver`] | step, persist, release |
 //! | `settings` | what an operator can set |
@@ -28,6 +29,7 @@ mod download;
 pub mod driver;
 mod execute;
 mod forward;
+pub mod govern;
 pub mod history;
 mod joining;
 pub mod keys;
@@ -38,6 +40,7 @@ mod nodes;
 mod parallel;
 mod replaced;
 mod settings;
+mod signed;
 mod waits;
 pub mod wire;
 

@@ -10,6 +10,7 @@
 
 use std::borrow::Cow;
 
+use prost::Message as _;
 use quorate_consensus::core::Time;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::MemberPublicKey;
@@ -18,18 +19,21 @@ use quorate_ledger::ccf::maps::{GENESIS, GENESIS_BLOCK, SINGLE, is_reserved};
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer, decode_message};
 use quorate_ledger::format::Format;
 use quorate_ledger::genesis::GenesisBlock;
+use quorate_ledger::govern::{self, Proposal};
 use quorate_ledger::ids::{BlockId, GroupId, TrxId};
 use quorate_ledger::parallel::derive::{MainBlock, MainTrx};
 use quorate_ledger::parallel::{Item, Point, Title, read_item};
-use quorate_ledger::proto::{Trx, TrxType};
+use quorate_ledger::proto::{ParallelItem, Trx, TrxType};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{Maps, SYSTEM, StateView, Value, WriteError, WriteSet};
 use quorate_ledger::trx::{self, MAX_TRX, Sender};
 
 use super::execute::ReadState;
 use super::kv::Store;
+use super::signed::{SignedTrx, nanoseconds};
 use crate::api::QueryError;
-use crate::executor::{self, Refusal, parallel};
+use crate::executor::gate::Need;
+use crate::executor::{self, Payload, Refusal, parallel};
 use crate::kv::{Code, Error};
 use crate::limits::MAX_BLOCKS;
 use crate::parallel::{ChainRecord, MainGroup, MainHeights, MainLedger, standing};
@@ -44,10 +48,18 @@ const END: &str = "public:quorate.parallel.end";
 
 /// Gives access to the maps of a `cft` group by the names that they have in groups with blocks.
 #[derive(Clone, Copy, Debug)]
-struct Named<'a>(ReadState<'a>);
+pub(super) struct Named<'a>(pub ReadState<'a>);
 
 fn name(map: &str) -> Cow<'_, str> {
     if map.starts_with(SYSTEM) { format!("public:{map}").into() } else { map.into() }
+}
+
+/// Adds writes over a [`Named`] state to those of a transaction.
+pub(super) fn add_named(writes: &mut WriteSet, named: &WriteSet) -> Result<(), WriteError> {
+    named.iter().try_for_each(|(map, key, value)| match value {
+        Some(value) => writes.put(&name(map), key, value.clone()),
+        None => writes.delete(&name(map), key),
+    })
 }
 
 impl Maps for Named<'_> {
@@ -172,39 +184,62 @@ pub fn exists(store: &Store) -> bool {
 /// # Errors
 /// [`Code::InvalidInput`] for what is never allowed, [`Code::PreconditionFailed`] for what the
 /// state does not allow now.
-pub fn execute(
+pub(super) fn execute(
     store: &Store,
-    group: GroupId,
-    (now, at): (Time, TxId),
-    bytes: &[u8],
+    (group, now, at): (GroupId, Time, TxId),
+    SignedTrx { trx, bytes, id, sender, .. }: &SignedTrx<'_>,
 ) -> Result<WriteSet, Error> {
-    let invalid = |why: String| Error::new(Code::InvalidInput, why);
-    let trx: Trx =
-        decode_message("trx", bytes, MAX_TRX).map_err(|error| invalid(error.to_string()))?;
-    let id = trx::check(&trx, group).map_err(|e| invalid(e.to_string()))?;
-    let (Some(TrxType::Parallel), Some(sender)) = (trx.trx_type(), trx.sender()) else {
-        return Err(invalid("a cft group takes PARALLEL trxs only".to_owned()));
-    };
-    let now = i64::try_from(now.0.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
-    if trx.is_expired(now) {
-        return Err(invalid("the trx has expired".to_owned()));
-    }
-    let item = read_item(&trx.data, &group.to_string()).map_err(|e| invalid(e.to_string()))?;
+    let item = read(&trx.data, group)?;
     check_own(&item)?;
     let maps = Named(ReadState::Head(store));
-    let owner = owner(&maps)?;
-    let admitted = parallel::admit(|| sender.is(&owner), RULES, &maps, &sender, &item)
-        .and_then(|()| parallel::check_main_blocks(&item, |id| hash_of(&maps, id)));
-    admitted.map_err(|refusal| {
-        let code = match refusal {
-            Refusal::Payload { .. } => Code::InvalidInput,
-            _ => Code::PreconditionFailed,
-        };
-        Error::new(code, refusal.to_string())
-    })?;
-    let end = End::of(&maps);
-    append(&maps, end, (now, at), (&id, &sender, &item), bytes)
-        .map_err(|error| Error::new(Code::RequestBodyTooLarge, error.to_string()))
+    let owners = govern::owners_or(&maps, &founder(&maps)?);
+    parallel::admit(|| owners.acts_alone(sender), RULES, &maps, sender, &item)
+        .and_then(|()| parallel::check_main_blocks(&item, |id| hash_of(&maps, id)))
+        .map_err(refused)?;
+    let appended = append(&maps, (nanoseconds(now), at), (id, sender, &item), bytes);
+    appended.map(|(writes, _)| writes).map_err(too_large)
+}
+
+/// Executes the item of an approved proposal. Its row has an unsigned trx in the proposer's name, because the members
+/// of chains read each row as a PARALLEL trx. The same transaction has the signed approvals.
+pub(super) fn decree(
+    maps: &Named<'_>,
+    (now, at): (i64, TxId),
+    last_vote: &SignedTrx<'_>,
+    proposal: &Proposal,
+    item: &ParallelItem,
+) -> Result<WriteSet, Error> {
+    let (data, sender, id) = (item.encode_to_vec(), Sender::Key(proposal.proposer), last_vote.id);
+    let item = read(&data, proposal.group)?;
+    if Need::of(&Payload::Parallel(Box::new(item.clone())), &sender) != Need::Owners {
+        return Err(Error::new(Code::InvalidInput, "this is no act of the owners"));
+    }
+    parallel::admit(|| true, RULES, maps, &sender, &item).map_err(refused)?;
+    let trx =
+        trx::unsigned(&proposal.proposer, proposal.group, TrxType::Parallel, data, id, (now, 0));
+    match append(maps, (now, at), (&id, &sender, &item), &trx.encode_to_vec()).map_err(too_large)? {
+        (writes, true) => Ok(writes),
+        (_, false) => {
+            Err(Error::new(Code::PreconditionFailed, "there would be too much of the asset"))
+        }
+    }
+}
+
+fn read(payload: &[u8], group: GroupId) -> Result<Item, Error> {
+    let item = read_item(payload, &group.to_string());
+    item.map_err(|error| Error::new(Code::InvalidInput, error.to_string()))
+}
+
+fn refused(refusal: Refusal) -> Error {
+    let code = match refusal {
+        Refusal::Payload { .. } => Code::InvalidInput,
+        _ => Code::PreconditionFailed,
+    };
+    Error::new(code, refusal.to_string())
+}
+
+fn too_large(error: WriteError) -> Error {
+    Error::new(Code::RequestBodyTooLarge, error.to_string())
 }
 
 /// Refuses a trx if its part for the group itself writes to maps that only the service may write.
@@ -221,20 +256,22 @@ fn check_own(item: &Item) -> Result<(), Error> {
     }
 }
 
-fn owner(maps: &Named<'_>) -> Result<MemberPublicKey, Error> {
+/// The key that has made the group. It is the owner until the group has an owners' record.
+pub(super) fn founder(maps: &Named<'_>) -> Result<MemberPublicKey, Error> {
     let row = maps.0.get(GENESIS, GENESIS_BLOCK);
     let block = row.and_then(|row| GenesisBlock::from_bytes(row).ok());
     let missing = || Error::new(Code::InternalError, "the ledger does not say who owns the group");
     block.map(|block| block.owner).ok_or_else(missing)
 }
 
+/// The writes of a row, and whether its trx has taken effect.
 fn append(
     maps: &Named<'_>,
-    end: End,
     (now, at): (i64, TxId),
     (id, sender, item): (&TrxId, &Sender, &Item),
     bytes: &[u8],
-) -> Result<WriteSet, WriteError> {
+) -> Result<(WriteSet, bool), WriteError> {
+    let end = End::of(maps);
     let block = end.block + 1;
     let mut state = StateView::new(maps);
     let mut open = parallel::OpenBlock::new(BlockId(block), RULES);
@@ -247,16 +284,11 @@ fn append(
         trx: bytes.to_vec(),
     };
     let mut writes = WriteSet::new();
-    for (map, key, value) in state.writes().iter() {
-        match value {
-            Some(value) => writes.put(&name(map), key, value.clone())?,
-            None => writes.delete(&name(map), key)?,
-        }
-    }
+    add_named(&mut writes, state.writes())?;
     let end = End { block, hash: row.hash(block), timestamp: row.timestamp };
     writes.put(LOG, block.to_be_bytes(), row.to_bytes())?;
     writes.put(END, SINGLE, end.to_bytes())?;
-    Ok(writes)
+    Ok((writes, row.done))
 }
 
 /// A `cft` group as a main group: its committed state, and its log as far as this node has it.

@@ -6,6 +6,7 @@ mod basics;
 mod changes;
 mod disasters;
 mod faults;
+mod owners;
 mod parallel;
 mod replays;
 mod restarts;

@@ -15,8 +15,8 @@ use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::format::Format;
 use quorate_ledger::govern::maps::{self, GROUP, INVITATIONS, PROPOSALS};
 use quorate_ledger::govern::{
-    self, Failure, Head, Invitation, MAX_EXPIRED_AT_ONCE, MAX_OPEN_PROPOSALS, Message, Proposal,
-    Record, Status, Tally, Vote,
+    self, Failure, Head, Invitation, MAX_EXPIRED_AT_ONCE, MAX_OPEN_PROPOSALS, Message, Owners,
+    Proposal, Record, Status, Tally, Vote,
 };
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::result::Reason;
@@ -188,8 +188,13 @@ pub(super) fn close(
     if state.get(GROUP, maps::OWNERS).is_none() {
         state.put(GROUP, maps::OWNERS, gate::owners(ground, state).to_bare_bytes())?;
     }
-    expire(state, position.timestamp)?;
-    fail_overtaken(ground, state)
+    tidy(state, &gate::owners(ground, state), position.timestamp)
+}
+
+/// GOV-4, in a group of any kind with these owners.
+pub(crate) fn tidy(state: &mut StateView<'_>, owners: &Owners, now: i64) -> Result<(), WriteError> {
+    expire(state, now)?;
+    fail_overtaken(state, owners)
 }
 
 fn expire(state: &mut StateView<'_>, now: i64) -> Result<(), WriteError> {
@@ -212,13 +217,9 @@ fn expire(state: &mut StateView<'_>, now: i64) -> Result<(), WriteError> {
 }
 
 /// Readers see such a proposal as failed at once. The mark keeps it so if the group changes back.
-fn fail_overtaken(ground: &RuleContext<'_>, state: &mut StateView<'_>) -> Result<(), WriteError> {
-    if state.iter(PROPOSALS).next().is_none() {
-        return Ok(());
-    }
-    let owners = gate::owners(ground, state);
+fn fail_overtaken(state: &mut StateView<'_>, owners: &Owners) -> Result<(), WriteError> {
     let overtaken = state.iter(PROPOSALS).filter_map(|(id, value)| {
-        let status = Status::Failed(Head::of(value)?.overtaken(state, &owners)?);
+        let status = Status::Failed(Head::of(value)?.overtaken(state, owners)?);
         let id = Digest::from_slice(id)?;
         Some((id, Record { status, ..govern::proposal(state, &id)? }))
     });

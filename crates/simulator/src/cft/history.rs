@@ -517,7 +517,7 @@ impl History {
                     }
                     written.insert((map, key), value.as_ref());
                 }
-                Op::Get { .. } | Op::Range { .. } | Op::Parallel(_) => {}
+                Op::Get { .. } | Op::Range { .. } | Op::Signed(_) => {}
             }
         }
         Ok(())

@@ -62,7 +62,7 @@ async fn order(group: &Hosted, id: TrxId, payload: Vec<u8>) -> Result<(), AskErr
     let trx = trx::build(key, group.id(), TrxType::Parallel, payload, id, now, expires);
     let command = cft::Command::Write {
         caller: Caller::Unknown,
-        ops: vec![kv::Op::Parallel(trx.encode_to_vec().into())],
+        ops: vec![kv::Op::Signed(trx.encode_to_vec().into())],
         idempotency: Some(id.0.as_bytes().to_vec()),
         wait: kv::Wait::Committed { timeout_ms: COMMIT_MS },
         session: None,

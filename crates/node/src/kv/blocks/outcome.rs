@@ -156,7 +156,7 @@ pub async fn results(
                 }
                 continue;
             }
-            Op::Range { .. } | Op::Parallel(_) => continue,
+            Op::Range { .. } | Op::Signed(_) => continue,
         };
         own.insert(at, value);
     }

@@ -98,7 +98,7 @@ pub fn entries_of(op: &Op) -> Vec<MapWrite> {
             let delete = value.is_none().then(|| entry(MapWriteOp::Delete, map, key, &[]));
             [set].into_iter().chain(delete).collect()
         }
-        Op::Get { .. } | Op::Range { .. } | Op::Parallel(_) => Vec::new(),
+        Op::Get { .. } | Op::Range { .. } | Op::Signed(_) => Vec::new(),
     }
 }
 

@@ -13,6 +13,8 @@ use crate::cft::api::{
     ConsensusInfo, Entries, MemberChange, NetworkInfo, NodeInfo, Plan, Removable, Seqno,
     ServiceStatus, StateInfo, Status, TxId, TxStatus, View,
 };
+use crate::cft::execute::ReadState;
+use crate::cft::govern;
 use crate::cft::keys::Keys;
 use crate::cft::limits::READ_BACK_BYTES;
 use crate::cft::member::Member;
@@ -194,6 +196,18 @@ impl<'a, K: Keys, L: Log<Error: Display>> CftLedger<'a, K, L> {
             return Ok((store.settled_state(), store.settled_idx()));
         }
         Ok((store.committed().clone(), store.commit_idx()))
+    }
+
+    /// The committed owners and proposals, as the readers of [`quorate_ledger::govern`] take them. `None` if they are
+    /// still those in `known`, which an earlier call has returned.
+    pub fn governance(&self, known: &State) -> Result<Option<State>, Error> {
+        let store = self.member(|_| true)?.store();
+        let state = if self.is_stalled() {
+            ReadState::Settled(store)
+        } else {
+            ReadState::Committed(store.committed())
+        };
+        Ok(govern::rows_after(state, known))
     }
 
     /// The group as the main group of parallel chains.

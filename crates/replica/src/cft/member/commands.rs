@@ -8,6 +8,7 @@ use quorate_ledger::ccf::maps::IDEMPOTENCY;
 use quorate_ledger::cft::stamp::{Caller, Stamp};
 use quorate_ledger::codec::Writer;
 use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::proto::TrxType;
 use quorate_ledger::state::WriteSet;
 use rand_core::Rng as _;
 
@@ -16,12 +17,14 @@ use super::reads::{AfterConfirmation, PendingRead};
 use super::{Member, refused};
 use crate::cft::api::{Command, Reply, Ticket, TxStatus};
 use crate::cft::execute::{ExecutionResult, ReadState, check, execute};
+use crate::cft::govern::{self, Governed};
 use crate::cft::keys::Keys;
 use crate::cft::limits::{
     IDEMPOTENCY_FORGET, IDEMPOTENCY_MS, MAX_FORWARDS, MAX_IDEMPOTENCY, MAX_QUEUED, MAX_WAIT_MS,
     MAX_WAITERS,
 };
 use crate::cft::parallel;
+use crate::cft::signed::SignedTrx;
 use crate::cft::waits::{Origin, PendingAnswer, Waiter};
 use crate::cft::wire::codec::write_ops;
 use crate::kv::{Code, Consistency, Error, Op, OpResult, Wait};
@@ -44,7 +47,7 @@ pub(super) fn command_weight(command: &Command) -> usize {
         Op::Get { map, key } | Op::Delete { map, key } => map.len() + key.len(),
         Op::Range { map, from, to, .. } => map.len() + from.len() + to.as_ref().map_or(0, Vec::len),
         Op::Put { map, key, value } => map.len() + key.len() + value.len(),
-        Op::Parallel(trx) => trx.len(),
+        Op::Signed(trx) => trx.len(),
         Op::CompareAndSet { map, key, expected, value } => {
             let values = [expected, value].into_iter().flatten().map(|value| value.len());
             map.len() + key.len() + values.sum::<usize>()
@@ -184,11 +187,12 @@ impl<K: Keys> Member<K> {
             return self.written_before(origin, &row, request, deadline);
         }
         let at = TxId::new(self.raft.view(), self.raft.last_idx() + 1);
+        let mut change = None;
         let outcome = match ops.as_slice() {
-            [Op::Parallel(trx)] => {
-                parallel::execute(self.log.store(), self.config.group, (env.now, at), trx)
-                    .map(|writes| ExecutionResult { writes, results: vec![OpResult::Done] })
-            }
+            [Op::Signed(trx)] => self.execute_signed(env.now, at, trx).map(|done| {
+                change = done.change;
+                ExecutionResult { writes: done.writes, results: vec![OpResult::Done] }
+            }),
             ops => execute(ReadState::Head(self.log.store()), ops),
         };
         let outcome = match outcome {
@@ -213,11 +217,23 @@ impl<K: Keys> Member<K> {
         let stamp = Stamp::new(env.now.0, &node, caller.clone());
         match self.append_stamped(env, writes, &stamp, true) {
             Ok(tx) => {
+                if let Some(change) = &change {
+                    self.follow_change(env, change);
+                }
                 let answer = PendingAnswer::Written { results: outcome.results, repeated: false };
                 self.respond(origin, tx, deadline, answer);
             }
             Err(error) => self.reply(&origin, Err(error)),
         }
+    }
+
+    fn execute_signed(&self, now: Time, at: TxId, trx: &[u8]) -> Result<Governed, Error> {
+        let (store, place) = (self.log.store(), (self.config.group, now, at));
+        let trx = SignedTrx::read(trx, self.config.group, now)?;
+        if trx.kind == TrxType::Govern {
+            return govern::execute(store, place, &trx, |change| self.change_rows(now, change));
+        }
+        parallel::execute(store, place, &trx).map(|writes| Governed { writes, change: None })
     }
 
     fn may_write(&self, session: Option<TxId>, wait: Wait) -> Result<(), Error> {

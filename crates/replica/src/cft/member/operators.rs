@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_consensus::core::Env;
+use quorate_consensus::core::{Env, Time};
 use quorate_consensus::raft::{NodeId, Phase};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::TxId;
@@ -15,6 +15,7 @@ use quorate_ledger::state::{WriteError, WriteSet};
 use super::open::base64_to;
 use super::{Member, row_key};
 use crate::cft::api::{MemberChange, Plan};
+use crate::cft::govern;
 use crate::cft::keys::Keys;
 use crate::cft::limits::ANSWER_MS;
 use crate::cft::nodes::{Change, MEMBER_CHANGE, REMOVED, digest};
@@ -40,24 +41,52 @@ impl<K: Keys> Member<K> {
         env: &mut Env,
         change: &MemberChange,
     ) -> Result<TxId, Error> {
+        // A forgotten row is that of a retired node, or of one that can ask again.
+        if govern::has_owners(self.log.store()) && !matches!(change, MemberChange::Forget(_)) {
+            let why =
+                "the group has owners, so only a proposal that they approve changes its nodes";
+            return Err(Error::new(Code::PreconditionFailed, why));
+        }
+        let writes = self.change_rows(env.now, change)?;
+        let tx = self.append(env, writes)?;
+        self.follow_change(env, change);
+        Ok(tx)
+    }
+
+    /// Tells the protocol of the learners, after the rows of a change were appended.
+    pub(super) fn follow_change(&mut self, env: &mut Env, change: &MemberChange) {
+        let has_learners = match change {
+            MemberChange::Add(_) => true,
+            MemberChange::Replace { joins, .. } => !joins.is_empty(),
+            MemberChange::Remove(_) | MemberChange::Abort | MemberChange::Forget(_) => false,
+        };
+        if has_learners {
+            self.applicants.begin_change(env.now);
+        }
+        if has_learners || *change == MemberChange::Abort {
+            self.set_learners(env);
+        }
+    }
+
+    /// The rows with which a change of the members begins.
+    pub(super) fn change_rows(&self, now: Time, change: &MemberChange) -> Result<WriteSet, Error> {
         let (joins, leaves) = match change {
             MemberChange::Remove(node) if self.log.nodes().is_pending(node) => {
-                return self.refuse_joiner(env, *node);
+                return self.refuse_joiner(*node);
             }
             MemberChange::Add(node) => (BTreeSet::from([*node]), BTreeSet::new()),
             MemberChange::Remove(node) => (BTreeSet::new(), BTreeSet::from([*node])),
             MemberChange::Replace { joins, leaves } => {
                 (joins.iter().copied().collect(), leaves.iter().copied().collect())
             }
-            MemberChange::Abort => return self.abort(env),
-            MemberChange::Forget(node) => return self.forget(env, *node),
+            MemberChange::Abort => return self.abort(),
+            MemberChange::Forget(node) => return self.forget(*node),
         };
         if let Some(error) = self.why_not(&joins, &leaves) {
             return Err(error);
         }
         if joins.is_empty() {
-            let writes = self.reconfiguration(&joins, &leaves, false).map_err(too_large)?;
-            return self.append(env, writes);
+            return self.reconfiguration(&joins, &leaves, false).map_err(too_large);
         }
         let change = Change {
             joins: joins.iter().map(digest).collect(),
@@ -70,15 +99,12 @@ impl<K: Keys> Member<K> {
                 self.log.nodes().head.get(node).ok_or_else(|| invalid("no such node".into()))?;
             let key = base64_to(&row.public_key)
                 .ok_or_else(|| invalid(format!("the public key of node {node} is none")))?;
-            let certificate = self.keys.endorse(&key, &row.rpc_address, env.now.0);
+            let certificate = self.keys.endorse(&key, &row.rpc_address, now.0);
             let certificate = certificate.map_err(|e| invalid(format!("node {node}: {e}")))?;
             let key = row_key(node);
             writes.put(ENDORSED_CERTIFICATES, key, certificate.as_bytes()).map_err(too_large)?;
         }
-        let tx = self.append(env, writes)?;
-        self.applicants.begin_change(env.now);
-        self.set_learners(env);
-        Ok(tx)
+        Ok(writes)
     }
 
     /// The rows of a transaction that changes the configuration.
@@ -101,22 +127,20 @@ impl<K: Keys> Member<K> {
         Ok(writes)
     }
 
-    fn abort(&mut self, env: &mut Env) -> Result<TxId, Error> {
+    fn abort(&self) -> Result<WriteSet, Error> {
         let Some(change) = self.log.change() else {
             return Err(Error::new(Code::ResourceNotFound, "no member change is going on"));
         };
         let mut writes = WriteSet::new();
         writes.delete(MEMBER_CHANGE, SINGLE).map_err(too_large)?;
         leave_out(&change.learners(), &mut writes).map_err(too_large)?;
-        let tx = self.append(env, writes)?;
-        self.set_learners(env);
-        Ok(tx)
+        Ok(writes)
     }
 
     /// Refuses a pending node for the operator. If the node is still asking, the refusal is
     /// permanent, and the node is told. If the node is silent, only its row is removed, and it may
     /// ask again when it comes back.
-    fn refuse_joiner(&mut self, env: &mut Env, node: NodeId) -> Result<TxId, Error> {
+    fn refuse_joiner(&self, node: NodeId) -> Result<WriteSet, Error> {
         if let Some(error) = self.why_not_refuse(&node) {
             return Err(error);
         }
@@ -125,7 +149,7 @@ impl<K: Keys> Member<K> {
         if self.silence(&node).is_some_and(|ms| ms < ANSWER_MS) {
             writes.put(REMOVED, row_key(&node), [1]).map_err(too_large)?;
         }
-        self.append(env, writes)
+        Ok(writes)
     }
 
     fn why_not_refuse(&self, node: &NodeId) -> Option<Error> {
@@ -135,7 +159,7 @@ impl<K: Keys> Member<K> {
     }
 
     /// Removes the row of a node (`DELETE /node/network/nodes/{id}`).
-    fn forget(&mut self, env: &mut Env, node: NodeId) -> Result<TxId, Error> {
+    fn forget(&self, node: NodeId) -> Result<WriteSet, Error> {
         let missing = || Error::new(Code::ResourceNotFound, format!("there is no node {node}"));
         let head = self.log.nodes().head.get(&node).ok_or_else(missing)?;
         let learns = self.log.change().is_some_and(|change| change.learners().contains(&node));
@@ -152,7 +176,7 @@ impl<K: Keys> Member<K> {
         }
         writes.delete(NODES_INFO, row_key(&node)).map_err(too_large)?;
         writes.delete(ENDORSED_CERTIFICATES, row_key(&node)).map_err(too_large)?;
-        self.append(env, writes)
+        Ok(writes)
     }
 
     /// Continues changes of the members as the leader: learners that have received the log become

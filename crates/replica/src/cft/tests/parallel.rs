@@ -106,7 +106,7 @@ impl Fixture {
         let now = self.world.env.now.0 as i64 * 1_000_000;
         let data = ParallelItem { group_id: group.to_string(), ..item }.encode_to_vec();
         let trx = trx::build(key, group, TrxType::Parallel, data, id, now, 0);
-        let ops = vec![Op::Parallel(trx.encode_to_vec().into())];
+        let ops = vec![Op::Signed(trx.encode_to_vec().into())];
         let idempotency = Some(id.0.as_bytes().to_vec());
         self.world.command(
             node,

@@ -74,7 +74,7 @@ fn write_op(writer: &mut Writer, op: &Op) {
         }
         Op::Put { map, key, value } => encode_write(writer, (map, key), None, Some(value)),
         Op::Delete { map, key } => encode_write(writer, (map, key), None, None),
-        Op::Parallel(trx) => {
+        Op::Signed(trx) => {
             writer.u8(5);
             // Every operation begins with a map and a key, so this one has empty ones.
             writer.bytes(&[]);
@@ -98,7 +98,7 @@ fn read_op(reader: &mut Reader<'_>) -> Result<Op, CodecError> {
         }
         2 => Op::Put { map, key, value: read_value(reader)? },
         3 => Op::Delete { map, key },
-        5 => Op::Parallel(read_value(reader)?),
+        5 => Op::Signed(read_value(reader)?),
         4 => {
             let expected = reader.option(read_value)?;
             Op::CompareAndSet { map, key, expected, value: reader.option(read_value)? }

@@ -75,7 +75,7 @@ impl MainProtocol for Cft {
     fn submit(world: &mut CftWorld, node: usize, trx: Trx) -> u64 {
         let command = Command::Write {
             caller: Caller::Unknown,
-            ops: vec![Op::Parallel(trx.encode_to_vec().into())],
+            ops: vec![Op::Signed(trx.encode_to_vec().into())],
             idempotency: trx.id().map(|id| id.0.as_bytes().to_vec()),
             wait: Wait::Committed { timeout_ms: COMMIT_MS },
             session: None,
