@@ -2,6 +2,7 @@
 //!
 //! A [`Governance`] is a copy of the final state, so status, health and metrics read it without the group's thread.
 
+mod cft;
 mod members;
 mod names;
 mod proposals;
@@ -14,9 +15,10 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::govern::{self, Owners, Record};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::state::State;
-use quorate_replica::blocks::api::{CommandError, Reply};
+use quorate_replica::blocks::api::Reply;
 use quorate_replica::blocks::govern::Request;
 
+pub use self::cft::propose_nodes;
 pub use self::proposals::Until;
 use crate::groups::{AskError, Hosted};
 
@@ -44,7 +46,10 @@ impl Governance {
     pub fn of(group: &Hosted) -> Self {
         let known = match group {
             Hosted::Group(group) => group.permissions(),
-            Hosted::Cft(_) => None,
+            Hosted::Cft(cft) => {
+                let state = cft.live().governance.clone();
+                return Self { has_proposals: !state.is_empty(), ..Self::new(group, state, None) };
+            }
         };
         match known {
             Some(known) => Self::new(group, known.state().clone(), Some(known.view())),
@@ -152,9 +157,7 @@ impl Governance {
 pub async fn request(group: &Hosted, request: Request) -> Result<Reply, AskError> {
     match group {
         Hosted::Group(group) => group.govern(request).await,
-        Hosted::Cft(_) => {
-            Err(CommandError::Invalid("a cft group takes no such request".to_owned()).into())
-        }
+        Hosted::Cft(group) => cft::request(group, request).await,
     }
 }
 

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::GroupFlag;
+use super::consortium::TermsFlags;
 
 /// Flags of `member add`, `remove` and `replace`.
 #[derive(Args, Clone, Debug)]
@@ -21,6 +22,9 @@ pub struct ChangeFlags {
     /// How long to wait, in seconds: a new node first has to catch up.
     #[arg(long, default_value_t = 600)]
     pub timeout: u64,
+    /// The proposal that a group with owners makes of the change.
+    #[command(flatten)]
+    pub terms: TermsFlags,
 }
 
 /// `quorate member`. Name a node by its id, or by a prefix of at least 6 digits.

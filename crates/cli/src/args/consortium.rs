@@ -46,6 +46,26 @@ pub struct OwnerFlags {
     pub out: Option<PathBuf>,
 }
 
+/// [`OwnerFlags`] for commands that have flags of their own for waiting.
+#[derive(Args, Clone, Debug)]
+pub struct TermsFlags {
+    /// Free text for the other owners.
+    #[arg(long)]
+    pub memo: Option<String>,
+    /// When a proposal expires: after `90min`, `12h`, or at most `30d`. Default: `7d`.
+    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    pub expires_in: Option<u64>,
+    /// Send nothing, and write the proposal to a file for `quorate proposal sign`. This node need not be an owner's.
+    #[arg(long, value_name = "FILE")]
+    pub out: Option<PathBuf>,
+}
+
+impl From<TermsFlags> for OwnerFlags {
+    fn from(TermsFlags { memo, expires_in, out }: TermsFlags) -> Self {
+        Self { waiting: WaitFlags::default(), memo, expires_in, out }
+    }
+}
+
 fn seconds(text: &str) -> Result<u64, String> {
     let days = text.strip_suffix('d').and_then(|days| days.parse::<u32>().ok());
     let seconds = days.map(|days| u64::from(days) * 86_400).or_else(|| Some(millis(text)? / 1000));

@@ -4,12 +4,13 @@ use std::io::{BufRead as _, IsTerminal as _};
 use std::time::Duration;
 
 use quorate_client::answers::Received;
-use quorate_client::answers::cft::{ChangePlan, MemberChange, MemberInfo};
+use quorate_client::answers::cft::{ChangePlan, LatestChange, MemberChange, MemberInfo};
+use quorate_client::calls::consortium::ProposalOptions;
 use quorate_client::{Api, ApiError, KvApi};
 use serde_json::json;
 
-use super::{peer, standing};
-use crate::args::{ChangeFlags, Format, MemberCommand};
+use super::{peer, proposal, standing};
+use crate::args::{ChangeFlags, Format, MemberCommand, OwnerFlags};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, count, inline, or_blank, print_note, spinner, table};
 use crate::wait::{Polled, until};
@@ -138,13 +139,26 @@ async fn change(
         print_note(&plan_text(&plan, add, remove));
         confirm("do it?", format)?;
     }
-    let started = kv.change(add, remove).await.map_err(|e| explain(e, &known))?;
+    let terms = OwnerFlags::from(flags.terms.clone());
+    let (memo, draft) = (terms.memo.clone(), terms.out.is_some());
+    let options = ProposalOptions { memo, expires_in: terms.expires_in, draft };
+    let started =
+        kv.change_on_terms(add, remove, &options).await.map_err(|e| explain(e, &known))?;
+    // The approval of a sole owner begins the change at once.
+    if let Some(report) = proposed(kv, &started, &terms).await?
+        && (report.value["status"] != "done" || flags.no_wait)
+    {
+        return Ok(report);
+    }
     if flags.no_wait {
         let human = "started; `quorate member list` shows how far it is".to_owned();
         return Ok(Report::new(json!({ "plan": plan.json, "change": started.change }), human));
     }
     let ended = follow(kv, Duration::from_secs(flags.timeout)).await?;
-    let value = json!({ "plan": plan.json, "change": ended });
+    let mut value = json!({ "plan": plan.json, "change": ended });
+    if let Some(id) = started.proposed.proposal_id {
+        value["proposal_id"] = id.into();
+    }
     match &*ended.state {
         "Committed" => {
             let human = format!(
@@ -158,6 +172,12 @@ async fn change(
             .hint("`quorate member list` shows the nodes; plan and start it again")
             .with(value)),
     }
+}
+
+/// The report of the proposal that a group with owners has made of a request.
+async fn proposed(kv: &KvApi, answer: &LatestChange, flags: &OwnerFlags) -> Result<Option<Report>> {
+    let Some(group) = &answer.group_id else { return Ok(None) };
+    proposal::outcome(kv.api(), group, answer, flags).await
 }
 
 /// The summary after a committed change.
@@ -219,7 +239,10 @@ async fn progress_text(kv: &KvApi, change: &MemberChange) -> String {
 }
 
 async fn abort(kv: &KvApi) -> Result<Report> {
-    kv.abort().await.map_err(|e| explain(e, &[]))?;
+    let answer = kv.abort().await.map_err(|e| explain(e, &[]))?;
+    if let Some(report) = proposed(kv, &answer, &OwnerFlags::default()).await? {
+        return Ok(report);
+    }
     let human = "given up; the nodes are as they were";
     Ok(Report::new(json!({ "aborted": true }), human))
 }

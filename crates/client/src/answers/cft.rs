@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use super::consortium::Proposed;
 use super::own::Health;
 use super::schemas::{AnyObject, Digest};
 
@@ -96,6 +97,12 @@ impl MemberChange {
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct LatestChange {
     pub change: Option<MemberChange>,
+    /// The group, if the request has made a proposal or a draft.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group_id: Option<String>,
+    /// In a group with owners, a change begins when they have approved it.
+    #[serde(flatten)]
+    pub proposed: Proposed,
 }
 
 /// What a change of the members would mean.

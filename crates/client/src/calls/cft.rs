@@ -9,6 +9,7 @@ use crate::answers::cft::{
     CftNetwork, CftNode, ChangePlan, LatestChange, Members, NodeState, RemovableNodes,
 };
 use crate::answers::kv::Commit;
+use crate::calls::consortium::ProposalOptions;
 use crate::{ApiError, KvApi};
 
 impl KvApi {
@@ -32,7 +33,17 @@ impl KvApi {
         add: &[String],
         remove: &[String],
     ) -> Result<LatestChange, ApiError> {
-        self.post("/node/members", &json!({ "add": add, "remove": remove })).await
+        self.change_on_terms(add, remove, &ProposalOptions::default()).await
+    }
+
+    /// As [`Self::change`], with the terms of the proposal that a group with owners makes of it.
+    pub async fn change_on_terms(
+        &self,
+        add: &[String],
+        remove: &[String],
+        options: &ProposalOptions,
+    ) -> Result<LatestChange, ApiError> {
+        self.post("/node/members", &options.added_to(json!({ "add": add, "remove": remove }))).await
     }
 
     /// The change under way, or the last one.
@@ -40,9 +51,12 @@ impl KvApi {
         self.get("/node/members/change").await
     }
 
-    /// Aborts a change that is not in the log yet.
-    pub async fn abort(&self) -> Result<(), ApiError> {
-        self.call(Method::DELETE, "/node/members/change", Vec::new(), &[]).await.map(drop)
+    /// Aborts a change that is not in the log yet. A group with owners makes a proposal of that.
+    pub async fn abort(&self) -> Result<LatestChange, ApiError> {
+        let path = "/node/members/change".to_owned();
+        let answer = self.call(Method::DELETE, &path, Vec::new(), &[]).await?;
+        let parsed = serde_json::from_slice(&answer.body);
+        parsed.map_err(|e| ApiError::Unexpected { path, reason: e.to_string() })
     }
 
     /// Makes the leader transfer leadership.

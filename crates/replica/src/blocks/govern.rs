@@ -4,6 +4,7 @@
 //! the next block would refuse.
 
 pub(crate) mod acts;
+mod voice;
 
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
@@ -12,6 +13,7 @@ use quorate_ledger::govern::{DEFAULT_LIFETIME_NS, Message, Name, Role, Verdict};
 use quorate_ledger::trx::TrxType;
 
 use crate::blocks::change::Wish;
+pub use self::voice::{Voice, owners_act};
 
 /// A command about the owners' proposals or about applications.
 #[derive(Clone, Debug, Image)]

@@ -33,7 +33,7 @@ use crate::executor;
 use crate::kv::{Code, Error};
 
 /// [`GROUP`] as the ledger names it. Each turn looks at it, and should not have to build the name.
-const PUBLIC_GROUP: &str = "public:quorate.group";
+pub const PUBLIC_GROUP: &str = "public:quorate.group";
 /// The key in [`GROUP`] of the time of the last GOVERN trx, in nanoseconds (8). Each one raises it.
 const TIME: &[u8] = b"time";
 /// The name under which a proposal lists the change that waits for its learners.

@@ -2,25 +2,33 @@
 
 use std::collections::BTreeSet;
 
-use axum::Json;
 use axum::extract::Request;
 use axum::http::StatusCode;
+use axum::{Extension, Json};
 use libp2p::PeerId;
 use quorate_client::answers::cft::{
     ChangePlan, LatestChange, MemberChange, MemberInfo, Members, Nomination,
 };
+use quorate_client::answers::consortium::Proposed;
 use quorate_client::answers::error::Cause;
 use quorate_consensus::raft::NodeId;
 use quorate_ledger::ccf::maps::SINGLE;
+use quorate_node::govern::propose_nodes;
+use quorate_node::groups::AskError;
 use quorate_node::groups::cft::{CftGroup, RequestedChange, member_change};
+use quorate_replica::blocks::govern::{Manner, Terms};
 use quorate_replica::cft::api::{Command, ConsensusInfo, NodeInfo, NodeStatus};
 use quorate_replica::kv::{Code, Error};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::Typed;
+use crate::ApiError;
+use crate::http::access::Authorization;
+use crate::http::input::JsonInput;
 use crate::kv::key::body_of;
 use crate::kv::{CftTarget, Refusal};
+use crate::own::govern::{self, DRAFT, EXPIRES_IN, MEMO};
 
 /// The map whose only row is the change of the members in progress.
 const MEMBER_CHANGE: &str = "public:quorate.member_change";
@@ -205,17 +213,24 @@ fn describe(
     Ok(Some((progress, shown(&last, progress))))
 }
 
-/// The nodes that a request adds and removes.
-async fn wanted(cft: &CftGroup, request: Request) -> Result<(Vec<NodeId>, Vec<NodeId>), Refusal> {
+/// The body of a request that may have `add`, `remove` and these further fields.
+async fn body_with(request: Request, further: &[&str]) -> Result<Value, Refusal> {
     let body = body_of(request.into_body()).await?;
     let body = quorate_node::config::text::json(&body)
         .map_err(|error| Refusal::input(error.to_string()))?;
     let body: Value =
         serde_json::from_slice(&body).map_err(|error| Refusal::input(format!("JSON: {error}")))?;
     let mut names = body.as_object().into_iter().flatten().map(|(name, _)| name.as_str());
-    if let Some(name) = names.find(|name| !["add", "remove"].contains(name)) {
+    if let Some(name) =
+        names.find(|name| !["add", "remove"].contains(name) && !further.contains(name))
+    {
         return Err(Refusal::input(format!("unknown field `{name}`, expected `add` or `remove`")));
     }
+    Ok(body)
+}
+
+/// The nodes that a request adds and removes.
+async fn wanted(cft: &CftGroup, body: &Value) -> Result<(Vec<NodeId>, Vec<NodeId>), Refusal> {
     let known = cft.read(|ledger| ledger.nodes()).await?;
     let ids = |name: &str| -> Result<Vec<NodeId>, Refusal> {
         let list = match &body[name] {
@@ -249,7 +264,7 @@ fn unknown_node(refusal: Refusal) -> Refusal {
 /// `POST /node/members/plan`
 pub async fn plan(target: CftTarget, request: Request) -> Typed<ChangePlan> {
     let cft = &target.cft;
-    let (add, remove) = wanted(cft, request).await?;
+    let (add, remove) = wanted(cft, &body_with(request, &[]).await?).await?;
     let change = member_change(&add, &remove)?;
     let plan = cft.read(move |ledger| ledger.plan(&change)).await?;
     let before = plan.before.len();
@@ -268,29 +283,69 @@ pub async fn plan(target: CftTarget, request: Request) -> Typed<ChangePlan> {
     }))
 }
 
+fn latest(change: Option<MemberChange>) -> Json<LatestChange> {
+    Json(LatestChange { change, group_id: None, proposed: Proposed::default() })
+}
+
+/// An error of the owners' paths in the form of this API.
+fn of_owners(error: ApiError) -> Refusal {
+    let (code, cause) = (error.code, error.cause);
+    let (status, message, hint) = error.parts();
+    Refusal::new(status, code, message, hint).cause(cause)
+}
+
+/// Proposes a change of the nodes, or drafts it.
+async fn propose(
+    cft: &CftGroup,
+    nodes: (&[NodeId], &[NodeId]),
+    terms: &Terms,
+) -> Typed<LatestChange> {
+    let reply = propose_nodes(cft, nodes, terms).await.map_err(|error| match error {
+        AskError::Cft(error) => error.into(),
+        other => of_owners(other.into()),
+    })?;
+    let (group_id, proposed) = (Some(cft.id().to_string()), govern::shown(&reply).1);
+    Ok(Json(LatestChange { change: None, group_id, proposed }))
+}
+
+fn terms(pass: &Authorization, body: &Value) -> Result<Terms, Refusal> {
+    let input = JsonInput::read(body.to_string().as_bytes());
+    input.and_then(|input| govern::terms(pass, &input)).map_err(of_owners)
+}
+
 /// `POST /node/members`
 pub async fn start(
     target: CftTarget,
+    Extension(pass): Extension<Authorization>,
     request: Request,
 ) -> Result<(StatusCode, Json<LatestChange>), Refusal> {
-    let (add, remove) = wanted(&target.cft, request).await?;
+    let body = body_with(request, &[MEMO.name, EXPIRES_IN.name, DRAFT.name]).await?;
+    let ((add, remove), terms) = (wanted(&target.cft, &body).await?, terms(&pass, &body)?);
+    if target.cft.has_owners() || terms.manner == Manner::Draft {
+        return Ok((StatusCode::ACCEPTED, propose(&target.cft, (&add, &remove), &terms).await?));
+    }
     let change = target.cft.start_change(add, remove).await?;
-    let change = Some(shown(&change, ChangeProgress::at_first(&change)));
-    Ok((StatusCode::ACCEPTED, Json(LatestChange { change })))
+    Ok((StatusCode::ACCEPTED, latest(Some(shown(&change, ChangeProgress::at_first(&change))))))
 }
 
 /// `GET /node/members/change`
 pub async fn change(target: CftTarget) -> Typed<LatestChange> {
-    Ok(Json(LatestChange { change: current(&target.cft).await?.map(|(_, change)| change) }))
+    Ok(latest(current(&target.cft).await?.map(|(_, change)| change)))
 }
 
 /// `DELETE /node/members/change`
-pub async fn abort(target: CftTarget) -> Typed<LatestChange> {
+pub async fn abort(
+    target: CftTarget,
+    Extension(pass): Extension<Authorization>,
+) -> Typed<LatestChange> {
     match current(&target.cft).await? {
+        Some((ChangeProgress::CatchingUp, _)) if target.cft.has_owners() => {
+            propose(&target.cft, (&[], &[]), &terms(&pass, &json!({}))?).await
+        }
         Some((ChangeProgress::CatchingUp, change)) => {
             target.cft.abort_change().await?;
             let state = format!("{:?}", ChangeProgress::Aborted);
-            Ok(Json(LatestChange { change: Some(MemberChange { state, ..change }) }))
+            Ok(latest(Some(MemberChange { state, ..change })))
         }
         Some((ChangeProgress::Appended | ChangeProgress::Committed, _)) => Err(Refusal::new(
             StatusCode::CONFLICT,

@@ -17,6 +17,7 @@ use crate::Context;
 use crate::ccf::{files, members, state, tx};
 use crate::http::input::in_path;
 use crate::http::openapi::answers::schema;
+use crate::own::govern::{DRAFT, EXPIRES_IN, MEMO};
 use crate::routes::Kind::{Boolean, Integer, Key, ListOf, Text, Texts, Word};
 use crate::routes::{Endpoint, Field, Manner, Tag, endpoint, may, must};
 
@@ -39,6 +40,7 @@ pub const ENCODING: Field = may("encoding", Word(schema::<Encoding>));
 const TX: &[Field] = &[must("transaction_id", Text), WAIT, TIMEOUT];
 pub(crate) const WRITE: &[Field] = &[WAIT, TIMEOUT, may("expected", Text), may("absent", Boolean)];
 const MEMBERS: &[Field] = &[may("add", Texts), may("remove", Texts)];
+const CHANGE: &[Field] = &[may("add", Texts), may("remove", Texts), MEMO, EXPIRES_IN, DRAFT];
 pub(crate) const READ: &[Field] =
     &[CONSISTENCY, may("prove", Boolean), may("anchor", Text), may("views", Integer)];
 const RANGE: &[Field] = &[
@@ -168,7 +170,7 @@ fn of_nodes() -> Vec<Endpoint> {
 fn of_operators() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/node/members", KvStatus, members::list, "The members, for operators"),
-        endpoint!(POST "/node/members", Operate, members::start, "Changes the members", MEMBERS;
+        endpoint!(POST "/node/members", Operate, members::start, "Changes the members", CHANGE;
             act("change members").statuses(&[202])),
         endpoint!(POST "/node/members/plan", Operate, members::plan, "What a change would mean",
             MEMBERS),

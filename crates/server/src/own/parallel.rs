@@ -204,12 +204,15 @@ async fn carry_out(
             let writes = writes.as_ref().map_or(&[][..], |batch| &batch.entries);
             members::check_sender_in(pass, blocks, TrxType::Parallel, title, writes)?;
         }
-        if matches!(item.action(), Create | Add | Remove | Issue) {
-            let item = ParallelItem { group_id: group.id().to_string(), ..item };
-            let ordered =
-                govern::order(group, TrxType::Parallel, &item, govern::terms(pass, input)?);
-            return ordered.await.map_err(|error| refusal(group, error, None, false));
-        }
+    }
+    let may_propose = match group {
+        Hosted::Group(_) => true,
+        Hosted::Cft(cft) => cft.has_owners(),
+    };
+    if may_propose && matches!(item.action(), Create | Add | Remove | Issue) {
+        let item = ParallelItem { group_id: group.id().to_string(), ..item };
+        let ordered = govern::order(group, TrxType::Parallel, &item, govern::terms(pass, input)?);
+        return ordered.await.map_err(|error| refusal(group, error, None, false));
     }
     govern::refuse_draft(input)?;
     let reserved =

@@ -8,6 +8,7 @@
 //! | [`keys`] | its keys |
 //! | [`log`] | its log on the disk |
 //! | [`recover`] | restores a service from one ledger |
+//! | [`signed`] | sends the trxs of this node's member |
 //! | [`known`] | the last known nodes of the group |
 //! | [`files`] | the places and names of its files |
 //! | [`cleanup`] | removes old files |
@@ -21,6 +22,7 @@ pub(crate) mod known;
 mod log;
 mod open;
 mod recover;
+mod signed;
 mod worker;
 
 use std::path::{Path, PathBuf};
@@ -32,6 +34,7 @@ use parking_lot::Mutex;
 use quorate_consensus::raft::{NodeId, Role};
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
+use quorate_ledger::state::State;
 use quorate_p2p::{Incoming, Network, Verdict};
 use quorate_replica::cft::api::{
     Command, Input, MemberChange, NodeInfo, PeerRef, Reply, Status, TxId, TxStatus,
@@ -68,6 +71,8 @@ pub struct Live {
     pub nodes: Arc<[NodeInfo]>,
     /// When something was last committed, in nanoseconds since the Unix epoch.
     pub updated_ns: i64,
+    /// The committed owners and proposals, for the readers of [`quorate_ledger::govern`].
+    pub governance: State,
 }
 
 impl Live {
@@ -333,8 +338,13 @@ impl CftGroup {
         let command = Command::Member(member_change(&add, &remove)?);
         let change =
             RequestedChange { tx: self.write(command).await?.tx, add, remove, aborted: false };
-        *self.change.lock() = Some(change.clone());
+        self.note_change(change.clone());
         Ok(change)
+    }
+
+    /// Notes that a request to this node has begun a change.
+    pub(crate) fn note_change(&self, change: RequestedChange) {
+        *self.change.lock() = Some(change);
     }
 
     /// Cancels the change of the members, if it still waits for its learners.
@@ -360,12 +370,8 @@ impl CftGroup {
 /// # Errors
 /// If it changes nothing.
 pub fn member_change(add: &[NodeId], remove: &[NodeId]) -> Result<MemberChange, Error> {
-    match (add, remove) {
-        ([], []) => Err(Error::new(Code::InvalidInput, "the change names no node")),
-        ([node], []) => Ok(MemberChange::Add(*node)),
-        ([], [node]) => Ok(MemberChange::Remove(*node)),
-        _ => Ok(MemberChange::Replace { joins: add.to_vec(), leaves: remove.to_vec() }),
-    }
+    MemberChange::of(add, remove)
+        .ok_or_else(|| Error::new(Code::InvalidInput, "the change names no node"))
 }
 
 /// How long a caller waits for the answer to a command: [`ANSWER`], and the time for which the

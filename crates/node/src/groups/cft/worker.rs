@@ -13,6 +13,7 @@ use metrics::{Counter, Gauge, Histogram};
 use quorate_consensus::core::Time;
 use quorate_consensus::raft::Role;
 use quorate_ledger::ids::GroupId;
+use quorate_ledger::state::State;
 use quorate_p2p::Network;
 use quorate_replica::cft::api::{Admission, Command, Input, Notice, Output, Reply};
 use quorate_replica::cft::{CftDriver, CftLedger, CftTurnOutput, DeferredWork};
@@ -328,7 +329,9 @@ impl CftWorker {
             i64::try_from(self.timer.env.now.0.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
         let updated_ns = if news { now_ns } else { before.updated_ns };
         let nodes = Arc::clone(&before.nodes);
-        self.live.store(Arc::new(Live { status, stalled, nodes, updated_ns }));
+        let governance = self.driver.ledger().governance(&before.governance).ok().flatten();
+        let governance = governance.unwrap_or_else(|| before.governance.clone());
+        self.live.store(Arc::new(Live { status, stalled, nodes, updated_ns, governance }));
     }
 
     /// Waits for a thread that does something that takes long.
@@ -393,5 +396,12 @@ fn patiently(reader: &Reader<RealDisk>, from: u64) -> Result<Vec<Arc<[u8]>>, Sto
 
 /// The state that is shown of a member before its first turn.
 pub fn first(driver: &Driver) -> Live {
-    Live { status: driver.status(), stalled: None, nodes: Arc::from(Vec::new()), updated_ns: 0 }
+    let governance = driver.ledger().governance(&State::new()).ok().flatten().unwrap_or_default();
+    Live {
+        status: driver.status(),
+        stalled: None,
+        nodes: Arc::from(Vec::new()),
+        updated_ns: 0,
+        governance,
+    }
 }

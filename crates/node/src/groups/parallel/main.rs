@@ -2,28 +2,19 @@
 
 use prost::Message as _;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::cft::stamp::Caller;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::MainBlock;
 use quorate_ledger::proto::{ParallelItem, TrxType};
-use quorate_ledger::trx;
 use quorate_replica::api::QueryError;
-use quorate_replica::cft::api as cft;
 use quorate_replica::executor::parallel::final_height;
-use quorate_replica::kv;
 use quorate_replica::limits::MAX_BLOCKS;
 use quorate_replica::parallel::{ChainRecord, MainGroup, MainHeights, MainLedger, falsify};
 use tokio::runtime::Handle;
 use uuid::Uuid;
 
-use crate::clock::now_ms;
 use crate::config::ParallelConfig;
-use crate::groups::cft::Written;
 use crate::groups::{AskError, Hosted};
-
-/// How long this node waits until a `cft` group has committed a trx, in milliseconds.
-const COMMIT_MS: u64 = 10_000;
 
 /// Reads a main group of any kind between two of its turns.
 pub async fn read_main<T: Send + 'static>(
@@ -38,7 +29,7 @@ pub async fn read_main<T: Send + 'static>(
 
 /// Lets a main group order a PARALLEL trx of this node's member. When this returns, a group with
 /// blocks has accepted the trx. A `cft` group has committed it, or the result is an error because
-/// that takes longer than [`COMMIT_MS`].
+/// that takes too long.
 ///
 /// # Errors
 /// [`AskError`], with the id that the trx has if the group orders it nevertheless.
@@ -52,27 +43,10 @@ pub async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, (TrxId,
 }
 
 async fn order(group: &Hosted, id: TrxId, payload: Vec<u8>) -> Result<(), AskError> {
-    let cft = match group {
-        Hosted::Group(group) => return group.order_parallel(id, &payload).await,
-        Hosted::Cft(cft) => cft,
-    };
-    let now = i64::try_from(now_ms().saturating_mul(1_000_000)).unwrap_or(i64::MAX);
-    let expires = trx::expiry(now);
-    let key = &group.keys().member;
-    let trx = trx::build(key, group.id(), TrxType::Parallel, payload, id, now, expires);
-    let command = cft::Command::Write {
-        caller: Caller::Unknown,
-        ops: vec![kv::Op::Signed(trx.encode_to_vec().into())],
-        idempotency: Some(id.0.as_bytes().to_vec()),
-        wait: kv::Wait::Committed { timeout_ms: COMMIT_MS },
-        session: None,
-    };
-    let Written { tx, status, .. } = cft.write(command).await?;
-    if status != cft::TxStatus::Committed {
-        let message = format!("transaction {tx} is not committed: its leader may be lost");
-        return Err(kv::Error::new(kv::Code::TransactionPendingOrUnknown, message).into());
+    match group {
+        Hosted::Group(group) => group.order_parallel(id, &payload).await,
+        Hosted::Cft(cft) => Ok(cft.order_signed(TrxType::Parallel, id, payload).await.map(drop)?),
     }
-    Ok(())
 }
 
 /// Gives a chain's thread access to its main group. Blocks, so it must not be used on a thread of

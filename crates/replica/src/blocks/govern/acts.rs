@@ -9,7 +9,7 @@ use quorate_ledger::result::Reason;
 use quorate_ledger::state::State;
 use quorate_ledger::view::View;
 
-use super::{Admission, Intent};
+use super::{Admission, Intent, owners_act};
 use crate::blocks::api::CommandError;
 use crate::executor::{announced_producer, announced_user};
 
@@ -58,7 +58,7 @@ impl Planner<'_> {
                 let (key, encrypt_key) = self.own;
                 let acts = vec![
                     Act::Admit(Member::new(key, encrypt_key, Role::Partner, name)),
-                    self.owners_act(vec![key], 0)?,
+                    owners_act(self.owners, vec![key], 0)?,
                     Act::Quota { account: None, bytes: Some(FIRST_QUOTA) },
                     Act::Close,
                 ];
@@ -66,7 +66,7 @@ impl Planner<'_> {
             }
             Intent::Owners { mut keys, producers, threshold } => {
                 keys.extend(self.view.producers.iter().map(|one| one.member).filter(|_| producers));
-                self.owners_act(keys, threshold)?.into()
+                owners_act(self.owners, keys, threshold)?.into()
             }
             Intent::Invite { key, name, role, bound_to } => {
                 let invitation = Invitation { role, name, expiry: self.expiry, bound_to };
@@ -100,24 +100,6 @@ impl Planner<'_> {
                 Act::Quota { account, bytes }.into()
             }
         })
-    }
-
-    fn owners_act(&self, keys: Vec<MemberPublicKey>, threshold: u16) -> Result<Act, CommandError> {
-        let keys: Vec<_> = BTreeSet::from_iter(keys).into_iter().collect();
-        let count = keys.len();
-        match Owners::new(threshold, keys) {
-            Some(next) if next == *self.owners => {
-                Err(impossible(Reason::InvalidAct, "the group has these owners and this threshold"))
-            }
-            Some(next) => Ok(Act::Owners(next)),
-            None if usize::from(threshold) > count => Err(impossible(
-                Reason::InvalidAct,
-                format!(
-                    "the threshold {threshold} is above the number of different owners, {count}"
-                ),
-            )),
-            None => Err(too_many_owners()),
-        }
     }
 
     /// A member that was not removed.

@@ -6,9 +6,7 @@ use prost::Message as _;
 use quorate_consensus::core::{Core, Env, Journal};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::{
-    self, Act, Draft, Message, Owners, ProposalFile, Status, Verdict, Vote,
-};
+use quorate_ledger::govern::{self, Act, Message, Owners, ProposalFile, Verdict};
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::keyring::next_key;
 use quorate_ledger::proto::{Admission, CommitteeAction, CommitteeItem};
@@ -19,13 +17,9 @@ use rand_core::Rng as _;
 use super::{Chain, Out, Replica};
 use crate::blocks::api::{CommandError, Reply};
 use crate::blocks::govern::acts::{Plan, Planner};
-use crate::blocks::govern::{Intent, Manner, Request, Terms};
+use crate::blocks::govern::{Intent, Manner, Request, Terms, Voice};
 use crate::executor::committee::Roster;
 use crate::executor::{self, Refusal};
-
-fn refused(reason: Reason) -> CommandError {
-    CommandError::Refused(reason, reason.to_string())
-}
 
 impl<C: Core> Replica<C> {
     pub(super) fn govern<J: Journal<Error: Display>>(
@@ -142,14 +136,17 @@ impl<C: Core> Replica<C> {
         self.time(self.now).saturating_add(terms.lifetime_ns)
     }
 
-    fn may_propose(&self, terms: &Terms) -> Result<(&Chain, Owners), CommandError> {
+    fn voice(&self) -> Result<(&Chain, Voice<'_>), CommandError> {
         let (chain, owners) = self.governed()?;
-        match terms.manner {
-            Manner::Draft => Ok((chain, owners)),
-            _ if !owners.contains(&self.config.member.public()) => Err(CommandError::NotOwner),
-            Manner::Refuse => Err(CommandError::NeedsAdmin),
-            Manner::Propose => Ok((chain, owners)),
-        }
+        Ok((
+            chain,
+            Voice { key: &self.config.member, group: self.group(), state: &chain.state, owners },
+        ))
+    }
+
+    fn may_propose(&self, terms: &Terms) -> Result<(&Chain, Owners), CommandError> {
+        let (chain, voice) = self.voice()?;
+        voice.may_propose(terms).map(|()| (chain, voice.owners))
     }
 
     /// Proposes acts with this member's approval, or drafts them for other owners.
@@ -161,19 +158,11 @@ impl<C: Core> Replica<C> {
         terms: &Terms,
         out: &mut Out,
     ) -> Result<Reply, CommandError> {
-        let (chain, owners) = self.may_propose(terms)?;
-        // A draft names any owner that remains, until its first signer takes that place.
-        let own = self.config.member.public();
-        let remaining =
-            owners.keys().iter().find(|key| !acts.contains(&Act::Remove(key.address())));
-        let proposer = remaining.filter(|_| !owners.contains(&own)).copied().unwrap_or(own);
-        let (mut nonce, expiry) = ([0; 16], self.expiry(terms));
+        let (chain, voice) = self.voice()?;
+        let mut nonce = [0; 16];
         env.rng.fill_bytes(&mut nonce);
-        let memo = terms.memo.clone();
-        let draft = Draft { group: self.group(), nonce, proposer, expiry, acts, memo };
-        let proposal = draft.into_proposal(&chain.state, owners).map_err(|error| {
-            CommandError::Invalid(format!("the proposal breaks a limit: {error}"))
-        })?;
+        let proposal = voice.draft(acts, terms, (nonce, self.time(self.now)))?;
+        let expiry = proposal.expiry;
         let (ground, now) = (Self::ground(&self.config, chain), self.time(self.now));
         executor::govern::check_acts(&ground, (chain.view(), now), &proposal).map_err(
             |refusal| match refusal {
@@ -190,30 +179,9 @@ impl<C: Core> Replica<C> {
         Ok(Reply::Proposed { trx_id, proposal: id, expiry })
     }
 
-    /// The message with this member's vote. It repeats the proposal and all known votes, so it counts even if these
-    /// only wait in the pool.
     fn vote(&self, id: &Digest, verdict: Verdict) -> Result<Message, CommandError> {
-        let (chain, owners) = self.governed()?;
+        let (chain, voice) = self.voice()?;
         let known = self.waiting_proposals(chain).remove(id);
-        let known = known.or_else(|| govern::proposal(&chain.state, id));
-        let mut record = known.ok_or_else(|| {
-            CommandError::Refused(
-                Reason::NoSuchProposal,
-                format!("this node knows no proposal {id}"),
-            )
-        })?;
-        let ended = |how: String| Err(CommandError::Refused(Reason::ProposalEnded, how));
-        match record.status_in(&chain.state, &owners) {
-            Status::Open => {}
-            Status::Failed(failure) => return ended(format!("the proposal has failed: {failure}")),
-            status => return ended(format!("the proposal is {} already", status.as_str())),
-        }
-        let consent = record.proposal.consent(&self.config.member.public());
-        let agrees = matches!(verdict, Verdict::Approve | Verdict::Accept);
-        let verdict = consent.filter(|_| agrees).unwrap_or(verdict);
-        if !record.add(Vote::sign(&self.config.member, id, verdict)).map_err(refused)? {
-            return Err(refused(Reason::AlreadyVoted));
-        }
-        Ok(Message::Propose { proposal: Box::new(record.proposal), votes: record.votes })
+        voice.vote((id, known.or_else(|| govern::proposal(&chain.state, id))), verdict)
     }
 }

@@ -1,0 +1,112 @@
+//! This node's member as an owner of a `cft` group. It signs here, and the leader counts the votes.
+
+use quorate_consensus::raft::NodeId;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::ccf::maps::SINGLE;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::govern::{self, Act, Listed, Message, ProposalFile, Record, Status};
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::proto::TrxType;
+use quorate_ledger::state::State;
+use quorate_replica::blocks::api::{CommandError, Reply};
+use quorate_replica::blocks::govern::{Intent, Manner, Request, Terms, Voice, owners_act};
+use quorate_replica::cft::api::MemberChange;
+use quorate_replica::cft::govern::MEMBER_CHANGE;
+use uuid::Uuid;
+
+use crate::clock::now_ns;
+use crate::groups::AskError;
+use crate::groups::cft::{CftGroup, RequestedChange};
+
+fn voice<'a>(group: &'a CftGroup, state: &'a State) -> Voice<'a> {
+    let owners = govern::owners_or(state, &group.descriptor().owner);
+    Voice { key: &group.keys().member, group: group.id(), state, owners }
+}
+
+fn invalid(why: impl ToString) -> AskError {
+    CommandError::Invalid(why.to_string()).into()
+}
+
+pub(super) async fn request(group: &CftGroup, request: Request) -> Result<Reply, AskError> {
+    let state = group.latest_governance().await?;
+    let voice = voice(group, &state);
+    let message = match request {
+        Request::Act(Intent::Owners { keys, producers: false, threshold }, terms) => {
+            let act = owners_act(&voice.owners, keys, threshold)?;
+            return propose(group, &voice, act, &terms).await;
+        }
+        Request::Act(Intent::Item { kind, payload }, terms) => {
+            let act = Act::of_trx(kind, &payload).map_err(invalid)?;
+            return propose(group, &voice, act, &terms).await;
+        }
+        Request::Act(Intent::Owners { .. }, _) => {
+            return Err(invalid("a cft group has no producers: name the owners by their keys"));
+        }
+        Request::Act(..) => {
+            return Err(invalid("a cft group has nodes and owners, but no members"));
+        }
+        Request::Vote(id, verdict) => voice.vote((&id, govern::proposal(&state, &id)), verdict)?,
+        Request::Send(message) => message,
+    };
+    Ok(Reply::Accepted { trx_id: send(group, &voice, &message).await? })
+}
+
+/// Proposes or drafts a change of the nodes. Without any node it proposes to give up the change that is under way.
+pub async fn propose_nodes(
+    group: &CftGroup,
+    (add, remove): (&[NodeId], &[NodeId]),
+    terms: &Terms,
+) -> Result<Reply, AskError> {
+    let ids = |nodes: &[NodeId]| nodes.iter().map(|node| Digest(node.0)).collect::<Vec<_>>();
+    let (trust, retire) = (ids(add), ids(remove));
+    let (state, change) = (group.latest_governance().await?, MemberChange::of_act(&trust, &retire));
+    // The leader checks a proposal, but never sees a draft.
+    if let Some(error) = group.read(move |ledger| ledger.plan(&change)).await?.refused {
+        return Err(error.into());
+    }
+    propose(group, &voice(group, &state), Act::Nodes { trust, retire }, terms).await
+}
+
+async fn propose(
+    group: &CftGroup,
+    voice: &Voice<'_>,
+    act: Act,
+    terms: &Terms,
+) -> Result<Reply, AskError> {
+    let gives_up = act == Act::Nodes { trust: Vec::new(), retire: Vec::new() };
+    let mut proposal = voice.draft(vec![act], terms, (Uuid::new_v4().into_bytes(), now_ns()))?;
+    proposal.listed.extend(gives_up.then(|| Listed::of(voice.state, MEMBER_CHANGE, &SINGLE)));
+    if terms.manner == Manner::Draft {
+        return Ok(Reply::Drafted(Box::new(ProposalFile::new(proposal, &[], voice.state))));
+    }
+    let (id, expiry) = (proposal.digest(), proposal.expiry);
+    let trx_id = send(group, voice, &Message::propose(voice.key, proposal)).await?;
+    Ok(Reply::Proposed { trx_id, proposal: id, expiry })
+}
+
+/// Returns when the message is committed, and this node shows it.
+async fn send(group: &CftGroup, voice: &Voice<'_>, message: &Message) -> Result<TrxId, AskError> {
+    // The leader's refusal is only a text, so this node finds the reason first.
+    if let Message::Propose { proposal, votes } = message {
+        let offered = (&proposal.digest(), Some(&**proposal));
+        Record::after(voice.state, &voice.owners, now_ns(), offered, votes)
+            .map_err(|reason| CommandError::Refused(reason, reason.to_string()))?;
+    }
+    let id = TrxId(Uuid::new_v4());
+    let tx = group.order_signed(TrxType::Govern, id, message.to_bytes()).await?;
+    let state = group.governance_after(tx).await?;
+    let record = message.proposal_id().and_then(|id| govern::proposal(&state, &id));
+    if let Some(Record { status: Status::Done, proposal, .. }) = record
+        && let [Act::Nodes { trust, retire }] = &proposal.acts[..]
+        && !(trust.is_empty() && retire.is_empty())
+    {
+        let ids = |nodes: &[Digest]| nodes.iter().map(|node| NodeId(node.0)).collect();
+        group.note_change(RequestedChange {
+            tx,
+            add: ids(trust),
+            remove: ids(retire),
+            aborted: false,
+        });
+    }
+    Ok(id)
+}

@@ -1,0 +1,109 @@
+//! What a node's member signs as an owner, in a group of any kind.
+
+use std::collections::BTreeSet;
+
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_ledger::govern::{
+    Act, Draft, MAX_OWNERS, Message, Owners, Proposal, Record, Status, Verdict, Vote,
+};
+use quorate_ledger::ids::GroupId;
+use quorate_ledger::result::Reason;
+use quorate_ledger::state::State;
+
+use super::{Manner, Terms};
+use crate::blocks::api::CommandError;
+
+/// A member, and the group as its node has it.
+#[derive(Clone, Debug)]
+pub struct Voice<'a> {
+    /// The member's key.
+    pub key: &'a MemberKey,
+    /// The group.
+    pub group: GroupId,
+    /// Its final state.
+    pub state: &'a State,
+    /// Its owners in that state.
+    pub owners: Owners,
+}
+
+fn refused(reason: Reason) -> CommandError {
+    CommandError::Refused(reason, reason.to_string())
+}
+
+impl Voice<'_> {
+    /// Checks that the member may propose or draft on these terms.
+    pub fn may_propose(&self, terms: &Terms) -> Result<(), CommandError> {
+        match terms.manner {
+            Manner::Draft => Ok(()),
+            _ if !self.owners.contains(&self.key.public()) => Err(CommandError::NotOwner),
+            Manner::Refuse => Err(CommandError::NeedsAdmin),
+            Manner::Propose => Ok(()),
+        }
+    }
+
+    /// The proposal of these acts at the time `now`, in nanoseconds since the Unix epoch.
+    pub fn draft(
+        &self,
+        acts: Vec<Act>,
+        terms: &Terms,
+        (nonce, now): ([u8; 16], i64),
+    ) -> Result<Proposal, CommandError> {
+        self.may_propose(terms)?;
+        // A draft names any owner that remains, until its first signer takes that place.
+        let (own, owners) = (self.key.public(), &self.owners);
+        let remaining =
+            owners.keys().iter().find(|key| !acts.contains(&Act::Remove(key.address())));
+        let proposer = remaining.filter(|_| !owners.contains(&own)).copied().unwrap_or(own);
+        let (expiry, memo) = (now.saturating_add(terms.lifetime_ns), terms.memo.clone());
+        let draft = Draft { group: self.group, nonce, proposer, expiry, acts, memo };
+        let proposal = draft.into_proposal(self.state, owners.clone());
+        proposal
+            .map_err(|error| CommandError::Invalid(format!("the proposal breaks a limit: {error}")))
+    }
+
+    /// The message with the member's vote on the proposal with this id, if the node knows it. It repeats the proposal
+    /// and all known votes, so it counts even if these only wait in a pool.
+    pub fn vote(
+        &self,
+        (id, known): (&Digest, Option<Record>),
+        verdict: Verdict,
+    ) -> Result<Message, CommandError> {
+        let unknown = || format!("this node knows no proposal {id}");
+        let mut record =
+            known.ok_or_else(|| CommandError::Refused(Reason::NoSuchProposal, unknown()))?;
+        let ended = |how: String| Err(CommandError::Refused(Reason::ProposalEnded, how));
+        match record.status_in(self.state, &self.owners) {
+            Status::Open => {}
+            Status::Failed(failure) => return ended(format!("the proposal has failed: {failure}")),
+            status => return ended(format!("the proposal is {} already", status.as_str())),
+        }
+        let consent = record.proposal.consent(&self.key.public());
+        let agrees = matches!(verdict, Verdict::Approve | Verdict::Accept);
+        let verdict = consent.filter(|_| agrees).unwrap_or(verdict);
+        if !record.add(Vote::sign(self.key, id, verdict)).map_err(refused)? {
+            return Err(refused(Reason::AlreadyVoted));
+        }
+        Ok(Message::Propose { proposal: Box::new(record.proposal), votes: record.votes })
+    }
+}
+
+/// The act that makes these keys, in any order, the owners in place of `present`.
+pub fn owners_act(
+    present: &Owners,
+    keys: Vec<MemberPublicKey>,
+    threshold: u16,
+) -> Result<Act, CommandError> {
+    let keys: Vec<_> = BTreeSet::from_iter(keys).into_iter().collect();
+    let count = keys.len();
+    let (reason, why) = match Owners::new(threshold, keys) {
+        Some(next) if next != *present => return Ok(Act::Owners(next)),
+        Some(_) => (Reason::InvalidAct, "the group has these owners and this threshold".to_owned()),
+        None if usize::from(threshold) > count => (
+            Reason::InvalidAct,
+            format!("the threshold {threshold} is above the number of different owners, {count}"),
+        ),
+        None => (Reason::TooManyMembers, format!("a group has 1 to {MAX_OWNERS} owners")),
+    };
+    Err(CommandError::Impossible(reason, why))
+}
