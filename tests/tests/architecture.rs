@@ -385,6 +385,35 @@ fn code_matches_on_the_protocol_so_that_the_compiler_finds_it() {
     }
 }
 
+/// The founder's key is in the seed and never changes, so each rule that reads it could outlast a transfer.
+#[test]
+fn the_executor_reads_the_founders_key_only_where_that_gives_no_lasting_right() {
+    let allowed = [
+        ("access.rs", 1, "an error names the owners"),
+        ("authority.rs", 2, "the owner before the first record, and the signer before format 5"),
+        ("change.rs", 1, "the signer before format 5"),
+        ("committee.rs", 1, "the signer before format 5"),
+        ("gate.rs", 1, "the owner before the first record"),
+        ("order.rs", 1, "the order before format 5"),
+        ("users.rs", 2, "it reads while it is an owner"),
+    ];
+    let mut found: Vec<_> = sources("replica")
+        .into_iter()
+        .filter_map(|(path, text)| {
+            let file =
+                path.strip_prefix("replica/src/executor")?.trim_start_matches('/').to_owned();
+            let uses = text.match_indices(".owner").filter(|(at, field)| {
+                !text[at + field.len()..]
+                    .starts_with(|next: char| next == '_' || next.is_alphanumeric())
+            });
+            Some((file, uses.count())).filter(|(_, count)| *count > 0)
+        })
+        .collect();
+    found.sort();
+    let allowed = allowed.map(|(file, count, _why)| (file.to_owned(), count));
+    assert_eq!(found, allowed, "ask `executor::gate` who the owners are");
+}
+
 pub fn rust_files(dir: &std::path::Path) -> Vec<std::path::PathBuf> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(dir).expect("a source directory can be read") {

@@ -1,5 +1,6 @@
 //! Consortia of real nodes: what their partners can do together, and what no single one can.
 
+mod cft;
 mod closed;
 pub mod firms;
 mod founder;

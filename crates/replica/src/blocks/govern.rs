@@ -12,8 +12,8 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::govern::{DEFAULT_LIFETIME_NS, Message, Name, Role, Verdict};
 use quorate_ledger::trx::TrxType;
 
-use crate::blocks::change::Wish;
 pub use self::voice::{Voice, owners_act};
+use crate::blocks::change::Wish;
 
 /// A command about the owners' proposals or about applications.
 #[derive(Clone, Debug, Image)]

@@ -1,0 +1,63 @@
+//! A `cft` group whose nodes change only when two of its three owners agree.
+
+use quorate_tests::prelude::*;
+
+use super::firms::{Consortium, PATIENT, field};
+
+#[tokio::test]
+async fn two_of_three_owners_replace_a_node_and_the_ledger_has_their_approvals() {
+    let net = peers(4).await;
+    let mut group = CftGroup::create(net.node("p1"), "trade").await.expect("a service");
+    for name in ["p2", "p3", "p4"] {
+        group.join(net.node(name)).await.expect("it asks to join");
+    }
+    let firms = Consortium { net, id: group.id.clone(), partners: Vec::new() };
+    let [first, second, third, new] =
+        ["p1", "p2", "p3", "p4"].map(|name| group.node(name).node_id.clone());
+    let added = firms.at("p1", &format!("member add {second} {third} --yes"));
+    assert!(added["proposal_id"].is_null(), "{added}");
+
+    let (bob, carol) = (firms.key("p2").await, firms.key("p3").await);
+    let hands_over = format!("group owners set trade --add {bob} --add {carol} {PATIENT}");
+    firms.refused("p2", &hands_over);
+    let owners = firms.at("p1", &hands_over);
+    assert_eq!(firms.approve("p2", &owners)["status"], "done");
+    assert_eq!(firms.at("p2", "group owners show trade")["threshold"], 2);
+
+    // The founder alone gets no node in, and no owner out.
+    let alone = firms
+        .at("p1", &format!("group owners set trade --remove {bob} --remove {carol} {PATIENT}"));
+    assert_eq!(alone["status"], "open");
+    let replaced = firms.at("p1", &format!("member replace {first} {new} --yes"));
+    assert_eq!(replaced["status"], "open");
+    let id = field(&replaced, "proposal_id");
+    firms.refused("p1", &format!("proposal approve trade {id}"));
+    firms.refused("p1", "kv delete public:quorate.group owners");
+    let members = group.node("p1").kv.members().await.expect("members");
+    assert!(members.of("Pending").any(|node| node.node_id == new));
+
+    let words = firms.read("p3", &format!("proposal show trade {id} --wait --timeout 1"));
+    assert!(words.contains(&format!("Trust node {new}")), "{words}");
+    assert_eq!(firms.approve("p3", &replaced)["status"], "done");
+    let members = async || group.node("p3").kv.members().await.map(|members| members.answer);
+    wait_ok("the replacement", members, |now| {
+        now.of("Trusted").any(|node| node.node_id == new)
+            && now.of("Trusted").all(|node| node.node_id != first)
+    })
+    .await;
+    group.forget("p1");
+    group.level(&["p2", "p3", "p4"]).await.expect("all catch up");
+    let stored = firms.at("p4", &format!("proposal show trade {id} --out approvals.json"));
+    assert_eq!((&stored["status"], &stored["approvals"]), (&json!("done"), &json!(2)));
+
+    let Consortium { mut net, .. } = firms;
+    net.stop().await;
+    let file = std::fs::read(net.file("approvals.json")).expect("the file");
+    let file = quorate_ledger::govern::ProposalFile::read(&file).expect("its votes are signed");
+    assert_eq!(file.record.votes.len(), 2);
+    let dir = net.node("p2").dir().join("groups").join(&group.id);
+    let dir = dir.to_str().expect("a path");
+    let checked =
+        json_of(&quorate(&["verify", "ledger", dir, "--seed", &group.seed, "--output", "json"]));
+    assert_eq!(checked["ok"], true, "{checked}");
+}
