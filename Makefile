@@ -282,6 +282,10 @@ sim-long: program ## Ten thousand seeds of the simulator for each protocol, and 
 	$(PROGRAM) sim --protocol poa --audit --faulty 0 --late --seeds 1000
 	$(PROGRAM) sim --protocol bft --audit --faulty 0 --nodes 3 --seeds 1000
 	$(PROGRAM) sim --protocol bft --audit --seeds 1000
+	$(PROGRAM) sim --protocol bft --consortium --nodes 5 --seeds 1000
+	$(PROGRAM) sim --protocol bft --consortium --faulty 0 --nodes 3 --late --seeds 1000
+	$(PROGRAM) sim --protocol bft --consortium --faulty 0 --nodes 2 --seeds 1000
+	$(PROGRAM) sim --protocol poa --consortium --seeds 1000
 	$(PROGRAM) sim --protocol poa --chains --seeds 1000
 	$(PROGRAM) sim --protocol bft --chains --seeds 1000
 	$(PROGRAM) sim --protocol cft --chains --seeds 1000

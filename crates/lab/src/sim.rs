@@ -36,6 +36,7 @@ pub fn run(args: &SimArgs) -> Result<Report> {
         late: args.late,
         chains: args.chains,
         audit: args.audit,
+        consortium: args.consortium,
         trace: args.trace,
     };
     if options.faulty > options.nodes {
@@ -46,6 +47,9 @@ pub fn run(args: &SimArgs) -> Result<Report> {
     }
     if !byzantine && options.audit {
         return Err(CliError::usage("cft has no block format: --audit is for poa and bft"));
+    }
+    if !byzantine && options.consortium {
+        return Err(CliError::usage("--consortium is for poa and bft"));
     }
     let bar = progress(args.seeds, "seeds");
     let started = Instant::now();

@@ -115,6 +115,8 @@ pub struct Options {
     pub chains: bool,
     /// Whether the group has or gets block format 5, and an auditor checks its proofs. Not for `cft`.
     pub audit: bool,
+    /// Whether the group is a consortium. Not for `cft`, and not with `chains` or `audit`.
+    pub consortium: bool,
     /// Whether to print what happens to standard error.
     pub trace: bool,
 }
@@ -134,6 +136,7 @@ impl Options {
             late,
             chains,
             audit: false,
+            consortium: false,
             trace,
         }
     }
@@ -188,7 +191,35 @@ pub fn plan(options: &Options, seed: u64) -> Plan {
         Protocol::Bft => plan_bft(options, seed),
         Protocol::Cft => return plan_cft(options, seed),
     };
+    if options.consortium {
+        return plan_consortium(seed, plan);
+    }
     if options.audit { plan_audit(options, seed, &plan).of(plan) } else { plan }
+}
+
+/// The consortium's own story takes the place of the owner's changes and of the clients after the faults.
+fn plan_consortium(seed: u64, plan: Plan) -> Plan {
+    let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x636f_6e73);
+    let (users, joiners) = (rng.random_range(0..3), rng.random_range(usize::from(plan.late)..3));
+    Plan {
+        groups: 1,
+        users,
+        joiners,
+        schedule: faults::schedule(
+            &mut rng,
+            &plan.faults,
+            plan.producers + users + joiners,
+            plan.faulty_ms,
+        ),
+        heal_ms: 300_000,
+        posts: plan.posts / 3,
+        format: Some(Format::WITH_HISTORY),
+        consortium: true,
+        changes: 0,
+        conflicts: false,
+        bursts: false,
+        ..plan
+    }
 }
 
 /// Seeds take the formats that their protocol can have in turn, from the oldest. A parallel chain's model needs a main
@@ -312,7 +343,9 @@ fn run_plan(options: &Options, seed: u64, plan: Plan) -> SeedResult {
         (Protocol::Cft, true) => Some(signatures::repeat()),
         (Protocol::Cft, false) => options.chains.then(signatures::stand_in),
     };
-    guarded(|| match (options.protocol, real) {
+    // A consortium is founded as a `bft` group, whichever protocol it has later.
+    let founded = if plan.consortium { Protocol::Bft } else { options.protocol };
+    guarded(|| match (founded, real) {
         (Protocol::Poa, true) => run_blocks::<PoaTraitor<BlsGeneration>>(options, seed, plan),
         (Protocol::Poa, false) => run_blocks::<PoaTraitor<KeyedGeneration>>(options, seed, plan),
         (Protocol::Bft, true) => run_blocks::<BlockTraitor<BlsGeneration>>(options, seed, plan),
@@ -347,8 +380,9 @@ fn replay(options: &Options, seed: u64) -> String {
     let chains = if options.chains { " --chains" } else { "" };
     let late = if options.late { " --late" } else { "" };
     let audit = if options.audit { " --audit" } else { "" };
+    let consortium = if options.consortium { " --consortium" } else { "" };
     format!(
-        "quorate sim --protocol {} --nodes {} --faulty {} --seeds 1 --seed {seed}{real}{late}{chains}{audit} --trace",
+        "quorate sim --protocol {} --nodes {} --faulty {} --seeds 1 --seed {seed}{real}{late}{chains}{audit}{consortium} --trace",
         options.protocol.name(),
         options.nodes,
         options.faulty

@@ -88,6 +88,8 @@ pub struct Plan {
     pub format: Option<Format>,
     /// How the group gets block format 5, if it has an auditor. Such a plan has one group.
     pub audit: Option<AuditPlan>,
+    /// Whether the group is a consortium, whose partners are the producers. Such a plan has one group.
+    pub consortium: bool,
     /// Whether joiners download a state instead of all blocks. `cft` ignores it.
     pub late: bool,
     /// Number of random consensus changes and committee votes during the fault phase.
@@ -143,6 +145,7 @@ impl Plan {
             protocol: Protocol::Poa,
             format: None,
             audit: None,
+            consortium: false,
             late: false,
             changes: 0,
             conflicts: false,

@@ -3,6 +3,7 @@
 
 mod audit;
 mod cft;
+mod consortium;
 mod knobs;
 mod mutants;
 mod parallel;

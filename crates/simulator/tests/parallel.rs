@@ -29,6 +29,7 @@ pub fn options(protocol: Protocol, seeds: u64) -> Options {
         late: false,
         chains: true,
         audit: false,
+        consortium: false,
         trace,
     }
 }

@@ -65,6 +65,9 @@ pub struct SimArgs {
     /// Give each group block format 5, and let an auditor check its proofs and forgeries of them.
     #[arg(long)]
     pub audit: bool,
+    /// Make each group a consortium whose members come and go, and one of whose owners schemes.
+    #[arg(long, conflicts_with_all = ["chains", "audit"])]
+    pub consortium: bool,
     /// Write a trace of events to standard error.
     #[arg(long)]
     pub trace: bool,

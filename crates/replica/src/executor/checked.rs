@@ -107,7 +107,9 @@ impl CheckedTrx {
         keys: &dyn Generations,
     ) -> Result<Arc<Admitted>, Refusal> {
         let in_force = keys.in_force();
-        if let Some((_, admitted)) = self.opened.get().filter(|(under, _)| *under == in_force) {
+        // Whoever shares the trx must get what it would get alone, also if it lacks the key.
+        let opened = self.opened.get().filter(|_| keys.key(in_force).is_some());
+        if let Some((_, admitted)) = opened.filter(|(under, _)| *under == in_force) {
             return Ok(Arc::clone(admitted));
         }
         let admitted = Arc::new(executor::open(group, keys, self)?);

@@ -9,6 +9,7 @@
 //! | [`chain`] | the offline verifier, from the genesis block to the head | new views, the end |
 //! | [`truth`] | format 5: the root of the history, against a model | every new block |
 //! | [`auditor`] | format 5: proofs and forgeries, by the production verifier | every visit of the auditor |
+//! | [`consortium`] | owners, members, proposals, keys and quotas, against a model | every new block |
 //! | [`limits`] | buffers against their limits | every turn |
 //! | [`history`] | clients' reads and posts match the ledger's order | every read, every final block |
 //! | [`linearizability`] | short histories, by search, against a model | the end |
@@ -17,6 +18,7 @@
 
 pub mod auditor;
 pub mod chain;
+pub mod consortium;
 pub mod history;
 pub mod ledger;
 pub mod limits;
@@ -45,7 +47,7 @@ pub struct Property {
     pub checker: &'static str,
 }
 
-/// All properties but those of `cft` groups ([`crate::cft`]) and of [`crate::world::chains`].
+/// All properties but those of `cft` groups ([`crate::cft`]), of [`crate::world::chains`] and of a [`consortium`].
 pub const PROPERTIES: &[Property] = &[
     Property {
         name: "agreement",
@@ -286,7 +288,11 @@ pub const PROPERTIES: &[Property] = &[
 impl Property {
     /// All properties, those of `cft` groups alone included.
     pub fn all() -> impl Iterator<Item = &'static Self> + Clone {
-        PROPERTIES.iter().chain(crate::cft::PROPERTIES).chain(crate::world::chains::PROPERTIES)
+        PROPERTIES
+            .iter()
+            .chain(crate::cft::PROPERTIES)
+            .chain(crate::world::chains::PROPERTIES)
+            .chain(consortium::PROPERTIES)
     }
 
     /// The property of a name.

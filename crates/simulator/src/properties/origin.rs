@@ -60,6 +60,7 @@ impl Origins {
                 let payload = trx::decrypt_payload(&self.cipher, &trx.trx.data).unwrap_or_default();
                 self.commanded(ticket, member, &Command::Submit { kind: trx.kind, payload });
             }
+            Command::Govern(_) => self.expect(member, &[TrxType::Govern]),
             Command::Announce { .. } => {
                 self.others.insert((member, TrxType::Announce as i32));
             }
@@ -73,6 +74,16 @@ impl Origins {
             | Command::Leave => {}
             Command::SignTakeover(..) | Command::GiveUpVote(_) => {}
         }
+    }
+
+    /// Records that a member may send trxs of these types without a command.
+    pub fn expect(&mut self, member: MemberPublicKey, kinds: &[TrxType]) {
+        self.others.extend(kinds.iter().map(|kind| (member, *kind as i32)));
+    }
+
+    /// Sets the group's key for the next blocks.
+    pub fn rekey(&mut self, cipher: SymmetricKey) {
+        self.cipher = cipher;
     }
 
     /// Stops checking the trxs of a member that has become Byzantine.

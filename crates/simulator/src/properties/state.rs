@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::Block;
+use quorate_ledger::govern;
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::BlockId;
+use quorate_ledger::keyring::{Generation, Generations as _, KEYS, KeyRing, Recipient};
 use quorate_ledger::state::State;
 use quorate_ledger::view::View;
 use quorate_replica::executor::{self, RuleContext};
@@ -19,14 +21,58 @@ pub struct States {
     descriptor: GroupDescriptor,
     documents: Option<GenesisDocuments>,
     state: State,
+    keys: KeyRing,
+    /// The members from whose wraps it takes the group's later keys.
+    members: Vec<Recipient>,
     digests: BTreeMap<BlockId, Digest>,
 }
 
 impl States {
     /// A checker for a group whose genesis documents are not known yet.
     #[must_use]
-    pub const fn new(descriptor: GroupDescriptor) -> Self {
-        Self { descriptor, documents: None, state: State::new(), digests: BTreeMap::new() }
+    pub fn new(descriptor: GroupDescriptor) -> Self {
+        let (keys, members) = (KeyRing::from(descriptor.cipher_key.clone()), Vec::new());
+        Self {
+            descriptor,
+            documents: None,
+            state: State::new(),
+            keys,
+            members,
+            digests: BTreeMap::new(),
+        }
+    }
+
+    /// Lets it open the wraps of these members.
+    pub fn trust_with(&mut self, members: Vec<Recipient>) {
+        self.members = members;
+    }
+
+    /// The state after the last final block.
+    #[must_use]
+    pub const fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// All generations of the group's key up to that block.
+    #[must_use]
+    pub const fn keys(&self) -> &KeyRing {
+        &self.keys
+    }
+
+    /// Takes each new generation from the first wrap that is good.
+    fn follow_keys(&mut self) {
+        for (number, _) in self.state.iter(KEYS) {
+            let generation =
+                Generation(u32::from_be_bytes(number.try_into().expect("a generation")));
+            if self.keys.key(generation).is_none()
+                && let Some(wrapped) = govern::wrapped_key(&self.state, generation.0)
+                && let Some(key) =
+                    self.members.iter().find_map(|it| wrapped.open(generation, it).ok())
+            {
+                self.keys.add(generation, key);
+            }
+        }
+        self.keys.follow(&self.state);
     }
 
     /// Checks and records the genesis documents of a correct node.
@@ -53,10 +99,11 @@ impl States {
     pub fn ordered(&mut self, view: &View, block: &Block) -> Result<(), Violation> {
         let id = block.header.id;
         let descriptor = &self.descriptor;
-        let ground = RuleContext { descriptor, state: &self.state, keys: &descriptor.cipher_key };
+        let ground = RuleContext { descriptor, state: &self.state, keys: &self.keys };
         let (writes, _) = executor::redo(&ground, view, block)
             .map_err(|error| Violation::new("state_digest", format!("block {id}: {error}")))?;
         self.state.apply(&writes);
+        self.follow_keys();
         self.digests.insert(id, self.state.digest());
         if block.header.state_root().is_some_and(|root| root != defined_root(&self.state)) {
             return Err(Violation::new("state_root", format!("block {id} has another root")));

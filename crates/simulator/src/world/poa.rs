@@ -8,6 +8,7 @@
 //! | `betrayal` | chooses and runs the Byzantine producers |
 //! | `churn` | members that announce, join and leave while the owner changes the consensus |
 //! | `conflicts` | clients whose trxs exclude each other, and how those trxs end |
+//! | `consortium` | firms that found, join, govern and leave a closed group |
 //! | `harm` | disk damage, and the guarantees that remain |
 //! | `main_group` | the group as the main group of a parallel chain |
 //! | `maps` | clients that write, read and prove maps |
@@ -24,6 +25,7 @@ mod betrayal;
 mod bursts;
 mod churn;
 mod conflicts;
+mod consortium;
 mod harm;
 mod late;
 mod main_group;
@@ -73,6 +75,7 @@ pub struct Poa<C> {
     /// The state of each traitor, by machine.
     plots: BTreeMap<usize, betrayal::TraitorState>,
     twins: Vec<Twins>,
+    consortium: Option<consortium::Consortium>,
     /// Whether committees may vote to rotate every few blocks.
     rotates: bool,
     recording: replays::Recording,
@@ -112,6 +115,8 @@ pub enum PoaEvent {
     Audit,
     /// The auditor asks for the proof that belongs to these heads.
     Fresh(Box<audit::FreshHeads>),
+    /// The operators, the clients and the schemer of a consortium act.
+    Round,
     /// A traitor's timer ticks.
     Beat {
         /// The traitor.
@@ -154,15 +159,25 @@ impl<C: ObservedCore> PoaWorld<C> {
     #[must_use]
     pub fn new(seed: u64, plan: Plan) -> Self {
         traitor::cast(BTreeMap::new());
-        Self::build(seed, plan, |plan, machines, keys| Poa {
-            groups: (0..plan.groups)
+        Self::build(seed, plan, |plan, machines, keys| {
+            let mut groups: Vec<_> = (0..plan.groups)
                 .map(|_| GroupState::new(plan, &machines[0].member, keys))
-                .collect(),
-            plots: BTreeMap::new(),
-            twins: Vec::new(),
-            rotates: true,
-            recording: replays::Recording::new(seed, machines.len()),
-            core: std::marker::PhantomData,
+                .collect();
+            let consortium = plan.consortium.then(|| {
+                let GroupState { descriptor, checks, .. } = &mut groups[0];
+                let members = consortium::recipients(descriptor, machines);
+                checks.states.trust_with(members.clone());
+                consortium::Consortium::new(descriptor, &members, keys)
+            });
+            Poa {
+                groups,
+                plots: BTreeMap::new(),
+                twins: Vec::new(),
+                consortium,
+                rotates: true,
+                recording: replays::Recording::new(seed, machines.len()),
+                core: std::marker::PhantomData,
+            }
         })
     }
 }
@@ -203,11 +218,12 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
     }
 
     fn open(world: &mut World<Self>, node: usize) -> StartResult<Self::TurnOutput> {
-        world.open_all(node)
+        if world.is_gone(node) { StartResult::Gone } else { world.open_all(node) }
     }
 
     fn opened(world: &mut World<Self>, place: MemberId, first: &Self::TurnOutput) {
         world.compare_with_before(place, first);
+        world.knock(place.node);
     }
 
     fn dispatch(world: &mut World<Self>, place: MemberId, turn: Self::TurnOutput) {
@@ -240,6 +256,7 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
             PoaEvent::Upgrade => world.upgrade(),
             PoaEvent::Audit => world.visit(),
             PoaEvent::Fresh(fresh) => world.check_freshness(&fresh),
+            PoaEvent::Round => world.round(),
             PoaEvent::Beat { node } => world.beat(node),
         }
     }
@@ -298,7 +315,7 @@ impl GroupState {
             id,
             name: "simulated".into(),
             owner: owner.public(),
-            consensus: Protocol::Poa,
+            consensus: if plan.consortium { Protocol::Bft } else { Protocol::Poa },
             encryption: Encryption::Public,
             cipher_key: SymmetricKey::generate(keys),
             app_key: "simulation".into(),

@@ -1,6 +1,7 @@
 //! Tests of the checkers: they must catch each deliberate bug.
 
 mod cft;
+mod consortium;
 mod modsmart;
 mod parallel;
 mod poa;

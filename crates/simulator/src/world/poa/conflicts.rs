@@ -148,9 +148,9 @@ impl<C: ObservedCore> PoaWorld<C> {
 
     fn unordered_in(&self, group: usize) -> impl Iterator<Item = (TrxId, bool)> {
         let RefusableTrxs { accepted, ordered, .. } = &self.play.groups[group].ends;
-        let open = accepted
-            .iter()
-            .filter(|(id, node)| !ordered.contains(id) && !self.nodes[**node].traitor);
+        let open = accepted.iter().filter(|(id, node)| {
+            !ordered.contains(id) && !self.nodes[**node].traitor && !self.is_outside(**node)
+        });
         open.map(move |(id, node)| {
             let driver = self.nodes[*node].seats[group].member.as_ref();
             let answer = driver.map(|driver| driver.ledger().dropped(Some(*id)));

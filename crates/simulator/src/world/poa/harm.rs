@@ -57,13 +57,16 @@ impl<C: ObservedCore> PoaWorld<C> {
     pub(super) fn may_forget(&self, node: usize) -> bool {
         let faulty = |node: usize| self.nodes[node].traitor || self.nodes[node].health.forgetful;
         let lost = (0..self.plan.producers).filter(|node| faulty(*node)).count();
-        node >= self.plan.producers || (node > 0 && (faulty(node) || lost < self.plan.tolerated()))
+        let is_spare = node >= self.plan.producers
+            || (node > 0 && (faulty(node) || lost < self.plan.tolerated()));
+        is_spare && !self.must_remember(node)
     }
 
     /// Whether others have the blocks of a node up to these heads, and will keep them.
     fn may_lose(&self, node: usize, heads: &[BlockId]) -> bool {
         let others = || {
-            let others = (0..self.nodes.len()).filter(move |other| *other != node);
+            let others = (0..self.nodes.len())
+                .filter(move |other| *other != node && !self.is_outside(*other));
             others.map(|other| &self.nodes[other]).filter(|machine| !machine.traitor)
         };
         let whole = others().all(|machine| {

@@ -153,7 +153,11 @@ impl<C: ObservedCore> PoaWorld<C> {
             member: machine.member.clone(),
             encrypt: machine.encrypt.clone(),
             create: place.node == 0 && machine.life == 1,
-            genesis_format: self.plan.audit.map(|audit| audit.founded),
+            genesis_format: self
+                .plan
+                .audit
+                .map(|audit| audit.founded)
+                .or(self.plan.format.filter(|_| self.plan.consortium)),
             from_checkpoint: self.plan.late && place.node >= self.plan.founders(),
             snapshot_blocks: if self.plan.late { LATE_SNAPSHOT_BLOCKS } else { SNAPSHOT_BLOCKS },
         };
@@ -251,8 +255,14 @@ impl<C: ObservedCore> PoaWorld<C> {
                 Output::Reply(ticket, Ok(Reply::Heads(view, heads))) => {
                     self.got_heads(place, ticket, view, heads)
                 }
-                Output::Reply(_, Ok(Reply::Proposed { .. } | Reply::Drafted(_))) => {}
-                Output::Reply(_, Ok(Reply::ChangeStarted { .. } | Reply::Left)) => {}
+                Output::Reply(ticket, Ok(Reply::Proposed { trx_id, proposal, .. })) => {
+                    self.play.groups[place.group].ends.accepted.insert(trx_id, place.node);
+                    self.proposed(ticket, proposal);
+                }
+                Output::Reply(
+                    _,
+                    Ok(Reply::ChangeStarted { .. } | Reply::Drafted(_) | Reply::Left),
+                ) => {}
                 Output::Reply(ticket, Err(error)) => {
                     if self.play.groups[place.group].refusable.remove(&ticket) {
                         self.answers.insert(ticket.0, Err(error.to_string()));
@@ -325,6 +335,9 @@ impl<C: ObservedCore> PoaWorld<C> {
             let text: String = format!("{inbound:?}").chars().take(160).collect();
             format!("{to} hears n{from}: {text}")
         });
+        if let (Inbound::Keys(wraps), Some(consortium)) = (&inbound, &mut self.play.consortium) {
+            consortium.model.secrecy.overhear(wraps);
+        }
         let member = self.nodes[from].member.public();
         let shown = (peer(from), Some(Credential { member, has_key: true }));
         self.give(to, Input::of_peer(&self.audience(to), shown, || Some(member), inbound));

@@ -25,6 +25,9 @@ impl<C: ObservedCore> PoaWorld<C> {
     /// Runs set-up, the faulty phase and the healing phase.
     #[must_use]
     pub fn run(mut self) -> SeedResult {
+        if self.plan.consortium {
+            return self.run_consortium();
+        }
         let recovery_ms = self.phases();
         // A late node fetches earlier ids only once the group has left format 3.
         if recovery_ms.is_some() && self.plan.audit.is_some() {
@@ -263,15 +266,20 @@ impl<C: ObservedCore> PoaWorld<C> {
         })
     }
 
-    pub(super) fn converged(&mut self) -> bool {
-        (0..self.play.groups.len()).all(|group| {
-            let known = &self.play.groups[group];
-            let head = known.ledger.head().0;
-            let correct = self.nodes.iter().filter(|n| !n.traitor);
-            correct.into_iter().all(|n| n.seats[group].record.head == head)
-                && known.posted == self.plan.posts
-                && known.ledger.missing().next().is_none()
+    /// Whether each correct node that its groups serve has their last final block.
+    pub(super) fn has_one_head(&self) -> bool {
+        self.places().all(|place| {
+            self.nodes[place.node].traitor
+                || self.seat(place).record.head == self.play.groups[place.group].ledger.head().0
+                || self.is_outside(place.node)
         })
+    }
+
+    pub(super) fn converged(&mut self) -> bool {
+        let is_complete = |group: &super::GroupState| {
+            group.posted == self.plan.posts && group.ledger.missing().next().is_none()
+        };
+        self.has_one_head() && self.play.groups.iter().all(is_complete)
     }
 
     fn remove_a_dead_producer(&mut self) -> Option<u64> {

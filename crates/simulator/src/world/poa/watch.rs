@@ -6,6 +6,7 @@ use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, ViewNumber};
+use quorate_ledger::keyring::Generations as _;
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
 use quorate_replica::api::{QueryError, Ticket};
@@ -38,7 +39,7 @@ const DAMAGE: [&str; 3] = ["bit_flip", "truncated_tail", "misdirected_write"];
 /// A group's checkers, apart from that of its ledger.
 pub(super) struct Checks {
     pub(super) origins: Origins,
-    states: States,
+    pub(super) states: States,
     pub(super) maps: MapModel,
     pub(super) history: History,
     verifier: ChainVerifier,
@@ -57,6 +58,11 @@ impl Checks {
 
     /// Checks a newly final block.
     fn ordered(&mut self, view: &View, block: &Block) -> Result<(), Violation> {
+        self.states
+            .keys()
+            .key_in_force()
+            .into_iter()
+            .for_each(|key| self.origins.rekey(key.clone()));
         let submitted = self.origins.ordered(block)?;
         self.states.ordered(view, block)?;
         self.maps.ordered(block)?;
@@ -206,7 +212,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             self.nodes.iter().filter(|n| n.traitor).map(|n| n.member.public()).collect();
         let group = &mut self.play.groups[place.group];
         let new = !group.ledger.knows(block.header.id);
-        let mut result = group.ledger.committed(block, certificate);
+        let (mut result, mut made_by) = (group.ledger.committed(block, certificate), None);
         if result.is_ok() && new {
             group.ends.ordered.extend(block.trxs.iter().filter_map(|trx| trx.id()));
             let results = block.trxs.iter().zip(&block.results);
@@ -223,11 +229,13 @@ impl<C: ObservedCore> PoaWorld<C> {
             if let Some(audit) = &mut group.audit {
                 result = result.and_then(|()| audit.truth.ordered(block, certificate));
             }
+            made_by = Some(view);
         }
         if result.is_ok() {
             group.checks.history.seen(place.node, block, self.now);
         }
         self.check(result);
+        self.govern_block(made_by.as_deref(), block, certificate);
     }
 
     fn compare_documents(&mut self, place: MemberId) {
@@ -258,7 +266,8 @@ impl<C: ObservedCore> PoaWorld<C> {
             kind: TrxType::Committee | TrxType::Parallel | TrxType::MapWrite | TrxType::Writers,
             ..
         }
-        | Command::SubmitSigned(_) = command
+        | Command::SubmitSigned(_)
+        | Command::Govern(_) = command
         {
             self.play.groups[place.group].refusable.insert(Ticket(ticket));
         } else if let Command::Submit { .. } | Command::SubmitChecked(_) = command {

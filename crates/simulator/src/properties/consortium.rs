@@ -1,0 +1,477 @@
+//! A model of a consortium's owners, members and proposals. It shares only the decoders with the executor: it checks
+//! each signature, counts the votes and carries out the acts by itself, and then compares the state with its own.
+
+mod secrecy;
+mod usage;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use prost::Message as _;
+use quorate_crypto::hash::{Digest, Hasher};
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::block::Block;
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::govern::maps::{APP, KEYS, WRITERS};
+use quorate_ledger::govern::{
+    self, Act, Address, Message, OwnerItem, Owners, Proposal, Role, Status, Verdict, Vote,
+};
+use quorate_ledger::ids::BlockId;
+use quorate_ledger::keyring::KeyRing;
+use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResultBundle, Trx, TrxType};
+use quorate_ledger::result::{Reason, TrxResult};
+use quorate_ledger::state::State;
+use quorate_ledger::view::View;
+
+pub use self::secrecy::Secrecy;
+use super::{Property, Violation};
+
+const SOURCE: &str = "docs/reference/ledger-format-5.md, Members, owners and proposals";
+
+/// The properties that only consortia have.
+pub const PROPERTIES: &[Property] = &[
+    Property {
+        name: "owners_decide",
+        source: SOURCE,
+        text: "nothing that needs k approvals happens with fewer, or twice: no act, join, change or takeover",
+        checker: "ConsortiumModel::ordered, ConsortiumModel::certified",
+    },
+    Property {
+        name: "proposals_end",
+        source: SOURCE,
+        text: "the vote that decides a proposal ends it, and after the faults the owners get what they agree on",
+        checker: "ConsortiumModel::ordered, World::settle",
+    },
+    Property {
+        name: "owners_remain",
+        source: SOURCE,
+        text: "after each block enough owners' keys are held by somebody who is not removed",
+        checker: "ConsortiumModel::ordered",
+    },
+    Property {
+        name: "members_only",
+        source: SOURCE,
+        text: "only a present partner, writer or application writes, and only a present member is served",
+        checker: "ConsortiumModel::ordered, World::check_outsiders",
+    },
+    Property {
+        name: "removed_reads_nothing",
+        source: "docs/reference/ledger-format-5.md, Keys",
+        text: "with all blocks and all wraps, a removed member opens nothing of a view that has no removed producer",
+        checker: "Secrecy::ordered",
+    },
+    Property {
+        name: "usage_counted",
+        source: "docs/reference/ledger-format-5.md, Quotas",
+        text: "each account's usage is the sum of its entries, and a sponsor pays for its applications",
+        checker: "usage::counted",
+    },
+    Property {
+        name: "quota_holds",
+        source: "docs/reference/ledger-format-5.md, Quotas",
+        text: "no usage rises above its quota, and no quota refuses a deletion",
+        checker: "usage::within, ConsortiumModel::ordered",
+    },
+];
+
+fn undecided(text: impl Into<String>) -> Violation {
+    Violation::new("owners_decide", text)
+}
+
+/// The owners, as the model has them.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Board {
+    /// Their keys.
+    pub keys: BTreeSet<MemberPublicKey>,
+    /// 0: more than half.
+    threshold: usize,
+}
+
+impl Board {
+    fn of(owners: &Owners) -> Self {
+        Self { keys: owners.keys().iter().copied().collect(), threshold: owners.threshold().into() }
+    }
+
+    /// How many must agree.
+    #[must_use]
+    pub fn needed(&self) -> usize {
+        if self.threshold == 0 { self.keys.len() / 2 + 1 } else { self.threshold }
+    }
+
+    fn after(mut self, act: &Act) -> Self {
+        match act {
+            Act::Owners(next) => return Self::of(next),
+            Act::Remove(address) => self.keys.retain(|key| key.address() != *address),
+            _ => {}
+        }
+        Self { threshold: self.threshold.min(self.keys.len()), ..self }
+    }
+
+    fn acts_alone(&self, key: &MemberPublicKey) -> bool {
+        self.needed() == 1 && self.keys.contains(key)
+    }
+}
+
+/// A proposal on the ledger.
+#[derive(Clone, Debug)]
+pub struct Motion {
+    /// The proposal.
+    pub proposal: Proposal,
+    /// The votes whose signatures hold, in the order of the ledger.
+    pub votes: Vec<Vote>,
+    /// Whether it can take no further vote.
+    pub has_ended: bool,
+}
+
+impl Motion {
+    /// How many of these owners have first said one of these verdicts.
+    fn count(&self, board: &Board, verdicts: &[Verdict]) -> usize {
+        let first = |key| self.votes.iter().find(|vote| vote.key == key).map(|vote| vote.verdict);
+        board
+            .keys
+            .iter()
+            .filter(|key| first(**key).is_some_and(|it| verdicts.contains(&it)))
+            .count()
+    }
+}
+
+/// A member, as the model has it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Seat {
+    /// Its role.
+    pub role: Role,
+    /// The sponsor of an application.
+    pub sponsor: Option<Address>,
+    /// The block that has removed it.
+    pub removed: Option<BlockId>,
+}
+
+/// What the owners have decided so far.
+#[derive(Debug)]
+pub struct ConsortiumModel {
+    /// The owners.
+    pub board: Board,
+    /// The members, also removed ones.
+    pub seats: BTreeMap<Address, Seat>,
+    /// The proposals, also ended ones.
+    pub motions: BTreeMap<Digest, Motion>,
+    /// The role of each open invitation, by its key.
+    pub invitations: BTreeMap<MemberPublicKey, Role>,
+    /// The keys that somebody holds.
+    pub held: BTreeSet<MemberPublicKey>,
+    /// What removed members can open.
+    pub secrecy: Secrecy,
+    /// The owners after each block.
+    boards: BTreeMap<BlockId, Board>,
+    quotas: usage::Quotas,
+    settings: BTreeMap<Vec<u8>, String>,
+    generations: usize,
+    change: Option<ChangeConsensusReq>,
+    usage: BTreeMap<Address, u64>,
+}
+
+impl ConsortiumModel {
+    /// The model of a group without blocks.
+    #[must_use]
+    pub fn new(founder: MemberPublicKey, secrecy: Secrecy) -> Self {
+        let board = Board { keys: [founder].into(), threshold: 1 };
+        Self {
+            boards: [(BlockId(0), board.clone())].into(),
+            board,
+            seats: BTreeMap::new(),
+            motions: BTreeMap::new(),
+            invitations: BTreeMap::new(),
+            held: [founder].into(),
+            secrecy,
+            quotas: usage::Quotas::new(),
+            settings: BTreeMap::new(),
+            generations: 0,
+            change: None,
+            usage: BTreeMap::new(),
+        }
+    }
+
+    /// The role of a key that is a member now.
+    #[must_use]
+    pub fn role(&self, key: &MemberPublicKey) -> Option<Role> {
+        self.seats.get(&key.address()).filter(|seat| seat.removed.is_none()).map(|seat| seat.role)
+    }
+
+    /// Checks a certificate that a correct node has taken.
+    ///
+    /// # Errors
+    /// If it is a takeover that too few owners have signed.
+    pub fn certified(&self, certificate: &Certificate) -> Result<(), Violation> {
+        let Some(takeover) = certificate.takeover() else { return Ok(()) };
+        let board =
+            self.boards.get(&takeover.base.id).ok_or_else(|| undecided("an unknown base"))?;
+        let signed = Hasher::new("quorate.takeover.v5").field(&takeover.base.hash().0);
+        let signed = signed.field(&certificate.hash.0).finish();
+        let has_signed = |key: &&MemberPublicKey| {
+            takeover.signatures.iter().any(|(_, signature)| key.verify(&signed, &signature.0))
+        };
+        let (count, needed) = (board.keys.iter().filter(has_signed).count(), board.needed());
+        if count >= needed {
+            return Ok(());
+        }
+        Err(undecided(format!(
+            "{count} owners of {needed} have taken block {} over",
+            certificate.id
+        )))
+    }
+
+    /// Follows a newly final block of `view`. `state` is that after it, and `keys` has all generations.
+    ///
+    /// # Errors
+    /// The violated property.
+    pub fn ordered(
+        &mut self,
+        (view, block): (&View, &Block),
+        state: &State,
+        keys: &KeyRing,
+    ) -> Result<(), Violation> {
+        let id = block.header.id;
+        self.secrecy.ordered((view, block), state, &self.seats)?;
+        let mut quotas = vec![self.quotas.clone()];
+        for (trx, result) in block.trxs.iter().zip(&block.results) {
+            let payload = keys.open(id, &trx.data).unwrap_or_default();
+            let followed = match result {
+                TrxResult::Done => self.follow(block, trx, &payload, state),
+                TrxResult::Refused { reason: Reason::Quota } => usage::may_refuse(trx, &payload),
+                _ => Ok(()),
+            };
+            followed.map_err(|violation| {
+                violation.with(&format!("  block {id}, trx {}", trx.trx_id))
+            })?;
+            quotas.extend((quotas.last() != Some(&self.quotas)).then(|| self.quotas.clone()));
+        }
+        self.boards.insert(id, self.board.clone());
+        let in_block = |violation: Violation| violation.with(&format!("  after block {id}"));
+        self.owners_remain(state).and_then(|()| self.compare(state)).map_err(in_block)?;
+        let usage = usage::counted(state, &self.seats).map_err(in_block)?;
+        usage::within(&std::mem::replace(&mut self.usage, usage), &self.usage, &quotas)
+            .map_err(in_block)
+    }
+
+    /// Follows a trx that has taken effect.
+    fn follow(
+        &mut self,
+        block: &Block,
+        trx: &Trx,
+        payload: &[u8],
+        state: &State,
+    ) -> Result<(), Violation> {
+        let sender: MemberPublicKey =
+            trx.sender_pubkey.parse().expect("simulated senders are keys");
+        let kind = trx.trx_type().expect("the ledger's checker has checked it");
+        self.may_send(&sender, kind)?;
+        match kind {
+            TrxType::Govern => {
+                let message = Message::from_bytes(payload).map_err(|e| undecided(e.to_string()))?;
+                self.govern(block, &sender, message, state)
+            }
+            TrxType::Consensus => {
+                let request =
+                    ChangeConsensusResultBundle::decode(payload).ok().and_then(|it| it.req);
+                let is_approved =
+                    self.change.take_if(|it| Some(&*it) == request.as_ref()).is_some();
+                let is_allowed = is_approved || self.board.acts_alone(&sender);
+                is_allowed.then_some(()).ok_or_else(|| undecided("nobody has approved the change"))
+            }
+            // Only schemers send these directly, and only while the group has several owners.
+            TrxType::AppConfig | TrxType::Writers | TrxType::Parallel => {
+                Err(undecided(format!("one key has sent an act of the owners: {kind:?}")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn may_send(&self, sender: &MemberPublicKey, kind: TrxType) -> Result<(), Violation> {
+        let present = |address: &Address| self.seats.get(address).filter(|it| it.removed.is_none());
+        let account = present(&sender.address())
+            .and_then(|own| own.sponsor.as_ref().map_or(Some(own), present));
+        let is_content = matches!(kind, TrxType::Post | TrxType::MapWrite);
+        match account {
+            _ if self.seats.is_empty() => Ok(()),
+            Some(seat) if seat.role != Role::Reader || !is_content => Ok(()),
+            other => Err(Violation::new("members_only", format!("{kind:?} of {other:?}"))),
+        }
+    }
+
+    fn govern(
+        &mut self,
+        block: &Block,
+        sender: &MemberPublicKey,
+        message: Message,
+        state: &State,
+    ) -> Result<(), Violation> {
+        match message {
+            Message::Propose { proposal, votes } => {
+                let id = proposal.digest();
+                let motion = Motion { proposal: *proposal, votes: Vec::new(), has_ended: false };
+                self.motions.entry(id).or_insert(motion);
+                self.count(block, id, &votes, state)
+            }
+            Message::Vote { proposal, vote } => self.count(block, proposal, &[vote], state),
+            Message::Join(join) => {
+                let role = self.invitations.remove(&join.invitation);
+                let role = role.ok_or_else(|| undecided("a join without an open invitation"))?;
+                self.seats.insert(join.key.address(), Seat { role, sponsor: None, removed: None });
+                if role == Role::Partner && self.board.keys.insert(join.key) {
+                    self.change = None;
+                }
+                Ok(())
+            }
+            Message::Register(application) => {
+                let seat = Seat {
+                    role: Role::Application,
+                    sponsor: Some(sender.address()),
+                    removed: None,
+                };
+                self.seats.insert(application.key.address(), seat);
+                Ok(())
+            }
+            Message::Unregister(address) => {
+                self.remove(block.header.id, &address);
+                Ok(())
+            }
+        }
+    }
+
+    /// Adds votes, and ends the proposal if they decide it.
+    fn count(
+        &mut self,
+        block: &Block,
+        id: Digest,
+        votes: &[Vote],
+        state: &State,
+    ) -> Result<(), Violation> {
+        let motion = self.motions.get_mut(&id).ok_or_else(|| undecided("a vote on nothing"))?;
+        if motion.has_ended || block.header.timestamp > motion.proposal.expiry {
+            return Err(undecided(format!("proposal {id} has ended, and takes a vote")));
+        }
+        if Board::of(&motion.proposal.owners) != self.board {
+            return Err(undecided(format!("proposal {id} is for other owners, and takes a vote")));
+        }
+        motion.votes.extend(votes.iter().filter(|vote| {
+            let signed =
+                Hasher::new("quorate.verdict.v5").field(&id.0).field(&[vote.verdict as u8]);
+            vote.key.verify(&signed.finish(), &vote.signature.0)
+        }));
+        let next = motion.proposal.acts.iter().fold(self.board.clone(), Board::after);
+        let agrees = |board: &Board| {
+            motion.count(board, &[Verdict::Approve, Verdict::Accept]) >= board.needed()
+        };
+        let refuses = |board: &Board| {
+            motion.count(board, &[Verdict::Reject]) + board.needed() > board.keys.len()
+        };
+        let proposer = motion.proposal.proposer;
+        let is_withdrawn =
+            motion.votes.iter().any(|it| (it.key, it.verdict) == (proposer, Verdict::Withdraw));
+        let is_off = is_withdrawn || refuses(&self.board) || refuses(&next);
+        let is_approved = !is_off && agrees(&self.board) && agrees(&next);
+        motion.has_ended = is_off || is_approved;
+        match govern::proposal(state, &id).map(|record| record.status) {
+            Some(Status::Open) | None if motion.has_ended => {
+                Err(Violation::new("proposals_end", format!("proposal {id} is decided, and open")))
+            }
+            Some(Status::Done) if is_approved => {
+                let acts = motion.proposal.acts.clone();
+                acts.into_iter().for_each(|act| self.carry_out(block.header.id, act));
+                Ok(())
+            }
+            Some(Status::Done) if is_off => {
+                Err(undecided(format!("proposal {id} is off, and done")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn carry_out(&mut self, block: BlockId, act: Act) {
+        let board = self.board.clone().after(&act);
+        if std::mem::replace(&mut self.board, board) != self.board {
+            self.change = None;
+            self.invitations.clear();
+        }
+        match act {
+            Act::Item(item) => {
+                if let OwnerItem::AppConfig(item) = *item {
+                    self.settings.insert(item.name.into_bytes(), item.value);
+                }
+            }
+            Act::Change(request) => self.change = Some(*request),
+            Act::Invite { key, invitation } => drop(self.invitations.insert(key, invitation.role)),
+            Act::Admit(member) => {
+                let seat = Seat { role: member.role, sponsor: None, removed: None };
+                self.seats.insert(member.key.address(), seat);
+            }
+            Act::Remove(address) => self.remove(block, &address),
+            Act::NewKey { .. } => self.generations += 1,
+            Act::Quota { account, bytes: Some(bytes) } => drop(self.quotas.insert(account, bytes)),
+            Act::Quota { account, bytes: None } => drop(self.quotas.remove(&account)),
+            Act::Owners(_) => self.invitations.clear(),
+            Act::Close | Act::Nodes { .. } => {}
+        }
+    }
+
+    fn remove(&mut self, block: BlockId, address: &Address) {
+        for (own, seat) in &mut self.seats {
+            if own == address || seat.sponsor == Some(*address) {
+                seat.removed.get_or_insert(block);
+            }
+        }
+    }
+
+    fn owners_remain(&self, state: &State) -> Result<(), Violation> {
+        let Some(board) = govern::owners(state).as_ref().map(Board::of) else { return Ok(()) };
+        let can_sign = |key: &&MemberPublicKey| {
+            self.held.contains(key) && !govern::is_removed(state, &key.address())
+        };
+        let (count, needed) = (board.keys.iter().filter(can_sign).count(), board.needed());
+        if count >= needed {
+            return Ok(());
+        }
+        Err(Violation::new("owners_remain", format!("{count} owners can sign, and {needed} must")))
+    }
+
+    /// Compares all that only the owners change, and notes the proposals that the group has failed or forgotten.
+    fn compare(&mut self, state: &State) -> Result<(), Violation> {
+        for (id, motion) in self.motions.iter_mut().filter(|(_, motion)| !motion.has_ended) {
+            match govern::proposal(state, id).map(|record| record.status) {
+                Some(Status::Open) => {}
+                Some(Status::Failed(govern::Failure::Owners | govern::Failure::Listed(_)))
+                | None => motion.has_ended = true,
+                Some(status) => {
+                    let (count, status) =
+                        (motion.count(&self.board, &[Verdict::Approve]), status.as_str());
+                    return Err(undecided(format!(
+                        "proposal {id} is {status} with {count} approvals"
+                    )));
+                }
+            }
+        }
+        let seat =
+            |it: govern::Standing| Seat { role: it.role, sponsor: it.sponsor, removed: it.removed };
+        let seats = govern::maps::standings(state).map(|(address, it)| (address, seat(it)));
+        let settings = state.iter(APP).map(|(name, item)| {
+            (
+                name.to_vec(),
+                quorate_ledger::proto::AppConfigItem::decode(&**item).unwrap_or_default().value,
+            )
+        });
+        let invitations = govern::invitations(state).map(|(key, it)| (key, it.role));
+        let same = [
+            ("owners", govern::owners(state).as_ref().map(Board::of).as_ref() == Some(&self.board)),
+            ("members", seats.eq(self.seats.clone())),
+            ("invitations", invitations.eq(self.invitations.clone())),
+            ("quotas", govern::quotas(state).eq(self.quotas.clone())),
+            ("settings", settings.eq(self.settings.clone())),
+            ("generations", state.len(KEYS) == self.generations),
+            ("rules", state.len(WRITERS) == 0),
+        ];
+        let differs = same.into_iter().find(|(_, is_same)| !is_same);
+        differs.map_or(Ok(()), |(what, _)| {
+            Err(undecided(format!("the owners have not approved these {what}")))
+        })
+    }
+}

@@ -1,0 +1,112 @@
+//! Gives each removed member all blocks and all wraps that were ever stored or sent, and lets it try to read.
+
+use std::collections::BTreeMap;
+
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::block::Block;
+use quorate_ledger::govern::{self, Address};
+use quorate_ledger::keyring::{Generation, KeyRing, Recipient, Wrap};
+use quorate_ledger::sealed::open_stored;
+use quorate_ledger::state::State;
+use quorate_ledger::state::entry::Kind;
+use quorate_ledger::trx::decrypt_payload;
+use quorate_ledger::view::View;
+
+use super::Seat;
+use crate::properties::Violation;
+
+/// A member's secrets, and what they have opened.
+#[derive(Debug)]
+struct Loot {
+    member: Recipient,
+    keys: BTreeMap<Generation, SymmetricKey>,
+    /// How many of the wraps it has tried.
+    tried: usize,
+}
+
+/// What the members of a group could open after their removal.
+#[derive(Debug)]
+pub struct Secrecy {
+    loot: Vec<Loot>,
+    /// Those of the state and of all packets, for anybody.
+    wraps: Vec<(Generation, Wrap)>,
+    /// The last generation whose stored wraps are among them.
+    stored: u32,
+    /// How many blocks a removed member has failed to open.
+    pub closed_blocks: u64,
+}
+
+impl Secrecy {
+    /// For these members, which all have the key of the seed.
+    #[must_use]
+    pub fn new(seed_key: &SymmetricKey, members: &[Recipient]) -> Self {
+        let loot = |member: &Recipient| Loot {
+            member: member.clone(),
+            keys: [(Generation::SEED, seed_key.clone())].into(),
+            tried: 0,
+        };
+        Self {
+            loot: members.iter().map(loot).collect(),
+            wraps: Vec::new(),
+            stored: 0,
+            closed_blocks: 0,
+        }
+    }
+
+    /// Notes the wraps of a packet, whoever it is for.
+    pub fn overhear(&mut self, wraps: &[(Generation, Wrap)]) {
+        self.wraps.extend(wraps);
+    }
+
+    /// Tries a newly final block of `view`. `state` is that after it, and `seats` are those before it.
+    pub(super) fn ordered(
+        &mut self,
+        (view, block): (&View, &Block),
+        state: &State,
+        seats: &BTreeMap<Address, Seat>,
+    ) -> Result<(), Violation> {
+        while let Some(key) = govern::wrapped_key(state, self.stored + 1) {
+            self.stored += 1;
+            self.wraps
+                .extend(key.wraps.into_iter().map(|(_, wrap)| (Generation(self.stored), wrap)));
+        }
+        let is_removed =
+            |address: &Address| seats.get(address).is_some_and(|it| it.removed.is_some());
+        if view.producers.iter().any(|producer| is_removed(&producer.member.address())) {
+            return Ok(());
+        }
+        for loot in self.loot.iter_mut().filter(|loot| is_removed(&loot.member.address)) {
+            for (generation, wrap) in &self.wraps[loot.tried..] {
+                let commitment = govern::wrapped_key(state, generation.0).map(|key| key.commitment);
+                let key = commitment.and_then(|it| loot.member.unwrap(*generation, &it, wrap));
+                loot.keys.extend(key.map(|key| (*generation, key)));
+            }
+            loot.tried = self.wraps.len();
+            if let Some(what) = loot.opens(block, state) {
+                let (id, held) = (block.header.id, loot.keys.keys());
+                let text =
+                    format!("a removed member opens {what} of block {id} with one of {held:?}");
+                return Err(Violation::new("removed_reads_nothing", text));
+            }
+            self.closed_blocks += 1;
+        }
+        Ok(())
+    }
+}
+
+impl Loot {
+    fn opens(&self, block: &Block, state: &State) -> Option<&'static str> {
+        let opens = |data: &[u8]| self.keys.values().any(|key| decrypt_payload(key, data).is_ok());
+        if block.trxs.iter().any(|trx| opens(&trx.data)) {
+            return Some("a trx");
+        }
+        let mut ring = KeyRing::default();
+        self.keys.iter().for_each(|(generation, key)| ring.add(*generation, key.clone()));
+        let mut values = state.all_entries().filter(|(.., entry)| {
+            entry.version.block == block.header.id && entry.kind() == Kind::Sealed
+        });
+        values
+            .find_map(|(map, key, entry)| open_stored(&ring, None, map, key, entry.stored()?))
+            .map(|_| "a value")
+    }
+}

@@ -1,0 +1,76 @@
+//! Computes what each account uses, as docs/reference/ledger-format-5.md defines it.
+
+use std::collections::BTreeMap;
+
+use prost::Message as _;
+use quorate_ledger::govern::Address;
+use quorate_ledger::proto::{MapWriteBatch, MapWriteOp, Trx, TrxType};
+use quorate_ledger::state::State;
+
+use super::Seat;
+use crate::properties::Violation;
+
+/// The quota of each account; the default one has none.
+pub(super) type Quotas = BTreeMap<Option<Address>, u64>;
+
+/// The usage of each account, if the state has the same.
+pub(super) fn counted(
+    state: &State,
+    seats: &BTreeMap<Address, Seat>,
+) -> Result<BTreeMap<Address, u64>, Violation> {
+    let mut sums: BTreeMap<Address, u64> = BTreeMap::new();
+    for (map, key, entry) in state.all_entries() {
+        let is_account = seats.get(&entry.payer).is_some_and(|seat| seat.sponsor.is_none());
+        if is_account {
+            *sums.entry(entry.payer).or_default() +=
+                (64 + map.len() + key.len() + entry.encode().len()) as u64;
+        } else if entry.payer != [0; 20] || !map.starts_with("quorate.") {
+            return Err(Violation::new(
+                "usage_counted",
+                format!("no member pays for {key:?} of {map}"),
+            ));
+        }
+    }
+    let stored =
+        state.iter("quorate.usage").map(|(account, bytes)| (account.to_vec(), bytes.to_vec()));
+    if stored.eq(sums.iter().map(|(account, sum)| (account.to_vec(), sum.to_be_bytes().to_vec()))) {
+        return Ok(sums);
+    }
+    Err(Violation::new(
+        "usage_counted",
+        format!("the state has another usage than {:?}", sums.values()),
+    ))
+}
+
+/// Checks that no usage has risen above all quotas that its account has had in the block.
+pub(super) fn within(
+    before: &BTreeMap<Address, u64>,
+    after: &BTreeMap<Address, u64>,
+    quotas: &[Quotas],
+) -> Result<(), Violation> {
+    for (account, usage) in
+        after.iter().filter(|(account, usage)| before.get(*account) < Some(usage))
+    {
+        let quota = |quotas: &Quotas| quotas.get(&Some(*account)).or(quotas.get(&None)).copied();
+        let most =
+            quotas.iter().map(|quotas| quota(quotas).unwrap_or(u64::MAX)).max().unwrap_or_default();
+        if *usage > most {
+            return Err(Violation::new(
+                "quota_holds",
+                format!("a usage has risen to {usage} of {most}"),
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Checks a trx that a quota has refused.
+pub(super) fn may_refuse(trx: &Trx, payload: &[u8]) -> Result<(), Violation> {
+    let writes = MapWriteBatch::decode(payload).unwrap_or_default().entries;
+    if trx.trx_type() == Some(TrxType::MapWrite)
+        && writes.iter().all(|write| write.op() == MapWriteOp::Delete)
+    {
+        return Err(Violation::new("quota_holds", "a quota has refused a deletion"));
+    }
+    Ok(())
+}

@@ -1,0 +1,379 @@
+//! The phases of a seed with a consortium.
+//!
+//! One firm founds the group, and the other partners join by invitation. Under the faults further firms are invited,
+//! others leave, lose their role or are removed, and one owner schemes. After the faults the owners must get all that
+//! they want, and a last proposal must pass.
+//!
+//! | module | job |
+//! |---|---|
+//! | `operators` | the people who propose and vote, and the clients that write |
+//! | `schemes` | what a faulty owner tries |
+
+mod operators;
+mod schemes;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_ledger::block::Block;
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::govern::{Join, Role};
+use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::ids::BlockId;
+use quorate_ledger::keyring::Recipient;
+use quorate_ledger::proto::TrxType;
+use quorate_ledger::view::{Protocol, View};
+use quorate_replica::blocks::api::Command;
+use quorate_replica::blocks::wire::Knock;
+use rand::RngExt;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use rand_chacha::ChaCha20Rng;
+
+use self::operators::{Goal, Stance};
+use super::conflicts::{GROUP, OWNER};
+use super::story::SETUP_MS;
+use super::{MemberId, Poa, PoaEvent, PoaWorld};
+use crate::properties::consortium::{ConsortiumModel, Secrecy};
+use crate::traitor::ObservedCore;
+use crate::world::{MS, Machine, SeedResult, WorldEvent};
+
+/// Pause between two rounds of operators, clients and the schemer, in virtual ms.
+const ROUND_MS: u64 = 250;
+
+/// The secrets of one firm beside those of its node.
+struct Firm {
+    invitation: MemberKey,
+    application: MemberKey,
+}
+
+/// The simulator's state for a consortium.
+pub(super) struct Consortium {
+    pub(super) model: ConsortiumModel,
+    /// By node. A twin has none.
+    firms: Vec<Firm>,
+    /// The keys of owners without a node.
+    offline: Vec<MemberKey>,
+    /// What the owners want, each from a time on, in microseconds.
+    goals: Vec<(u64, Goal)>,
+    /// When somebody has last proposed each goal.
+    tried: BTreeMap<Goal, u64>,
+    /// What the operators think of the proposals that they know, and since when.
+    stances: BTreeMap<Digest, (Stance, u64)>,
+    /// The same for the commands that have no answer yet.
+    asked: BTreeMap<u64, Stance>,
+    /// The nodes that will be removed or lose their role.
+    leaving: BTreeSet<usize>,
+    /// The nodes that will be partners.
+    partners: BTreeSet<usize>,
+    /// The node whose machine is gone.
+    gone: Option<usize>,
+    schemer: Option<usize>,
+    /// The last final block, with its certificate.
+    last: Option<(Block, Certificate)>,
+}
+
+fn at(node: usize) -> MemberId {
+    MemberId { node, group: GROUP }
+}
+
+/// The members of these machines, as wraps name them.
+pub(super) fn recipients<C: ObservedCore>(
+    group: &GroupDescriptor,
+    machines: &[Machine<Poa<C>>],
+) -> Vec<Recipient> {
+    let of = |machine: &Machine<Poa<C>>| Recipient {
+        group: group.id,
+        address: machine.member.public().address(),
+        key: machine.encrypt.clone(),
+    };
+    machines.iter().map(of).collect()
+}
+
+impl Consortium {
+    pub(super) fn new(
+        group: &GroupDescriptor,
+        members: &[Recipient],
+        keys: &mut ChaCha20Rng,
+    ) -> Self {
+        let offline: Vec<_> = (0..2).map(|_| MemberKey::generate(keys)).collect();
+        let mut model = ConsortiumModel::new(group.owner, Secrecy::new(&group.cipher_key, members));
+        model.held.extend(offline.iter().map(MemberKey::public));
+        let firm = |_| Firm {
+            invitation: MemberKey::generate(keys),
+            application: MemberKey::generate(keys),
+        };
+        Self {
+            model,
+            firms: members.iter().map(firm).collect(),
+            offline,
+            goals: Vec::new(),
+            tried: BTreeMap::new(),
+            stances: BTreeMap::new(),
+            asked: BTreeMap::new(),
+            leaving: BTreeSet::new(),
+            partners: BTreeSet::new(),
+            gone: None,
+            schemer: None,
+            last: None,
+        }
+    }
+}
+
+impl<C: ObservedCore> PoaWorld<C> {
+    fn consortium(&self) -> &Consortium {
+        self.play.consortium.as_ref().expect("the plan has a consortium")
+    }
+
+    fn consortium_mut(&mut self) -> &mut Consortium {
+        self.play.consortium.as_mut().expect("the plan has a consortium")
+    }
+
+    fn key_of(&self, node: usize) -> MemberPublicKey {
+        self.nodes[node].member.public()
+    }
+
+    fn role_of(&self, node: usize) -> Option<Role> {
+        self.consortium().model.role(&self.key_of(node))
+    }
+
+    /// The view after the last final block.
+    fn last_view(&self) -> Option<&View> {
+        self.play.groups[GROUP].views.iter().map(|view| &**view).max_by_key(|view| view.number)
+    }
+
+    /// Whether a node belongs to a consortium whose members do not serve it, or its machine is gone.
+    pub(super) fn is_outside(&self, node: usize) -> bool {
+        self.play.consortium.is_some() && (self.is_gone(node) || self.role_of(node).is_none())
+    }
+
+    pub(super) fn is_gone(&self, node: usize) -> bool {
+        self.play.consortium.as_ref().is_some_and(|its| its.gone == Some(node))
+    }
+
+    /// Whether a consortium needs a node's votes whatever the plan's committee tolerates, because its own changes.
+    pub(super) fn must_remember(&self, node: usize) -> bool {
+        self.play.consortium.as_ref().is_some_and(|its| {
+            let shrinks = its.leaving.iter().any(|node| its.partners.contains(node));
+            its.partners.contains(&node) && (shrinks || node >= self.plan.producers)
+        })
+    }
+
+    /// Runs set-up, the faulty phase and the healing phase of a consortium.
+    #[must_use]
+    pub(super) fn run_consortium(mut self) -> SeedResult {
+        let recovery_ms = self.found().and_then(|()| self.govern_under_faults());
+        let closed = self.consortium().model.secrecy.closed_blocks;
+        self.counts.add_many("block_closed_to_a_removed_member", closed);
+        self.outcome(recovery_ms)
+    }
+
+    fn found(&mut self) -> Option<()> {
+        for node in 0..self.plan.nodes() {
+            let key = self.key_of(node);
+            self.consortium_mut().model.held.insert(key);
+            // Members wrap joins, name their keys and run approved changes without a command.
+            let kinds = [TrxType::Govern, TrxType::Committee, TrxType::Consensus];
+            self.play.groups[GROUP].checks.origins.expect(key, &kinds);
+        }
+        self.in_ms(0, WorldEvent::Play(PoaEvent::Round));
+        self.start(OWNER);
+        self.consortium_mut().partners.insert(OWNER);
+        self.reach(Goal::Found)?;
+        for node in 1..self.plan.founders() {
+            let role = if node < self.plan.producers { Role::Partner } else { self.any_role(0.0) };
+            self.want_member(0, node, role);
+            self.start(node);
+            self.settle(SETUP_MS)?;
+        }
+        // Neither of two partners can act alone, so they need a third key to survive the other.
+        if self.plan.producers == 2 {
+            self.reach(Goal::OfflineOwner)?;
+        }
+        if self.plan.protocol == Protocol::Poa {
+            self.reach(Goal::Protocol)?;
+        }
+        self.reach(Goal::Quota)
+    }
+
+    fn any_role(&mut self, partner: f64) -> Role {
+        let other = if self.clients.random_bool(0.6) { Role::Writer } else { Role::Reader };
+        if self.clients.random_bool(partner) { Role::Partner } else { other }
+    }
+
+    fn want_member(&mut self, from: u64, node: usize, role: Role) {
+        let consortium = self.consortium_mut();
+        consortium.partners.extend((role == Role::Partner).then_some(node));
+        consortium.goals.push((from, Goal::Member(node, role)));
+    }
+
+    fn reach(&mut self, goal: Goal) -> Option<()> {
+        self.consortium_mut().goals.push((0, goal));
+        self.settle(SETUP_MS)
+    }
+
+    /// Runs until the owners have all that they want, no proposal is open, and all members have the same head.
+    fn settle(&mut self, within_ms: u64) -> Option<()> {
+        let end = self.now + within_ms * MS;
+        while self.violation.is_none() {
+            self.pass(ROUND_MS);
+            let consortium = self.consortium();
+            let open = consortium.model.motions.iter().find(|(_, motion)| !motion.has_ended);
+            let open = open.map(|(id, _)| format!("proposal {id}"));
+            let wanted =
+                consortium.goals.first().map(|(_, goal)| *goal).or_else(|| self.needs_repair());
+            match wanted.map(|goal| format!("{goal:?}")).or(open) {
+                None if self.has_one_head() => return self.violation.is_none().then_some(()),
+                _ if self.now < end => {}
+                None => self.not_converged(),
+                Some(what) => {
+                    self.fail("proposals_end", format!("the owners still wait for {what}"))
+                }
+            }
+        }
+        None
+    }
+
+    fn govern_under_faults(&mut self) -> Option<u64> {
+        self.begin_faults();
+        self.plan_goals();
+        self.run_until(self.now + self.plan.faulty_ms * MS, |_| false);
+        self.violation.is_none().then_some(())?;
+        self.heal();
+        let healed = self.now;
+        self.settle(self.plan.heal_ms)?;
+        let recovery_ms = (self.now - healed) / MS;
+        // A machine that was taken for lost may come back to a group that has gone on without it.
+        if let Some(node) = self.consortium_mut().gone.take() {
+            self.start(node);
+        }
+        self.consortium_mut().goals.push((0, Goal::Setting));
+        self.settle(self.plan.heal_ms)?;
+        self.await_ends();
+        self.check_outsiders();
+        self.violation.is_none().then_some(recovery_ms)
+    }
+
+    /// Chooses the schemer, and who comes and goes. A faulty producer keeps three correct partners beside it, and the
+    /// group keeps two owners.
+    fn plan_goals(&mut self) {
+        let (now, span, producers) =
+            (self.now, self.plan.faulty_ms.max(1) * MS, self.plan.producers);
+        let traitors: Vec<usize> =
+            (0..producers).filter(|node| self.nodes[*node].traitor).collect();
+        let any_partner = self.clients.random_range(0..producers);
+        let schemer = traitors.first().copied().or((producers > 1).then_some(any_partner));
+        self.consortium_mut().schemer = schemer;
+        for node in self.plan.founders()..self.plan.nodes() {
+            let (from, role) = (now + self.clients.random_range(0..span), self.any_role(0.5));
+            self.want_member(from, node, role);
+        }
+        let kept =
+            if traitors.is_empty() { producers.min(3).max(2) - 1 } else { 3 * traitors.len() + 1 };
+        let mut spare = producers.saturating_sub(kept);
+        let mut nodes: Vec<usize> = (0..self.plan.founders()).collect();
+        nodes.shuffle(&mut self.clients);
+        for node in nodes {
+            let is_needed = node < producers && !self.nodes[node].traitor;
+            if !self.clients.random_bool(0.45) || (is_needed && spare == 0) {
+                continue;
+            }
+            spare -= usize::from(is_needed);
+            let from = now + self.clients.random_range(0..span);
+            let mut goals = vec![Goal::Remove(node)];
+            if is_needed {
+                goals.extend([Goal::Leave(node), Goal::Member(node, self.any_role(0.0))]);
+            }
+            if is_needed
+                && traitors.is_empty()
+                && producers <= 4
+                && self.consortium().leaving.iter().all(|it| *it >= producers)
+            {
+                goals.extend([Goal::Lose(node); 4]);
+            }
+            let goal = *goals.choose(&mut self.clients).expect("there is one");
+            spare = if goal == Goal::Lose(node) { 0 } else { spare };
+            let consortium = self.consortium_mut();
+            consortium.leaving.insert(node);
+            consortium.goals.push((from, goal));
+        }
+    }
+
+    /// One round of all who use the group.
+    pub(super) fn round(&mut self) {
+        self.in_ms(ROUND_MS, WorldEvent::Play(PoaEvent::Round));
+        // A node drops what its member may no longer send, and one that is outside has nobody to send it to.
+        for node in self.consortium().leaving.clone() {
+            self.play.groups[GROUP].ledger.forgive(node);
+        }
+        self.pursue_goals();
+        self.vote_on_proposals();
+        self.sign_takeovers();
+        if self.faulty {
+            self.propose_anything();
+            self.write_anything();
+            self.scheme();
+        }
+    }
+
+    /// Lets a node that has started knock with its invitation, as its host does.
+    pub(super) fn knock(&mut self, node: usize) {
+        let Some(firm) = self.play.consortium.as_ref().and_then(|its| its.firms.get(node)) else {
+            return;
+        };
+        if node != OWNER {
+            let (group, machine) = (self.play.groups[GROUP].descriptor.id, &self.nodes[node]);
+            let join =
+                Join::sign(group, &firm.invitation, &machine.member, machine.encrypt.public());
+            let knock = Box::new(Knock { join, proposal: Digest::default() });
+            self.command(at(node), Command::Join { knock, expiry: i64::MAX });
+        }
+    }
+
+    /// Shows the model a block that a correct node reports as final. `view` has made it, if it is new.
+    pub(super) fn govern_block(
+        &mut self,
+        new: Option<&View>,
+        block: &Block,
+        certificate: &Certificate,
+    ) {
+        let (Some(consortium), None) = (&mut self.play.consortium, &self.violation) else { return };
+        let mut result = consortium.model.certified(certificate);
+        let Some(view) = new else { return self.check(result) };
+        let states = &self.play.groups[GROUP].checks.states;
+        result = result
+            .and_then(|()| consortium.model.ordered((view, block), states.state(), states.keys()));
+        let before = consortium.last.replace((block.clone(), certificate.clone()));
+        self.check(result);
+        for result in block.results.iter().filter_map(|result| result.refusal()) {
+            let is_quota = result == quorate_ledger::result::Reason::Quota;
+            self.counts.add(if is_quota { "quota_refusal" } else { "refusal_at_its_place" });
+        }
+        if certificate.takeover().is_some() {
+            self.counts.add("takeover");
+        } else if let Some(base) = before {
+            self.take_over_alone(view, base, (block, certificate));
+        }
+    }
+
+    /// No correct node gives a removed member a block after its removal and its last view. A faulty one may.
+    fn check_outsiders(&mut self) {
+        let views = &self.play.groups[GROUP].views;
+        let served_until = |key: MemberPublicKey| {
+            let removed = self.consortium().model.seats.get(&key.address())?.removed?;
+            let has_ordered = |next: &&std::sync::Arc<View>| {
+                views
+                    .iter()
+                    .any(|view| view.number.next() == next.number && view.index_of(&key).is_some())
+            };
+            views.iter().filter(has_ordered).map(|next| next.parent.0).chain([removed]).max()
+        };
+        let heads = (0..self.plan.nodes()).map(|node| (node, self.seat(at(node)).record.head));
+        let mut beyond = heads.filter(|(node, head)| {
+            served_until(self.key_of(*node)).is_some_and(|last: BlockId| *head > last)
+        });
+        if let Some((node, head)) = beyond.next().filter(|_| self.plan.traitors.is_empty()) {
+            self.fail("members_only", format!("n{node} is removed, and has got block {head}"));
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Consortia under faults, with an owner that schemes.
+
+use quorate_simulator::{Options, Protocol, run};
+
+use crate::share;
+
+fn options(protocol: Protocol, partners: usize, faulty: usize, seeds: u64) -> Options {
+    Options { faulty, seeds, consortium: true, ..Options::new(protocol, partners, 1) }
+}
+
+fn holds(options: &Options, happened: &[&str]) {
+    let report = run(options, |_, _| {});
+    assert!(report.failures.is_empty(), "{:#?}", report.failures);
+    for kind in happened {
+        assert!(report.faults.contains_key(kind), "no {kind} in {:?}", report.faults);
+    }
+}
+
+#[test]
+fn members_come_and_go_and_no_scheme_succeeds() {
+    holds(
+        &options(Protocol::Bft, 4, 0, share(64)),
+        &[
+            "application_writes",
+            "block_closed_to_a_removed_member",
+            "lockout_proposed",
+            "partner_lost",
+            "quota_refusal",
+            "scheme_bad_wrap",
+            "scheme_direct_act",
+            "scheme_forged_votes",
+            "scheme_former_owners",
+            "scheme_keys_for_removed",
+            "scheme_own_change",
+            "scheme_removed_writes",
+            "scheme_replayed_proposal",
+            "scheme_used_invitation",
+            "withdrawal",
+        ],
+    );
+}
+
+#[test]
+fn two_or_three_partners_survive_the_loss_of_one() {
+    holds(&options(Protocol::Bft, 2, 0, share(96)), &["takeover", "offline_vote"]);
+    holds(&options(Protocol::Bft, 3, 0, share(80)), &["takeover", "scheme_lone_takeover"]);
+}
+
+#[test]
+fn an_owner_that_is_also_a_faulty_producer_changes_nothing() {
+    holds(&options(Protocol::Bft, 4, 1, share(64)), &["scheme_forged_votes"]);
+    holds(&options(Protocol::Poa, 4, 1, share(32)), &["scheme_forged_votes"]);
+}
+
+#[test]
+fn newcomers_begin_with_a_state() {
+    holds(
+        &Options { late: true, ..options(Protocol::Bft, 3, 0, share(48)) },
+        &["state_taken_over"],
+    );
+}
