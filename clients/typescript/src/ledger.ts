@@ -129,9 +129,7 @@ export abstract class Ledger {
   }
 
   /** Gets what helps to verify the blocks of a stream. */
-  beforeStream(_call: Call): Promise<void> {
-    return Promise.resolve();
-  }
+  beforeStream?(call: Call): Promise<void>;
 
   /** Adds the name of the sender to a verified post or change. */
   named<T extends Post | Change>(_call: Call, event: T): Promise<T> {

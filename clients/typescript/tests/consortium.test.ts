@@ -23,10 +23,10 @@ function withToken({ id }: Group, role: string, ...more: string[]): Client {
 }
 
 /** A client of a node that changes its answers to one path. */
-async function changing<T>(wanted: string, change: (answer: T) => unknown): Promise<Client> {
+async function changing(wanted: string, change: (answer: Record<string, unknown[]>) => unknown): Promise<Client> {
   return new Client(
     await proxy(async ({ path }, pass) =>
-      path.endsWith(wanted) ? json(change((await (await pass()).json()) as T)) : pass(),
+      path.endsWith(wanted) ? json(change((await (await pass()).json()) as Record<string, unknown[]>)) : pass(),
     ),
   );
 }
@@ -75,7 +75,7 @@ test("two partners decide together", async () => {
   const first = (await group.governance.invite("Carol", "reader", { memo: "why not" })).proposal;
   const second = (await group.governance.invite("Dave", "reader")).proposal;
   deepEqual([first.status, first.memo, first.missing.map(({ name }) => name)], ["open", "why not", [BOB]]);
-  const saysDone = await changing<object>(first.id, (answer) => ({ ...answer, status: "done" }));
+  const saysDone = await changing(first.id, (answer) => ({ ...answer, status: "done" }));
   await rejects(saysDone.group(group.seed).governance.proposal(first.id), /ledger has as open/);
   deepEqual([(await events.next()).value?.id, (await events.next()).value?.id], [first.id, second.id]);
   deepEqual([(await bob.approve(first.id)).status, (await bob.reject(second.id)).status], ["done", "rejected"]);
@@ -120,6 +120,6 @@ test("a node cannot choose the key or the members", async () => {
     await rejects(liar.group(group.seed).getPost(trxId), why);
   }
   await rejects((await withKeys(later, later)).group(group.seen).put("orders", "1", "lost"), /not commit/);
-  const short = await changing<{ members: unknown[] }>("/members", ({ members }) => ({ members: members.slice(0, 1) }));
+  const short = await changing("/members", ({ members }) => ({ members: members?.slice(0, 1) }));
   await rejects(short.group(group.seed).governance.members(), /lacks members/);
 });
