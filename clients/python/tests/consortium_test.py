@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 import quorate
 from quorate.verify.trx import decrypt
-from servers import NODE, OTHER_NODE, Case, api, command
+from servers import LIAR, NODE, OTHER_NODE, Case, api, command
 
 ALICE, BOB = "Alice GmbH", "Bob Ltd"
 
@@ -55,15 +55,16 @@ class Consortium(Case):
         self.assertNotIn("invitation", bob.seed)
         return bob
 
-    def token(self, role, *more):
-        return command("token", "create", "--name", role, "--role", role, "--for-group", self.group.id, *more)["token"]
+    def with_token(self, role, *more):
+        made = command("token", "create", "--name", role, "--role", role, "--for-group", self.group.id, *more)
+        return self.client(f"{LIAR}/remote", token=made["token"])
 
     def test_an_anchor_and_a_token_read_and_write_under_every_key(self):
         anchor, signer, bob = self.group.seen, quorate.Signer.generate(), self.join("writer")
         shop = self.client().group(anchor, signer=signer)
         self.assertRaisesRegex(quorate.QuorateError, "member", shop.put, "orders", "1", "unregistered")
         self.assertEqual(self.governance.register(signer, "shop"), f"{ALICE}/shop")
-        shop = self.client(token=self.token("post", "--member", signer.key)).group(anchor, signer=signer)
+        shop = self.with_token("post", "--member", signer.key).group(anchor, signer=signer)
         shop.put("orders", "1", "ordered")
         post = bob.post({"n": 1})
         bob.put("orders", "1", "shipped", expected="ordered")
@@ -77,7 +78,7 @@ class Consortium(Case):
         shop.post({"n": 2})
         self.assertEqual((api(self.group, "/keys")["generation"], next(live).json()), (2, {"n": 2}))
 
-        auditor = self.client(token=self.token("read")).group(anchor)
+        auditor = self.with_token("read").group(anchor)
         self.assertRaisesRegex(quorate.InvalidInput, "only reads", auditor.put, "orders", "1", "lost")
         history = [(b"ordered", f"{ALICE}/shop"), (b"shipped", BOB), (b"paid", f"{ALICE}/shop")]
         for reader in (self.client().group(self.group.seed), self.client().group(anchor), auditor):

@@ -90,11 +90,12 @@ class Honest(Case):
         reader = self.through(lambda request: None, group, seen=group.seen)
         with closing(reader.watch(M)) as stream:
             self.assertEqual({next(stream).basis.level for _ in range(12)}, {"fixed"})
-            self.assertLessEqual(len(self.proofs_asked()), 1)
+            # One is of the number of members, whose names the events would have.
+            self.assertLessEqual(len(self.proofs_asked()), 2)
             for number in range(6):
                 receipt = group.put(M, "k", str(number))
                 self.assertEqual(next(stream).trx_id, receipt.trx_id)
-            self.assertLessEqual(len(self.proofs_asked()), 1)
+            self.assertLessEqual(len(self.proofs_asked()), 2)
             self.assertEqual(reader.seen, group.seen)
             renew_view(group)
             self.assertEqual((group.put(M, "k", "v").trx_id, reader.seen == group.seen), (next(stream).trx_id, False))

@@ -175,10 +175,10 @@ export class BlockLedger extends Ledger {
   }
 
   override async requireKeys(call: Call, what: string): Promise<void> {
-    if (!this.keys.ring.first) await this.keys.refresh(call);
+    if (!this.keys.ring.first && namesSummary(this.prover.anchor)) await this.keys.refresh(call);
     if (this.keys.ring.first) return;
     throw new InvalidInput(
-      `an anchor allows ${what} only if the node gives the group's keys: ${this.keys.refusal?.message ?? "it has given none"}`,
+      `an anchor allows ${what} only if the node gives the group's keys: ${this.keys.refusal?.message ?? "the client has none"}`,
       "use the token of a member in a group of block format 5, or open the group with its seed",
     );
   }

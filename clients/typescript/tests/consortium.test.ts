@@ -19,7 +19,7 @@ async function join(group: Group, role: "partner" | "writer" | "reader"): Promis
 
 function withToken({ id }: Group, role: string, ...more: string[]): Client {
   const { token } = command("token", "create", "--name", role, "--role", role, "--for-group", id, ...more);
-  return new Client(setting("TEST_NODE"), { token: String(token) });
+  return new Client(`${setting("TEST_LIAR")}/remote`, { token: String(token) });
 }
 
 /** A client of a node that changes its answers to one path. */

@@ -127,10 +127,10 @@ class BlockLedger(Ledger):
         return super().is_private or self.keys.is_private
 
     def require_keys(self) -> None:
-        if not self.trust.cipher:
+        if not self.trust.cipher and self._prover and _needs_proofs(self._prover.anchor):
             self.keys.refresh()
         if not self.trust.cipher:
-            why = self.keys.refusal.message if self.keys.refusal else "it has given none"
+            why = self.keys.refusal.message if self.keys.refusal else "the client has none"
             raise InvalidInput(
                 f"an anchor only reads, unless the node gives the group's keys: {why}",
                 "use the token of a member in a group of block format 5, or open the group with its seed",

@@ -61,12 +61,10 @@ impl Keys {
         if self.first().is_ok() {
             return Ok(());
         }
-        match self.refresh(api, trail).await {
-            Err(Error::Node(error)) if is_final(&error) => Err(Error::Unverifiable(
-                "with an anchor alone the client only reads values, unless its token is a member's in a group of block format 5",
-            )),
-            refreshed => refreshed.and_then(|()| self.first().map(drop)),
-        }
+        self.look(api, trail, false).await?;
+        self.first().map(drop).or(Err(Error::Unverifiable(
+            "with an anchor alone the client only reads values, unless the anchor has block format 5 and the token is a member's",
+        )))
     }
 
     /// As [`Self::refresh`], but a node that gives no keys leaves the client with its own. With `once` it asks only
