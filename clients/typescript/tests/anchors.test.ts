@@ -94,7 +94,8 @@ test("a whole map takes one request, and a live stream and an old one take few",
   deepEqual([proofs(), await all(reader.entries("empty")), proofs()], [10, [], 1]);
   const watch = reader.watch(M);
   for (const value of "abcd") equal(text((await watch.next()).value?.value ?? null), value);
-  equal(proofs(), 1);
+  // One is of the number of members, whose names the events would have.
+  equal(proofs(), 2);
   for (const value of "efg") {
     await group.put(M, "k", value);
     equal(text((await watch.next()).value?.value ?? null), value);

@@ -44,7 +44,7 @@ function block(previous: Buffer, ...before: Buffer[]) {
   const hash = hashIn("block", id, history, sha256(header));
   const votes = join([0], number(1, 4), zeros(2), sign(null, join("\x15quorate.block-vote.v1", hash), privateKey));
   const event = {
-    block: join([5], header, zeros(44)).toString("base64"),
+    block: join([5], header, zeros(40)).toString("base64"),
     certificate: join([5], zeros(8), id, hash, votes, zeros(65)).toString("base64"),
   };
   return { header, hash, votes, event: `event: block\ndata: ${JSON.stringify(event)}\n\n` };
