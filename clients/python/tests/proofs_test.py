@@ -95,7 +95,7 @@ class Honest(Case):
             for number in range(6):
                 receipt = group.put(M, "k", str(number))
                 self.assertEqual(next(stream).trx_id, receipt.trx_id)
-            self.assertLessEqual(len(self.proofs_asked()), 2)
+            self.assertLessEqual(len(self.proofs_asked()), 1)
             self.assertEqual(reader.seen, group.seen)
             renew_view(group)
             self.assertEqual((group.put(M, "k", "v").trx_id, reader.seen == group.seen), (next(stream).trx_id, False))
