@@ -125,7 +125,7 @@ export interface Status {
   epoch?: number;
   protocol?: "poa" | "bft";
   regency?: number | null;
-  block_format?: number;
+  block_format?: number | null;
   /** Of `cft` groups. */
   node_id?: string;
   role?: string;

@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 import quorate
 from quorate.verify.trx import decrypt
-from servers import LIAR, NODE, OTHER_NODE, Case, api, command
+from servers import LIAR, NODE, OTHER_NODE, Case, api, command, without_anchor
 
 ALICE, BOB = "Alice GmbH", "Bob Ltd"
 
@@ -112,6 +112,16 @@ class Consortium(Case):
         self.assertEqual([next(events).id for _ in range(2)], [first.id, second.id])
         self.assertEqual((bob.approve(first.id).status, bob.reject(second.id).status), ("done", "rejected"))
         self.assertEqual([next(events).status for _ in range(2)], ["done", "rejected"])
+
+        view = api(self.group, "/status")["view"]
+        change = command("consensus", "change", self.group.id, "--epoch-tick", "500", node=OTHER_NODE)
+        self.governance.approve(next(events).id)
+        for _ in self.group.follow(head, progress=True):
+            if api(self.group, "/status")["view"] > view:
+                break
+        self.group.put("orders", "1", change["proposal_id"])
+        by_founder = self.client().group(without_anchor(self.group.seed)).get("orders", "1")
+        self.assertEqual((by_founder.value.decode(), by_founder.basis.level), (change["proposal_id"], "owner"))
 
     def test_a_full_quota_has_its_own_error(self):
         self.group.wait(api(self.group, "/quotas", {"action": "set", "member": ALICE, "bytes": 2000})["trx_id"])

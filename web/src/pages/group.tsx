@@ -107,7 +107,7 @@ function Overview({ group, status }: GroupProps): JSX.Element {
                 </p>
               </>,
             ],
-            status.block_format !== undefined && ["Block format", String(status.block_format)],
+            typeof status.block_format === "number" && ["Block format", String(status.block_format)],
             owners
               ? [
                   owners.owners.length > 1 ? "Owners" : "Owner",
@@ -209,14 +209,18 @@ function OpenGroup({ route, ...props }: GroupProps & { route: string[] }): JSX.E
         <Health status={status} />
         <Standing status={status} />
         {first !== "proposals" && <Waiting status={status} />}
-        <nav class="tabs" aria-label="Pages of this group">
-          {tabs.map(([to, title]) => (
-            <a key={to} href={`#/group/${id}/${to}`} aria-current={first === to ? "page" : undefined}>
-              {title} {to === "proposals" && waiting > 0 && <State mood="warn">{waiting}</State>}
-            </a>
-          ))}
-        </nav>
-        <Content {...props} route={route} />
+        {(!status.admission || status.head > 0) && (
+          <>
+            <nav class="tabs" aria-label="Pages of this group">
+              {tabs.map(([to, title]) => (
+                <a key={to} href={`#/group/${id}/${to}`} aria-current={first === to ? "page" : undefined}>
+                  {title} {to === "proposals" && waiting > 0 && <State mood="warn">{waiting}</State>}
+                </a>
+              ))}
+            </nav>
+            <Content {...props} route={route} />
+          </>
+        )}
       </GroupOwners.Provider>
     </Names.Provider>
   );

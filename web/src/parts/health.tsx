@@ -83,9 +83,11 @@ function Banner({ finding, children }: { finding: Finding; children?: ComponentC
 
 /** Everything that is wrong with a group; nothing if all is well. */
 export function Health({ status }: { status: Status }): JSX.Element {
+  // `Standing` shows that one.
+  const findings = status.health.findings.filter(({ message }) => message !== status.admission?.message);
   return (
     <div class="health">
-      {status.health.findings.map((finding) => (
+      {findings.map((finding) => (
         <Banner key={finding.message} finding={finding}>
           {finding.code === "forked" && <Forks forks={status.forks} />}
           {status.waiting_for && WAITS.includes(finding.code) && <Missing waiting={status.waiting_for} />}

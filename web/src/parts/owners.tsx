@@ -33,7 +33,7 @@ export function OwnersFact({ owners, own }: { owners: Owners; own: string }): JS
 
 export function Waiting({ status }: { status: Status }): JSX.Element | null {
   const count = status.membership?.proposals_waiting ?? 0;
-  if (count === 0) return null;
+  if (count === 0 || status.admission) return null;
   return (
     <p class="banner warn" role="status">
       <a href={proposalLink(status.group_id)}>

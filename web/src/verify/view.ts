@@ -218,14 +218,19 @@ export function viewIn({ receipt, bundle }: ChangeLink, previous: View, owner: s
   return nextView(change, previous, { id: receipt.header.id, hash: receipt.header.hash }, receipt.trx.trxId);
 }
 
-export function afterChange(link: ChangeLink, previous: View, owner: string, cipher: Uint8Array): View {
+export function afterChange(link: ChangeLink, previous: View, founder: string, cipher: Uint8Array): View {
   const { receipt, bundle } = link;
+  // From format 5 on the certificate vouches that the owners stand behind the request's signer.
+  const owner = (previous.format >= FORMAT_WITH_HISTORY ? bundle.req?.senderPubkey : undefined) ?? founder;
   checkReceipt(receipt, previous, true);
   if (receipt.trx.type !== CONSENSUS) refuse("the trx is not of type CONSENSUS");
   if (!isSender(receipt.trx, owner)) refuse("the trx is not the owner's");
-  const payload =
-    openPayload(cipher, receipt.trx.data) ?? refuse("the trx does not open with the group's cipher key");
-  if (!same(payload, encode(BUNDLE, bundle))) refuse("the trx carries another proof");
+  // A block of format 5 may be sealed under a generation that no seed has. Its header names the whole view.
+  if (!receipt.header.commitments) {
+    const payload =
+      openPayload(cipher, receipt.trx.data) ?? refuse("the trx does not open with the group's cipher key");
+    if (!same(payload, encode(BUNDLE, bundle))) refuse("the trx carries another proof");
+  }
   const next = viewIn(link, previous, owner);
   if (receipt.header.nextView && !announces(receipt.header, next)) refuse("the block announces another view");
   return next;

@@ -6,7 +6,7 @@ import type { Browser, Locator } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { checkPage, checkSizes, HOSTILE, launch, look, PAGE, type Look } from "./browser";
-import { ask, endAll, quorate, startAlone, type Alone } from "./network";
+import { ask, create, endAll, quorate, startAlone, type Alone } from "./network";
 
 const [ALICE, BOB, CAROL] = ["Alice GmbH", "Bob Ltd", "Carol & Co"];
 
@@ -147,10 +147,36 @@ test("history and transactions have names and open under each key, and a removed
   }
   await view.page.getByRole("button", { name: "Check its proof" }).click();
   await view.page.locator(".prove .banner").waitFor();
+  // Another member than the founder signs this change, under a key that the seed lacks.
+  const flags = ["--epoch-tick", "500", "--output", "json", "--api", bob.api];
+  const change = JSON.parse(await quorate("consensus", "change", group, ...flags)) as Invited;
+  await quorate("proposal", "approve", group, change.proposal_id, "--api", alice.api);
+  await view.open(`group/${group}/changes`);
+  await text("500 ms");
+  for (const tab of ["changes", "ordering", ""]) {
+    await view.open(`group/${group}/${tab}`);
+    await view.page.locator("main .key").getByText(ALICE).first().waitFor();
+    expect(await view.page.locator(".trouble, .banner.bad").allInnerTexts()).toEqual([]);
+    await checkPage(view);
+  }
   await view.open(`group/${group}/members`);
   await view.page.getByRole("table", { name: "1 removed member" }).getByText(CAROL).waitFor();
   await checkPage(view);
   const removed = await look(browser, carol.api);
   await text("The owners have removed this node's member.", removed);
   await checkPage(removed);
+});
+
+test("a node of a cft group accepts to become an owner", async () => {
+  const service = await create(alice, "--consensus", "cft");
+  group = service.group;
+  await quorate("group", "join", service.seed, "--api", bob.api);
+  await quorate("member", "add", "--yes", "--group", group, "--api", alice.api);
+  const { user_pubkey: key } = await ask<{ user_pubkey: string }>(bob.api, `api/v1/group/${group}`);
+  await quorate("group", "owners", "set", group, "--add", key, "--api", alice.api);
+  await view.open(`group/${group}`);
+  await view.page.getByRole("link", { name: "1 proposal waits for your vote" }).click();
+  await vote("Make the owners", "Accept ownership");
+  await text("2 of 2 must approve");
+  await checkPage(view);
 });

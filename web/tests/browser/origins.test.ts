@@ -69,6 +69,7 @@ function acts(): [string, object?][] {
     [`api/v1/group/${group}/seed`],
     [`app/api/v1/group/${group}/content`],
     [`api/v1/group/${group}/content`, { data: { text: "by the page" } }],
+    [`api/v1/group/${group}/proposals/${"0".repeat(64)}`, { action: "approve" }],
     ["api/v1/backup"],
     ["app/batch", { ops: [{ op: "put", map: "accounts", key: "alice", value: "0" }] }],
     ["api/v1/group/leave", { group_id: group }],

@@ -117,8 +117,12 @@ class OwnersLink:
     def checked(self, before: View, seed: Seed) -> View:
         header, trx = self.header, self._receipt.trx
         before.certify(header, self._receipt.certificate)
-        carries = (trx.type, trx.sender) == (CONSENSUS, seed.owner) and decrypt(seed.cipher, trx.data) == self._bundle
-        require(carries, "the transaction of a link is not the owner's change of the consensus")
+        # In format 5 the header names the whole view. Any member can have sent it, under a key that no seed has.
+        is_named = before.format == header.format == FORMAT_WITH_HISTORY
+        carries = is_named or (trx.sender == seed.owner and decrypt(seed.cipher, trx.data) == self._bundle)
+        require(
+            trx.type == CONSENSUS and carries, "the transaction of a link is not the owner's change of the consensus"
+        )
         view = self.view(before)
         require(view.nonce > before.nonce, "a change is older than the view before it")
         if header.format >= 3:
