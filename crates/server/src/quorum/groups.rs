@@ -87,7 +87,7 @@ fn founder(input: &JsonInput, protocol: Protocol) -> Result<Option<Name>, ApiErr
         return input.value("member_name").map_or(Ok(None), |_| Err(unused()));
     }
     let format = Format::WITH_HISTORY;
-    if protocol != Protocol::Bft
+    if !protocol.elects_committees()
         || input.number("block_format")?.is_some_and(|n| n != u64::from(format.0))
     {
         return Err(ApiError::invalid(format!(
