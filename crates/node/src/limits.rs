@@ -74,6 +74,9 @@ pub const MAX_DECODED_WRITES: usize = 4;
 /// Largest number of leaders that a node remembers.
 pub const MAX_LEADERS: usize = 100;
 
+/// Largest number of a group's proposals whose trxs a node remembers. Their callers ask within seconds.
+pub const MAX_SENT_PROPOSALS: usize = 64;
+
 /// Largest number of epochs whose proposers a node remembers.
 pub const MAX_EPOCHS: usize = 1000;
 

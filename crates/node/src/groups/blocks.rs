@@ -13,6 +13,7 @@ mod limit;
 mod names;
 mod notices;
 mod permissions;
+mod proposing;
 mod recent;
 mod seed_anchor;
 mod signing;
@@ -52,7 +53,6 @@ use quorate_replica::blocks::api::{
     Command, CommandError, Decided, GroupConfig, GroupStatus, Input, Output, REFUSED, Reply,
 };
 use quorate_replica::blocks::author::{Author, Draft};
-use quorate_replica::blocks::govern::Request;
 use quorate_replica::blocks::query::BlockLedger;
 use quorate_replica::blocks::wire::{VerifiedLookup, VerifyContext};
 use quorate_replica::blocks::{BlockDriver, OpenError as ReplicaError};
@@ -365,6 +365,7 @@ pub struct Group {
     pub key_index: SharedIndex,
     author: Arc<Author>,
     signer: Arc<BatchSigner>,
+    sent_proposals: proposing::SentProposals,
     /// See [`Opening::batch_signatures`].
     batches_posts: bool,
     /// See [`Opening::from_checkpoint`].
@@ -489,6 +490,7 @@ impl Group {
             from_checkpoint: opening.from_checkpoint,
             invitation: opening.invitation,
             key_index: Arc::default(),
+            sent_proposals: Mutex::default(),
             author,
             port,
             live,
@@ -574,11 +576,6 @@ impl Group {
     /// Gives the group a command that leads to a trx, and returns the id of that trx.
     pub async fn order(&self, command: Command) -> Result<TrxId, AskError> {
         self.command(command, |reply| reply.trx_id()).await
-    }
-
-    /// See [`Command::Govern`].
-    pub(crate) async fn govern(&self, request: Request) -> Result<Reply, AskError> {
-        self.command(Command::Govern(Box::new(request)), Some).await
     }
 
     /// Announces this node's member. Returns the signed item and its trx.

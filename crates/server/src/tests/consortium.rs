@@ -310,3 +310,22 @@ async fn proposals_end_in_each_way_and_what_the_ledger_would_refuse_is_refused_a
     assert!(!stream.contains("event: write"), "{stream}");
     firm.host.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proposal_that_is_overtaken_on_its_way_to_a_block_says_so() {
+    // A `poa` group collects transactions for a second. On a slow machine the second proposal sees the first.
+    let firm = Founded::new(json!({ "consensus_type": "poa" })).await;
+    let first = firm.post("quotas", json!({ "action": "set", "bytes": 1 << 20 })).await;
+    let second = firm.post("quotas", json!({ "action": "set", "bytes": 1 << 21 })).await;
+    assert_eq!(firm.proposal(&first, "ended").await["status"], "done");
+    let path = format!("proposals/{}?until=ended", text(&second["proposal_id"]));
+    let (_, end) = firm.host.get(&firm.path(&path)).await;
+    let quota = firm.get("members").await["default_quota"].clone();
+    if quota == 1 << 20 {
+        assert_eq!(end["cause"], "proposal_ended", "{end}");
+        assert!(text(&end["message"]).contains("have changed since it was made"), "{end}");
+    } else {
+        assert_eq!((&end["status"], quota), (&json!("done"), json!(1 << 21)));
+    }
+    firm.host.stop().await;
+}

@@ -91,8 +91,18 @@ async fn show(
     let (group, id) = (ctx.hosted(&gid)?, id_of(&id)?);
     let found =
         until.wait(&group, id, Instant::now() + Duration::from_millis(wait_ms as u64)).await?;
-    let unknown = || refused(Reason::NoSuchProposal, format!("this node knows no proposal {id}"));
-    found.map(Json).ok_or_else(unknown)
+    if let Some(found) = found {
+        return Ok(Json(found));
+    }
+    if let Some(group) = group.blocks()
+        && let Some(why) = group.why_not_stored(id).await?
+    {
+        let message = format!("proposal {id} has failed before it was stored: {why}");
+        return Err(
+            refused(Reason::GroupChanged, message).hint("it has had no effect; propose it again")
+        );
+    }
+    Err(refused(Reason::NoSuchProposal, format!("this node knows no proposal {id}")))
 }
 
 async fn send(group: &Hosted, id: Digest, request: Request) -> Result<Json<Voted>, ApiError> {

@@ -8,6 +8,7 @@ use quorate_ledger::govern::{Verdict, maps};
 use quorate_ledger::state::entry::MAPS;
 use quorate_node::govern::Governance;
 use quorate_node::node::NodeKind;
+use quorate_replica::executor::parallel::founded;
 use serde_json::{Value, json};
 
 use super::{Founded, HERE, TestNode, key, text};
@@ -129,25 +130,23 @@ fn every_path_that_changes_a_group_is_tried_as_an_act_of_the_owners_or_is_known_
 }
 
 impl Founded {
-    /// The entries of the state that only the owners' acts change in this test. Members of a chain write its commits.
-    fn decided(&self) -> Vec<(String, Vec<u8>, Vec<u8>)> {
+    /// The part of the state that only the owners' acts change in this test. The members of a chain change its records
+    /// at any time, so only its list of members counts.
+    fn decided(&self) -> Vec<String> {
         let group = self.host.node.group(self.id.parse().expect("an id")).expect("the group");
         let governance = Governance::of(&group);
         let state = governance.state();
-        let of_blocks = [
-            maps::PROPOSALS,
-            maps::USAGE,
-            MAPS,
-            "quorate.parallel.commits",
-            "quorate.parallel.final",
-        ];
-        let maps = state.maps().filter(|map| !of_blocks.contains(map));
-        let rows = |map: &str| {
-            let rows =
-                state.iter(map).map(|(key, value)| (map.to_owned(), key.to_vec(), value.to_vec()));
-            rows.collect::<Vec<_>>()
+        let counts = |map: &&str| {
+            ![maps::PROPOSALS, maps::USAGE, MAPS].contains(map)
+                && !map.starts_with("quorate.parallel")
         };
-        maps.flat_map(rows).collect()
+        let rows =
+            |map| state.iter(map).map(move |(key, value)| format!("{map} {key:?} {value:?}"));
+        let members = |title: &str| {
+            let chain = founded(state, &title.parse().expect("a title"));
+            format!("{:?}", chain.map(|chain| chain.members))
+        };
+        state.maps().filter(counts).flat_map(rows).chain(["first", "second"].map(members)).collect()
     }
 
     async fn token(&self, mut claims: Value) -> String {
