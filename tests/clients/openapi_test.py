@@ -102,6 +102,16 @@ class Document(unittest.TestCase):
         self.call(f"{GROUP}/app/kv", prove=True, **key)
         self.call(f"{GROUP}/proof", status=400, key="k")
 
+    def test_a_consortium(self):
+        self.create("bft", consortium=True, member_name="Alice GmbH")
+        self.call(f"{GROUP}/quotas", {"action": "remove", "draft": True})
+        self.names |= self.call(f"{GROUP}/invitations", {"name": "Bob Ltd", "role": "partner"})
+        self.call(GROUP + "/proposals/{proposal_id}", until="ended")
+        self.call(f"{GROUP}/writers", {"action": "set", "map": "m", "writers": ["Alice GmbH"], "draft": True})
+        for path in ("owners", "members", "names", "proposals", "status", "committee", "writers"):
+            self.call(f"{GROUP}/{path}")
+        self.call("/api/v1/group/leave", {"group_id": self.names["gid"]})
+
     def test_receipts_and_nodes_of_a_service(self):
         self.create("cft")
         self.wait(f"{GROUP}/node/ready/app")
