@@ -3,7 +3,7 @@
 //! | line | rule |
 //! |---|---|
 //! | APR-1 | From block format 5 on every node keeps gossiped GOVERN trxs, so that its owner can see and approve them. |
-//! | APR-2 | When they have waited for [`POOL_COUNT_MS`] without a block, a change counts as approved if a block of one of them alone would approve it. |
+//! | APR-2 | When they have waited for [`POOL_COUNT_MS`] without a block, or for [`HANDOVER_LATEST_MS`] beside blocks that leave them out, a change counts as approved if a block of one of them alone would approve it. |
 //! | APR-3 | The signer of the request sends all votes that it knows in one trx of its own. So they outlast its restart, and fit into the block of a takeover. |
 //! | APR-4 | A request counts only if its nonce follows one that counts. Otherwise its signer could take the last nonce, and no other change could replace its own. |
 
@@ -24,7 +24,7 @@ use super::ledger::Chain;
 use super::{Out, Replica};
 use crate::executor::authority::{self, Authority};
 use crate::executor::{self, Admitted, CheckedTrx, Payload, Refusal};
-use crate::limits::POOL_COUNT_MS;
+use crate::limits::{HANDOVER_LATEST_MS, POOL_COUNT_MS};
 
 /// The consensus changes that have enough approvals in the pool.
 #[derive(Clone, Default, Image)]
@@ -36,6 +36,8 @@ pub(super) struct Approvals {
     /// The head at the last turn.
     head: Option<BlockId>,
     count_at: Option<Time>,
+    /// Since when that count waits.
+    since: Time,
 }
 
 impl Approvals {
@@ -81,8 +83,9 @@ impl<C: Core> Replica<C> {
 
     /// APR-2: notes a trx that may enter the pool.
     pub(super) fn count_later(&mut self, trx: &CheckedTrx) {
-        if self.may_have_votes(trx) {
-            self.approvals.count_at.get_or_insert(self.now.after(POOL_COUNT_MS));
+        if self.approvals.count_at.is_none() && self.may_have_votes(trx) {
+            self.approvals.count_at = Some(self.now.after(POOL_COUNT_MS));
+            self.approvals.since = self.now;
         }
     }
 
@@ -152,14 +155,16 @@ impl<C: Core> Replica<C> {
         let mut has_changed = before != Some(chain.head.id);
         if has_changed {
             let is_urgent = before.is_none() || !approvals.requests.is_empty();
-            let later = approvals.count_at.map(|_| env.now.after(POOL_COUNT_MS));
+            let latest = approvals.since.after(HANDOVER_LATEST_MS);
+            let later = approvals.count_at.map(|_| env.now.after(POOL_COUNT_MS).min(latest));
             approvals.count_at = if is_urgent { Some(env.now) } else { later };
         }
         if approvals.count_at.is_some_and(|at| at <= env.now) {
             self.send_known_votes(env, journal, out);
             let (requests, trxs) = self.count(journal).into_iter().unzip();
             let count_at = self.governing().next().map(|_| env.now.after(POOL_COUNT_MS));
-            let counted = Approvals { requests, trxs, count_at, head: self.approvals.head };
+            let counted =
+                Approvals { requests, trxs, count_at, since: env.now, head: self.approvals.head };
             let before = std::mem::replace(&mut self.approvals, counted);
             if before.requests != self.approvals.requests {
                 has_changed = true;

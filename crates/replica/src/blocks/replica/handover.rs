@@ -23,7 +23,7 @@ use super::ledger::Chain;
 use super::{Out, Replica, nanoseconds};
 use crate::executor::proposal::Proposal;
 use crate::executor::{self, CheckedTrx, Payload, Planned};
-use crate::limits::HANDOVER_MS;
+use crate::limits::{HANDOVER_LATEST_MS, HANDOVER_MS};
 
 impl<C: Core> Replica<C> {
     /// HND-1: when this member may end the view, if a change is ready and the view tolerates no
@@ -41,7 +41,8 @@ impl<C: Core> Replica<C> {
             return Some(waits_since.after(turn * HANDOVER_MS));
         }
         // TKO-1: an idle group has long made no progress, and verifiers must not lose their anchors for that.
-        Some(at.max(waits_since.after(HANDOVER_MS)).after(turn * HANDOVER_MS))
+        let at = at.clamp(waits_since.after(HANDOVER_MS), waits_since.after(HANDOVER_LATEST_MS));
+        Some(at.after(turn * HANDOVER_MS))
     }
 
     fn has_change_to_order(&self) -> bool {

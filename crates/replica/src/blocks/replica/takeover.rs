@@ -16,6 +16,7 @@
 //! | TKO-8 | A node takes up a motion only if it has no progress either, and has checked the block by all rules. It replaces its own only before it has signed, and only by a [stronger](strength) one. A producer that the change leaves out can suggest a block, but never leads. |
 //! | TKO-9 | A producer that has consented certifies the block when enough owners have signed. If the silent one returns and consents, the block has all votes and needs no owner. |
 //! | TKO-10 | Keepers that have voted for different blocks wait for ever: each may face a liar whose other vote has completed a certificate. Only its operator can make one give its vote up. |
+//! | TKO-11 | A producer could put off its own removal for ever, by feigning progress or by claiming blocks that it never sends. So neither counts for longer than [`HANDOVER_LATEST_MS`]. |
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -38,7 +39,7 @@ use crate::blocks::api::{CommandError, Reply};
 use crate::blocks::change::ChangeMessage;
 use crate::blocks::change::motion::Motion;
 use crate::blocks::wire;
-use crate::limits::{HANDOVER_MS, TAKEOVER_AGAIN_LATEST_MS, TAKEOVER_AGAIN_MS};
+use crate::limits::{HANDOVER_LATEST_MS, HANDOVER_MS, TAKEOVER_AGAIN_LATEST_MS, TAKEOVER_AGAIN_MS};
 
 mod motions;
 
@@ -59,6 +60,8 @@ pub(super) struct Taking {
     /// The nonce of the last change for which it has taken up a block that no keeper had voted for. With one such block
     /// after another, a producer could put off its own removal.
     suggested: u64,
+    /// TKO-11: a head, and when a peer first claimed a later one.
+    behind: Option<(BlockId, Time)>,
 }
 
 impl Taking {
@@ -116,7 +119,7 @@ impl<C: Core> Replica<C> {
     ) {
         loop {
             self.drop_idle_motion(out);
-            if !self.sync.is_behind() {
+            if !self.awaits_blocks(env.now) {
                 self.move_takeover(env, journal, out);
                 self.consent(env.now, journal, out);
                 self.sign_as_owner(out);
@@ -127,6 +130,16 @@ impl<C: Core> Replica<C> {
             self.follow_approvals(env, journal, out);
         }
         self.send_motion(env.now, out);
+    }
+
+    /// TKO-1, TKO-11: whether a peer claims a later head, and may still send it.
+    fn awaits_blocks(&mut self, now: Time) -> bool {
+        if !self.sync.is_behind() {
+            return false;
+        }
+        let head = self.ledger.head_id();
+        self.taking.behind.take_if(|(at, _)| *at != head);
+        now < self.taking.behind.get_or_insert((head, now)).1.after(HANDOVER_LATEST_MS)
     }
 
     /// Drops a motion whose block has a certificate or a rival with one, or that nobody needs and that binds nobody.

@@ -19,7 +19,7 @@ use crate::blocks::query::change::TakeoverStanding;
 use crate::blocks::replica::ledger::Chain;
 use crate::blocks::replica::{Replica, nanoseconds};
 use crate::executor::authority::Authority;
-use crate::limits::{HANDOVER_MS, MAX_AHEAD_MS, VOTE_WINDOW};
+use crate::limits::{HANDOVER_LATEST_MS, HANDOVER_MS, MAX_AHEAD_MS, VOTE_WINDOW};
 
 impl<C: Core> Replica<C> {
     /// The unsigned takeover from the last block that all producers have certified, or from the view's parent. `None`
@@ -98,7 +98,11 @@ impl<C: Core> Replica<C> {
     pub(super) fn is_stalled(&self, chain: &Chain) -> bool {
         let is_old =
             chain.head.timestamp < nanoseconds(Time(self.now.0.saturating_sub(HANDOVER_MS)));
-        chain.is_being_taken_over() || self.ordering.dead_at().map_or(is_old, |at| at <= self.now)
+        let is_overdue =
+            self.change_waits_since.is_some_and(|at| at.after(HANDOVER_LATEST_MS) <= self.now);
+        is_overdue
+            || chain.is_being_taken_over()
+            || self.ordering.dead_at().map_or(is_old, |at| at <= self.now)
     }
 
     /// Checks that the owners' signatures would make a certificate that this node follows.

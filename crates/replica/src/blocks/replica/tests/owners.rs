@@ -53,7 +53,11 @@ impl Net {
         govern::proposal(&self.nodes[index].chain().state, id).map(|record| record.status)
     }
 
-    fn await_proposal(&mut self, id: &ProposalId, wanted: impl Fn(&govern::Record) -> bool) {
+    pub(super) fn await_proposal(
+        &mut self,
+        id: &ProposalId,
+        wanted: impl Fn(&govern::Record) -> bool,
+    ) {
         self.run_until("the proposal", |net| {
             let mut running = net.nodes.iter().filter(|node| node.driver.is_some());
             running
@@ -184,7 +188,8 @@ fn the_proposer_runs_a_change_once_it_is_approved_and_auditors_follow() {
         let mut net = Net::owned(protocol, 3, 2, &[1, 2], 30);
         let id = net.propose_change(2, &[1]);
         net.await_proposal(&id, |_| true);
-        assert!(net.nodes[1].trace.iter().all(|line| !line.starts_with("CHG-2: change 18")));
+        net.force(2, &net.request(&member(2), 2 + NONCE_WINDOW, &[1]));
+        assert_eq!(net.nodes[1].driver().replica().changing.newest_nonce(), 0, "it takes part");
         net.kill(2);
         net.approve(1, &id);
         net.await_proposal(&id, |record| record.status == Status::Done);

@@ -2,12 +2,15 @@
 
 use quorate_crypto::hash::Digest;
 use quorate_ledger::certificate::TakeoverDraft;
+use quorate_ledger::govern;
+use quorate_ledger::keyring::Generations as _;
 
 use super::owners::OFFLINE;
 use super::takeover::all_agree_again;
 use super::*;
 use crate::blocks::change::ChangeMessage;
 use crate::blocks::change::motion::Motion;
+use crate::blocks::govern::{Admission, Intent};
 use crate::blocks::query::change::TakeoverStanding;
 
 impl Node {
@@ -92,9 +95,7 @@ fn it_works_when_the_producer_stops_after_the_approval_and_all_restart_again_and
     let mut net = Net::owned(Protocol::Bft, 4, 3, &[0, 1, 3], 41);
     let id = net.propose_change(3, &[0, 2]);
     net.approve(0, &id);
-    net.run_until("approved", |net| {
-        quorate_ledger::govern::approved_change(&net.nodes[0].chain().state).is_some()
-    });
+    net.run_until("approved", |net| govern::approved_change(&net.nodes[0].chain().state).is_some());
     net.kill(1);
     net.loss = 20;
     // Each survivor loses its memory right after each of its steps.
@@ -173,6 +174,73 @@ fn survivors_that_have_voted_differently_wait_until_an_operator_decides() {
     net.ask(1, Command::GiveUpVote(voted[1])).expect("it is");
     net.await_producers(&[0, 1]);
     assert_eq!(net.nodes[1].ledger().block(head.next()).expect("certified").block.hash(), voted[0]);
+}
+
+#[test]
+fn a_producer_does_not_put_off_its_removal_by_false_progress_and_false_heads() {
+    let mut net = Net::owned(Protocol::Bft, 3, 3, &[0, 1, 2], 47);
+    let view = Arc::clone(net.nodes[2].chain().view());
+    let key = net.nodes[2].view_key(view.number);
+    net.kill(2);
+    net.agree([0, 1], &[0, 1]);
+    let end = net.now.after(3 * crate::limits::HANDOVER_LATEST_MS);
+    while net.nodes[0].chain().view().number == view.number {
+        assert!(net.now < end, "the producer stays");
+        let (head, epoch) =
+            (net.nodes[0].chain().head, net.nodes[0].driver().status().epoch.next());
+        let status = wire::Status {
+            epoch,
+            head: head.id,
+            hash: head.hash,
+            resend_from: None,
+            challenge: None,
+            answer: None,
+            heard: None,
+        };
+        let status =
+            wire::encode_payload::<super::votes::Message>(&wire::CommitteeMessage::Status(status));
+        let frame =
+            wire::encode_committee(&view.group, view.number, NodeIndex(2), &key, &[&status]);
+        let claim = wire::encode_head(&view.group, BlockId(1_000), &head.hash, epoch);
+        for to in 0..2 {
+            net.deliver(2, to, frame.bytes());
+            net.deliver(2, to, claim.bytes());
+        }
+        net.run_for(2_000);
+    }
+    net.await_producers(&[0, 1]);
+}
+
+/// The group is closed, so each removal also makes a new group key.
+#[test]
+fn a_removal_ends_the_view_though_an_election_waits_for_the_removed_producer() {
+    for stops_first in [true, false] {
+        let mut net = Net::owned(Protocol::Bft, 3, 3, &[0, 1, 2], 48);
+        let partner = |at: usize| Admission {
+            key: net.nodes[at].key(),
+            name: ["Alice", "Bob", "Carol"][at].parse().expect("a name"),
+            role: govern::Role::Partner,
+        };
+        let id = net.propose(0, Intent::Close((0..3).map(partner).collect()));
+        net.approve(1, &id);
+        net.await_proposal(&id, |record| record.status == govern::Status::Done);
+        if stops_first {
+            net.kill(0);
+        }
+        let id = net.propose(1, Intent::Remove(net.nodes[0].key()));
+        net.approve(2, &id);
+        if !stops_first {
+            let is_elected = |net: &Net| {
+                net.nodes[1].ledger().committee().is_ok_and(|it| it.0.elected.is_some())
+            };
+            net.run_until("the removal has begun an election", is_elected);
+            net.kill(0);
+        }
+        net.await_producers(&[1, 2]);
+        assert_eq!(net.nodes[1].signers(), 2);
+        net.order_posts(2, 0..2);
+        assert_eq!(net.nodes[1].chain().keys.in_force().0, 2);
+    }
 }
 
 /// Node 1 lies, node 0 stays a producer, and node 3 is an owner that orders nothing.
