@@ -98,7 +98,8 @@ async fn a_newcomer_reads_all_generations_also_alone_and_from_its_backup() {
 
     // No wrap in the ledger is for the newcomer, and nobody is left whom it could ask.
     let (backup, dir) = (firms.net.file("p4.backup"), firms.net.data_dir("p4"));
-    firms.net.with_password(&["backup", &backup, "--api", &firms.net.url("p4")]).succeeded();
+    let save = format!("backup {backup} --ledgers all --api {}", firms.net.url("p4"));
+    firms.net.with_password(&words(&save)).succeeded();
     firms.net.stop().await;
     firms.net.restart("p4").await;
     reads_everything(&firms, "p4").await;
