@@ -9,4 +9,5 @@ mod handover;
 mod invitations;
 mod losses;
 mod offline;
+mod outsiders;
 mod writes;
