@@ -130,7 +130,8 @@ impl Verifier {
     /// Queues a packet for a group.
     pub fn submit(&self, port: Arc<Port>, incoming: Incoming) {
         let (group, peer) = (port.context().group, incoming.source.peer);
-        if !port.door.lets_in(peer, self.inner.network.credential(group, &peer), &incoming.bytes) {
+        let credential = self.inner.network.credential(group, &peer);
+        if !port.door.lets_in(Instant::now(), peer, credential, &incoming.bytes) {
             metrics::counter!("quorate_frames_dropped_total", "reason" => "outsider").increment(1);
             return self.inner.network.judge(incoming.source, Verdict::Ignore);
         }

@@ -7,6 +7,7 @@ use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::keyring::Generation;
 use quorate_p2p::frame::{self, Frame, FrameKind};
 use quorate_p2p::presence::{self, Presence};
+use quorate_replica::blocks::admission::Admission;
 use quorate_replica::blocks::wire::{self, Inbound, VerifyContext};
 use quorate_replica::cft::wire::Packet as CftPacket;
 use quorate_testbed::signatures;
@@ -99,6 +100,7 @@ pub fn packet_seeds() -> Vec<Vec<u8>> {
         wire::encode_tiles(&GROUP, &[(id, tile)]),
         wire::encode_fetch_signed_head(&GROUP, &question),
         wire::encode_signed_head(&GROUP, &question, &super::salted::heads().0[0]),
+        wire::encode_admission(&GROUP, None, &Admission::Refused("full".to_owned())),
     ];
     seeds.extend(packets.iter().map(|packet| tagged(0, packet.bytes())));
     let _signatures = signatures::stand_in();

@@ -39,7 +39,13 @@ impl Door {
     }
 
     /// Whether a packet is worth a check.
-    pub fn lets_in(&self, peer: PeerId, credential: Option<Credential>, packet: &[u8]) -> bool {
+    pub fn lets_in(
+        &self,
+        now: Instant,
+        peer: PeerId,
+        credential: Option<Credential>,
+        packet: &[u8],
+    ) -> bool {
         // A producer's frames may arrive before its credential. A false one counts against its sender.
         if self.audience.load().admits(credential) || wire::is_frame(packet) {
             return true;
@@ -49,8 +55,8 @@ impl Door {
             return false;
         }
         let (since, counts) = &mut *self.outsiders.lock();
-        if since.is_none_or(|since| since.elapsed() >= Duration::from_secs(1)) {
-            (*since, *counts) = (Some(Instant::now()), BTreeMap::new());
+        if since.is_none_or(|since| now >= since + Duration::from_secs(1)) {
+            (*since, *counts) = (Some(now), BTreeMap::new());
         }
         let count = counts.entry(peer).or_default();
         *count += 1;
@@ -85,5 +91,32 @@ impl BlockWorker {
             Some(step) => tracing::info!(group = %self.group, "{step}"),
             None => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_crypto::member::MemberKey;
+    use quorate_ledger::ids::{BlockId, GroupId};
+
+    use super::*;
+
+    #[test]
+    fn an_outsider_has_a_limit_of_its_own_and_sends_no_trxs() {
+        let (door, group) = (Door::new(SymmetricKey([1; 32])), GroupId(uuid::Uuid::nil()));
+        let [member, other] = [1, 2].map(|n| MemberKey::from_bytes(&[n; 32]).unwrap().public());
+        door.audience.store(Arc::new(Audience::Members(Arc::new([member].into()))));
+        let now = Instant::now();
+        let lets_in = |peer, member, has_key, packet: &wire::Packet| {
+            door.lets_in(now, peer, Some(Credential { member, has_key }), packet.bytes())
+        };
+        let (question, trxs) = (wire::encode_fetch_genesis(&group), wire::encode_trxs(&group, &[]));
+        let large = wire::encode_segment(&group, BlockId(1), 0, &[0; MAX_KEYLESS_PACKET]);
+        let [first, second] = [(); 2].map(|()| PeerId::random());
+        let taken =
+            (0..2 * MAX_OUTSIDER_PACKETS).filter(|_| lets_in(first, other, true, &question));
+        assert_eq!(taken.count(), MAX_OUTSIDER_PACKETS);
+        assert!(lets_in(first, member, true, &trxs) && lets_in(second, other, true, &large));
+        assert!(!lets_in(second, other, true, &trxs) && !lets_in(second, member, false, &large));
     }
 }

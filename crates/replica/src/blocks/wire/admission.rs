@@ -112,3 +112,28 @@ pub(super) fn admission<M>(reader: &mut Reader<'_>) -> Result<Inbound<M>, CodecE
     };
     Ok(Inbound::Admission(invitation, admission.ok_or(CodecError::Invalid("admission"))?))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(packet: &[u8]) -> Result<Admission, CodecError> {
+        match admission::<()>(&mut Reader::new(&packet[super::super::START..]))? {
+            Inbound::Admission(None, admission) => Ok(admission),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn each_answer_arrives_and_a_peers_text_is_harmless() {
+        let group = GroupId(uuid::Uuid::from_u128(1));
+        let encode = |answer: &Admission| encode_admission(&group, None, answer).bytes().to_vec();
+        for answer in PLAIN.into_iter().chain([Admission::Removed(BlockId(7))]) {
+            assert_eq!(read(&encode(&answer)), Ok(answer));
+        }
+        let mut packet = encode(&Admission::Refused("\u{1b}a\n".repeat(MAX_REFUSAL_TEXT + 1)));
+        assert_eq!(read(&packet), Ok(Admission::Refused("a".repeat(MAX_REFUSAL_TEXT))));
+        *packet.last_mut().unwrap() = 0x1b;
+        assert!(read(&packet).is_err());
+    }
+}
