@@ -14,9 +14,10 @@ use quorate_ledger::invitation::InvitationTicket;
 use quorate_replica::api::Ticket;
 use quorate_replica::blocks::admission::Admission;
 use quorate_replica::blocks::api::{Command, Input};
-use quorate_replica::blocks::wire::{self, Knock};
+use quorate_replica::blocks::wire::{self, Inbound, Knock};
 
 use super::BlockWorker;
+use crate::groups::peer_ref;
 use crate::keystore::GroupKeys;
 use crate::limits::{MAX_KEYLESS_PACKET, MAX_OUTSIDER_PACKETS};
 
@@ -70,7 +71,21 @@ impl BlockWorker {
         let audience = self.driver.replica().audience();
         if is_first || **self.port.door.audience.load() != audience {
             self.port.door.audience.store(Arc::new(audience.clone()));
+            self.tell_former_members(&audience);
             self.network.set_audience(self.group, &self.port.door.cipher_key, audience);
+        }
+    }
+
+    /// Lets the replica answer the peers that a closed group serves no more as if they had asked. They would otherwise
+    /// learn of it only at their next poll.
+    fn tell_former_members(&self, audience: &Audience) {
+        let Audience::Members(_) = audience else { return };
+        for peer in self.network.group_peers(self.group) {
+            let credential = self.network.credential(self.group, &peer);
+            if !audience.admits(credential) {
+                self.port
+                    .packet(Input::Shown(peer_ref(peer), credential, Inbound::FetchGenesis), 0);
+            }
         }
     }
 
