@@ -9,6 +9,7 @@ use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::trx::{self, Sender};
 use quorate_replica::blocks::api::Command;
+use quorate_replica::blocks::govern::{Intent, Request};
 
 use super::Violation;
 
@@ -60,7 +61,12 @@ impl Origins {
                 let payload = trx::decrypt_payload(&self.cipher, &trx.trx.data).unwrap_or_default();
                 self.commanded(ticket, member, &Command::Submit { kind: trx.kind, payload });
             }
-            Command::Govern(_) => self.expect(member, &[TrxType::Govern]),
+            Command::Govern(request) => {
+                self.expect(member, &[TrxType::Govern]);
+                if let Request::Act(Intent::Item { kind, .. }, _) = &**request {
+                    self.expect(member, &[*kind]);
+                }
+            }
             Command::Announce { .. } => {
                 self.others.insert((member, TrxType::Announce as i32));
             }

@@ -22,16 +22,16 @@ macro_rules! caught {
 
 caught! {
     an_approval_too_few: GovernOneVoteShort, (2, 1), "owners_decide";
-    forged_votes: GovernUnsigned, (2, 1), "owners_decide";
+    forged_votes: GovernUnsigned, (2, 3), "owners_decide";
     a_direct_act_of_one_owner: GovernOneOwnerActs, (2, 1), "owners_decide";
     former_owners: GovernOldOwnersDecide, (2, 1), "owners_decide";
     a_proposal_that_passes_twice: GovernEndedForgotten, (2, 1), "owners_decide";
-    a_change_by_the_founder: ChangeByFounder, (2, 1), "owners_decide";
+    a_change_by_the_founder: ChangeByFounder, (2, 5), "owners_decide";
     a_takeover_by_one_owner: TakeoverByOneOwner, (2, 1), "owners_decide";
     an_approved_proposal_that_stays_open: GovernApprovedStaysOpen, (2, 1), "proposals_end";
-    owners_whose_keys_are_lost: GovernNoAcceptance, (2, 1), "owners_remain";
+    owners_whose_keys_are_lost: GovernNoAcceptance, (2, 7), "owners_remain";
     an_old_key_after_a_removal: GovernOldKeyStays, (2, 1), "removed_reads_nothing";
-    a_new_key_for_a_removed_member: KeysForRemoved, (2, 1), "removed_reads_nothing";
+    a_new_key_for_a_removed_member: KeysForRemoved, (2, 7), "removed_reads_nothing";
     a_write_beyond_the_quota: GovernQuotaIgnored, (2, 1), "quota_holds";
     a_value_that_is_paid_for_ever: GovernNoRefund, (2, 1), "usage_counted";
 }
