@@ -7,6 +7,7 @@ use quorate_ledger::block::Block;
 use quorate_ledger::codec::{Canonical as _, Reader, Writer};
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, GroupId};
+use quorate_ledger::keyring::Generations as _;
 use quorate_replica::api::PeerRef;
 use quorate_replica::blocks::api::Input;
 use quorate_replica::blocks::query::Certified;
@@ -161,9 +162,19 @@ pub async fn fetch(place: &ArchiveStore, group: &Group) -> Result<(), ArchiveErr
                 some
             });
             let some = checked.await.map_err(|error| failed(&error.to_string()))?;
+            let generation = group.key_ring().in_force();
             group.port().packet(Input::Inbound(peer.clone(), Inbound::Blocks(some)), size);
-            if !becomes(group, |group| group.live().status.head >= last).await {
+            // A group stops at a key that it must ask members for, and needs the later blocks again when it has that.
+            let has_taken = |group: &Group| {
+                let (now, keys) = (group.live().status.head, group.key_ring());
+                now >= last
+                    || (now > head && keys.in_force() > generation && keys.lacks().is_none())
+            };
+            if !becomes(group, has_taken).await {
                 return Err(failed(&format!("it does not take block {last} of the archive")));
+            }
+            if group.live().status.head < last {
+                break;
             }
         }
         if group.live().status.head <= before {
