@@ -219,6 +219,14 @@ impl Inner {
         }
         match (inbound, port.behind()) {
             (None, _) => {}
+            // Frames have no limit at the door, and a removed producer can still sign those of its last view.
+            (Some(Inbound::Committee(frame)), _)
+                if !audience.admits(from.1)
+                    && port
+                        .context()
+                        .views
+                        .last()
+                        .is_none_or(|view| view.number != frame.get().view) => {}
             (Some(Inbound::Blocks(blocks)), Some(head)) if !blocks.is_empty() => {
                 self.blocks(Shared::new(port, from, size, head, blocks));
             }

@@ -192,9 +192,12 @@ impl Node {
         let (create, descriptor, url) = match known {
             Some((record, old)) if old.group.genesis == seed.group.genesis => {
                 let old = Seed { anchor: seed.anchor.or(old.anchor), ..old };
-                // The earlier invitation still has addresses of members.
-                let text = match ticket.or(InvitationTicket::of(&record.seed)?) {
+                let text = match ticket {
                     Some(ticket) => ticket.to_text(&old)?,
+                    // The stored invitation had the addresses of members, and no URLs.
+                    None if InvitationTicket::of(&record.seed)?.is_some() => {
+                        Seed { urls: seed.urls, ..old.clone() }.to_url()?
+                    }
                     None => old.to_url()?,
                 };
                 (record.create, old.group, text)
