@@ -271,7 +271,7 @@ async fn change(api: &Api, args: ChangeArgs, blank_up_to: Option<u64>) -> Result
     if let Some(report) = proposal::outcome(api, &args.group, &started, &args.owners).await? {
         let id = started["proposal_id"].as_str().filter(|_| args.owners.waiting.wait);
         let Some(id) = id else { return Ok(report) };
-        return approved(api, &args.group, id, &change, report.value).await;
+        return approved(api, &args, id, &change, report.value).await;
     }
     if !args.owners.waiting.wait {
         let human = format!(
@@ -282,17 +282,18 @@ async fn change(api: &Api, args: ChangeArgs, blank_up_to: Option<u64>) -> Result
     }
     let known = api.proofs(&args.group).await?.len();
     let look = async || result_of(api, &args.group, &trx, known).await;
-    ended(api, &args.group, &change, (&format!("trx {trx}"), look), started).await
+    ended(api, &args, &change, (&format!("trx {trx}"), look), started).await
 }
 
 /// Waits for the result of the change that a proposal has approved.
 async fn approved(
     api: &Api,
-    group: &str,
+    args: &ChangeArgs,
     id: &str,
     change: &ConsensusChange,
     started: Value,
 ) -> Result<Report> {
+    let group = &args.group;
     let file = api.proposal(group, id).await?.answer.file.and_then(|file| file.decode().ok());
     let req_id = file.and_then(|file| Some(file.record.proposal.change()?.req_id.clone()));
     let req_id = req_id.ok_or_else(|| CliError::failed("the node's proposal has no change"))?;
@@ -300,22 +301,26 @@ async fn approved(
         Ok(proof) => Polled::Done(proof.answer.result),
         Err(error) => Polled::NotYet(error.to_string()),
     };
-    ended(api, group, change, ("the result", look), started).await
+    ended(api, args, change, ("the result", look), started).await
 }
 
 /// Waits until `look` has the result of a change, and reports it. `what` names the trx of a success.
 async fn ended(
     api: &Api,
-    group: &str,
+    args: &ChangeArgs,
     change: &ConsensusChange,
     (what, look): (&str, impl AsyncFn() -> Polled<String>),
     mut started: Value,
 ) -> Result<Report> {
     let ticks_ms = change.agreement_tick * change.agreement_count;
-    let limit = Duration::from_millis(ticks_ms) + Duration::from_secs(30);
+    let (group, timeout) = (&*args.group, args.owners.waiting.timeout.map(Duration::from_secs));
+    let limit = timeout.unwrap_or(Duration::from_millis(ticks_ms) + Duration::from_secs(30));
     let bar = spinner("waiting for the agreement");
     let mut ended = until("the end of the agreement", limit, async || look().await).await;
-    if ended.is_err() && api.status(group).await.is_ok_and(|status| status.waiting_for.is_none()) {
+    if ended.is_err()
+        && timeout.is_none()
+        && api.status(group).await.is_ok_and(|status| status.waiting_for.is_none())
+    {
         // No member is missing, so the agreement has lengthened its rounds and needs more time.
         let more = Duration::from_millis(ticks_ms.saturating_mul(MAX_ATTEMPT_TICKS - 1));
         let again = until("the end of the agreement", more, async || look().await).await;
