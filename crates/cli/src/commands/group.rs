@@ -1,7 +1,7 @@
 //! `quorate group`.
 
 use quorate_client::Api;
-use quorate_client::answers::own::GroupStatus;
+use quorate_client::answers::own::{AdmissionState, GroupStatus};
 use quorate_client::answers::quorum::{CreatedGroup, GroupInfo, UnopenedGroup};
 use quorate_ledger::format::Format;
 use serde_json::json;
@@ -166,8 +166,12 @@ async fn list(api: &Api) -> Result<Report> {
 fn role(group: &GroupInfo, status: Option<&GroupStatus>) -> &'static str {
     let owns = status.map_or(group.owner_pubkey == group.user_pubkey, |status| status.owner);
     let membership = status.and_then(|status| status.membership.as_ref());
+    let admission = status.and_then(|status| status.blocks()?.admission.as_ref());
     match membership.map(|own| (own.removed, own.role, own.closed)) {
         Some((true, ..)) => "removed",
+        _ if admission.is_some_and(|of| of.state == AdmissionState::Removed) => "removed",
+        _ if admission.is_some_and(|of| of.failed) => "none",
+        _ if admission.is_some() => "joining",
         Some((_, Some(role), _)) => role.name(),
         _ if owns => "owner",
         Some((_, None, true)) => "none",

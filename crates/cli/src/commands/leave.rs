@@ -43,7 +43,9 @@ async fn ownership(api: &Api, group: &str) -> Option<String> {
         _ if status.membership.is_none() => {
             format!("quorate group upgrade {group}; quorate group owners set {group} --owner KEY")
         }
-        Some(name) if all > 1 => format!("quorate group remove {group} {name:?} --wait"),
+        Some(name) if all > 1 => {
+            format!("quorate group remove {group} {name:?} --wait    # on another owner's node")
+        }
         _ => format!("quorate group owners set {group} --owner KEY ... --wait"),
     };
     Some(format!("{}\n  to hand the ownership over first:\n  {first}", owners_lose(all, needed)))

@@ -60,7 +60,10 @@ pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
     let api = Api::new(&cli.global.api, cli.global.token.clone());
     let group = ids::complete(&api, &mut cli.command).await?;
     match (dispatch(api.clone(), cli).await, group) {
-        (Err(error), Some(group)) => Err(names::in_error(&api, &group, error).await),
+        (Err(error), Some(group)) => {
+            let error = join::invited::explain(&api, &group, error).await;
+            Err(names::in_error(&api, &group, error).await)
+        }
         (result, _) => result,
     }
 }

@@ -35,11 +35,15 @@ fn words(text: &str) -> impl Iterator<Item = (&str, &str)> {
 
 /// Replaces the keys in sentences by names. The quotes around each keep the commands in the text usable.
 pub fn in_text(names: &Names, text: &str) -> String {
+    // A node's message may have the name before the key.
+    let text = names
+        .iter()
+        .fold(text.to_owned(), |text, (key, name)| text.replace(&format!("{name} ({key})"), key));
     let named = |(word, rest): (&str, &str)| match names.get(word) {
         Some(name) => format!("{name:?}{rest}"),
         None => format!("{word}{rest}"),
     };
-    words(text).map(named).collect()
+    words(&text).map(named).collect()
 }
 
 /// Replaces the keys in an error's message by names.
@@ -64,6 +68,7 @@ mod tests {
             in_text(&names, "A_b-1, A_b-12 → `--remove A_b-1`"),
             "\"Bob Ltd\", A_b-12 → `--remove \"Bob Ltd\"`"
         );
+        assert_eq!(in_text(&names, "not Bob Ltd (A_b-1)"), "not \"Bob Ltd\"");
         assert_eq!(in_text(&names, "Ax"), r#""a\n\u{202e}b""#);
     }
 }

@@ -115,7 +115,7 @@ async fn state(
 }
 
 /// Reports a proposal after the command that has made it or voted on it, whose JSON is `answer`. If the command has
-/// `wanted` the proposal, every other end than its effect is an error.
+/// `wanted` the proposal, every other end than its effect is an error; otherwise its effect is one.
 async fn follow(
     api: &Api,
     group: &str,
@@ -163,6 +163,10 @@ async fn follow(
         ))
         .hint(later)
         .with(answer)),
+        ProposalStatus::Done if !wanted => {
+            Err(CliError::failed(format!("proposal {id} has taken effect all the same"))
+                .with(answer))
+        }
         ProposalStatus::Open | ProposalStatus::Done => {
             Ok(Report::new(answer, text::whole(&now, group)))
         }

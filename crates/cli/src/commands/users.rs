@@ -70,7 +70,7 @@ async fn list(api: &Api, group: &str) -> Result<Report> {
     for owner in &owners {
         rows.add_row([names::of(&names, owner), "owner".to_owned(), String::new()]);
     }
-    for user in &users.users {
+    for user in users.users.iter().filter(|user| !owners.contains(&user.user_pubkey)) {
         rows.add_row([
             names::of(&names, &user.user_pubkey),
             "approved".to_owned(),

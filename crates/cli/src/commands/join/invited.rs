@@ -7,7 +7,7 @@ use quorate_client::answers::consortium::MemberRole;
 use quorate_client::answers::own::{AdmissionState, GroupStatus};
 use quorate_client::answers::quorum::JoinedGroup;
 use serde_json::json;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{HINT, LIMIT};
 use crate::commands::consortium;
@@ -29,6 +29,24 @@ pub fn refusal(status: &GroupStatus) -> Option<CliError> {
     let fields =
         json!({ "group_id": group, "user_pubkey": admission.member, "reason": admission.state });
     Some(CliError::failed(inline(&admission.message)).hint(hint).with(fields))
+}
+
+/// Adds to the error of a group that is not ready on this node that the node is not admitted, if that is the cause.
+pub async fn explain(api: &Api, group: &str, error: CliError) -> CliError {
+    if error.partial.get("status").is_none_or(|status| status != 503) {
+        return error;
+    }
+    let status = timeout(LIMIT, api.status(group)).await.ok().and_then(Result::ok);
+    match status
+        .as_ref()
+        .filter(|status| !status.ready)
+        .and_then(|status| status.blocks()?.admission.as_ref())
+    {
+        Some(admission) => {
+            error.hint(format!("this node is not admitted: {}", inline(&admission.message)))
+        }
+        None => error,
+    }
 }
 
 /// What the join waits for; `None` if the group can be used.
@@ -74,9 +92,10 @@ pub async fn wait(api: &Api, joined: &JoinedGroup, limit: Option<Duration>) -> R
         }
         let Some(obstacle) = obstacle(api, &status, began.elapsed()).await? else { break };
         if limit.is_some_and(|limit| began.elapsed() >= limit) {
-            return Err(CliError::failed(format!("the join has not ended in time: {obstacle}"))
+            let untold = if obstacle == said { String::new() } else { format!(": {obstacle}") };
+            return Err(CliError::failed(format!("the join has not ended in time{untold}"))
                 .hint("the node goes on without this command; repeat it to wait again")
-                .with(json!({ "group_id": group, "user_pubkey": joined.user_pubkey })));
+                .with(json!({ "group_id": group, "user_pubkey": joined.user_pubkey, "waits_for": obstacle })));
         }
         if obstacle != last {
             (last, since) = (obstacle, Instant::now());
