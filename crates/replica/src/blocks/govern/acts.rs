@@ -1,7 +1,5 @@
 //! The acts for what an owner wants.
 
-use std::collections::BTreeSet;
-
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::EncryptPublicKey;
 use quorate_ledger::govern::{self, Act, Invitation, Member, Owners, Role};
