@@ -11,7 +11,7 @@ use quorate_ledger::state::State;
 use quorate_replica::blocks::api::{CommandError, Reply};
 use quorate_replica::blocks::govern::{Intent, Manner, Request, Terms, Voice, owners_act};
 use quorate_replica::cft::api::MemberChange;
-use quorate_replica::cft::govern::MEMBER_CHANGE;
+use quorate_replica::cft::govern::{MEMBER_CHANGE, time};
 use uuid::Uuid;
 
 use crate::clock::now_ns;
@@ -74,7 +74,11 @@ async fn propose(
     terms: &Terms,
 ) -> Result<Reply, AskError> {
     let gives_up = act == Act::Nodes { trust: Vec::new(), retire: Vec::new() };
-    let mut proposal = voice.draft(vec![act], terms, (Uuid::new_v4().into_bytes(), now_ns()))?;
+    let mut proposal = voice.draft(
+        vec![act],
+        terms,
+        (Uuid::new_v4().into_bytes(), time(voice.state, now_ns())),
+    )?;
     proposal.listed.extend(gives_up.then(|| Listed::of(voice.state, MEMBER_CHANGE, &SINGLE)));
     if terms.manner == Manner::Draft {
         return Ok(Reply::Drafted(Box::new(ProposalFile::new(proposal, &[], voice.state))));
@@ -89,7 +93,7 @@ async fn send(group: &CftGroup, voice: &Voice<'_>, message: &Message) -> Result<
     // The leader's refusal is only a text, so this node finds the reason first.
     if let Message::Propose { proposal, votes } = message {
         let offered = (&proposal.digest(), Some(&**proposal));
-        Record::after(voice.state, &voice.owners, now_ns(), offered, votes)
+        Record::after(voice.state, &voice.owners, time(voice.state, now_ns()), offered, votes)
             .map_err(|reason| CommandError::Refused(reason, reason.to_string()))?;
     }
     let id = TrxId(Uuid::new_v4());

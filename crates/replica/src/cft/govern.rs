@@ -39,6 +39,14 @@ const TIME: &[u8] = b"time";
 /// The name under which a proposal lists the change that waits for its learners.
 pub const MEMBER_CHANGE: &str = "quorate.member_change";
 
+/// OWN-4: the time of the next GOVERN trx by a clock that shows `now`, in nanoseconds. A proposer counts its expiry
+/// from this, or else one leader whose clock was far ahead would make all later proposals expire at once.
+#[must_use]
+pub fn time(state: &dyn Maps, now: i64) -> i64 {
+    let last = state.get(GROUP, TIME).and_then(|time| time.first_chunk().copied());
+    now.max(last.map_or(0, i64::from_be_bytes).saturating_add(1))
+}
+
 /// OWN-1: whether the group has an owners' record at the end of the log.
 pub(super) fn has_owners(store: &Store) -> bool {
     Named(ReadState::Head(store)).get(GROUP, maps::OWNERS).is_some()
@@ -114,8 +122,7 @@ pub(super) fn execute(
     };
     let named = Named(ReadState::Head(store));
     let founder = parallel::founder(&named)?;
-    let last = named.get(GROUP, TIME).and_then(|time| time.first_chunk().copied());
-    let now = nanoseconds(now).max(last.map_or(0, i64::from_be_bytes).saturating_add(1));
+    let now = time(&named, nanoseconds(now));
     let owners = govern::owners_or(&named, &founder);
     let mut record = Record::after(&named, &owners, now, (&id, offered), votes)
         .map_err(|reason| Error::new(Code::PreconditionFailed, reason.to_string()))?;

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | GAT-1 | The owners are those of the state's record. Until a block of format 5 has written one, the founder is the only owner. |
 //! | GAT-2 | A sender does an [act of the owners](Need) directly only if it is an owner and the threshold is 1. Otherwise the act needs a proposal ([`super::govern`]). |
-//! | GAT-3 | With a threshold above 1, producers' votes change no rule about writers. In a closed group they then change neither the roster nor its settings, but a member can still leave the roster. |
+//! | GAT-3 | With a threshold above 1, producers' votes change no rule about writers. In a closed group they then change neither the roster nor its settings, and call off no election, which may seat a new partner. A member can still leave the roster. |
 //! | GAT-4 | A removed member sends nothing, and in a closed group neither does a stranger. A reader sends only GOVERN trxs, results of approved changes, and the barriers of linearizable reads. An application sends content, while its sponsor may. |
 //! | GAT-5 | These rules hold at the parent, and again at the place of the trx. A trx that the parent refuses is in no block. |
 
@@ -47,12 +47,11 @@ impl Need {
             Payload::Consensus(_) | Payload::Govern(_) => Self::Approvals,
             Payload::Committee(item) => match item.action() {
                 CommitteeAction::Remove if leaves(item, sender) => Self::Sender,
-                CommitteeAction::Add | CommitteeAction::Remove | CommitteeAction::Settings => {
-                    Self::Roster
-                }
-                CommitteeAction::Rotate | CommitteeAction::Cancel | CommitteeAction::Key => {
-                    Self::Sender
-                }
+                CommitteeAction::Add
+                | CommitteeAction::Remove
+                | CommitteeAction::Settings
+                | CommitteeAction::Cancel => Self::Roster,
+                CommitteeAction::Rotate | CommitteeAction::Key => Self::Sender,
             },
             Payload::Parallel(item) => match **item {
                 Item::Create { .. } | Item::Member(..) | Item::Issue(_) => Self::Owners,

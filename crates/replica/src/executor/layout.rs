@@ -282,7 +282,7 @@ pub fn permitted(state: &dyn Maps, sender: &Sender, kind: TrxType) -> bool {
     let sponsor = || {
         state.range(maps::MEMBERS, &[]).next()?;
         let sponsor = govern::standing(state, &govern::address_of(sender))?.sponsor?;
-        Some(Sender::Key(govern::member(state, &sponsor)?.key))
+        Some(Sender::Address(format!("0x{}", hex::encode(sponsor))))
     };
     lists_permit(state, sender, kind) && sponsor().is_none_or(|it| lists_permit(state, &it, kind))
 }

@@ -27,8 +27,11 @@ fn attempts(firms: &mut Firms, kind: TrxType) -> Vec<(Vec<u8>, bool)> {
     };
     let committee = |action: CommitteeAction| {
         let is_act = match action {
-            CommitteeAction::Add | CommitteeAction::Remove | CommitteeAction::Settings => true,
-            CommitteeAction::Rotate | CommitteeAction::Key | CommitteeAction::Cancel => false,
+            CommitteeAction::Add
+            | CommitteeAction::Remove
+            | CommitteeAction::Settings
+            | CommitteeAction::Cancel => true,
+            CommitteeAction::Rotate | CommitteeAction::Key => false,
         };
         let (group_id, action, member) = (group_id.clone(), action as i32, other.clone());
         let item =
@@ -117,7 +120,7 @@ fn decided(firms: &Firms) -> impl PartialEq + std::fmt::Debug + use<> {
     let rows = |map: &str| {
         Vec::from_iter(state.iter(map).map(|(key, value)| (key.to_vec(), value.clone())))
     };
-    let Roster { members, faulty, rotate_after, admission, .. } =
+    let Roster { members, faulty, rotate_after, admission, elected, .. } =
         Roster::of(state, &firms.world.view);
     (
         Vec::from_iter(maps.map(|map| (map.to_owned(), rows(map)))),
@@ -125,6 +128,7 @@ fn decided(firms: &Firms) -> impl PartialEq + std::fmt::Debug + use<> {
         faulty,
         rotate_after,
         admission,
+        elected,
     )
 }
 
@@ -152,7 +156,7 @@ fn no_trx_of_one_owner_does_what_two_approvals_do() {
             }
         }
     }
-    assert_eq!(acts, 13);
+    assert_eq!(acts, 14);
 }
 
 #[test]
