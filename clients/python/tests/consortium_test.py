@@ -116,10 +116,12 @@ class Consortium(Case):
         view = api(self.group, "/status")["view"]
         change = command("consensus", "change", self.group.id, "--epoch-tick", "500", node=OTHER_NODE)
         self.governance.approve(next(events).id)
-        for _ in self.group.follow(head, progress=True):
+        for _ in range(1000):
             if api(self.group, "/status")["view"] > view:
                 break
+            self.group.put("orders", "1", "waits")
         self.group.put("orders", "1", change["proposal_id"])
+        self.assertGreater(api(self.group, "/status")["view"], view)
         by_founder = self.client().group(without_anchor(self.group.seed)).get("orders", "1")
         self.assertEqual((by_founder.value.decode(), by_founder.basis.level), (change["proposal_id"], "owner"))
 

@@ -1,9 +1,10 @@
 //! The verifying client in a consortium, whose key changes.
 
-use quorate_client::answers::consortium::{MemberRole, Verdict};
+use quorate_client::answers::consortium::{MemberRole, OwnersAct, Verdict};
 use quorate_client::calls::consortium::ProposalOptions;
 use quorate_client::group::{Anchor, Error, Options, Signer, Write};
 use quorate_client::stream::{EventKind, Follower, Selection};
+use quorate_crypto::hash::Digest;
 use quorate_ledger::govern::Status;
 use quorate_ledger::seed::Seed;
 use quorate_tests::prelude::*;
@@ -15,11 +16,19 @@ async fn follow(api: &Api, id: &str, selection: Selection) -> Result<Vec<Value>,
     let follower = Follower::new(api, id, "genesis".into(), &selection).await;
     let (mut follower, mut events) = (follower.map_err(|error| error.to_string())?, Vec::new());
     while let Some(event) = follower.next().await.map_err(|error| error.to_string())? {
-        if matches!(event.kind, EventKind::Post | EventKind::Write | EventKind::Proposal) {
+        if event.kind != EventKind::Heartbeat && !event.data.contains(r#""map":"quorate."#) {
             events.push(serde_json::from_str(&event.data).expect("JSON"));
         }
     }
     Ok(events)
+}
+
+/// The id of an act's proposal, once this node's ledger has it.
+async fn stored(api: &Api, group: &str, act: &OwnersAct) -> Digest {
+    let id = act.proposed.proposal_id.as_deref().expect("an id");
+    let is_stored = async || api.proposal(group, id).await.is_ok_and(|found| found.stored);
+    wait_for("the proposal", is_stored, |is_stored| *is_stored).await;
+    id.parse().expect("a digest")
 }
 
 #[tokio::test]
@@ -38,15 +47,28 @@ async fn an_anchor_reads_and_writes_under_every_key_and_takes_no_other() {
         api.invite(&id, "Bob", MemberRole::Partner, None, &options).await.expect("a text");
     world.cluster.at("p2", &["group", "join", &invited.invitation]);
     let bob = world.cluster.api("p2");
-    let removal = bob.remove_member(&id, "Bob", &options).await.expect("a proposal").answer;
-    let proposal = removal.proposed.proposal_id.expect("an id").parse().expect("a digest");
-    let path = format!("/api/v1/group/{id}/proposals/{proposal}");
     let look = async |path: &str| api.get::<Value>(path).await.unwrap_or_default();
-    wait_for("the proposal", async || look(&path).await, |it| it["stored"] == true).await;
+    let members = format!("/api/v1/group/{id}/members");
+    wait_for(
+        "a second producer",
+        async || look(&members).await,
+        |it| {
+            it["members"]
+                .as_array()
+                .is_some_and(|all| all.iter().filter(|one| one["producer"] == true).count() == 2)
+        },
+    )
+    .await;
+    let invited =
+        bob.invite(&id, "Carol", MemberRole::Reader, None, &options).await.expect("a text");
+    let proposal = stored(&api, &id, &invited.act).await;
     let found = own.proposal(proposal).await.expect("a proof").expect("a proposal");
-    assert!(found.record.status == Status::Open && found.words[0].contains("Bob"), "{found:?}");
+    assert!(found.record.status == Status::Open && found.words[0].contains("Carol"), "{found:?}");
     assert_eq!(own.owners().await.expect("a proof").keys().len(), 2);
     own.vote(proposal, Verdict::Approve).await.expect("a vote");
+    let removal = api.remove_member(&id, "Bob", &options).await.expect("a proposal");
+    let removal = stored(&bob, &id, &removal).await;
+    bob.vote(&id, &removal.to_string(), Verdict::Approve).await.expect("a vote");
     let keys = format!("/api/v1/group/{id}/keys");
     let honest =
         wait_for("the next key", async || look(&keys).await, |it| it["generation"] == 2).await;
@@ -69,6 +91,7 @@ async fn an_anchor_reads_and_writes_under_every_key_and_takes_no_other() {
     }
     let proposals = Selection { kinds: vec![EventKind::Proposal], ..anchored };
     let last = follow(&api, &id, proposals).await.expect("a stream").pop().expect("an event");
+    let found = own.proposal(removal).await.expect("a proof").expect("a proposal");
     assert_eq!((&last["status"], &last["words"]), (&json!("done"), &json!(found.words)));
 
     let forged = |pointer: &str, value: Value| {

@@ -106,8 +106,7 @@ impl Group {
         let own = members.iter().find(|member| member.own).and_then(|own| Sender::parse(&own.key));
         let own = own.ok_or(Error::Unverifiable("the node's member has no name in this group"))?;
         let consent = Application::sign(self.id, &address_of(&own), key, name);
-        let (public, signature) =
-            (consent.key.to_string(), hex::encode(consent.signature.to_bytes()));
+        let (public, signature) = (consent.key.to_string(), hex::encode(consent.signature.0));
         let sent = self
             .api
             .register_application(&group, consent.name.as_str(), &public, &signature)

@@ -284,7 +284,11 @@ impl BlockVerifier {
             Trust::anchor(given).check_header(header).map_err(|error| wrong(header.id, error))?;
         }
         if header.format().has_history() {
-            self.keys.require_for(api, &mut self.trail, &whole.block).await?;
+            if let Err(error) = self.keys.require_for(api, &mut self.trail, &whole.block).await {
+                // No key fits a block of another ledger, and that is the better explanation.
+                prove(&mut self.trail, api, header).await?;
+                return Err(error.into());
+            }
             self.roll.reach(api, &mut self.trail, (header.id, &whole.writes)).await?;
         } else if self.trail.trust().group.is_none() {
             return Err(wrong(
