@@ -188,3 +188,14 @@ class Consortium(Case):
         with self.refuses("lacks members"):
             short = lying("/members", lambda answer: answer | {"members": answer["members"][:1]})
             short.group(self.group.seed).governance.members()
+
+
+class Service(Case):
+    def test_a_node_of_a_cft_group_accepts_to_become_an_owner(self):
+        group = self.create("cft")
+        other = self.client(OTHER_NODE).join_group(group.seed).governance
+        command("member", "add", "--yes", "--group", group.id)
+        keys = [api(group, "", node=node)["user_pubkey"] for node in (NODE, OTHER_NODE)]
+        proposed = api(group, "/owners", {"owners": keys})
+        accepted, owners = other.accept(proposed["proposal_id"]), other.owners()
+        self.assertEqual((accepted.status, owners.threshold, owners.verified), ("done", 2, False))

@@ -199,6 +199,8 @@ export class Governance {
   async #act(call: Call, path: string, body: object): Promise<Answer> {
     const ledger = this.#ledger;
     const answer = await call.post(`${ledger.path}/${path}`, body);
+    // A node of a `cft` group answers after the commit.
+    if (!(ledger instanceof BlockLedger)) return answer;
     const trxId = answeredId(ledger, answer, "trx_id");
     await naming({ trxId }, async () => requireEffect((await accepted(trxId, ledger.final(call, trxId))).receipt));
     return answer;

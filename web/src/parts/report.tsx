@@ -12,13 +12,13 @@ import { KeyName, MapName, WholeValue } from "./value";
 
 const ORIGINS = {
   genesis: "the owner, who created the group",
-  change: "the owner, with the consent of all producers that it listed",
+  change: "a request of the owner, or one that the owners have approved, with the consent of all listed producers",
   succession: "the committee before it, without the owner",
 } as const;
 
 export const originText = (view: ViewReport): string =>
   view.takenOverBy.length > 0
-    ? "the owner, who has ended the view before without all of its producers"
+    ? `${view.takenOverBy.length > 1 ? "the owners, who have" : "the owner, who has"} ended the view before without all of its producers`
     : ORIGINS[view.origin];
 
 export function Views({ views }: { views: readonly ViewReport[] }): JSX.Element {

@@ -172,10 +172,12 @@ test("a node of a cft group accepts to become an owner", async () => {
   group = service.group;
   await quorate("group", "join", service.seed, "--api", bob.api);
   await quorate("member", "add", "--yes", "--group", group, "--api", alice.api);
-  const { user_pubkey: key } = await ask<{ user_pubkey: string }>(bob.api, `api/v1/group/${group}`);
-  await quorate("group", "owners", "set", group, "--add", key, "--api", alice.api);
+  const keyOf = async ({ api }: Alone): Promise<string> =>
+    (await ask<{ user_pubkey: string }>(api, `api/v1/group/${group}`)).user_pubkey;
+  await at(alice, "owners", { owners: [await keyOf(alice), await keyOf(bob)] });
   await view.open(`group/${group}`);
   await view.page.getByRole("link", { name: "1 proposal waits for your vote" }).click();
+  await enter(view, "--role", "chain");
   await vote("Make the owners", "Accept ownership");
   await text("2 of 2 must approve");
   await checkPage(view);

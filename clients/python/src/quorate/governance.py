@@ -213,6 +213,9 @@ class Governance:
         """Sends a request once, and waits until its transaction has taken effect."""
         ledger, body = self._ledger, {name: value for name, value in fields.items() if value is not None}
         answer = ledger.http.post(f"{ledger.path}/{path}", body)
+        if not isinstance(ledger, BlockLedger):
+            # A node of a `cft` group answers after the commit.
+            return answer
         trx_id = member(answer, "trx_id", str)
         require(ledger.id_pattern.fullmatch(trx_id), "the answer has no valid transaction id")
         try:
