@@ -1,6 +1,7 @@
 """A consortium: its members, the generations of its key, and a node that lies about them."""
 
 import json
+import time
 from base64 import b64encode
 from unittest import mock
 
@@ -194,6 +195,10 @@ class Service(Case):
     def test_a_node_of_a_cft_group_accepts_to_become_an_owner(self):
         group = self.create("cft")
         other = self.client(OTHER_NODE).join_group(group.seed).governance
+        for _ in range(600):
+            if len(api(group, "/node/members")["nodes"]) == 2:
+                break
+            time.sleep(0.05)
         command("member", "add", "--yes", "--group", group.id)
         keys = [api(group, "", node=node)["user_pubkey"] for node in (NODE, OTHER_NODE)]
         proposed = api(group, "/owners", {"owners": keys})

@@ -12,7 +12,8 @@ import { KeyName, MapName, WholeValue } from "./value";
 
 const ORIGINS = {
   genesis: "the owner, who created the group",
-  change: "a request of the owner, or one that the owners have approved, with the consent of all listed producers",
+  change:
+    "a request of the owner, or one that the owners have approved, with the consent of all listed producers",
   succession: "the committee before it, without the owner",
 } as const;
 

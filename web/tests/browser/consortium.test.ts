@@ -171,6 +171,9 @@ test("a node of a cft group accepts to become an owner", async () => {
   const service = await create(alice, "--consensus", "cft");
   group = service.group;
   await quorate("group", "join", service.seed, "--api", bob.api);
+  const nodes = async (): Promise<number> =>
+    (await at<{ nodes: unknown[] }>(alice, "node/members")).nodes.length;
+  await expect.poll(nodes, { timeout: 60_000 }).toBe(2);
   await quorate("member", "add", "--yes", "--group", group, "--api", alice.api);
   const keyOf = async ({ api }: Alone): Promise<string> =>
     (await ask<{ user_pubkey: string }>(api, `api/v1/group/${group}`)).user_pubkey;
