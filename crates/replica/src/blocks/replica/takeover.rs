@@ -145,12 +145,19 @@ impl<C: Core> Replica<C> {
     /// Drops a motion whose block has a certificate or a rival with one, or that nobody needs and that binds nobody.
     fn drop_idle_motion(&mut self, out: &mut Out) {
         let Some(motion) = &self.taking.motion else { return };
-        let is_free = self.taking.leads && motion.consents.is_empty();
+        let is_free = self.taking.leads && self.may_give_up(motion);
         if motion.block.header.id <= self.ledger.head_id()
             || (is_free && !self.is_wanted(&motion.request))
         {
             self.taking.keep(None, out);
         }
+    }
+
+    /// Whether a motion binds neither this member nor a keeper. The consent of another producer does not count, or that
+    /// one could tie the keepers to a change that cannot end.
+    fn may_give_up(&self, motion: &Motion) -> bool {
+        !binds(motion, &self.config.member.public())
+            && self.view().is_some_and(|view| !strength(motion, view).0)
     }
 
     /// The motion, if its block follows the head. Damage may have cut the ledger back.
@@ -166,14 +173,13 @@ impl<C: Core> Replica<C> {
             return;
         }
         let Some(new) = self.own_motion(env.now, journal) else { return };
-        let me = self.config.member.public();
         match &self.taking.motion {
             Some(own) if own.request.nonce >= new.request.nonce => {}
             Some(own) if !own.is_marked() => {
                 let renewed = Motion { request: new.request, ..own.clone() };
                 self.taking.keep(Some(renewed), out);
             }
-            Some(own) if binds(own, &me) || !own.consents.is_empty() => {}
+            Some(own) if !self.may_give_up(own) => {}
             _ => {
                 let (line, id) =
                     (if new.is_marked() { "TKO-3" } else { "TKO-2" }, new.block.header.id);
@@ -250,7 +256,12 @@ impl<C: Core> Replica<C> {
         let has_later_base =
             theirs.takeover.base.id > own.takeover.base.id && self.check_base(theirs).is_ok();
         if has_later_base {
+            let has_signed = own.takeover.signers().any(|key| *key == self.config.member.public());
             own.takeover = Takeover { signatures: Vec::new(), ..theirs.takeover.clone() };
+            // Only its signature binds an owner that is no producer.
+            if has_signed && !own.takeover.sign(&self.config.member, &own.block.hash()) {
+                return;
+            }
         }
         if own.merge(theirs, view) || has_later_change || has_later_base {
             self.taking.leads &= !strength(&own, view).0;
