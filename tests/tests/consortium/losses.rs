@@ -84,6 +84,8 @@ impl Reader {
                 self.firms.level(&[node]).await;
             } else if comment.ends_with("before he starts the node") {
                 self.firms.net.restart(node).await;
+                // Until it has caught up, it shows old proposals as open.
+                self.firms.level(&[]).await;
             }
         }
         for command in waiting {
