@@ -59,7 +59,6 @@ mod transport;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use libp2p::gossipsub::MessageId;
@@ -297,7 +296,6 @@ pub struct Network {
     links: Arc<Links>,
     commands: mpsc::Sender<SwarmCommand>,
     lookups: Arc<Mutex<BTreeMap<(GroupId, MemberPublicKey), Instant>>>,
-    turn: Arc<AtomicUsize>,
     ended: watch::Receiver<bool>,
 }
 
@@ -392,7 +390,6 @@ impl Network {
             links,
             commands,
             lookups: Arc::default(),
-            turn: Arc::default(),
             ended,
         };
         Ok((network, task, end))
@@ -538,10 +535,11 @@ impl Network {
         }
     }
 
-    /// Sends a packet to one connected peer of the group, each time to another one. If there is none, a peer will do that
+    /// Sends a packet to one connected peer of the group, chosen at random. If there is none, a peer will do that
     /// has the group's key and claims a later head: it may be a member of which this node does not know yet.
     pub fn send_to_somebody(&self, group: GroupId, packet: Arc<[u8]>) {
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        // Not by turns: two questions with the same period would each go to the same one of two peers for ever.
+        let turn = usize::from(rand::random::<u16>());
         let peer = {
             let groups = self.shared.groups.read();
             let Some(member) = groups.get(&group) else { return };
