@@ -40,7 +40,7 @@ async fn no_member_wins_every_race(firms: &Consortium) {
     };
     let mut wins = [0, 0];
     for seat in (0..200).map(|seat| seat.to_string()) {
-        // While a producer sleeps, the leader's proposal has only the first write, and both claims wait for the next.
+        // While a producer sleeps, the first write holds up the leader, so both claims usually enter one block.
         kill_process(partner, Signal::STOP).expect("it runs");
         claim(&founder, &format!("before {seat}")).await;
         let claims = [claim(&founder, &seat).await, claim(&writer, &seat).await];
