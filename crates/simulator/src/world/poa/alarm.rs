@@ -9,6 +9,10 @@ impl<C: ObservedCore> PoaWorld<C> {
     pub(super) fn names_nobody(&mut self, place: MemberId) {
         let Some(driver) = &self.seat(place).member else { return };
         let Some(waiting) = driver.status().waiting_for else { return };
+        // A firm that is invited waits for the owners, and asks machines that do not run yet.
+        if self.plan.consortium && !self.play.groups[place.group].ready.contains(&place.node) {
+            return;
+        }
         let founders = &self.nodes[..self.plan.founders()];
         let all_run =
             founders.iter().all(|node| node.seats.iter().all(|seat| seat.member.is_some()));
