@@ -163,6 +163,10 @@ fn the_words_show_each_field_and_no_text_of_the_proposer_as_their_own() {
         said(setting("a\". Nothing else\u{1b}[2K\n", "\u{202e}1")),
         [r#"Set the application setting "a\". Nothing else\u{1b}[2K\n" to the INT "\u{202e}1"."#]
     );
+    let warns = |member| said(Act::Admit(member))[0].contains("replaces its encryption key");
+    let writer = Member { role: Role::Writer, ..carol };
+    assert!(warns(Member { encrypt_key: named(1, "Alice").encrypt_key, ..writer.clone() }));
+    assert!(!warns(writer) && !warns(named(4, "Dan")));
     let leap_day = invite(Role::Reader, 1_709_251_199 * 1_000_000_000, None);
     assert!(said(leap_day)[0].contains("until 2024-02-29 23:59:59 UTC"));
 }

@@ -104,7 +104,8 @@ pub fn words(proposal: &Proposal, names: &Names<'_>) -> Vec<String> {
         Act::Admit(member) => admit(member, names),
         Act::Remove(address) => remove(address, &mut owners, names),
         Act::NewKey { generation, key } => format!(
-            "Replace the group key by generation {generation}, which the proposer has made, for {}.",
+            "Replace the group key by generation {generation}, for {}. Whoever has written the \
+             proposal or its draft knows that key.",
             list(key.wraps.iter().map(|(address, _)| names.address(address)))
         ),
         Act::Close => "Close the group for ever: only members write and are served, and only \
@@ -159,9 +160,19 @@ fn admit(member: &Member, names: &Names<'_>) -> String {
     let Member { key, role, name, .. } = member;
     let encrypt_key = member.encrypt_key.map(|key| key.to_string()).unwrap_or_default();
     let known = names.find(&key.address()).map(|name| format!(", now {name},")).unwrap_or_default();
+    // Nobody knows such a key by sight, so a change of the role could hide that it is another.
+    let is_other = |before: Member| before.encrypt_key != member.encrypt_key;
+    let replaces = match names {
+        Names::State(state) if maps::member(*state, &key.address()).is_some_and(is_other) => {
+            " This replaces its encryption key: whoever has the new one gets the group keys in its \
+             place."
+        }
+        Names::State(_) => "",
+        Names::Claimed(_) => " A file cannot show whether that is its own encryption key.",
+    };
     format!(
         "Make key {key}{known} the {role} {}, who {}. Group keys are encrypted for it to \
-         {encrypt_key}.",
+         {encrypt_key}.{replaces}",
         quoted(name.as_str()),
         rights(*role)
     )
