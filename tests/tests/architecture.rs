@@ -7,9 +7,10 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 use quorate_tests::root;
 
 /// What each crate of ours may name. Everything else is forbidden.
-const ARROWS: [(&str, &str); 19] = [
+const ARROWS: [(&str, &str); 20] = [
     ("commit", ""),
     ("derive", ""),
+    ("cel", ""),
     ("crypto", ""),
     ("ledger", "crypto"),
     ("consensus", "derive crypto ledger"),
@@ -180,7 +181,7 @@ fn only_crypto_names_outside_cryptography() {
 #[test]
 fn pure_crates_have_no_body() {
     let crates = ours(&metadata());
-    for name in ["ledger", "consensus", "replica"] {
+    for name in ["cel", "ledger", "consensus", "replica"] {
         let found: Vec<_> = IMPURE.iter().filter(|c| crates[name].contains(**c)).collect();
         assert!(found.is_empty(), "{name} names {found:?}");
     }
@@ -188,7 +189,7 @@ fn pure_crates_have_no_body() {
 
 #[test]
 fn pure_crates_ban_clocks_hash_maps_threads_and_os_randomness() {
-    for name in ["ledger", "consensus", "replica"] {
+    for name in ["cel", "ledger", "consensus", "replica"] {
         let path = root().join("crates").join(name).join("clippy.toml");
         let text = std::fs::read_to_string(&path).expect("a pure crate has a clippy.toml");
         let table: toml::Table = text.parse().expect("clippy.toml is TOML");

@@ -1,0 +1,113 @@
+//! What is wrong with an expression or with its evaluation, and where.
+
+use std::sync::Arc;
+
+use crate::Type;
+use crate::limits::{MAX_DEPTH, MAX_HEIGHT, MAX_SOURCE};
+
+/// A part of an expression's text, in bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Span {
+    /// The first byte.
+    pub start: usize,
+    /// The byte after the last.
+    pub end: usize,
+}
+
+impl Span {
+    pub(crate) const fn to(self, last: Self) -> Self {
+        Self { start: self.start, end: last.end }
+    }
+
+    /// That part of the text.
+    #[must_use]
+    pub fn of(self, source: &str) -> &str {
+        source.get(self.start..self.end).unwrap_or_default()
+    }
+
+    /// The line and the character in it at which the part begins, both from 1.
+    #[must_use]
+    pub fn line_and_column(self, source: &str) -> (usize, usize) {
+        let before = source.get(..self.start).unwrap_or_default();
+        let line = before.rsplit('\n').next().unwrap_or_default();
+        (before.split('\n').count(), line.chars().count() + 1)
+    }
+}
+
+/// A fault, and the part of the expression that has it.
+#[derive(Clone, PartialEq, Debug, thiserror::Error)]
+#[error("{fault}")]
+pub struct Error {
+    /// What is wrong.
+    pub fault: Fault,
+    /// Where.
+    pub span: Span,
+}
+
+/// What is wrong. A message escapes what it quotes of a value, and shortens it.
+#[derive(Clone, PartialEq, Debug, thiserror::Error)]
+pub enum Fault {
+    /// A rule has the value `false`.
+    #[error("it is false")]
+    False,
+    /// No operator absorbs this fault.
+    #[error("the budget is exhausted")]
+    Budget,
+    /// The text is no expression of the subset.
+    #[error("{0}")]
+    Syntax(&'static str),
+    /// Past [`MAX_SOURCE`].
+    #[error("an expression has at most {MAX_SOURCE} bytes")]
+    TooLong,
+    /// Past [`MAX_HEIGHT`].
+    #[error("an expression has at most {MAX_HEIGHT} levels")]
+    TooHigh,
+    /// Past [`MAX_DEPTH`].
+    #[error("a value has at most {MAX_DEPTH} levels of lists and maps")]
+    TooDeep,
+    /// No variable has this name.
+    #[error(
+        "unknown name `{0}`: a rule sees old, new, key, sender, time and writes, and a string needs quotes"
+    )]
+    UnknownName(Arc<str>),
+    /// No function has this name and number of arguments.
+    #[error("rules have no function `{0}` with these arguments")]
+    UnknownFunction(Arc<str>),
+    /// An operator or a function does not take values of these types.
+    #[error("`{0}` does not take {1}{and}", and = .2.map(|second| format!(" and {second}")).unwrap_or_default())]
+    Types(&'static str, Type, Option<Type>),
+    /// A condition, or the whole rule, has another type.
+    #[error("this must be true or false, but has the type {0}")]
+    NotBool(Type),
+    /// A map lacks a field.
+    #[error("there is no field {}", quoted(.0))]
+    NoField(Arc<str>),
+    /// A list or a map has nothing at an index.
+    #[error("there is no such element")]
+    NoElement,
+    /// A map, or an object in JSON, names a key twice.
+    #[error("a key appears twice in one map")]
+    DuplicateKey,
+    /// A result, or a number in JSON, does not fit its type.
+    #[error("out of the range of {0}")]
+    Range(Type),
+    /// `/` or `%`.
+    #[error("division by zero")]
+    DivisionByZero,
+    /// A text does not have the form of this type.
+    #[error("the string has not the form of a value of the type {0}")]
+    Form(Type),
+    /// Producers cannot read the value.
+    #[error("rules cannot read this map")]
+    Unreadable,
+}
+
+impl Fault {
+    pub(crate) const fn at(self, span: Span) -> Error {
+        Error { fault: self, span }
+    }
+}
+
+fn quoted(text: &str) -> String {
+    format!("{:?}", text.chars().take(64).collect::<String>())
+}

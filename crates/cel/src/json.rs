@@ -1,0 +1,225 @@
+//! Reads stored values as JSON (RFC 8259), and prints values.
+//!
+//! The reader is our own, because what it accepts and what that costs are part of the block format.
+
+use std::fmt::{self, Write as _};
+
+use crate::limits::MAX_DEPTH;
+use crate::{Budget, Fault, Type, Value, budget, functions, time};
+
+/// The units for each value and each key in JSON. Most need an allocation, and keys are sorted.
+const ELEMENT: u64 = 3;
+
+/// What a rule sees of a stored value: its JSON, or else its text. Only a missing value is `null`, so the text `null`
+/// stays a string: otherwise it could be overwritten in a map that only grows.
+pub(crate) fn read(stored: Option<&[u8]>, budget: &mut Budget) -> Result<Value, Fault> {
+    let Some(stored) = stored else { return Ok(Value::Null) };
+    budget.charge(budget::of_bytes(stored.len()))?;
+    let Ok(text) = str::from_utf8(stored) else { return Ok(Value::text(stored)) };
+    let mut reader = Reader { rest: text, budget };
+    match reader.value(0) {
+        Err(Stop::Fault(fault)) => Err(fault),
+        Ok(value) if reader.skip_space().is_empty() && !matches!(value, Value::Null) => Ok(value),
+        _ => Ok(text.into()),
+    }
+}
+
+enum Stop {
+    NoJson,
+    Fault(Fault),
+}
+
+impl From<Fault> for Stop {
+    fn from(fault: Fault) -> Self {
+        Self::Fault(fault)
+    }
+}
+
+struct Reader<'a> {
+    rest: &'a str,
+    budget: &'a mut Budget,
+}
+
+impl<'a> Reader<'a> {
+    fn skip_space(&mut self) -> &str {
+        self.take_while(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r'));
+        self.rest
+    }
+
+    /// `is_taken` must judge all bytes outside ASCII alike.
+    fn take_while(&mut self, is_taken: impl Fn(u8) -> bool) -> &'a str {
+        let end = self.rest.bytes().position(|byte| !is_taken(byte)).unwrap_or(self.rest.len());
+        let taken;
+        (taken, self.rest) = self.rest.split_at(end);
+        taken
+    }
+
+    fn take(&mut self, text: &str) -> bool {
+        self.rest.strip_prefix(text).map(|rest| self.rest = rest).is_some()
+    }
+
+    fn token(&mut self, text: &str) -> bool {
+        self.skip_space();
+        self.take(text)
+    }
+
+    fn expect(&mut self, text: &str) -> Result<(), Stop> {
+        self.token(text).then_some(()).ok_or(Stop::NoJson)
+    }
+
+    fn value(&mut self, depth: u8) -> Result<Value, Stop> {
+        self.budget.charge(ELEMENT)?;
+        let first = self.skip_space().bytes().next();
+        match first {
+            Some(b'[' | b'{') if depth == MAX_DEPTH => Err(Fault::TooDeep.into()),
+            Some(b'[') => {
+                Ok(Value::list(self.elements(["[", "]"], |reader| reader.value(depth + 1))?)?)
+            }
+            Some(b'{') => Ok(Value::map(self.elements(["{", "}"], |reader| {
+                reader.budget.charge(ELEMENT)?;
+                let key = reader.string()?;
+                reader.expect(":")?;
+                Ok((key, reader.value(depth + 1)?))
+            })?)?),
+            Some(b'"') => self.string(),
+            _ if self.take("true") => Ok(Value::Bool(true)),
+            _ if self.take("false") => Ok(Value::Bool(false)),
+            _ if self.take("null") => Ok(Value::Null),
+            _ => self.number(depth),
+        }
+    }
+
+    fn elements<T>(
+        &mut self,
+        [open, close]: [&str; 2],
+        element: impl Fn(&mut Self) -> Result<T, Stop>,
+    ) -> Result<Vec<T>, Stop> {
+        self.expect(open)?;
+        let mut elements = Vec::new();
+        while !self.token(close) {
+            if !elements.is_empty() {
+                self.expect(",")?;
+            }
+            elements.push(element(self)?);
+        }
+        Ok(elements)
+    }
+
+    fn digits(&mut self) -> Result<&'a str, Stop> {
+        Some(self.take_while(|byte| byte.is_ascii_digit()))
+            .filter(|digits| !digits.is_empty())
+            .ok_or(Stop::NoJson)
+    }
+
+    fn number(&mut self, depth: u8) -> Result<Value, Stop> {
+        let start = self.rest;
+        self.take("-");
+        let whole = self.digits()?;
+        let has_fraction = self.take(".") && !self.digits()?.is_empty();
+        let has_exponent = self.take("e") || self.take("E");
+        if has_exponent {
+            let _ = self.take("+") || self.take("-");
+            self.digits()?;
+        }
+        let text = &start[..start.len() - self.rest.len()];
+        // A text such as a hash may begin with digits that are out of range.
+        if (whole.len() > 1 && whole.starts_with('0'))
+            || (depth == 0 && !self.skip_space().is_empty())
+        {
+            return Err(Stop::NoJson);
+        }
+        Ok(if has_fraction || has_exponent {
+            self.budget.charge(text.len() as u64)?;
+            Value::Double(functions::finite(text).ok_or(Fault::Range(Type::Double))?)
+        } else {
+            Value::Int(text.parse().map_err(|_| Fault::Range(Type::Int))?)
+        })
+    }
+
+    fn string(&mut self) -> Result<Value, Stop> {
+        self.expect("\"")?;
+        let mut text = String::new();
+        loop {
+            let plain = self.take_while(|byte| byte >= b' ' && byte != b'"' && byte != b'\\');
+            if self.take("\"") {
+                return Ok(if text.is_empty() {
+                    plain.into()
+                } else {
+                    (text + plain).as_str().into()
+                });
+            }
+            self.budget.charge(1)?;
+            text.push_str(plain);
+            text.push(self.escape().ok_or(Stop::NoJson)?);
+        }
+    }
+
+    fn escape(&mut self) -> Option<char> {
+        if let Some(first) = self.code_unit() {
+            let second = (0xd800..0xdc00).contains(&first).then(|| self.code_unit()).flatten();
+            return char::decode_utf16([first].into_iter().chain(second)).next()?.ok();
+        }
+        let letter = *self.rest.strip_prefix('\\')?.as_bytes().first()?;
+        let place = br#""\/bfnrt"#.iter().position(|known| *known == letter)?;
+        self.rest = &self.rest[2..];
+        Some(b"\"\\/\x08\x0c\n\r\t"[place].into())
+    }
+
+    fn code_unit(&mut self) -> Option<u16> {
+        let (digits, rest) = self.rest.strip_prefix("\\u")?.split_at_checked(4)?;
+        let unit = u16::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with('+'))?;
+        self.rest = rest;
+        Some(unit)
+    }
+}
+
+fn quote(text: &str, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+    out.write_char('"')?;
+    for letter in text.chars() {
+        match letter {
+            '"' | '\\' => write!(out, "\\{letter}")?,
+            _ if letter.is_control() => write!(out, "\\u{:04x}", u32::from(letter))?,
+            _ => out.write_char(letter)?,
+        }
+    }
+    out.write_char('"')
+}
+
+/// JSON. Keys, and values that JSON lacks, become strings; bytes are in hexadecimal.
+impl fmt::Display for Value {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let comma = |place| if place == 0 { "" } else { "," };
+        match self {
+            Self::Null => out.write_str("null"),
+            Self::Bool(value) => write!(out, "{value}"),
+            Self::Int(value) => write!(out, "{value}"),
+            Self::Double(value) if value.is_finite() => write!(out, "{value:?}"),
+            Self::Double(value) => quote(&functions::double_text(*value), out),
+            Self::String(text) => quote(text, out),
+            Self::Bytes(bytes) => {
+                out.write_char('"')?;
+                bytes.iter().try_for_each(|byte| write!(out, "{byte:02x}"))?;
+                out.write_char('"')
+            }
+            Self::List(list) => {
+                out.write_char('[')?;
+                list.items
+                    .iter()
+                    .enumerate()
+                    .try_for_each(|(at, item)| write!(out, "{}{item}", comma(at)))?;
+                out.write_char(']')
+            }
+            Self::Map(map) => {
+                out.write_char('{')?;
+                for (at, (key, value)) in map.items.iter().enumerate() {
+                    let mark = if key.kind() == Type::String { "" } else { "\"" };
+                    write!(out, "{}{mark}{key}{mark}:{value}", comma(at))?;
+                }
+                out.write_char('}')
+            }
+            Self::Timestamp(time) => quote(&time::timestamp_text(*time), out),
+            Self::Duration(length) => quote(&time::duration_text(*length), out),
+            Self::Type(kind) => quote(kind.name(), out),
+        }
+    }
+}

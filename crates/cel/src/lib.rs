@@ -1,0 +1,98 @@
+//! The language of rules: a subset of [CEL](https://cel.dev), with a budget.
+//!
+//! Every node that executes a block evaluates its rules. So the result *and the cost* of each expression are part of
+//! block format 5, and no release may change them. `docs/reference/rules.md` defines both, and `golden.txt` pins them.
+//!
+//! ```
+//! use quorate_cel::{Budget, Rule, Scope, Transaction, Write};
+//!
+//! let rule = Rule::parse("new != null && new >= 0")?;
+//! let writes = [Write { map: "stock", key: b"bolts", old: Some(b"3"), new: Some(b"-500") }];
+//! let mut scope = Scope::new(Transaction { writes: &writes, ..Transaction::NONE });
+//! let refusal = rule.judge(&mut scope, 0, &mut Budget::new(1000)).unwrap_err();
+//! assert_eq!(refusal.span.of(rule.source()), "new >= 0");
+//! # Ok::<(), quorate_cel::Error>(())
+//! ```
+
+mod budget;
+mod check;
+mod error;
+mod eval;
+mod functions;
+mod json;
+mod lexer;
+pub mod limits;
+mod operators;
+mod parser;
+mod scope;
+mod syntax;
+#[cfg(test)]
+mod tests;
+mod time;
+mod value;
+
+pub use budget::Budget;
+pub use error::{Error, Fault, Span};
+pub use scope::{Scope, Sender, Store, Transaction, Write};
+pub use value::{Type, Value};
+
+/// A parsed expression.
+#[derive(Debug)]
+pub struct Rule {
+    source: Box<str>,
+    root: syntax::Expr,
+}
+
+impl Rule {
+    /// Parses an expression. Unknown names pass, and are errors when they are evaluated, as CEL demands.
+    ///
+    /// # Errors
+    /// If the text is no expression of the subset, or passes a [limit](limits).
+    pub fn parse(source: &str) -> Result<Self, Error> {
+        Ok(Self { root: parser::parse(source)?, source: source.into() })
+    }
+
+    /// The text of the expression.
+    #[must_use]
+    pub fn source(&self) -> &str {
+        &self.source
+    }
+
+    /// Looks for mistakes that do not depend on a write. This is advice for people, and no part of the block format.
+    ///
+    /// # Errors
+    /// The first unknown name, operands whose types cannot fit, or a result that cannot be a bool.
+    pub fn check(&self) -> Result<(), Error> {
+        check::rule(&self.root)
+    }
+
+    /// The value of the expression for the write at this place of the scope's transaction.
+    ///
+    /// # Errors
+    /// CEL's errors, and [`Fault::Budget`].
+    pub fn evaluate(
+        &self,
+        scope: &mut Scope<'_>,
+        write: usize,
+        budget: &mut Budget,
+    ) -> Result<Value, Error> {
+        eval::Evaluation::new(scope, write, budget).eval(&self.root)
+    }
+
+    /// Accepts a write if the expression is `true` for it.
+    ///
+    /// # Errors
+    /// As [`Self::evaluate`], or [`Fault::False`] with the part of the expression that has decided.
+    pub fn judge(
+        &self,
+        scope: &mut Scope<'_>,
+        write: usize,
+        budget: &mut Budget,
+    ) -> Result<(), Error> {
+        let mut evaluation = eval::Evaluation::new(scope, write, budget);
+        match evaluation.truth(&self.root)? {
+            true => Ok(()),
+            false => Err(Fault::False.at(evaluation.last_false)),
+        }
+    }
+}

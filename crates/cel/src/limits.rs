@@ -1,0 +1,8 @@
+//! The limits of expressions and values. They are part of block format 5.
+
+/// Bytes of an expression.
+pub const MAX_SOURCE: usize = 4096;
+/// Levels of an expression. It bounds the stack of parser and evaluator. CEL asks for chains of 32 operators.
+pub const MAX_HEIGHT: usize = 48;
+/// Levels of lists and maps in a value. It bounds the stack of all that walks a value.
+pub const MAX_DEPTH: u8 = 48;

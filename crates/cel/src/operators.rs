@@ -1,0 +1,149 @@
+//! Operators and functions with two operands, and their costs.
+
+use std::cmp::Ordering;
+
+use crate::{Budget, Fault, Type, Value, time};
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Operator {
+    Equal,
+    Unequal,
+    Less,
+    AtMost,
+    Greater,
+    AtLeast,
+    In,
+    Add,
+    Subtract,
+    Multiply,
+    Divide,
+    Remainder,
+    Index,
+    Contains,
+    StartsWith,
+    EndsWith,
+    /// The evaluator answers it, because it needs the scope.
+    Get,
+}
+
+impl Operator {
+    /// The operators between their operands, from the weakest binding to the strongest.
+    pub(crate) const LEVELS: [&[Self]; 3] = [
+        &[
+            Self::Equal,
+            Self::Unequal,
+            Self::Less,
+            Self::AtMost,
+            Self::Greater,
+            Self::AtLeast,
+            Self::In,
+        ],
+        &[Self::Add, Self::Subtract],
+        &[Self::Multiply, Self::Divide, Self::Remainder],
+    ];
+
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Equal => "==",
+            Self::Unequal => "!=",
+            Self::Less => "<",
+            Self::AtMost => "<=",
+            Self::Greater => ">",
+            Self::AtLeast => ">=",
+            Self::In => "in",
+            Self::Add => "+",
+            Self::Subtract => "-",
+            Self::Multiply => "*",
+            Self::Divide => "/",
+            Self::Remainder => "%",
+            Self::Index => "[]",
+            Self::Contains => "contains",
+            Self::StartsWith => "startsWith",
+            Self::EndsWith => "endsWith",
+            Self::Get => "get",
+        }
+    }
+
+    pub(crate) fn named(name: &str, is_method: bool) -> Option<Self> {
+        let all: &[Self] = if is_method {
+            &[Self::Contains, Self::StartsWith, Self::EndsWith]
+        } else {
+            &[Self::Get]
+        };
+        all.iter().copied().find(|operator| operator.name() == name)
+    }
+
+    fn cost(self, left: &Value, right: &Value) -> u64 {
+        match self {
+            Self::In if right.kind() == Type::List => right.size(),
+            Self::In => left.size(),
+            Self::Index => right.size(),
+            Self::Add => left.size() + right.size(),
+            // A search can look at each byte twice, and one by one.
+            Self::Contains => 2 * (left.size() + right.size()),
+            _ => left.size().min(right.size()),
+        }
+    }
+
+    pub(crate) fn apply(
+        self,
+        left: &Value,
+        right: &Value,
+        budget: &mut Budget,
+    ) -> Result<Value, Fault> {
+        use Value::{Bool, Double, Duration, Int, List, Map, String, Timestamp};
+        budget.charge(self.cost(left, right))?;
+        let types = || Fault::Types(self.name(), left.kind(), Some(right.kind()));
+        let order = |holds: fn(Ordering) -> bool| {
+            Ok(Bool(left.order(right).map_err(|()| types())?.is_some_and(holds)))
+        };
+        let int = |result: Option<i64>| result.map(Int).ok_or(Fault::Range(Type::Int));
+        match (self, left, right) {
+            (Self::Equal, ..) => Ok(Bool(left.equals(right))),
+            (Self::Unequal, ..) => Ok(Bool(!left.equals(right))),
+            (Self::Less, ..) => order(Ordering::is_lt),
+            (Self::AtMost, ..) => order(Ordering::is_le),
+            (Self::Greater, ..) => order(Ordering::is_gt),
+            (Self::AtLeast, ..) => order(Ordering::is_ge),
+            (Self::In, _, List(list)) => Ok(Bool(list.items.iter().any(|item| item.equals(left)))),
+            (Self::In, Bool(_) | Int(_) | Double(_) | String(_), Map(map)) => {
+                Ok(Bool(map.get(left).is_some()))
+            }
+            (Self::Index, List(list), Int(_) | Double(_)) => {
+                let index = right.as_int().and_then(|index| usize::try_from(index).ok());
+                index.and_then(|index| list.items.get(index)).cloned().ok_or(Fault::NoElement)
+            }
+            (Self::Index, Map(map), String(name)) => {
+                map.get(right).cloned().ok_or_else(|| Fault::NoField(name.clone()))
+            }
+            (Self::Index, Map(map), _) => map.get(right).cloned().ok_or(Fault::NoElement),
+            (Self::Add, Int(a), Int(b)) => int(a.checked_add(*b)),
+            (Self::Subtract, Int(a), Int(b)) => int(a.checked_sub(*b)),
+            (Self::Multiply, Int(a), Int(b)) => int(a.checked_mul(*b)),
+            (Self::Divide | Self::Remainder, Int(_), Int(0)) => Err(Fault::DivisionByZero),
+            (Self::Divide, Int(a), Int(b)) => int(a.checked_div(*b)),
+            (Self::Remainder, Int(a), Int(b)) => int(a.checked_rem(*b)),
+            (Self::Add, Double(a), Double(b)) => Ok(Double(a + b)),
+            (Self::Subtract, Double(a), Double(b)) => Ok(Double(a - b)),
+            (Self::Multiply, Double(a), Double(b)) => Ok(Double(a * b)),
+            (Self::Divide, Double(a), Double(b)) => Ok(Double(a / b)),
+            (Self::Add, String(a), String(b)) => Ok([&**a, &**b].concat().as_str().into()),
+            (Self::Add, List(a), List(b)) => Value::list([&a.items[..], &b.items[..]].concat()),
+            (Self::Add, Timestamp(at), Duration(by)) | (Self::Add, Duration(by), Timestamp(at)) => {
+                time::timestamp(at + i128::from(*by))
+            }
+            (Self::Subtract, Timestamp(at), Duration(by)) => time::timestamp(at - i128::from(*by)),
+            (Self::Subtract, Timestamp(a), Timestamp(b)) => time::duration(a - b),
+            (Self::Add, Duration(a), Duration(b)) => {
+                time::duration(i128::from(*a) + i128::from(*b))
+            }
+            (Self::Subtract, Duration(a), Duration(b)) => {
+                time::duration(i128::from(*a) - i128::from(*b))
+            }
+            (Self::Contains, String(text), String(part)) => Ok(Bool(text.contains(&**part))),
+            (Self::StartsWith, String(text), String(part)) => Ok(Bool(text.starts_with(&**part))),
+            (Self::EndsWith, String(text), String(part)) => Ok(Bool(text.ends_with(&**part))),
+            _ => Err(types()),
+        }
+    }
+}

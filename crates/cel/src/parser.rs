@@ -1,0 +1,324 @@
+//! Makes the tree of an expression, by CEL's grammar.
+
+use crate::functions::Function;
+use crate::lexer::{self, Token};
+use crate::limits::{MAX_HEIGHT, MAX_SOURCE};
+use crate::operators::Operator;
+use crate::scope::Variable;
+use crate::syntax::{Expr, Macro, Node};
+use crate::{Error, Fault, Span, Type, Value};
+
+type Parsed<T = Expr> = Result<T, Error>;
+
+const LITERALS: [&str; 3] = ["true", "false", "null"];
+const RESERVED: [&str; 17] = [
+    "as",
+    "break",
+    "const",
+    "continue",
+    "else",
+    "for",
+    "function",
+    "if",
+    "import",
+    "let",
+    "loop",
+    "package",
+    "namespace",
+    "return",
+    "var",
+    "void",
+    "while",
+];
+
+pub(crate) fn parse(source: &str) -> Parsed {
+    if source.len() > MAX_SOURCE {
+        return Err(Fault::TooLong.at(Span::default()));
+    }
+    let mut parser =
+        Parser { tokens: lexer::tokens(source)?, at: 0, nesting: 0, locals: Vec::new() };
+    let root = parser.expr()?;
+    match parser.peek() {
+        Token::End => Ok(root),
+        Token::Name("and" | "or" | "AND" | "OR") => {
+            parser.fail("\"and\" is `&&`, and \"or\" is `||`")
+        }
+        _ => parser.fail("an operator or the end must come here"),
+    }
+}
+
+struct Parser<'a> {
+    tokens: Vec<(Token<'a>, Span)>,
+    at: usize,
+    nesting: usize,
+    /// The variables of the enclosing macros.
+    locals: Vec<&'a str>,
+}
+
+impl<'a> Parser<'a> {
+    fn peek(&self) -> &Token<'a> {
+        &self.tokens[self.at].0
+    }
+
+    fn span(&self) -> Span {
+        self.tokens[self.at].1
+    }
+
+    /// From `start` to the last token that was taken.
+    fn since(&self, start: Span) -> Span {
+        start.to(self.tokens[self.at - 1].1)
+    }
+
+    fn fail<T>(&self, why: &'static str) -> Parsed<T> {
+        Err(Fault::Syntax(why).at(self.span()))
+    }
+
+    fn take(&mut self, mark: &'static str) -> bool {
+        let is_next = *self.peek() == Token::Mark(mark);
+        self.at += usize::from(is_next);
+        is_next
+    }
+
+    fn expect(&mut self, mark: &'static str, otherwise: &'static str) -> Parsed<()> {
+        if self.take(mark) { Ok(()) } else { self.fail(otherwise) }
+    }
+
+    fn name(&mut self) -> Parsed<&'a str> {
+        match *self.peek() {
+            Token::Name(name) if !LITERALS.contains(&name) => {
+                self.at += 1;
+                Ok(name)
+            }
+            _ => self.fail("a name must come here"),
+        }
+    }
+
+    fn node(&self, start: Span, node: Node) -> Parsed {
+        let height = 1 + node.children().map(|child| child.height).max().unwrap_or(0);
+        let span = self.since(start);
+        if height > MAX_HEIGHT {
+            Err(Fault::TooHigh.at(span))
+        } else {
+            Ok(Expr { node, span, height })
+        }
+    }
+
+    /// All recursion passes through here.
+    fn nested(&mut self, parse: fn(&mut Self) -> Parsed) -> Parsed {
+        if self.nesting == MAX_HEIGHT {
+            return Err(Fault::TooHigh.at(self.span()));
+        }
+        self.nesting += 1;
+        let expr = parse(self)?;
+        self.nesting -= 1;
+        Ok(expr)
+    }
+
+    fn expr(&mut self) -> Parsed {
+        self.nested(|parser| {
+            let (start, condition) = (parser.span(), parser.logic(true)?);
+            if !parser.take("?") {
+                return Ok(condition);
+            }
+            let then = parser.logic(true)?;
+            parser.expect(":", "`:` must come here")?;
+            let otherwise = parser.expr()?;
+            parser.node(start, Node::Conditional(Box::new([condition, then, otherwise])))
+        })
+    }
+
+    fn logic(&mut self, decisive: bool) -> Parsed {
+        let (start, mut operands) = (self.span(), Vec::new());
+        while operands.is_empty() || self.take(if decisive { "||" } else { "&&" }) {
+            operands.push(if decisive { self.logic(false) } else { self.binary(0) }?);
+        }
+        match operands.len() {
+            1 => Ok(operands.remove(0)),
+            _ => self.node(start, Node::Logic { decisive, operands }),
+        }
+    }
+
+    fn binary(&mut self, level: usize) -> Parsed {
+        let Some(operators) = Operator::LEVELS.get(level) else { return self.unary() };
+        let (start, mut left) = (self.span(), self.binary(level + 1)?);
+        while let Some(&operator) = operators.iter().find(|operator| self.take(operator.name())) {
+            let right = self.binary(level + 1)?;
+            let node = match (&left.node, operator, &right.node) {
+                (
+                    &Node::Variable(variable),
+                    Operator::Equal | Operator::Unequal,
+                    Node::Literal(Value::Null),
+                )
+                | (
+                    Node::Literal(Value::Null),
+                    Operator::Equal | Operator::Unequal,
+                    &Node::Variable(variable),
+                ) => Node::Presence { variable, is_present: operator == Operator::Unequal },
+                _ => Node::Binary(operator, Box::new([left, right])),
+            };
+            left = self.node(start, node)?;
+        }
+        Ok(left)
+    }
+
+    fn unary(&mut self) -> Parsed {
+        let start = self.span();
+        let is_sign =
+            matches!(self.tokens.get(self.at + 1), Some((Token::Int(_) | Token::Double(_), _)));
+        let function = match () {
+            () if self.take("!") => Function::Not,
+            () if !is_sign && self.take("-") => Function::Negate,
+            () => return self.member(),
+        };
+        let operand = self.nested(Self::unary)?;
+        self.node(start, Node::Call(function, Box::new(operand)))
+    }
+
+    fn member(&mut self) -> Parsed {
+        let (start, mut expr) = (self.span(), self.primary()?);
+        loop {
+            let node = if self.take("[") {
+                let index = self.expr()?;
+                self.expect("]", "`]` must come here")?;
+                Node::Binary(Operator::Index, Box::new([expr, index]))
+            } else if self.take(".") {
+                let name = self.name()?;
+                if self.take("(") {
+                    self.method(expr, name)?
+                } else {
+                    Node::Field(Box::new(expr), name.into())
+                }
+            } else {
+                return Ok(expr);
+            };
+            expr = self.node(start, node)?;
+        }
+    }
+
+    fn primary(&mut self) -> Parsed {
+        let (start, sign) = (self.span(), if self.take("-") { -1 } else { 1 });
+        let (token, span) = self.tokens[self.at].clone();
+        let missing = Fault::Syntax("a value must come here").at(span);
+        self.at += usize::from(token != Token::End);
+        let node = match token {
+            Token::Int(number) => {
+                let int = i64::try_from(i128::from(sign) * i128::from(number));
+                Node::Literal(Value::Int(int.map_err(|_| Fault::Range(Type::Int).at(span))?))
+            }
+            Token::Double(number) => Node::Literal(Value::Double(f64::from(sign) * number)),
+            Token::String(text) => Node::Literal(text.as_str().into()),
+            Token::Name(name) if RESERVED.contains(&name) => {
+                return Err(Fault::Syntax(
+                    "CEL reserves this word; a choice is `condition ? a : b`",
+                )
+                .at(span));
+            }
+            Token::Name(name) if !LITERALS.contains(&name) && self.take("(") => {
+                self.function(name)?
+            }
+            Token::Name(name) => self.named(name),
+            Token::Mark("(") => {
+                let inner = self.expr()?;
+                return self.expect(")", "`)` must come here").map(|()| inner);
+            }
+            Token::Mark("[") => {
+                list(self.elements("]", Self::expr)?).map_err(|it| it.at(self.since(start)))?
+            }
+            Token::Mark("{") => {
+                Node::Map(self.elements("}", Self::entry)?.into_iter().flatten().collect())
+            }
+            Token::Mark(_) | Token::End => return Err(missing),
+        };
+        self.node(start, node)
+    }
+
+    fn entry(&mut self) -> Parsed<[Expr; 2]> {
+        let key = self.expr()?;
+        self.expect(":", "`:` must come here")?;
+        Ok([key, self.expr()?])
+    }
+
+    /// Elements between commas, up to `close`. Only lists and maps may end with a comma.
+    fn elements<T>(
+        &mut self,
+        close: &'static str,
+        element: fn(&mut Self) -> Parsed<T>,
+    ) -> Parsed<Vec<T>> {
+        let mut elements = Vec::new();
+        while !((elements.is_empty() || close != ")") && self.take(close)) {
+            elements.push(element(self)?);
+            if self.take(close) {
+                break;
+            }
+            self.expect(",", "a comma or the closing bracket must come here")?;
+        }
+        Ok(elements)
+    }
+
+    fn named(&self, name: &str) -> Node {
+        let local = || self.locals.iter().rposition(|local| *local == name).map(Node::Local);
+        let kind = || Type::NAMED.into_iter().find(|kind| kind.name() == name);
+        match name {
+            "null" => Node::Literal(Value::Null),
+            "true" | "false" => Node::Literal(Value::Bool(name == "true")),
+            _ => local()
+                .or_else(|| Variable::named(name).map(Node::Variable))
+                .or_else(|| kind().map(|kind| Node::Literal(Value::Type(kind))))
+                .unwrap_or_else(|| Node::Unknown(Fault::UnknownName(name.into()))),
+        }
+    }
+
+    fn function(&mut self, name: &str) -> Parsed<Node> {
+        let (start, arguments) = (self.span(), self.elements(")", Self::expr)?);
+        if name != "has" {
+            return Ok(call(name, false, arguments));
+        }
+        match <[Expr; 1]>::try_from(arguments) {
+            Ok([Expr { node: Node::Field(map, field), .. }]) => Ok(Node::Has(map, field)),
+            _ => {
+                Err(Fault::Syntax("`has` takes one field, as in has(new.state)")
+                    .at(self.since(start)))
+            }
+        }
+    }
+
+    fn method(&mut self, target: Expr, name: &str) -> Parsed<Node> {
+        let Some(kind) = Macro::ALL.into_iter().find(|kind| kind.name() == name) else {
+            let arguments = self.elements(")", Self::expr)?;
+            return Ok(call(name, true, [target].into_iter().chain(arguments).collect()));
+        };
+        const FORM: &str = "a macro takes a name and an expression, as in list.all(x, x > 0)";
+        let local = self.name()?;
+        self.expect(",", FORM)?;
+        self.locals.push(local);
+        let mut bodies = vec![self.expr()?];
+        if kind == Macro::Map && self.take(",") {
+            bodies.push(self.expr()?);
+        }
+        self.locals.pop();
+        self.expect(")", FORM)?;
+        Ok(Node::Macro(kind, Box::new(target), bodies))
+    }
+}
+
+fn list(items: Vec<Expr>) -> Result<Node, Fault> {
+    let literal = |item: &Expr| {
+        if let Node::Literal(value) = &item.node { Some(value.clone()) } else { None }
+    };
+    match items.iter().map(literal).collect() {
+        Some(values) => Value::list(values).map(Node::Literal),
+        None => Ok(Node::List(items)),
+    }
+}
+
+/// The target of a method is its first argument.
+fn call(name: &str, is_method: bool, arguments: Vec<Expr>) -> Node {
+    let node = match <[Expr; 1]>::try_from(arguments) {
+        Ok([only]) => {
+            Function::named(name, is_method).map(|function| Node::Call(function, Box::new(only)))
+        }
+        Err(arguments) => (Operator::named(name, is_method).zip(arguments.try_into().ok()))
+            .map(|(operator, both)| Node::Binary(operator, both)),
+    };
+    node.unwrap_or_else(|| Node::Unknown(Fault::UnknownFunction(name.into())))
+}

@@ -1,0 +1,193 @@
+//! What a rule sees: a write, its transaction, and the state before that.
+
+use std::borrow::Cow;
+
+use crate::{Budget, Fault, Value, budget, json};
+
+/// The units for a call of `get`, beside those for its value. The store searches a map and decrypts.
+const GET: u64 = 100;
+/// The units for `sender`, and for each element of `writes` beside those for its values.
+const RECORD: u64 = 16;
+
+/// What a transaction does to one key, from before its first write to after its last.
+#[derive(Clone, Copy, Debug)]
+pub struct Write<'a> {
+    /// The name of the map.
+    pub map: &'a str,
+    /// The key.
+    pub key: &'a [u8],
+    /// The plain value before.
+    pub old: Option<&'a [u8]>,
+    /// The plain value after.
+    pub new: Option<&'a [u8]>,
+}
+
+/// Who has signed a transaction. What is not known of it is empty.
+#[derive(Clone, Copy, Debug)]
+pub struct Sender<'a> {
+    /// Its public key.
+    pub key: &'a str,
+    /// Its name in the group.
+    pub name: &'a str,
+    /// Its role in the group.
+    pub role: &'a str,
+    /// The name of the member that answers for it: its own, or that of an application's sponsor.
+    pub member: &'a str,
+}
+
+/// The state before a transaction.
+pub trait Store {
+    /// The plain value of a key.
+    ///
+    /// # Errors
+    /// [`Fault::Unreadable`].
+    fn get(&self, map: &str, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>, Fault>;
+}
+
+/// An empty state.
+impl Store for () {
+    fn get(&self, _: &str, _: &[u8]) -> Result<Option<Cow<'_, [u8]>>, Fault> {
+        Ok(None)
+    }
+}
+
+/// A transaction at its place in a block.
+#[derive(Clone, Copy)]
+pub struct Transaction<'a> {
+    /// Its sender.
+    pub sender: Sender<'a>,
+    /// The block's time, in nanoseconds since 1970.
+    pub time_ns: i64,
+    /// One for each key.
+    pub writes: &'a [Write<'a>],
+    /// The state before it.
+    pub store: &'a dyn Store,
+}
+
+impl Transaction<'_> {
+    /// No writes, by nobody, in 1970.
+    pub const NONE: Self = Self {
+        sender: Sender { key: "", name: "", role: "", member: "" },
+        time_ns: 0,
+        writes: &[],
+        store: &(),
+    };
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Variable {
+    Old,
+    New,
+    Key,
+    Sender,
+    Time,
+    Writes,
+}
+
+impl Variable {
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        Some(match name {
+            "old" => Self::Old,
+            "new" => Self::New,
+            "key" => Self::Key,
+            "sender" => Self::Sender,
+            "time" => Self::Time,
+            "writes" => Self::Writes,
+            _ => return None,
+        })
+    }
+}
+
+type Known = Option<Result<Value, Fault>>;
+
+/// The variables of one transaction. The first rule that reads one pays for it, and later ones share it.
+pub struct Scope<'a> {
+    trx: Transaction<'a>,
+    /// `old`, `new` and `key` of each write.
+    parts: Vec<[Known; 3]>,
+    sender: Known,
+    writes: Known,
+}
+
+impl<'a> Scope<'a> {
+    /// The scope of a transaction.
+    #[must_use]
+    pub fn new(trx: Transaction<'a>) -> Self {
+        Self { trx, parts: vec![[None, None, None]; trx.writes.len()], sender: None, writes: None }
+    }
+
+    /// Whether a variable is not `null`. At a place without a write, those of a write are.
+    pub(crate) fn has(&self, variable: Variable, place: usize) -> bool {
+        let write = self.trx.writes.get(place);
+        match variable {
+            Variable::Old => write.is_some_and(|write| write.old.is_some()),
+            Variable::New => write.is_some_and(|write| write.new.is_some()),
+            Variable::Key => write.is_some(),
+            Variable::Sender | Variable::Time | Variable::Writes => true,
+        }
+    }
+
+    pub(crate) fn read(
+        &mut self,
+        variable: Variable,
+        place: usize,
+        budget: &mut Budget,
+    ) -> Result<Value, Fault> {
+        match (variable, self.trx.writes.get(place)) {
+            (Variable::Time, _) => Ok(Value::Timestamp(self.trx.time_ns.into())),
+            (Variable::Sender, _) => once(&mut self.sender, || {
+                budget.charge(RECORD)?;
+                let Sender { key, name, role, member } = self.trx.sender;
+                record([("key", key), ("member", member), ("name", name), ("role", role)])
+            }),
+            (Variable::Writes, _) => {
+                let writes = self.writes.take().unwrap_or_else(|| self.all_writes(budget));
+                self.writes.insert(writes).clone()
+            }
+            (_, None) => Ok(Value::Null),
+            (Variable::Old, Some(write)) => {
+                once(&mut self.parts[place][0], || json::read(write.old, budget))
+            }
+            (Variable::New, Some(write)) => {
+                once(&mut self.parts[place][1], || json::read(write.new, budget))
+            }
+            (Variable::Key, Some(write)) => once(&mut self.parts[place][2], || {
+                budget.charge(budget::of_bytes(write.key.len())).map(|()| Value::text(write.key))
+            }),
+        }
+    }
+
+    fn all_writes(&mut self, budget: &mut Budget) -> Result<Value, Fault> {
+        let writes = self.trx.writes.iter().enumerate().map(|(place, write)| {
+            budget.charge(RECORD + budget::of_bytes(write.map.len()))?;
+            let mut read = |variable| self.read(variable, place, budget);
+            let (key, old, new) =
+                (read(Variable::Key)?, read(Variable::Old)?, read(Variable::New)?);
+            record([("key", key), ("map", write.map.into()), ("new", new), ("old", old)])
+        });
+        Value::list(writes.collect::<Result<_, _>>()?)
+    }
+
+    pub(crate) fn get(
+        &self,
+        map: &Value,
+        key: &Value,
+        budget: &mut Budget,
+    ) -> Result<Value, Fault> {
+        budget.charge(GET + map.size() + key.size())?;
+        let stored = match (map, key) {
+            (Value::String(map), Value::String(key)) => self.trx.store.get(map, key.as_bytes())?,
+            (Value::String(map), Value::Bytes(key)) => self.trx.store.get(map, key)?,
+            _ => return Err(Fault::Types("get", map.kind(), Some(key.kind()))),
+        };
+        json::read(stored.as_deref(), budget)
+    }
+}
+
+fn once(known: &mut Known, read: impl FnOnce() -> Result<Value, Fault>) -> Result<Value, Fault> {
+    known.get_or_insert_with(read).clone()
+}
+
+fn record(fields: [(&str, impl Into<Value>); 4]) -> Result<Value, Fault> {
+    Value::map(fields.into_iter().map(|(name, value)| (name.into(), value.into())).collect())
+}

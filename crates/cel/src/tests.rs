@@ -1,0 +1,204 @@
+//! The golden file, the limits, and the messages for people.
+
+use std::borrow::Cow;
+use std::path::Path;
+
+use crate::limits::{MAX_DEPTH, MAX_HEIGHT, MAX_SOURCE};
+use crate::{
+    Budget, Error, Fault, Rule, Scope, Sender, Store, Transaction, Type, Value, Write, time,
+};
+
+const UNITS: u64 = 100_000;
+
+struct Prices;
+
+impl Store for Prices {
+    fn get(&self, map: &str, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>, Fault> {
+        match (map, key) {
+            ("prices", b"bolts") => Ok(Some(br#"{"cents": 12}"#.into())),
+            ("prices", _) => Ok(None),
+            _ => Err(Fault::Unreadable),
+        }
+    }
+}
+
+/// Runs `act` for Bob's transaction, which sets an order to `new` and deletes its draft.
+fn shipping<T>(new: &[u8], act: impl FnOnce(&mut Scope<'_>) -> T) -> T {
+    let writes = [
+        Write {
+            map: "orders",
+            key: b"1001",
+            old: Some(br#"{"state": "ordered"}"#),
+            new: Some(new),
+        },
+        Write { map: "drafts", key: b"\xff", old: Some(b"\xfe\x00"), new: None },
+    ];
+    let sender = Sender { key: "A1", name: "Bob Ltd/shop", role: "application", member: "Bob Ltd" };
+    act(&mut Scope::new(Transaction {
+        sender,
+        time_ns: 1_709_251_199_500_000_000,
+        writes: &writes,
+        store: &Prices,
+    }))
+}
+
+/// The value or the error, and the cost.
+fn run(source: &str, new: &[u8]) -> (Result<Value, Error>, u64) {
+    let mut budget = Budget::new(UNITS);
+    let result = Rule::parse(source)
+        .and_then(|rule| shipping(new, |scope| rule.evaluate(scope, 0, &mut budget)));
+    (result, UNITS - budget.left())
+}
+
+fn fault(source: &str, new: &[u8]) -> Option<Fault> {
+    run(source, new).0.err().map(|error| error.fault)
+}
+
+/// A line is `EXPRESSION [<- NEW] => RESULT @ COST`. Add lines without a result, and run with `QUORATE_BLESS=1`.
+#[test]
+fn results_and_costs_are_those_of_the_golden_file() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden.txt");
+    let golden = std::fs::read_to_string(&path).unwrap();
+    let mut completed = String::new();
+    for line in golden.lines() {
+        let case = line.split(" => ").next().unwrap();
+        let (source, new) = case.split_once(" <- ").unwrap_or((case, r#"{"state": "shipped"}"#));
+        let found = match run(source, new.as_bytes()) {
+            _ if line.starts_with('#') => line.to_owned(),
+            (Ok(value), cost) => format!("{case} => {} {value} @ {cost}", value.kind()),
+            (Err(Error { fault: Fault::Budget, .. }), cost) => format!("{case} => budget @ {cost}"),
+            (Err(_), _) if Rule::parse(source).is_err() => format!("{case} => no expression"),
+            (Err(_), cost) => format!("{case} => error @ {cost}"),
+        };
+        assert!(line == found || line == case, "the block format has changed:\n{line}\n{found}");
+        completed += &format!("{found}\n");
+    }
+    if std::env::var_os("QUORATE_BLESS").is_some() {
+        std::fs::write(path, completed).unwrap();
+    } else {
+        assert!(completed == golden, "some lines have no result");
+    }
+}
+
+#[test]
+fn each_limit_holds_at_its_edge_on_a_small_stack() {
+    let nest = |open: &str, core: &str, close: &str, count| {
+        open.repeat(count) + core + &close.repeat(count)
+    };
+    let check = move || {
+        for (open, close) in
+            [("(", ")"), ("!", ""), ("[", "]"), ("dyn(", ")"), ("", "==true"), ("[1].all(x,", ")")]
+        {
+            assert_eq!(fault(&nest(open, "true", close, MAX_HEIGHT - 1), b""), None, "{open}");
+            for count in [MAX_HEIGHT, 300] {
+                assert_eq!(
+                    fault(&nest(open, "true", close, count), b""),
+                    Some(Fault::TooHigh),
+                    "{open}"
+                );
+            }
+        }
+        assert_eq!(
+            fault(&" ".repeat(MAX_SOURCE - 1).chars().chain(['1']).collect::<String>(), b""),
+            None
+        );
+        assert_eq!(fault(&"1".repeat(MAX_SOURCE + 1), b""), Some(Fault::TooLong));
+        let deepest = nest("[", "", "]", MAX_DEPTH.into());
+        assert_eq!(fault("new == new", deepest.as_bytes()), None);
+        assert_eq!(fault("[new]", deepest.as_bytes()), Some(Fault::TooDeep));
+        assert_eq!(fault("new", "[".repeat(300_000).as_bytes()), Some(Fault::TooDeep));
+    };
+    std::thread::Builder::new().stack_size(1 << 20).spawn(check).unwrap().join().unwrap();
+}
+
+#[test]
+fn nothing_escapes_the_budget() {
+    let numbers = format!("[{}0]", "0,".repeat(2000));
+    for source in [
+        "new.all(a, new.all(b, true)) || true".to_owned(),
+        "new.exists(a, new.exists(b, 1 / 0 == 1))".to_owned(),
+        "new.all(a, new == new)".to_owned(),
+        "new.all(a, get('prices', 'bolts') != 0)".to_owned(),
+        format!("[1]{}", ".map(x, [x, x])".repeat(40)),
+        format!("['0123456789abcdef']{}", ".map(x, x + x)".repeat(40)),
+    ] {
+        assert_eq!(fault(&source, numbers.as_bytes()), Some(Fault::Budget), "{source}");
+    }
+    let large = format!("[{}0]", "0,".repeat(150_000));
+    assert_eq!(fault("size(new) > 0", large.as_bytes()), Some(Fault::Budget));
+    assert_eq!(run("old == null || new != null", large.as_bytes()).1, 3);
+}
+
+#[test]
+fn a_refusal_names_the_part_that_has_decided() {
+    for (source, part) in [
+        ("new != null && (old == null ? true : key == '1' && true)", "key == '1'"),
+        ("(key == '1' || key == '2') && true", "key == '1' || key == '2'"),
+        ("1 / 0 == 1 && key == '2'", "key == '2'"),
+        ("writes.all(w, w.map != '' && w.new != null)", "w.new != null"),
+        ("!(key != '1')", "!(key != '1')"),
+        ("true && new.stat == 'paid'", "new.stat"),
+    ] {
+        let rule = Rule::parse(source).unwrap();
+        let refusal =
+            shipping(b"{}", |scope| rule.judge(scope, 0, &mut Budget::new(UNITS))).unwrap_err();
+        assert_eq!(refusal.span.of(source), part);
+    }
+}
+
+#[test]
+fn mistakes_are_shown_with_their_place() {
+    let mistake = |source| Rule::parse(source).and_then(|rule| rule.check()).err();
+    for (source, part, words) in [
+        ("new.state = 'paid'", "=", "`==` compares"),
+        ("new > 0 and old > 0", "and", "`&&`"),
+        ("new.state == paid", "paid", "needs quotes"),
+        ("new.state == “paid”", "“", "straight quotes"),
+        ("sender == 'Bob Ltd'", "sender == 'Bob Ltd'", "map and string"),
+        ("sender.nam == 'Bob Ltd'", "sender.nam", "no field \"nam\""),
+        ("key == 1001", "key == 1001", "string and int"),
+        ("time < '2030-01-01'", "time < '2030-01-01'", "timestamp and string"),
+        ("time < timestamp('2030-01-01')", "timestamp('2030-01-01')", "form"),
+        ("key.matches('a')", "key.matches('a')", "no function `matches`"),
+        ("true && size(key)", "size(key)", "true or false"),
+        ("new >", "", "a value must come"),
+    ] {
+        let found = mistake(source).expect(source);
+        assert!(
+            found.span.of(source) == part && found.to_string().contains(words),
+            "{source}: {found:?}"
+        );
+    }
+    for source in [
+        "int(key) / (size(key) - 1) > 0",
+        "time - timestamp(key) < duration('1h')",
+        "writes[0].new",
+        "size(key) == 1.0",
+    ] {
+        assert_eq!(mistake(source), None, "{source}");
+    }
+    let source = "true &&\n  'é' < x";
+    assert_eq!(mistake(source).unwrap().span.line_and_column(source), (2, 9));
+    assert_eq!(
+        fault("new[new.a]", br#"{"a": "\u001b[2J"}"#).unwrap().to_string(),
+        r#"there is no field "\u{1b}[2J""#
+    );
+    assert_eq!(fault("-key", b""), Some(Fault::Types("-", Type::String, None)));
+}
+
+#[test]
+fn days_follow_each_other_in_the_calendar() {
+    let days = |from: &str, count| {
+        let first = time::read_timestamp(from).unwrap();
+        (0..count).map(move |day| first + day * time::DAY)
+    };
+    let starts = [
+        "0001-01-01T00:00:00Z",
+        "1896-01-01T23:59:59Z",
+        "1996-01-01T00:00:00.5Z",
+        "9991-01-01T00:00:00Z",
+    ];
+    for time in starts.into_iter().flat_map(|from| days(from, 3287)) {
+        assert_eq!(time::read_timestamp(&time::timestamp_text(time)), Some(time));
+    }
+}
