@@ -146,9 +146,10 @@ test-web: test-build ## The dashboard: lints, its checks of proofs, and a browse
 
 # The folder with other projects' test files. docs/develop/raft-scenarios.md has its layout.
 CONFORMANCE ?=
-test-conformance: test-build ## Other projects' Raft scenarios and age files, from the folder CONFORMANCE.
+test-conformance: test-build ## Other projects' Raft scenarios, age files and CEL cases, from the folder CONFORMANCE.
 	@[ -d "$(CONFORMANCE)" ] || { echo "name a folder: make test-conformance CONFORMANCE=DIR" >&2; exit 2; }
 	CONFORMANCE="$(CONFORMANCE)" $(SUITE) --ignored conformance::
+	"$(CONFORMANCE)/conformance/cel/run" $(TESTED)
 
 # These wait for pauses and failovers. The short form keeps the crashes of each kind of server.
 LONG_SERVICE_TESTS := outlasts leader_of_a_cluster_dies slow_transfers

@@ -10,4 +10,5 @@ mod invitations;
 mod losses;
 mod offline;
 mod outsiders;
+mod rules;
 mod writes;

@@ -56,7 +56,11 @@ const headerIn = (frame: Answer): Header =>
   verifying(() => readHeader(Reader.versioned(frame.bytes("block"), "the block", VERSION.history)));
 
 export const receiptOf = ({ trx, result }: Item, { at, time, basis }: Verified, proof: Receipt["proof"]): Receipt => ({
-  ...{ trxId: trx.trxId, ...placed(at), time, sender: trx.senderPubkey, status: result?.status ?? null },
+  ...{ trxId: trx.trxId, ...placed(at), time, sender: trx.senderPubkey },
+  status: result?.status === "refused_by_rule" ? "refused" : (result?.status ?? null),
+  ...(result?.status === "refused_by_rule" && {
+    breach: { write: result.write, cause: result.cause, scope: result.scope },
+  }),
   ...{ proof, basis, verified: true },
   ...(result?.status === "refused" && { reason: result.reason }),
 });

@@ -2,7 +2,7 @@
 import { toHex, utf8ToBytes } from "#verify/bytes";
 
 import { Answer, ensure } from "./answer.js";
-import { InvalidInput, MissingHistory, NodeError, QuotaExceeded, QuorateError, Unreachable } from "./errors.js";
+import { InvalidInput, MissingHistory, NodeError, QuotaExceeded, QuorateError, Rejected, Unreachable } from "./errors.js";
 import type { Bytes, ClientOptions } from "./types.js";
 
 /** Bytes of an answer or event. The largest are view chains, which grow with each change of the producers. */
@@ -89,6 +89,7 @@ function refusal({ status, headers, type }: Response, body: Uint8Array): Quorate
     if (cause === "pruned") return new MissingHistory(message);
     if (cause === "over_quota") return new QuotaExceeded(message, false);
     const hint = status === 401 ? TOKEN_HINT : error.text("hint");
+    if (cause === "refused_by_rule") return new Rejected(message, hint, false);
     refused = new NodeError(message, hint, status, error.text("code"), cause ? { cause } : {});
   } catch {
     const hint = "check the URL, and any proxy before the node";

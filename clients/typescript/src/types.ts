@@ -166,6 +166,8 @@ export interface Receipt {
   status: "done" | "condition_failed" | "refused" | null;
   /** Why the block has refused it, for example `not_a_writer`. */
   reason?: string;
+  /** The rule for values that has refused it, in place of a reason: the write's place and the prefix's length. */
+  breach?: { write: number; cause: "false" | "error" | "budget"; scope: number };
   /** As JSON, a file for `checkProof`. In block formats 1 to 4 it contains the group's cipher key. */
   proof: Record<string, unknown>;
   /** `null` if the result is not verified. */

@@ -1,5 +1,5 @@
 /** Sends writes and posts, each exactly once, and accepts only the receipt of the caller's own request. */
-import { describeReason } from "#verify/block";
+import { describeBreach, describeReason } from "#verify/block";
 import { toBase64, toHex, utf8ToBytes } from "#verify/bytes";
 import { MAP_WRITE, POST } from "#verify/content";
 import { isEncrypted } from "#verify/sealed";
@@ -23,7 +23,7 @@ import { wasNotSent, type Http } from "./http.js";
 import type { AskedWrite, Ledger } from "./ledger.js";
 import { randomBytes } from "./random.js";
 import { readersOf } from "./readers.js";
-import { payloadOf, signedTrx, type Unsigned } from "./signed.js";
+import { payloadOf, signedTrx, spelledOut, type Unsigned } from "./signed.js";
 import type { Signer } from "./signer.js";
 import type { Receipt } from "./types.js";
 
@@ -126,17 +126,20 @@ async function sendSigned(ledger: BlockLedger, call: Call, signer: Signer, conte
   };
 }
 
-/** Throws unless a transaction has taken effect. */
-export function requireEffect({ status, reason, block, trxId, verified }: Receipt): void {
+/** Throws unless a transaction has taken effect. With its writes the error of a rule names map and key. */
+export function requireEffect(receipt: Receipt, asked: readonly AskedWrite[] = []): void {
+  const { status, reason, breach, block, trxId, verified } = receipt;
   if (status === "condition_failed") throw new ConditionFailed(verified);
   if (status !== "refused") return;
-  const message = `block ${block} refuses transaction ${trxId}: ${describeReason(reason ?? "")}`;
+  const write = breach && spelledOut(asked)[breach.write];
+  const byRule = breach && (write ? describeBreach(breach, write.map, write.key) : "a rule does not accept a write");
+  const message = `block ${block} refuses transaction ${trxId}: ${byRule ?? describeReason(reason ?? "")}`;
   if (reason === "quota") throw new QuotaExceeded(message, true);
   throw new Rejected(message, "the group's rules do not allow this: ask the group's owners", true);
 }
 
-function outcome(receipt: Receipt, key: string): Receipt {
-  requireEffect(receipt);
+function outcome(receipt: Receipt, key: string, asked: readonly AskedWrite[]): Receipt {
+  requireEffect(receipt, asked);
   return keyed(receipt, key);
 }
 
@@ -169,7 +172,7 @@ export async function write(ledger: Ledger, asked: AskedWrite[], givenKey: strin
       const readers = closed.length > 0 ? await readersOf(call, ledger.id) : undefined;
       const payload = await payloadOf(asked, { cipher: ledger.cipher, nodesSeal: ledger.hasHistory, readers });
       const meanwhile = await sendSigned(ledger, call, signer, { trxId: ownId, type: MAP_WRITE, payload });
-      return outcome(await accepted(ownId, ledger.confirm(call, ownId, asked, key, meanwhile)), key);
+      return outcome(await accepted(ownId, ledger.confirm(call, ownId, asked, key, meanwhile)), key, asked);
     }
     // After this time the group may have forgotten the key, and would execute a repetition again.
     const sending = call.lasting(Math.min(call.left, ledger.keepsKeysMs));
@@ -193,7 +196,7 @@ export async function write(ledger: Ledger, asked: AskedWrite[], givenKey: strin
       return accepted(trxId, ledger.confirm(call, trxId, asked, key));
     };
     const receipt = await sending.repeat(attempt, (error) => mayPass(error) || (!ownId && isUndone(error)));
-    return outcome(hides ? { ...receipt, verified: false, basis: null } : receipt, key);
+    return outcome(hides ? { ...receipt, verified: false, basis: null } : receipt, key, asked);
   });
 }
 

@@ -1,6 +1,7 @@
 //! What a rule sees: a write, its transaction, and the state before that.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 
 use crate::{Budget, Fault, Value, budget, json};
 
@@ -107,17 +108,32 @@ pub struct Scope<'a> {
     parts: Vec<[Known; 3]>,
     sender: Known,
     writes: Known,
+    has_read_ledger: Cell<bool>,
 }
 
 impl<'a> Scope<'a> {
     /// The scope of a transaction.
     #[must_use]
     pub fn new(trx: Transaction<'a>) -> Self {
-        Self { trx, parts: vec![[None, None, None]; trx.writes.len()], sender: None, writes: None }
+        let parts = vec![[None, None, None]; trx.writes.len()];
+        Self { trx, parts, sender: None, writes: None, has_read_ledger: Cell::new(false) }
+    }
+
+    /// Whether a rule has looked at more than `new` and `key` since the last call. If not, it has the same value in
+    /// every state and at every time.
+    pub fn take_has_read_ledger(&mut self) -> bool {
+        self.has_read_ledger.take()
+    }
+
+    fn note(&self, variable: Variable) {
+        if !matches!(variable, Variable::New | Variable::Key) {
+            self.has_read_ledger.set(true);
+        }
     }
 
     /// Whether a variable is not `null`. At a place without a write, those of a write are.
     pub(crate) fn has(&self, variable: Variable, place: usize) -> bool {
+        self.note(variable);
         let write = self.trx.writes.get(place);
         match variable {
             Variable::Old => write.is_some_and(|write| write.old.is_some()),
@@ -133,6 +149,7 @@ impl<'a> Scope<'a> {
         place: usize,
         budget: &mut Budget,
     ) -> Result<Value, Fault> {
+        self.note(variable);
         match (variable, self.trx.writes.get(place)) {
             (Variable::Time, _) => Ok(Value::Timestamp(self.trx.time_ns.into())),
             (Variable::Sender, _) => once(&mut self.sender, || {
@@ -174,6 +191,7 @@ impl<'a> Scope<'a> {
         key: &Value,
         budget: &mut Budget,
     ) -> Result<Value, Fault> {
+        self.has_read_ledger.set(true);
         budget.charge(GET + map.size() + key.size())?;
         let stored = match (map, key) {
             (Value::String(map), Value::String(key)) => self.trx.store.get(map, key.as_bytes())?,

@@ -15,6 +15,7 @@ mod para;
 mod peer;
 mod proof;
 mod quorum;
+mod rules;
 mod simulate;
 mod sink;
 mod stream;
@@ -53,6 +54,7 @@ pub use self::para::{
 pub use self::peer::PeerCommand;
 pub use self::proof::ProofFlags;
 pub use self::quorum::QuorumArgs;
+pub use self::rules::{CoveredArgs, DraftArgs, EvalArgs, RuleTestArgs, RulesCommand};
 pub use self::simulate::{DevArgs, PlanArgs, ScenarioArgs, SimArgs, SimCommand};
 pub use self::sink::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand};
 pub use self::stream::{HistoryArgs, Selection, StreamArgs, WatchArgs};

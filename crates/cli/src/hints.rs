@@ -127,6 +127,8 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
         | Cause::Pruned
         | Cause::OldKeyGeneration
         | Cause::ConditionTooLarge
+        | Cause::RefusedByRule
+        | Cause::InvalidRule
         | Cause::InvalidAct => {
             return None;
         }

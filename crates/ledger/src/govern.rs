@@ -28,6 +28,7 @@ mod message;
 mod name;
 mod proposal;
 mod record;
+mod rule;
 mod words;
 
 pub use self::act::{Act, OwnerItem, WRAP, WrappedKey};
@@ -44,6 +45,7 @@ pub use self::message::{Application, Join, Message};
 pub use self::name::{Name, NameError};
 pub use self::proposal::{Listed, Proposal, Verdict, Vote};
 pub use self::record::{Failure, Head, Record, Status, Tally};
+pub use self::rule::{Coverage, rule_expression, rule_value, rules};
 pub use self::words::{Names, quoted, words};
 pub use crate::certificate::Owners;
 use crate::codec::{Canonical, CodecError, Reader};

@@ -4,10 +4,12 @@
 //! state was not what it asked for. From format 2 on the header covers the results by a Merkle root of their
 //! own, so that the result of one trx can be proved like the trx itself ([`crate::receipt`]).
 
+mod breach;
 mod reason;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::breach::{Breach, BreachCause};
 pub use self::reason::Reason;
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::merkle::{MerkleTree, leaf_hash};
@@ -31,6 +33,9 @@ pub enum TrxResult {
         /// The rule that refuses it.
         reason: Reason,
     },
+    /// A rule for the values of a map does not accept one of its writes. Nothing of the trx has taken effect. From
+    /// format 5 on.
+    RefusedByRule(Breach),
 }
 
 /// A sentence for people, whose subject is the trx.
@@ -42,6 +47,9 @@ impl std::fmt::Display for TrxResult {
                 write!(f, "it has changed nothing: the condition of its write {write} did not hold")
             }
             Self::Refused { reason } => write!(f, "it was refused: {reason}"),
+            Self::RefusedByRule(Breach { write, .. }) => {
+                write!(f, "it was refused: a rule does not accept its write {write}")
+            }
         }
     }
 }
@@ -52,7 +60,7 @@ impl TrxResult {
     pub const fn refusal(self) -> Option<Reason> {
         match self {
             Self::Refused { reason } => Some(reason),
-            Self::Done | Self::ConditionFailed { .. } => None,
+            Self::Done | Self::ConditionFailed { .. } | Self::RefusedByRule(_) => None,
         }
     }
 
@@ -66,7 +74,7 @@ impl TrxResult {
 }
 
 impl Canonical for TrxResult {
-    const MAX_BYTES: usize = 4;
+    const MAX_BYTES: usize = 7;
 
     fn write(&self, writer: &mut Writer) {
         match self {
@@ -79,6 +87,10 @@ impl Canonical for TrxResult {
                 writer.u8(2);
                 writer.u8(*reason as u8);
             }
+            Self::RefusedByRule(breach) => {
+                writer.u8(3);
+                breach.encode(writer);
+            }
         }
     }
 
@@ -89,6 +101,7 @@ impl Canonical for TrxResult {
             2 => Reason::from_number(reader.u8()?)
                 .map(|reason| Self::Refused { reason })
                 .ok_or(CodecError::Invalid("reason of a refusal")),
+            3 => Breach::decode(reader).map(Self::RefusedByRule),
             _ => Err(CodecError::Invalid("result of a trx")),
         }
     }
@@ -113,13 +126,18 @@ mod tests {
             (TrxResult::Done, vec![0], r#"{"status":"done"}"#),
             (failed, vec![1, 1, 2], r#"{"status":"condition_failed","write":258}"#),
             (refused, vec![2, 21], r#"{"status":"refused","reason":"insufficient_balance"}"#),
+            (
+                TrxResult::RefusedByRule(Breach { write: 1, cause: BreachCause::Budget, scope: 4 }),
+                vec![3, 0, 1, 2, 0, 4],
+                r#"{"status":"refused_by_rule","write":1,"cause":"budget","scope":4}"#,
+            ),
         ] {
             check_codec(&result);
             assert_eq!(result.leaf(), leaf);
             assert_eq!(serde_json::to_string(&result).unwrap(), json);
             assert_eq!(serde_json::from_str::<TrxResult>(json).unwrap(), result);
         }
-        assert_eq!(TrxResult::from_bytes(&[1, 3]), Err(CodecError::Invalid("result of a trx")));
+        assert_eq!(TrxResult::from_bytes(&[1, 4]), Err(CodecError::Invalid("result of a trx")));
     }
 
     #[test]

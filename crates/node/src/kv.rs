@@ -39,6 +39,7 @@ pub mod idempotency;
 mod pipeline;
 mod proof;
 pub mod prover;
+pub mod rules;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -15,7 +15,7 @@
 //! | EXE-9 | A COMMITTEE, PARALLEL, WRITERS or MAP_WRITE trx that the state at the parent refuses is left out up to format 3. From format 4 on it is in the block, without effect and with the reason. So is one that earlier trxs of the block have made impossible. |
 //!
 //! A decision without valid trxs makes no block. [`committee`] has additional rules for `bft`
-//! groups, and `executor/entries.rs`, [`gate`] and [`govern`] for block format 5. [`replay`] checks a block of other producers by the same rules.
+//! groups, and `executor/entries.rs`, [`gate`], [`govern`] and [`values`] for block format 5. [`replay`] checks a block of other producers by the same rules.
 
 pub mod access;
 pub mod authority;
@@ -34,6 +34,7 @@ pub mod proposal;
 mod quotas;
 mod rules;
 pub mod users;
+pub mod values;
 pub mod writers;
 
 use std::collections::btree_map::Entry;
@@ -347,7 +348,7 @@ fn assemble(
     let mut requests = Requests::default();
     candidates.retain(|c| requests.is_first(&c.admitted.payload));
     let candidates = Order::new(ground, position.view, draw).arrange(candidates);
-    let checked = candidates.iter().map(|candidate| candidate.trx.clone()).collect();
+    let mut checked = candidates.iter().map(|candidate| candidate.trx.clone()).collect();
     let mut trxs = Vec::with_capacity(candidates.len());
     let mut admitted = Vec::with_capacity(candidates.len());
     let mut next_view = None;
@@ -360,7 +361,9 @@ fn assemble(
         return Planned { timestamp, ..Planned::default() };
     }
     let executed = execute(ground, position, &trxs, admitted.iter().map(Arc::as_ref));
-    let Executed { writes, log, results, next_view: chosen, salting } = executed;
+    let Executed { writes, log, results, next_view: chosen, salting, postponed } = executed;
+    execute::leave_out(&mut trxs, &postponed);
+    execute::leave_out(&mut checked, &postponed);
     let next_view = next_view.or(chosen);
     Planned {
         trxs,
@@ -408,6 +411,9 @@ pub enum ReplayError {
     /// The block has no trxs, or more or larger ones than allowed.
     #[error("the block is empty or too large")]
     Size,
+    /// VAL-4.
+    #[error("the block has trxs beyond its budget for rules")]
+    Budget,
     /// A trx in the block breaks a rule.
     #[error("trx {place}: {refusal}")]
     Trx {
@@ -516,6 +522,9 @@ fn compare(
     block: &Block,
     executed: Executed,
 ) -> Result<(WriteSet, WriteLog), ReplayError> {
+    if !executed.postponed.is_empty() {
+        return Err(ReplayError::Budget);
+    }
     let mut results = block.trxs.iter().zip(&executed.results);
     if results
         .any(|(trx, result)| trx.r#type == TrxType::Consensus as i32 && *result != TrxResult::Done)

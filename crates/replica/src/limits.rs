@@ -384,7 +384,7 @@ pub const MAX_TRANSFERS: usize = 64;
 /// users, the owner and the sender read a post, so the number is below [`quorate_crypto::limits::MAX_RECIPIENTS`].
 pub const MAX_USERS: usize = 500;
 
-/// Most rules about writers in a group. A further one is refused.
+/// Most rules about writers in a group, and most rules for values. A further one is refused.
 pub const MAX_RULES: usize = 1024;
 
 /// Most writers that one rule names. Each trx under the rule decodes them.
@@ -392,6 +392,15 @@ pub const MAX_RULE_WRITERS: usize = 256;
 
 /// Longest prefix of a rule, in bytes. Finding the rule of a key takes one lookup for each byte.
 pub const MAX_RULE_PREFIX: usize = 128;
+
+/// Most bytes of all expressions of a group's rules. Each block may have to parse them all.
+pub const MAX_RULE_BYTES: u64 = 128 * 1024;
+
+/// Most units that the rules may cost for one trx: 128 for each write of a full batch.
+pub const MAX_TRX_UNITS: u64 = 128 * 1024;
+
+/// Most units that the rules cost in one block. At 100 ns each that is below a fifth of a leader's shortest timeout.
+pub const MAX_BLOCK_UNITS: u64 = 900_000;
 
 /// Most open votes of one producer about rules. A further one replaces the oldest.
 pub const MAX_RULE_VOTES: usize = 16;

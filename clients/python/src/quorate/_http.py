@@ -23,6 +23,7 @@ from .errors import (
     NodeError,
     QuorateError,
     QuotaExceeded,
+    Rejected,
     Unreachable,
     VerificationFailed,
 )
@@ -95,6 +96,8 @@ def _refusal(response: httpx.Response, body: bytes) -> QuorateError:
         )
     if re.fullmatch("[0-9]{1,9}", seconds := response.headers.get("retry-after", "")):
         refusal.retry_after = int(seconds)
+    if refusal.cause == "refused_by_rule":
+        return Rejected(refusal.message, refusal.hint)
     if refusal.cause == "over_quota":
         return QuotaExceeded(refusal.message)
     return MissingHistory(refusal.message, refusal.hint) if refusal.cause == "pruned" else refusal

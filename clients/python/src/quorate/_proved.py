@@ -20,7 +20,9 @@ def values_of(proof: Proof, at: Position) -> list[Value]:
 def receipt_of(proof: Proof, item: Item, at: Position) -> Receipt:
     trx = item.trx
     place = at.block, str(at), proof.block.time
-    return Receipt(trx.id, *place, trx.sender, item.status, proof.file, basis=proof.basis, reason=item.reason)
+    return Receipt(
+        trx.id, *place, trx.sender, item.status, proof.file, basis=proof.basis, reason=item.reason, breach=item.breach
+    )
 
 
 def post_of(item: Item, receipt: Receipt) -> Post:

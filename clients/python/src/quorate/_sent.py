@@ -17,7 +17,7 @@ from .verify.proto import field
 from .verify.trx import MAP_WRITE, POST, VERSION
 
 
-def _as_ordered(writes: list[MapWrite]) -> list[MapWrite]:
+def as_ordered(writes: list[MapWrite]) -> list[MapWrite]:
     """The ledger has no conditional delete: it compares and empties the key, and then deletes it."""
     ordered = []
     for write in writes:
@@ -36,7 +36,7 @@ def payload_of(writes: list[MapWrite], cipher: bytes, readers: list[str] | None)
             return seal_value(cipher, write.map, write.key, value)
         return seal_for_readers(readers, write.map, write.key, value)
 
-    ordered = _as_ordered(writes)
+    ordered = as_ordered(writes)
     return encode_writes(
         one._replace(value=sealed(one, one.value), expected=sealed(one, one.expected)) for one in ordered
     )
@@ -45,7 +45,7 @@ def payload_of(writes: list[MapWrite], cipher: bytes, readers: list[str] | None)
 def check_writes(item: Item, writes: list[MapWrite], is_hidden: Callable[[str], bool]) -> bool:
     """Checks that a transaction has exactly these writes. False if some of its values are closed to the client."""
     otherwise, is_open = "the transaction has other writes than the client has sent", True
-    asked, found = _as_ordered(writes), writes_of(item.trx, item.content)
+    asked, found = as_ordered(writes), writes_of(item.trx, item.content)
     require(len(asked) == len(found), otherwise)
     for own, sent in zip(asked, found, strict=True):
         require((own.map, own.key, own.is_conditional) == (sent.map, sent.key, sent.is_conditional), otherwise)

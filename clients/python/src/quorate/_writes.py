@@ -5,7 +5,7 @@ import re
 import secrets
 import time
 from base64 import b64encode
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Any
@@ -14,7 +14,7 @@ from ._blocks import BlockLedger
 from ._deadline import left
 from ._http import Http, Query, checked_timeout, did_nothing, may_pass
 from ._ledger import Ledger, Meanwhile
-from ._sent import payload_of, signed_request
+from ._sent import as_ordered, payload_of, signed_request
 from ._service import ServiceLedger
 from .errors import (
     ConditionFailed,
@@ -231,9 +231,11 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
     request.trx_id = answered
 
 
-def require_effect(receipt: Receipt) -> None:
+def require_effect(receipt: Receipt, writes: Sequence[MapWrite] = ()) -> None:
     """Raises Rejected if the block has refused the transaction."""
     refusal = f"block {receipt.block} refuses transaction {receipt.trx_id}"
+    if (breach := receipt.breach) and breach.write < len(writes):
+        raise Rejected(f"{refusal}: {breach.words(writes[breach.write].map, writes[breach.write].key)}", verified=True)
     if receipt.reason == _OVER_QUOTA:
         raise QuotaExceeded(f"{refusal}: its member would be above its quota", verified=True)
     if receipt.reason == _NOT_A_MEMBER:
@@ -272,7 +274,7 @@ def write(request: Request, writes: list[MapWrite]) -> Receipt:
     verified = receipt.verified and not (hides and isinstance(ledger, ServiceLedger))
     if receipt.status == "condition_failed":
         raise ConditionFailed(f"a key had another value than expected in block {receipt.block}", verified=verified)
-    require_effect(receipt)
+    require_effect(receipt, as_ordered(writes))
     return replace(receipt, verified=verified, idempotency_key=request.key)
 
 

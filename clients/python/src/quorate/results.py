@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import Any, Final, Literal
 
 from .verify.basis import Basis
-from .verify.block import Status
+from .verify.block import Breach, Status
 from .verify.members import Role, StoredStatus
 
 
@@ -57,6 +57,8 @@ class Receipt:
     basis: Basis | None = field(default=None, compare=False, repr=False)
     reason: int | None = None
     """Why the block has refused it, as the ledger format numbers the reasons. Only in block format 5."""
+    breach: Breach | None = None
+    """The rule for values that has refused it, in place of a reason."""
 
 
 @dataclass(frozen=True)

@@ -85,6 +85,7 @@ pub enum KvCommand {
         /// Key.
         key: String,
         /// The value, or `-` for standard input.
+        #[arg(allow_negative_numbers = true)]
         value: String,
         /// Only if there is no such key.
         #[arg(long)]
@@ -151,6 +152,9 @@ pub enum KvCommand {
     /// Show and change which members of a poa or bft group may write which keys.
     #[command(subcommand)]
     Writers(super::WritersCommand),
+    /// Show, try and change the rules that every write to a map must satisfy.
+    #[command(subcommand)]
+    Rules(super::RulesCommand),
     /// Print the changes of a map as they are committed.
     Watch(super::WatchArgs),
     /// Print every value that a key has had.

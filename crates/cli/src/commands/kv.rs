@@ -45,6 +45,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
         }
         KvCommand::Batch { ops, flags } => batch(&kv(&flags.target.group), ops, &flags).await?,
         KvCommand::Maps { system, target: args } => maps(&kv(&args.group), system).await?,
+        KvCommand::Rules(command) => super::rules::run(api, command).await?,
         KvCommand::Writers(command) => super::writers::run(api, command).await?,
         KvCommand::Get { map, key, prove: None, consistency, target: args, .. } => {
             return get(&kv(&args.group), &map, &key, consistency, format).await;

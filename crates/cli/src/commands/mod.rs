@@ -31,6 +31,7 @@ mod peer;
 mod proof_file;
 mod proposal;
 mod recover;
+mod rules;
 pub mod seed;
 #[doc(hidden)]
 mod sink;

@@ -116,4 +116,8 @@ pub enum Cause {
     OverQuota,
     /// The trx is not encrypted with the generation of the group's key that is in force.
     OldKeyGeneration,
+    /// A rule for the values of a map does not accept the write.
+    RefusedByRule,
+    /// The expression of a rule has a mistake, or no rule can cover these keys.
+    InvalidRule,
 }

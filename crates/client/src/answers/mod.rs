@@ -9,6 +9,7 @@ pub mod ledger;
 pub mod operations;
 pub mod own;
 pub mod quorum;
+pub mod rules;
 pub mod schemas;
 
 use serde::{Deserialize, Deserializer};

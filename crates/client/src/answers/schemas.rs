@@ -93,9 +93,13 @@ pub struct Trx {
 pub struct TrxResult {
     #[schema(inline)]
     pub status: ResultStatus,
-    /// The write whose condition failed, from 0.
+    /// The write whose condition failed, or that a rule has refused, from 0.
     pub write: Option<u16>,
     pub reason: Option<String>,
+    /// Of a rule: `false`, `error` or `budget`.
+    pub cause: Option<String>,
+    /// The length of the rule's prefix; 65535 for the rule of all maps.
+    pub scope: Option<u16>,
 }
 
 #[derive(ToSchema)]
@@ -104,6 +108,7 @@ pub enum ResultStatus {
     Done,
     ConditionFailed,
     Refused,
+    RefusedByRule,
 }
 
 /// A block. The genesis block has no BlockId and no Quorate.

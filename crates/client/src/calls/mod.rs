@@ -8,3 +8,4 @@ pub mod ledger;
 mod operations;
 mod own;
 pub mod quorum;
+pub mod rules;

@@ -53,6 +53,16 @@ impl Error {
         )
     }
 
+    /// Whether a rule for the values of a map has refused a write.
+    #[must_use]
+    pub const fn is_refused_by_rule(&self) -> bool {
+        matches!(
+            self,
+            Self::Failed(TrxResult::RefusedByRule(_))
+                | Self::Node(ApiError::Refused { cause: Some(Cause::RefusedByRule), .. })
+        )
+    }
+
     /// Whether a key had another value than a write expected. A `cft` group has no proof of that.
     #[must_use]
     pub const fn is_condition_failed(&self) -> bool {

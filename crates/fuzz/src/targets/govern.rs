@@ -100,6 +100,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         Act::Owners(Owners::founder(member_key(0).public())),
         Act::Invite { key: member_key(5).public(), invitation },
         Act::Quota { account: None, bytes: Some(1) },
+        Act::Rule { coverage: govern::Coverage::all(), expression: Some("new >= 0".into()) },
     ];
     let item = |item: &ParallelItem| {
         Act::of_trx(TrxType::Parallel, &item.encode_to_vec()).expect("an item")

@@ -4,6 +4,7 @@ mod anchored;
 mod archive;
 mod backup;
 mod ccf;
+mod cel;
 mod codec;
 mod crypto;
 mod files;
@@ -42,6 +43,7 @@ targets! {
     "anchored": anchored::check, anchored::seeds;
     "salted": salted::values, salted::seeds;
     "govern": govern::check, govern::seeds;
+    "cel": cel::check, cel::seeds;
     "tlog": tlog::check, tlog::seeds;
     "service": service::leader, service::seeds;
     "ccf-formats": ccf::formats, ccf::format_seeds;

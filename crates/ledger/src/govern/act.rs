@@ -5,7 +5,7 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::SEAL_TO_OVERHEAD;
 
-use super::{Address, Invitation, Member, Owners};
+use super::{Address, Coverage, Invitation, Member, Owners, rule};
 use crate::codec::{Canonical, CodecError, Reader, Writer, decode_message};
 use crate::limits::{MAX_COMMITTEE, MAX_GROUP_MEMBERS, MAX_PROPOSAL};
 use crate::proto::{
@@ -153,6 +153,13 @@ pub enum Act {
         /// The bytes of the state that the account may use; `None` deletes the quota.
         bytes: Option<u64>,
     },
+    /// 9: sets or deletes a rule for values.
+    Rule {
+        /// The keys that it judges.
+        coverage: Coverage,
+        /// Its expression; `None` deletes the rule.
+        expression: Option<String>,
+    },
     /// 10: changes the nodes of a `cft` group. With no node at all it gives up the change that is under way.
     Nodes {
         /// The ids of pending nodes that become trusted.
@@ -211,6 +218,10 @@ impl Canonical for Act {
                 writer.option(account.as_ref(), |writer, account| writer.raw(account));
                 writer.option(*bytes, Writer::u64);
             }
+            Self::Rule { coverage, expression } => {
+                writer.u8(9);
+                rule::write(writer, coverage, expression.as_deref());
+            }
             Self::Nodes { trust, retire } => {
                 writer.u8(10);
                 writer.list(trust, |writer, node| node.write(writer));
@@ -239,6 +250,10 @@ impl Canonical for Act {
                 account: reader.option(Reader::array)?,
                 bytes: reader.option(Reader::u64)?,
             },
+            9 => {
+                let (coverage, expression) = rule::read(reader)?;
+                Self::Rule { coverage, expression }
+            }
             10 => Self::Nodes {
                 trust: reader.list("nodes", MAX_COMMITTEE, Digest::read)?,
                 retire: reader.list("nodes", MAX_COMMITTEE, Digest::read)?,

@@ -65,6 +65,7 @@ fn overwritten(act: &Act) -> Option<(&'static str, Vec<u8>)> {
         Act::Quota { account, .. } => {
             Some((maps::QUOTAS, account.map(Vec::from).unwrap_or_default()))
         }
+        Act::Rule { coverage, .. } => Some((maps::RULES, coverage.row())),
         // These name the owners, a nonce, a generation or what can happen only once.
         Act::Change(_)
         | Act::Owners(_)

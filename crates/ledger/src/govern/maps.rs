@@ -44,8 +44,10 @@ pub const DENY: &str = "quorate.chain.deny";
 pub const APP: &str = "quorate.app";
 /// Rules about writers.
 pub const WRITERS: &str = "quorate.writers";
+/// Rules for values.
+pub const RULES: &str = "quorate.rules";
 
-/// The key in [`WRITERS`] of the rule for a map and a prefix.
+/// The key in [`WRITERS`] and [`RULES`] of the rule for a map and a prefix.
 #[must_use]
 pub fn rule_key(map: &str, prefix: &[u8]) -> Vec<u8> {
     let length = u8::try_from(map.len()).unwrap_or(u8::MAX);

@@ -102,6 +102,9 @@ fn acts() -> Vec<Act> {
         Act::Quota { account: None, bytes: Some(1) },
         Act::Quota { account: Some([1; 20]), bytes: Some(1) },
         Act::Quota { account: None, bytes: None },
+        Act::Rule { coverage: Coverage::all(), expression: None },
+        Act::Rule { coverage: Coverage::all(), expression: Some("true".into()) },
+        Act::Rule { coverage: Coverage { map: "m".into(), prefix: "p".into() }, expression: None },
         Act::Nodes { trust: vec![Digest([1; 32])], retire: vec![] },
         Act::Nodes { trust: vec![], retire: vec![Digest([1; 32])] },
     ]

@@ -121,6 +121,7 @@ pub fn words(proposal: &Proposal, names: &Names<'_>) -> Vec<String> {
                 |n| format!("Set {whose} to {n} bytes."),
             )
         }
+        Act::Rule { coverage, expression } => super::rule::words(coverage, expression.as_deref()),
         Act::Nodes { trust, retire } => nodes(trust, retire),
     };
     proposal.acts.iter().map(describe).collect()

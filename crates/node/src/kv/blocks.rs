@@ -24,7 +24,7 @@ pub use self::values::{match_conditions, open};
 use super::call::Mode;
 use super::{
     Answer, Call, Caller, Code, Consistency, Error, Op, Position, TxStatus, Wait, deadline,
-    idempotency,
+    idempotency, rules,
 };
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
@@ -174,6 +174,12 @@ async fn write(
         sealed = values::seal(group, &plain).await?;
     }
     let id = idempotency::trx_id(group, key);
+    if permitted.is_ok()
+        && let Some(refused) = rules::foresee(group, &plain)
+        && matches!(group.read(move |ledger| ledger.progress(id)).await, Ok(Progress::Unknown))
+    {
+        return Err(Error::Rule(Box::new(refused)));
+    }
     let mut awaited = group.await_trx(id)?;
     let submitted = match permitted {
         Ok(()) => group.write_maps(id, &sealed.payload).await,

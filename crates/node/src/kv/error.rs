@@ -44,6 +44,9 @@ pub enum Error {
     /// A rule that is newer than the trx has refused it in its block.
     #[error("a new rule has kept this member from writing; {authority} can allow it")]
     NotAWriter { id: TrxId, block: BlockId, authority: String },
+    /// A rule for the values of a map does not accept a write.
+    #[error(transparent)]
+    Rule(Box<super::rules::Refused>),
     /// The trx is in a block, and has had no effect for another reason.
     #[error("{reason}")]
     NoEffect { id: TrxId, block: BlockId, reason: Reason },

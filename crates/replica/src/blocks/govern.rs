@@ -86,6 +86,15 @@ pub enum Intent {
         /// `None` deletes it.
         bytes: Option<u64>,
     },
+    /// Set or delete a rule for values.
+    Rule {
+        /// Its map, or `*`.
+        map: String,
+        /// How its keys begin.
+        prefix: String,
+        /// `None` deletes it.
+        expression: Option<String>,
+    },
 }
 
 /// What the member does with an act that it cannot carry out directly.

@@ -23,6 +23,7 @@ use super::entries::Entering;
 use super::layout::{self, Proof, ViewEntry};
 use super::quotas::Purchase;
 use super::rules::{Admitted, Payload, RuleContext};
+use super::values::BlockRules;
 use super::{admit_payload_in, authority, gate, generations, govern, parallel, users, writers};
 
 /// The result of executing the trxs of a block.
@@ -38,6 +39,8 @@ pub struct Executed {
     pub next_view: Option<View>,
     /// The block's secret and contents, from format 5 on.
     pub salting: Option<Salting>,
+    /// VAL-4: the places of the trxs that wait for the next block. All other fields are those of the block without them.
+    pub postponed: Vec<usize>,
 }
 
 /// Executes the trxs of one block in order. `admitted` has the payload of each.
@@ -58,7 +61,13 @@ pub fn execute<'a>(
     let (mut results, mut ends, mut change) = (Vec::new(), Vec::new(), None);
     let mut block = parallel::OpenBlock::new(position.block, position.view.format);
     let mut meter = entering.as_ref().map(Entering::meter);
-    for (trx, admitted) in trxs.iter().zip(admitted) {
+    block.rules = BlockRules::of(ground, position, &state);
+    let mut postponed = Vec::new();
+    for (place, (trx, admitted)) in trxs.iter().zip(admitted).enumerate() {
+        if block.rules.as_mut().is_some_and(|rules| rules.postpones(&admitted.payload)) {
+            postponed.push(place);
+            continue;
+        }
         if let Some(reason) = refusal(ground, &state, position, admitted) {
             results.push(TrxResult::Refused { reason });
             ends.push(state.mark());
@@ -94,10 +103,13 @@ pub fn execute<'a>(
                     let reason = refusal.recorded_at_its_place(position.view.format);
                     result = TrxResult::Refused { reason: reason.unwrap_or(Reason::InvalidAct) };
                 }
+                block.rules =
+                    block.rules.take().or_else(|| BlockRules::of(ground, position, &state));
                 Ok(())
             }
             Payload::Maps(batch) => {
-                parallel::write_now(&mut state, batch).map(|became| result = became)
+                parallel::write_now(&mut state, &block, &admitted.sender, batch)
+                    .map(|became| result = became)
             }
             Payload::Writers(item) => {
                 let decides = gate::owners(ground, &state).acts_alone(&admitted.sender);
@@ -128,11 +140,25 @@ pub fn execute<'a>(
         .and_then(|()| govern::close(ground, &mut state, position))
         .expect("the rules keep writes within the limits of the state");
     let (writes, log) = state.into_logged();
+    // The block's secret follows from its trxs, and no trx has read it.
+    let entering = if postponed.is_empty() {
+        entering
+    } else {
+        let mut kept = trxs.to_vec();
+        leave_out(&mut kept, &postponed);
+        Entering::begin(ground, position, &kept)
+    };
     let Some(entering) = entering else {
-        return Executed { writes, log, results, next_view, salting: None };
+        return Executed { writes, log, results, next_view, salting: None, postponed };
     };
     let (writes, log, salting) = entering.finish(log, &ends);
-    Executed { writes, log, results, next_view, salting: Some(salting) }
+    Executed { writes, log, results, next_view, salting: Some(salting), postponed }
+}
+
+/// Removes the items at these places, which ascend.
+pub(super) fn leave_out<T>(items: &mut Vec<T>, places: &[usize]) {
+    let mut next = 0..;
+    items.retain(|_| next.next().is_some_and(|place| places.binary_search(&place).is_err()));
 }
 
 /// EXE-9: why a trx has no effect in its block. `state` has the writes of the block's earlier trxs.
@@ -242,8 +268,20 @@ pub(crate) fn maps(
     state: &mut StateView<'_>,
     batch: &MapWriteBatch,
 ) -> Result<TrxResult, WriteError> {
+    maps_if(state, batch, |_, _| TrxResult::Done)
+}
+
+/// [`maps`], where `judge` gives the result of a batch whose comparisons hold, from its net effect.
+pub(super) fn maps_if(
+    state: &mut StateView<'_>,
+    batch: &MapWriteBatch,
+    judge: impl FnOnce(&StateView<'_>, &WriteSet) -> TrxResult,
+) -> Result<TrxResult, WriteError> {
     let mut own = WriteSet::new();
-    let result = evaluate(state, batch, &mut own)?;
+    let result = match evaluate(state, batch, &mut own)? {
+        TrxResult::Done => judge(state, &own),
+        failed => failed,
+    };
     if result == TrxResult::Done || mutated(Mutant::MapsHalfWritten) {
         own.iter().try_for_each(|(map, key, value)| set(state, map, key, value))?;
     }

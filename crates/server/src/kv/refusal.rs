@@ -222,6 +222,19 @@ impl From<Error> for Refusal {
             Error::NotAWriter { id, block, .. } => {
                 in_block(AskError::from(CommandError::NotAWriter(message)).into(), id, block)
             }
+            Error::Rule(refused) => {
+                let hint = "`quorate kv rules list` shows the rules, and `quorate kv rules test` tries a write";
+                let mut refusal = Self::new(StatusCode::FORBIDDEN, "RefusedByRule", message, hint).cause(Cause::RefusedByRule);
+                if let Some((id, block)) = refused.ordered {
+                    refusal = in_block(refusal, id, block);
+                }
+                let (map, key) = &refused.write;
+                let (rule, details) = (refused.breach.coverage(map, key), refusal.details.get_or_insert_default());
+                details["rule"] = json!({ "map": rule.map, "prefix": rule.prefix });
+                details["cause"] = json!(refused.breach.cause);
+                (details["map"], details["key"]) = (json!(map), json!(String::from_utf8_lossy(key)));
+                refusal
+            }
             Error::NoEffect { id, block, reason: reason @ (Reason::Quota | Reason::NotAMember | Reason::WrongRole) } => {
                 in_block(AskError::from(CommandError::Refused(reason, message)).into(), id, block)
             }

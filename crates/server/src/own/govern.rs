@@ -2,6 +2,7 @@
 
 mod members;
 mod proposals;
+mod rules;
 mod takeover;
 
 use axum::Json;
@@ -39,6 +40,7 @@ pub fn endpoints() -> Vec<Endpoint> {
     members::endpoints()
         .into_iter()
         .chain(proposals::endpoints())
+        .chain(rules::endpoints())
         .chain(takeover::endpoints())
         .map(Endpoint::strict)
         .collect()

@@ -410,7 +410,7 @@ impl ConsortiumModel {
             Act::Quota { account, bytes: Some(bytes) } => drop(self.quotas.insert(account, bytes)),
             Act::Quota { account, bytes: None } => drop(self.quotas.remove(&account)),
             Act::Owners(_) => self.invitations.clear(),
-            Act::Close | Act::Nodes { .. } => {}
+            Act::Close | Act::Rule { .. } | Act::Nodes { .. } => {}
         }
     }
 

@@ -15,6 +15,8 @@ FORMAT_WITH_HISTORY = 5
 ZEROS = bytes(32)
 
 Status = Literal["done", "condition_failed", "refused"]
+_REFUSED, _BY_RULE = 2, 3
+_CAUSES = "false", "error", "budget"
 
 
 class Header:
@@ -97,11 +99,40 @@ def read_certificate(data: bytes) -> Certificate:
 
 def read_result(reader: Reader) -> tuple[Status, bytes]:
     """A transaction's result, and its leaf under the result root."""
-    kinds: list[tuple[Status, int]] = [("done", 0), ("condition_failed", 2), ("refused", 1)]
+    kinds: list[tuple[Status, int]] = [("done", 0), ("condition_failed", 2), ("refused", 1), ("refused", 5)]
     kind = reader.number(1)
     reader.require(kind < len(kinds), "a transaction has an unknown result")
     status, length = kinds[kind]
-    return status, bytes([kind]) + reader.raw(length)
+    leaf = bytes([kind]) + reader.raw(length)
+    reader.require(kind != _BY_RULE or leaf[3] < len(_CAUSES), "a transaction has an unknown result")
+    return status, leaf
+
+
+class Breach(NamedTuple):
+    """Which rule has refused which write of a transaction."""
+
+    write: int
+    """The place of the write in the transaction, from 0."""
+    cause: str
+    """`false`, `error` or `budget`."""
+    scope: int
+    """The length of the rule's prefix; 65535 for the rule of all maps."""
+
+    def words(self, map: str, key: bytes) -> str:
+        """A sentence that names rule and key, given the refused write."""
+        at = f"key {key.decode(errors='replace')!r} of map {map!r}"
+        if self.cause == "budget":
+            return f"the rules exhaust the transaction's budget at {at}"
+        prefix = f" and prefix {key[: self.scope].decode(errors='replace')!r}" if self.scope else ""
+        rule = "all maps" if self.scope > len(key) else f"map {map!r}{prefix}"
+        return f"the rule for {rule} refuses {at}"
+
+
+def refusal_in(leaf: bytes) -> tuple[int | None, Breach | None]:
+    """The reason that a result has, or the rule."""
+    if leaf[0] == _BY_RULE:
+        return None, Breach(int.from_bytes(leaf[1:3]), _CAUSES[leaf[3]], int.from_bytes(leaf[4:]))
+    return leaf[1] if leaf[0] == _REFUSED else None, None
 
 
 @dataclass(frozen=True)

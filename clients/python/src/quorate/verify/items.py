@@ -5,7 +5,7 @@ from functools import cached_property
 from itertools import pairwise
 
 from .age import open_file
-from .block import ZEROS, Header, Status, read_result, reader_with_history
+from .block import ZEROS, Breach, Header, Status, read_result, reader_with_history, refusal_in
 from .codec import Reader, require
 from .hashes import mac, merkle_root, path_root, sha256
 from .keyring import Keyring
@@ -33,6 +33,7 @@ class Item:
     is_closed: bool = False
     """Its block names no plaintext that the reader has found, whatever `cipher` opens."""
     reason: int | None = None
+    breach: Breach | None = None
 
     @cached_property
     def content(self) -> bytes | None:
@@ -106,7 +107,8 @@ def read_item(reader: Reader, header: Header, keys: Keyring) -> Item:
     holds = path_root(run, index, header.runs, reader.many(reader.digest)) == header.result_root
     require(holds and first <= place <= last, "the result is not that of the block")
     item = _disclosed(trx, content, status, reader.many(reader.string), keys)
-    return replace(item, may_be_disclosed=True, reason=result[1] if status == "refused" else None)
+    reason, breach = refusal_in(result)
+    return replace(item, may_be_disclosed=True, reason=reason, breach=breach)
 
 
 def _runs(secret: bytes, items: int, failed: dict[int, bytes]) -> list[bytes]:

@@ -4,14 +4,15 @@ use std::path::Path;
 
 use crate::args::{
     AnnounceArgs, ApplicationCommand, BlockCommand, ChangeArgs, ChangeFlags, CloseArgs, Command,
-    CommitteeCommand, CommitteeSettings, ConsensusCommand, CreateTokenArgs, GroupCommand,
-    HistoryArgs, ImportCommand, ImportPostsArgs, IncidentArgs, KvCommand, LedgerCommand,
-    MemberCommand, MembersCommand, NatsArgs, OwnersArgs, OwnersCommand, ParaAmount, ParaAsset,
-    ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject, PostgresArgs,
-    ProposalCommand, RecoverArgs, RestoreArgs, RevokeTokenArgs, RuleArgs, ShowArgs, SinkArgs,
-    SinkCommand, StreamArgs, TakeoverArgs, TokenCommand, TokenPlace, TrxCommand, TrxListArgs,
-    TxCommand, UserArgs, UserCommand, VerifyCommand, VerifyHistoryArgs, VoteArgs, WatchArgs,
-    WitnessCommand, WitnessPair, WriteFlags, WritersCommand,
+    CommitteeCommand, CommitteeSettings, ConsensusCommand, CoveredArgs, CreateTokenArgs,
+    GroupCommand, HistoryArgs, ImportCommand, ImportPostsArgs, IncidentArgs, KvCommand,
+    LedgerCommand, MemberCommand, MembersCommand, NatsArgs, OwnersArgs, OwnersCommand, ParaAmount,
+    ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject,
+    PostgresArgs, ProposalCommand, RecoverArgs, RestoreArgs, RevokeTokenArgs, RuleArgs,
+    RuleTestArgs, RulesCommand, ShowArgs, SinkArgs, SinkCommand, StreamArgs, TakeoverArgs,
+    TokenCommand, TokenPlace, TrxCommand, TrxListArgs, TxCommand, UserArgs, UserCommand,
+    VerifyCommand, VerifyHistoryArgs, VoteArgs, WatchArgs, WitnessCommand, WitnessPair, WriteFlags,
+    WritersCommand,
 };
 
 /// The groups that a command names at a running node. Only `token create` and `witness` can have several.
@@ -113,6 +114,13 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
             WritersCommand::List { group }
             | WritersCommand::Set { rule: RuleArgs { group, .. }, .. }
             | WritersCommand::Remove(RuleArgs { group, .. }),
+        ))
+        | Command::Kv(KvCommand::Rules(
+            RulesCommand::List { group }
+            | RulesCommand::Set { keys: CoveredArgs { group, .. }, .. }
+            | RulesCommand::Remove { keys: CoveredArgs { group, .. }, .. }
+            | RulesCommand::Check { keys: CoveredArgs { group, .. }, .. }
+            | RulesCommand::Test(RuleTestArgs { group, .. }),
         ))
         | Command::Incident(IncidentArgs { group, data_dir: None, .. })
         | Command::Stream(StreamArgs { group, .. })

@@ -8,7 +8,7 @@ use quorate_ledger::block::Block;
 use quorate_ledger::changes::{Before, BlockWrites};
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::MapWriteOp;
-use quorate_ledger::result::{Reason, TrxResult};
+use quorate_ledger::result::{Breach, Reason, TrxResult};
 use quorate_ledger::state::Value;
 use quorate_ledger::trx::read_map_writes;
 use quorate_replica::blocks::query::progress::Progress;
@@ -19,6 +19,7 @@ use quorate_replica::kv::{Op, OpResult, Wait};
 use super::{read, values};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
+use crate::kv::rules::{self, Refused};
 use crate::kv::{Content, Error, Found, TxStatus, deadline};
 
 /// The result of an ordered trx.
@@ -27,6 +28,7 @@ enum Effect {
     /// With the place of the entry, if the block records it.
     ConditionFailed(Option<u16>),
     Refused(Reason),
+    RefusedByRule(Breach),
 }
 
 async fn effect(group: &Group, id: TrxId, block: &Block, place: usize) -> Result<Effect, Error> {
@@ -36,6 +38,7 @@ async fn effect(group: &Group, id: TrxId, block: &Block, place: usize) -> Result
             return Ok(Effect::ConditionFailed(Some(*write)));
         }
         Some(TrxResult::Refused { reason }) => return Ok(Effect::Refused(*reason)),
+        Some(TrxResult::RefusedByRule(breach)) => return Ok(Effect::RefusedByRule(*breach)),
         None => {}
     }
     // A block of format 1 has no results, but this node has noted which trxs have written.
@@ -58,6 +61,7 @@ pub async fn require_effect(
     block: &Block,
     place: usize,
 ) -> Result<(), Error> {
+    let sender = block.trxs[place].sender_pubkey.parse().ok();
     let (effect, block) = (effect(group, id, block, place).await?, block.header.id);
     match effect {
         Effect::Done => Ok(()),
@@ -68,6 +72,10 @@ pub async fn require_effect(
             Err(Error::NotAWriter { id, block, authority: group.with_names(authority) })
         }
         Effect::Refused(reason) => Err(Error::NoEffect { id, block, reason }),
+        Effect::RefusedByRule(breach) => {
+            let refused = rules::explain(group, sender, values::entries(ops)?, breach).await;
+            Err(Error::Rule(Box::new(Refused { ordered: Some((id, block)), ..refused })))
+        }
         Effect::ConditionFailed(entry) => {
             let mut current = None;
             if let [Op::CompareAndSet { map, key, .. }] = ops {
@@ -118,6 +126,7 @@ pub async fn status(group: &Group, id: TrxId, wait: Wait) -> Result<TransactionS
             match effect(group, id, &block, place).await? {
                 Effect::Done => found.status = TxStatus::Committed,
                 Effect::ConditionFailed(_) => found.reason = Some("condition_failed".to_owned()),
+                Effect::RefusedByRule(_) => found.reason = Some("refused_by_rule".to_owned()),
                 // Only its serialized form has the name of a reason.
                 Effect::Refused(reason) => {
                     found.reason = serde_json::json!(reason).as_str().map(str::to_owned)

@@ -2,14 +2,14 @@
 
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::EncryptPublicKey;
-use quorate_ledger::govern::{self, Act, Invitation, Member, Owners, Role};
+use quorate_ledger::govern::{self, Act, Coverage, Invitation, Member, Owners, Role};
 use quorate_ledger::result::Reason;
 use quorate_ledger::state::State;
 use quorate_ledger::view::View;
 
 use super::{Admission, Intent, owners_act};
 use crate::blocks::api::CommandError;
-use crate::executor::{announced_producer, announced_user};
+use crate::executor::{announced_producer, announced_user, values};
 
 /// The default quota of a new consortium, in bytes. The states of some dozen members then fit into a small server.
 const FIRST_QUOTA: u64 = 256 * 1024 * 1024;
@@ -96,6 +96,13 @@ impl Planner<'_> {
                     return Err(impossible(Reason::InvalidAct, why));
                 }
                 Act::Quota { account, bytes }.into()
+            }
+            Intent::Rule { map, prefix, expression } => {
+                let coverage = Coverage { map, prefix };
+                // A longer name has no encoding.
+                values::check(&coverage, false)
+                    .map_err(|why| impossible(Reason::InvalidAct, why))?;
+                Act::Rule { coverage, expression }.into()
             }
         })
     }

@@ -108,7 +108,10 @@ impl<C: Core> Replica<C> {
                 Some(Item::Commit(..)) => {}
                 Some(item) => {
                     let result = block.results.get(place);
-                    busy |= !matches!(result, Some(TrxResult::Refused { .. }));
+                    busy |= !matches!(
+                        result,
+                        Some(TrxResult::Refused { .. } | TrxResult::RefusedByRule(_))
+                    );
                     let done = result == Some(&TrxResult::Done);
                     if let (Some(id), Some(Sender::Key(sender))) = (trx.id(), trx.sender()) {
                         let trx = MainTrx::new(id, &sender, done, item);

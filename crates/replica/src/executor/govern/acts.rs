@@ -23,6 +23,7 @@ use quorate_ledger::trx::Sender;
 use super::{Denied, MEMBER_WRITES, Scene, members};
 use crate::executor::gate::Need;
 use crate::executor::rules::{self, Payload};
+use crate::executor::values::{self, BlockRules};
 use crate::executor::{authority, committee, execute, parallel, users, writers};
 use crate::limits::MAX_PROPOSAL_WRITES;
 
@@ -118,6 +119,10 @@ pub(super) fn carry_out(
                 let value = bytes.map(|bytes| bytes.to_be_bytes().into());
                 execute::set(state, QUOTAS, key, value.as_ref()).map_err(Denied::from)
             }
+            Act::Rule { coverage, expression } => {
+                values::set(state, scene.ground.private(), coverage, expression.as_deref())
+                    .map_err(|why| invalid(&why))
+            }
             Act::Nodes { .. } => Err(invalid("only a cft group has trusted nodes")),
         };
         done.map_err(|denied| (at, denied))?;
@@ -172,6 +177,8 @@ fn owner_item(
         Payload::Parallel(item) if Need::of(&payload, sender) == Need::Owners => {
             parallel::admit(|| true, view.format, state, sender, item)?;
             let mut block = parallel::OpenBlock::new(position.block, view.format);
+            // A change of a chain's members can release writes.
+            block.rules = BlockRules::of(ground, position, state);
             parallel::execute(state, &mut block, trx, sender, item)?
         }
         _ => return Err(invalid("this is no act of the owners")),

@@ -29,8 +29,9 @@ use quorate_ledger::state::{StateView, Value, WriteError, WriteSet};
 use quorate_ledger::trx::{MAX_MAP_WRITES, Sender};
 
 use crate::executor::access::{Target, may_write};
-use crate::executor::execute::{evaluate, maps, set};
-use crate::limits::{MAX_PENDING_BYTES, MAX_PENDING_PER_KEY, MAX_PENDING_TRXS};
+use crate::executor::execute::{evaluate, maps_if, set};
+use crate::executor::values::{BlockRules, waiting_budget};
+use crate::limits::{MAX_PENDING_BYTES, MAX_PENDING_PER_KEY, MAX_PENDING_TRXS, MAX_TRX_UNITS};
 
 const KEYS: &str = "quorate.parallel.pending.keys";
 
@@ -78,13 +79,15 @@ pub struct OpenBlock {
     format: Format,
     /// For each title: the chain's trxs so far, without transfers, and what they have left pending.
     chains: BTreeMap<String, (u32, Size)>,
+    /// `None` in a group without rules for values.
+    pub(in crate::executor) rules: Option<BlockRules>,
 }
 
 impl OpenBlock {
     /// A block before its first trx.
     #[must_use]
     pub const fn new(id: BlockId, format: Format) -> Self {
-        Self { id, format, chains: BTreeMap::new() }
+        Self { id, format, chains: BTreeMap::new(), rules: None }
     }
 
     /// Counts a trx that a chain will take, and that is no transfer.
@@ -132,13 +135,22 @@ fn undecided(state: &StateView<'_>, batch: &MapWriteBatch) -> Option<TrxResult> 
 /// Writes a batch to the group's own maps at once.
 pub(in crate::executor) fn write_now(
     state: &mut StateView<'_>,
+    block: &OpenBlock,
+    sender: &Sender,
     batch: &MapWriteBatch,
 ) -> Result<TrxResult, WriteError> {
+    let maps = |state: &mut StateView<'_>| {
+        maps_if(state, batch, |state, writes| {
+            let judge =
+                |rules: &BlockRules| rules.result(state, sender, (batch, writes), MAX_TRX_UNITS);
+            block.rules.as_ref().map_or(TrxResult::Done, judge)
+        })
+    };
     // Most groups have no pending writes, and need not hash their keys.
     if state.iter(KEYS).next().is_none() {
-        return maps(state, batch);
+        return maps(state);
     }
-    let result = undecided(state, batch).map_or_else(|| maps(state, batch), Ok)?;
+    let result = undecided(state, batch).map_or_else(|| maps(state), Ok)?;
     if result == TrxResult::Done {
         for write in &batch.entries {
             let writers = Writers::of(state, &write.map, &write.key);
@@ -161,7 +173,7 @@ pub(super) fn write(
     let decider = deciding_chain(parts).filter(|_| block.format >= Format::WITH_REFUSALS);
     let result = match (own.and_then(|part| part.writes.as_ref()), decider) {
         (None, _) => TrxResult::Done,
-        (Some(batch), None) => write_now(state, batch)?,
+        (Some(batch), None) => write_now(state, block, &Sender::Key(*trx.1), batch)?,
         (Some(batch), Some(title)) => defer(state, block, trx, &title, batch)?,
     };
     if result == TrxResult::Done {
@@ -180,6 +192,13 @@ fn defer(
 ) -> Result<TrxResult, WriteError> {
     let mut writes = WriteSet::new();
     let result = undecided(state, batch).map_or_else(|| evaluate(state, batch, &mut writes), Ok)?;
+    let result = match &block.rules {
+        Some(rules) if result == TrxResult::Done => {
+            let units = waiting_budget(writes.len());
+            rules.result(state, &Sender::Key(*sender), (batch, &writes), units)
+        }
+        _ => result,
+    };
     if result != TrxResult::Done {
         return Ok(result);
     }
@@ -253,6 +272,21 @@ impl Pending {
         may_write(state, &Sender::Key(self.sender), targets).is_ok()
     }
 
+    /// VAL-3: whether the rules accept the writes that are not superseded.
+    fn is_accepted(&self, state: &StateView<'_>, block: &OpenBlock) -> Result<bool, WriteError> {
+        let Some(rules) = &block.rules else { return Ok(true) };
+        let mut left = WriteSet::new();
+        for (map, key, value) in self.writes.iter() {
+            match value {
+                _ if !Writers::of(state, map, key).ids.contains(&self.trx) => {}
+                Some(value) => left.put(map, key, state.released(map, key, value))?,
+                None => left.delete(map, key)?,
+            }
+        }
+        let units = waiting_budget(self.writes.len());
+        Ok(rules.objection(state, &Sender::Key(self.sender), &left, units).is_none())
+    }
+
     /// Applies or discards the writes. `results` are the final ones of the chain's block after its
     /// transfers.
     pub(super) fn complete(
@@ -263,6 +297,7 @@ impl Pending {
     ) -> Result<(), WriteError> {
         let done = results.get(self.place) == Some(&true) || mutated(Mutant::ParHalfWriteStays);
         let done = done && (!block.format.has_history() || self.is_allowed(state));
+        let done = done && self.is_accepted(state, block)?;
         for (map, key, value) in self.writes.iter() {
             let mut writers = Writers::of(state, map, key);
             // If the id is missing, a later write has superseded this one.

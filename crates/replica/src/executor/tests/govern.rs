@@ -16,6 +16,7 @@ use crate::executor::committee::Roster;
 mod gate;
 mod members;
 mod proposals;
+mod values;
 
 const HOUR: i64 = 3_600_000_000_000;
 const DONE: Outcome = Ok(TrxResult::Done);

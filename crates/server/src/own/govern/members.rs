@@ -87,7 +87,7 @@ fn key_of(field: &str, text: &str) -> Result<MemberPublicKey, ApiError> {
 }
 
 /// Refuses fields that an action does not read, because their sender expects an effect.
-fn unused(input: &JsonInput, action: &str, fields: &[&str]) -> Result<(), ApiError> {
+pub(super) fn unused(input: &JsonInput, action: &str, fields: &[&str]) -> Result<(), ApiError> {
     match fields.iter().find(|field| input.value(field).is_some()) {
         Some(field) => Err(ApiError::invalid(format!("the action {action} takes no {field}"))),
         None => Ok(()),

@@ -65,7 +65,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 self.counts.add(match result {
                     TrxResult::Done => "map_written",
                     TrxResult::ConditionFailed { .. } => "map_condition_failed",
-                    TrxResult::Refused { .. } => "map_write_refused",
+                    TrxResult::Refused { .. } | TrxResult::RefusedByRule(_) => "map_write_refused",
                 });
             }
         }

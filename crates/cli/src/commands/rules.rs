@@ -1,0 +1,139 @@
+//! `quorate kv rules`: shows, tries and changes the rules for the values of maps.
+
+use quorate_cel::{Budget, Error, Rule, Scope, Sender, Transaction, Write};
+use quorate_client::Api;
+use quorate_client::answers::Received;
+use quorate_client::answers::rules::{RuleCheck, ValueRule};
+use quorate_client::calls::rules::TestedWrite;
+use quorate_ledger::govern::Coverage;
+use quorate_replica::limits::MAX_TRX_UNITS;
+use serde::Serialize;
+use serde_json::json;
+use serde_json::value::RawValue;
+
+use super::proposal::{made, options};
+use crate::args::{CoveredArgs, EvalArgs, OwnerFlags, RuleTestArgs, RulesCommand};
+use crate::error::{CliError, ErrorKind, Result};
+use crate::output::{Report, inline, print_note};
+
+pub async fn run(api: &Api, command: RulesCommand) -> Result<Report> {
+    match command {
+        RulesCommand::List { group } => {
+            let Received { answer, json } = api.rules(&group).await?;
+            let rules = Vec::from_iter(answer.rules.into_iter().map(shown));
+            Ok(Report::new(
+                json,
+                if rules.is_empty() { "there are no rules".to_owned() } else { rules.join("\n") },
+            ))
+        }
+        RulesCommand::Set { keys, draft, flags } => {
+            let report = change(api, &keys, Some(checked(draft.source())?), &flags).await?;
+            if keys.map == Coverage::ALL_MAPS {
+                print_note(
+                    "note: rules cover the group's own maps, and not those of its parallel chains",
+                );
+            }
+            Ok(report)
+        }
+        RulesCommand::Remove { keys, flags } => change(api, &keys, None, &flags).await,
+        RulesCommand::Eval(args) => eval(&args),
+        RulesCommand::Test(args) => test(api, args).await,
+        RulesCommand::Check { keys: CoveredArgs { map, prefix, group }, draft } => {
+            let expression = checked(draft.source())?.to_owned();
+            check(api, &group, &ValueRule { map, prefix, expression }).await
+        }
+    }
+}
+
+/// Each line of the expression is indented, so that it cannot pass for another rule.
+fn shown(ValueRule { map, prefix, expression }: ValueRule) -> String {
+    let lines =
+        expression.lines().map(|line| format!("\n    {}", inline(&line.replace('\t', " "))));
+    format!("{}:{}", Coverage { map, prefix }, String::from_iter(lines))
+}
+
+/// An error with the line of the expression that has it, and a mark below the part.
+fn marked(kind: ErrorKind, source: &str, error: &Error) -> CliError {
+    let (line, column) = error.span.line_and_column(source);
+    let text = source.split('\n').nth(line - 1).unwrap_or_default().replace(['\t', '\r'], " ");
+    let width = error.span.of(source).chars().take_while(|c| *c != '\n').count().max(1);
+    // A long line would wrap, and the mark stand below another part.
+    let hidden = column.saturating_sub(50);
+    let text = String::from_iter(text.chars().skip(hidden).take(100));
+    let mark = " ".repeat(column - 1 - hidden) + &"^".repeat(width.min(50));
+    let (fault, text) = (inline(&error.to_string()), inline(&text));
+    CliError::new(kind, format!("line {line}, column {column}: {fault}\n    {text}\n    {mark}"))
+}
+
+fn checked(source: &str) -> Result<&str> {
+    let checked = Rule::parse(source).and_then(|rule| rule.check());
+    checked.map(|()| source).map_err(|error| marked(ErrorKind::Usage, source, &error))
+}
+
+async fn change(
+    api: &Api,
+    keys: &CoveredArgs,
+    expression: Option<&str>,
+    flags: &OwnerFlags,
+) -> Result<Report> {
+    let CoveredArgs { map, prefix, group } = keys;
+    let act =
+        api.set_rule(group, (map, prefix), expression, &options(api, group, flags).await?).await?;
+    made(api, group, &act.json, flags).await
+}
+
+fn eval(EvalArgs { expression, old, new, key, sender }: &EvalArgs) -> Result<Report> {
+    #[derive(Serialize)]
+    struct Evaluated {
+        value: Box<RawValue>,
+        units: u64,
+    }
+    let rule =
+        Rule::parse(expression).map_err(|error| marked(ErrorKind::Usage, expression, &error))?;
+    let [old, new] = [old, new].map(|value| value.as_deref().map(str::as_bytes));
+    let writes = &[Write { map: "", key: key.as_bytes(), old, new }];
+    let member = sender.split('/').next().unwrap_or_default();
+    let (sender, time_ns) =
+        (Sender { key: "", name: sender, role: "", member }, quorate_node::clock::now_ns());
+    let mut scope = Scope::new(Transaction { sender, time_ns, writes, store: &() });
+    let mut budget = Budget::new(MAX_TRX_UNITS);
+    let value = rule.evaluate(&mut scope, 0, &mut budget);
+    let text = value.map_err(|error| marked(ErrorKind::Failed, expression, &error))?.to_string();
+    let human = inline(&text);
+    let value = RawValue::from_string(text).expect("a value shows itself as JSON");
+    Ok(Report::exact(&Evaluated { value, units: MAX_TRX_UNITS - budget.left() }, Some(human)))
+}
+
+async fn test(api: &Api, args: RuleTestArgs) -> Result<Report> {
+    let RuleTestArgs { map, key, value, rule, prefix, sender, group, .. } = args;
+    rule.as_deref().map(checked).transpose()?;
+    let write = TestedWrite { map, key, value, sender, expression: rule, prefix };
+    let Received { answer, json } = api.test_rules(&group, &write).await?;
+    match answer.message {
+        Some(message) => Err(CliError::failed(inline(&message)).with(json)),
+        None => Ok(Report::new(json, "the rules accept this write")),
+    }
+}
+
+async fn check(api: &Api, group: &str, draft: &ValueRule) -> Result<Report> {
+    let mut all = RuleCheck::default();
+    loop {
+        let page = api.check_rule(group, draft, all.next.as_deref()).await?;
+        (all.checked, all.next) = (all.checked + page.checked, page.next);
+        all.refused.extend(page.refused);
+        if all.next.is_none() {
+            break;
+        }
+    }
+    let lines = all
+        .refused
+        .iter()
+        .map(|entry| format!("{}: {}\n", inline(&entry.key), inline(&entry.message)));
+    let human = format!(
+        "{}the draft refuses {} of {} entries",
+        String::from_iter(lines),
+        all.refused.len(),
+        all.checked
+    );
+    Ok(Report::new(json!({ "checked": all.checked, "refused": all.refused }), human))
+}

@@ -1,0 +1,51 @@
+//! Answers about the rules for the values of maps.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A rule in force.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ValueRule {
+    /// Its map, or `*` for all of the group's own maps.
+    pub map: String,
+    /// How its keys begin.
+    pub prefix: String,
+    /// What each write must satisfy, in CEL.
+    pub expression: String,
+}
+
+/// The rules of a group.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ValueRules {
+    /// By map and prefix.
+    pub rules: Vec<ValueRule>,
+}
+
+/// What the rules would say to a write in this node's state.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RuleTest {
+    /// Whether all accept it.
+    pub accepted: bool,
+    /// Otherwise the rule, the key, and the part of the expression that has decided.
+    pub message: Option<String>,
+}
+
+/// An entry that a draft would refuse.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RefusedEntry {
+    /// Its key as text.
+    pub key: String,
+    /// The part of the expression that has decided.
+    pub message: String,
+}
+
+/// One page of the entries that a draft would refuse.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct RuleCheck {
+    /// How many entries the node has judged.
+    pub checked: u64,
+    /// Those whose value the draft accepts neither for a new key nor in place of itself.
+    pub refused: Vec<RefusedEntry>,
+    /// The field `from` of the request for the next page; null after the last.
+    pub next: Option<String>,
+}

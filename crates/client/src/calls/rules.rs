@@ -1,0 +1,69 @@
+//! Calls about the rules for the values of maps.
+
+use serde::Serialize;
+use serde_json::json;
+
+use super::consortium::ProposalOptions;
+use crate::answers::Received;
+use crate::answers::consortium::OwnersAct;
+use crate::answers::rules::{RuleCheck, RuleTest, ValueRule, ValueRules};
+use crate::{Api, ApiError};
+
+/// A write that is only judged.
+#[derive(Clone, Debug, Serialize)]
+pub struct TestedWrite {
+    /// Its map.
+    pub map: String,
+    /// Its key.
+    pub key: String,
+    /// `None` deletes the key.
+    pub value: Option<String>,
+    /// The name or key of a member; `None`: the node's own.
+    pub sender: Option<String>,
+    /// A draft for the map, which takes the place of the rule with the same prefix.
+    pub expression: Option<String>,
+    /// The prefix of the draft.
+    pub prefix: Option<String>,
+}
+
+impl Api {
+    /// The rules in force.
+    pub async fn rules(&self, group: &str) -> Result<Received<ValueRules>, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/rules")).await
+    }
+
+    /// Proposes the rule for a map and a prefix, or with `None` its removal.
+    pub async fn set_rule(
+        &self,
+        group: &str,
+        (map, prefix): (&str, &str),
+        expression: Option<&str>,
+        options: &ProposalOptions,
+    ) -> Result<Received<OwnersAct>, ApiError> {
+        let action = if expression.is_some() { "set" } else { "remove" };
+        let body =
+            json!({ "action": action, "map": map, "prefix": prefix, "expression": expression });
+        self.post(&format!("/api/v1/group/{group}/rules"), &options.added_to(body)).await
+    }
+
+    /// Asks what the rules would say to a write. Nothing is written.
+    pub async fn test_rules(
+        &self,
+        group: &str,
+        write: &TestedWrite,
+    ) -> Result<Received<RuleTest>, ApiError> {
+        self.post(&format!("/api/v1/group/{group}/rules/test"), &json!(write)).await
+    }
+
+    /// One page of the entries that a draft would refuse. `from` is `next` of the page before.
+    pub async fn check_rule(
+        &self,
+        group: &str,
+        draft: &ValueRule,
+        from: Option<&str>,
+    ) -> Result<RuleCheck, ApiError> {
+        let mut body = json!(draft);
+        body["from"] = from.into();
+        self.post(&format!("/api/v1/group/{group}/rules/check"), &body).await
+    }
+}

@@ -1,0 +1,73 @@
+//! Expressions of rules, and the values that they read.
+
+use quorate_cel::{Budget, Fault, Rule, Scope, Transaction, Type, Write};
+use quorate_replica::limits::MAX_TRX_UNITS;
+use serde_json::Value;
+
+/// The value as JSON, and the units that it has cost.
+fn evaluate(rule: &Rule, new: &[u8], units: u64) -> (Result<(Type, String), Fault>, u64) {
+    let writes = &[Write { map: "m", key: b"k", old: Some(b"7"), new: Some(new) }];
+    let (mut scope, mut budget) =
+        (Scope::new(Transaction { writes, ..Transaction::NONE }), Budget::new(units));
+    let value = rule.evaluate(&mut scope, 0, &mut budget);
+    (
+        value.map(|value| (value.kind(), value.to_string())).map_err(|error| error.fault),
+        units - budget.left(),
+    )
+}
+
+/// Equality, but the two readers may round a long number differently.
+fn is_same(one: &Value, other: &Value) -> bool {
+    match (one, other) {
+        (Value::Number(a), Value::Number(b)) => {
+            let (a, b) = (a.as_f64().unwrap_or_default(), b.as_f64().unwrap_or_default());
+            one == other || (a - b).abs() <= (a.abs() * 1e-14).max(f64::MIN_POSITIVE)
+        }
+        (Value::Array(a), Value::Array(b)) => {
+            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_same(a, b))
+        }
+        (Value::Object(a), Value::Object(b)) => {
+            a.len() == b.len() && a.iter().all(|(key, a)| b.get(key).is_some_and(|b| is_same(a, b)))
+        }
+        _ => one == other,
+    }
+}
+
+/// The input is an expression, a zero byte, and the value `new`.
+pub fn check(input: &[u8]) {
+    let mut parts = input.splitn(2, |byte| *byte == 0);
+    let (source, new) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    let read = evaluate(&Rule::parse("new").expect("a name"), new, MAX_TRX_UNITS).0;
+    if let (Ok((kind, ours)), Ok(text)) = (read, str::from_utf8(new)) {
+        let ours: Value = serde_json::from_str(&ours).expect("a value shows itself as JSON");
+        match serde_json::from_str(text) {
+            Ok(Value::Null) => assert_eq!(kind, Type::String),
+            Ok(theirs) => assert!(is_same(&ours, &theirs), "{ours} is not {theirs}"),
+            // Its rounding can pass the largest double.
+            Err(error) if error.to_string().starts_with("number out of range") => {}
+            Err(_) => assert_eq!(ours, text),
+        }
+    }
+    let Ok(Ok(rule)) = str::from_utf8(source).map(Rule::parse) else { return };
+    drop(rule.check());
+    let (value, units) = evaluate(&rule, new, MAX_TRX_UNITS);
+    if value != Err(Fault::Budget) {
+        assert_eq!(evaluate(&rule, new, units), (value, units), "the units spent are enough");
+        assert_eq!(
+            evaluate(&rule, new, units - 1).0,
+            Err(Fault::Budget),
+            "nothing absorbs an exhausted budget"
+        );
+    }
+}
+
+pub fn seeds() -> Vec<Vec<u8>> {
+    [
+        "new != null && new >= old || !(key in ['k', \"\\u00e9\"]) ? -0x10 % 3 : 1.5e3 / 2.0\0-500",
+        "has(new.a) && new.a.exists_one(x, x == 1) && new.map(k, k + 'x').size() > 0\0{\"a\":[1,2.5e-3,null],\"b\\n\":true}",
+        "writes.all(w, get(w.map, w.key) == null) && {1: sender.name}[1].startsWith('')\0plain text",
+        "string(timestamp(new) + duration('1h1.5s')) + string((time - time).getHours())\0\"2024-02-29T23:59:59.5+02:00\"",
+    ]
+    .map(Vec::from)
+    .into()
+}

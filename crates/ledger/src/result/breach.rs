@@ -1,0 +1,74 @@
+//! The result of a trx that a rule has refused.
+
+use serde::{Deserialize, Serialize};
+
+use crate::codec::{CodecError, Reader, Writer};
+use crate::govern::{Coverage, quoted};
+use crate::proto::MapWrite;
+
+/// Why a rule has not accepted a write. A block records no message, because messages change between releases.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BreachCause {
+    /// The expression is false.
+    False = 0,
+    /// Its value is an error, or no bool.
+    Error = 1,
+    /// The trx has exhausted its budget.
+    Budget = 2,
+}
+
+/// Which rule has refused which write of a trx.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Breach {
+    /// Place of the key's last write among those to the group's own maps, from 0.
+    pub write: u16,
+    /// Why.
+    pub cause: BreachCause,
+    /// The length of the rule's prefix, or [`Self::ALL_MAPS`].
+    pub scope: u16,
+}
+
+impl Breach {
+    /// The scope of the rule for all maps, and of a budget that has ended outside any rule.
+    pub const ALL_MAPS: u16 = u16::MAX;
+
+    /// The keys of the rule, given the refused write.
+    #[must_use]
+    pub fn coverage(self, map: &str, key: &[u8]) -> Coverage {
+        key.get(..usize::from(self.scope)).map_or_else(Coverage::all, |prefix| Coverage {
+            map: map.to_owned(),
+            prefix: String::from_utf8_lossy(prefix).into_owned(),
+        })
+    }
+
+    /// A sentence that names rule and key, given the trx's writes to the group's own maps.
+    #[must_use]
+    pub fn words(self, writes: &[MapWrite]) -> String {
+        let Some(MapWrite { map, key, .. }) = writes.get(usize::from(self.write)) else {
+            return format!("a rule refuses write {}", self.write);
+        };
+        let at = format!("key {} of map {}", quoted(&String::from_utf8_lossy(key)), quoted(map));
+        match self.cause {
+            BreachCause::Budget => format!("the rules exhaust the transaction's budget at {at}"),
+            _ => format!("the rule for {} refuses {at}", self.coverage(map, key)),
+        }
+    }
+
+    pub(super) fn encode(self, writer: &mut Writer) {
+        writer.u16(self.write);
+        writer.u8(self.cause as u8);
+        writer.u16(self.scope);
+    }
+
+    pub(super) fn decode(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        let write = reader.u16()?;
+        let cause = match reader.u8()? {
+            0 => BreachCause::False,
+            1 => BreachCause::Error,
+            2 => BreachCause::Budget,
+            _ => return Err(CodecError::Invalid("cause of a rule's refusal")),
+        };
+        Ok(Self { write, cause, scope: reader.u16()? })
+    }
+}

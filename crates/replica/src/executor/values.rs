@@ -1,0 +1,99 @@
+//! The rules that the owners have set for the values of the group's own maps, from block format 5 on.
+//!
+//! | line | rule |
+//! |---|---|
+//! | VAL-1 | Act 9 sets or deletes the rule for a map and a prefix, or for all maps. None names a map of the system or of a parallel chain. In a private group a rule names a `public:` map, because producers can read no other. |
+//! | VAL-2 | A trx whose conditions hold is refused as a whole unless all rules that cover one of its keys accept what it does to that key. No rule sees the barrier of a linearizable read. |
+//! | VAL-3 | Writes that wait for a chain are judged at their own place, and again at the place that releases them. There the rules see only the keys that no later write has superseded, and a refusal discards all. |
+//! | VAL-4 | Each trx has a budget of its own, so its result does not depend on what others have spent. If the rest of the block's budget might not pay for a trx, this and all later trxs that can write to maps wait for the next block. |
+
+mod act;
+mod judge;
+mod search;
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use quorate_ledger::govern::maps::RULES;
+use quorate_ledger::proto::MapWriteBatch;
+use quorate_ledger::result::TrxResult;
+use quorate_ledger::state::{StateView, WriteSet};
+use quorate_ledger::trx::{MAX_MAP_WRITES, Sender};
+
+pub(super) use self::act::set;
+pub use self::act::{check, located};
+pub use self::judge::{Case, Judge, Objection};
+use super::access::Target;
+use super::committee::Position;
+use super::rules::{Payload, RuleContext};
+use crate::limits::{MAX_BLOCK_UNITS, MAX_PENDING_TRXS, MAX_RULE_BYTES, MAX_TRX_UNITS};
+
+/// Most units of a trx that releases waiting writes.
+const RELEASE_UNITS: u64 =
+    waiting_budget(MAX_MAP_WRITES) + (MAX_PENDING_TRXS as u64 - 1) * waiting_budget(0);
+const _: () = assert!(RELEASE_UNITS + MAX_RULE_BYTES <= MAX_BLOCK_UNITS);
+
+/// The budget of a write to so many keys that waits for a chain. One trx releases hundreds of these.
+pub(super) const fn waiting_budget(keys: usize) -> u64 {
+    1024 + keys as u64 * (MAX_TRX_UNITS / MAX_MAP_WRITES as u64)
+}
+
+/// The rules at work in one block. Copies share the units spent, so that a trx that is undone has still cost them.
+#[derive(Clone, Debug)]
+pub(super) struct BlockRules {
+    judge: Rc<RefCell<Judge>>,
+    private: bool,
+    time_ns: i64,
+    is_spent: bool,
+}
+
+impl BlockRules {
+    /// `None` if the state has no rules.
+    pub(super) fn of(
+        ground: &RuleContext<'_>,
+        position: &Position<'_>,
+        state: &StateView<'_>,
+    ) -> Option<Self> {
+        let (private, time_ns) = (ground.private(), position.timestamp);
+        let has_rules = state.iter(RULES).next().is_some();
+        has_rules.then(|| Self { judge: Rc::default(), private, time_ns, is_spent: false })
+    }
+
+    /// VAL-4: whether a trx waits for the next block.
+    pub(super) fn postpones(&mut self, payload: &Payload) -> bool {
+        let most = match payload {
+            Payload::Maps(batch) if Target::all("", &batch.entries).next().is_some() => {
+                MAX_TRX_UNITS
+            }
+            Payload::Parallel(_) => RELEASE_UNITS,
+            _ => return false,
+        };
+        self.is_spent |= self.judge.borrow().spent() + most + MAX_RULE_BYTES > MAX_BLOCK_UNITS;
+        self.is_spent
+    }
+
+    /// VAL-2: the first objection to these writes, which `state` does not have yet.
+    pub(super) fn objection(
+        &self,
+        state: &StateView<'_>,
+        sender: &Sender,
+        writes: &WriteSet,
+        units: u64,
+    ) -> Option<Objection> {
+        let case = Case { state, private: self.private, time_ns: self.time_ns, sender };
+        self.judge.borrow_mut().objection(&case, writes, units)
+    }
+
+    /// VAL-2: the result of a batch whose net effect is `writes`.
+    pub(super) fn result(
+        &self,
+        state: &StateView<'_>,
+        sender: &Sender,
+        (batch, writes): (&MapWriteBatch, &WriteSet),
+        units: u64,
+    ) -> TrxResult {
+        let breach =
+            self.objection(state, sender, writes, units).map(|it| it.breach(&batch.entries));
+        breach.map_or(TrxResult::Done, TrxResult::RefusedByRule)
+    }
+}

@@ -1,0 +1,70 @@
+//! VAL-1: which rules the owners can set.
+
+use quorate_cel::{Error, Rule};
+use quorate_ledger::ccf::maps::is_reserved;
+use quorate_ledger::govern::maps::RULES;
+use quorate_ledger::govern::{self, Coverage, quoted, rule_value};
+use quorate_ledger::sealed::is_encrypted;
+use quorate_ledger::state::{MAX_MAP_NAME, SYSTEM, StateView};
+
+use crate::limits::{MAX_RULE_BYTES, MAX_RULE_PREFIX, MAX_RULES};
+
+/// A mistake in an expression with its place, in printable ASCII.
+#[must_use]
+pub fn located(source: &str, error: &Error) -> String {
+    let (line, column) = error.span.line_and_column(source);
+    let part: String = error.span.of(source).chars().take(200).collect();
+    let escaped =
+        |c: char| if c.is_ascii_graphic() { c.into() } else { c.escape_default().to_string() };
+    let fault: String = error.to_string().chars().map(escaped).collect();
+    format!("at {} (line {line}, column {column}): {fault}", quoted(&part))
+}
+
+/// Checks that a rule can cover these keys, in a group that is `private` or not.
+///
+/// # Errors
+/// Why it cannot, for people.
+pub fn check(Coverage { map, prefix }: &Coverage, private: bool) -> Result<(), String> {
+    Err(if map.is_empty() || map.len() > MAX_MAP_NAME {
+        format!("the name of a map has 1 to {MAX_MAP_NAME} bytes")
+    } else if prefix.len() > MAX_RULE_PREFIX {
+        format!("a prefix has at most {MAX_RULE_PREFIX} bytes")
+    } else if map == Coverage::ALL_MAPS && !prefix.is_empty() {
+        "the rule for all maps has no prefix".to_owned()
+    } else if map.starts_with(SYSTEM) || is_reserved(map) {
+        "no rule covers a map of the system".to_owned()
+    } else if map.contains('/') {
+        "a name with `/` stands for the map of a parallel chain, and rules do not cover these"
+            .to_owned()
+    } else if private && is_encrypted(map) {
+        "the producers of a private group read only maps whose names begin with `public:`, so a rule must name one of these"
+            .to_owned()
+    } else {
+        return Ok(());
+    })
+}
+
+/// Carries out act 9. After an error `state` may have its write.
+pub(in crate::executor) fn set(
+    state: &mut StateView<'_>,
+    private: bool,
+    coverage: &Coverage,
+    expression: Option<&str>,
+) -> Result<(), String> {
+    check(coverage, private)?;
+    let row = coverage.row();
+    let Some(expression) = expression else {
+        state.get(RULES, &row).ok_or_else(|| format!("there is no rule for {coverage}"))?;
+        return state.delete(RULES, row).map_err(|error| error.to_string());
+    };
+    Rule::parse(expression)
+        .map_err(|error| format!("the expression has a mistake {}", located(expression, &error)))?;
+    state.put(RULES, row, rule_value(expression)).map_err(|error| error.to_string())?;
+    let lengths: Vec<_> = govern::rules(state).map(|(_, source)| source.len() as u64).collect();
+    if lengths.len() > MAX_RULES || lengths.iter().sum::<u64>() > MAX_RULE_BYTES {
+        return Err(format!(
+            "a group has at most {MAX_RULES} rules, of {MAX_RULE_BYTES} bytes together"
+        ));
+    }
+    Ok(())
+}

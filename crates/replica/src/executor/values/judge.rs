@@ -1,0 +1,207 @@
+//! Evaluates the rules for the writes of one trx.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_cel::{Budget, Error, Fault, Rule, Scope, Store, Transaction, Write};
+use quorate_ledger::govern::{self, rule_expression};
+use quorate_ledger::proto::MapWrite;
+use quorate_ledger::result::{Breach, BreachCause};
+use quorate_ledger::sealed::is_encrypted;
+use quorate_ledger::state::{SYSTEM, StateView, Value, WriteSet};
+use quorate_ledger::trx::Sender;
+
+use super::act::located;
+use super::search::{Stored, covering};
+use crate::executor::access::Target;
+use crate::limits::{MAX_RULES, MAX_TRX_UNITS};
+
+/// The units for decrypting the value that a key has, beside one for each [`OPENED_BYTES`].
+const OPEN: u64 = 16;
+const OPENED_BYTES: u64 = 64;
+
+/// What the rules see of a trx beside its writes.
+#[derive(Clone, Copy, Debug)]
+pub struct Case<'a> {
+    /// The state before the trx, in a view that [opens](StateView::opening) values.
+    pub state: &'a StateView<'a>,
+    /// Whether the group is private.
+    pub private: bool,
+    /// The block's time.
+    pub time_ns: i64,
+    /// Who has signed it.
+    pub sender: &'a Sender,
+}
+
+impl Store for Case<'_> {
+    fn get(&self, map: &str, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>, Fault> {
+        if self.reads(map) { Ok(self.state.compared(map, key)) } else { Err(Fault::Unreadable) }
+    }
+}
+
+impl Case<'_> {
+    fn reads(&self, map: &str) -> bool {
+        !(map.starts_with(SYSTEM) || (self.private && is_encrypted(map)))
+    }
+
+    /// Calls `with` with the scope of these writes.
+    pub fn in_scope<T>(&self, writes: &[Write<'_>], with: impl FnOnce(&mut Scope<'_>) -> T) -> T {
+        let (state, address) = (self.state, govern::address_of(self.sender));
+        let key = match self.sender {
+            Sender::Key(key) => Some(*key),
+            Sender::Address(_) => govern::member(state, &address).map(|member| member.key),
+        };
+        let key = key.map(|key| key.to_string()).unwrap_or_default();
+        let name = govern::name_of(state, &address).unwrap_or_default();
+        let role = govern::standing(state, &address).map_or("", |standing| standing.role.as_str());
+        let member = name.split('/').next().unwrap_or_default();
+        let sender = quorate_cel::Sender { key: &key, name: &name, role, member };
+        with(&mut Scope::new(Transaction { sender, time_ns: self.time_ns, writes, store: self }))
+    }
+}
+
+/// Why the rules refuse a trx.
+#[derive(Clone, Debug)]
+pub struct Objection {
+    map: String,
+    key: Vec<u8>,
+    scope: u16,
+    /// `None` if the budget has ended outside an expression.
+    failed: Option<(Arc<Rule>, Error)>,
+}
+
+impl Objection {
+    /// What a block records of it, for a trx with these writes to the group's own maps.
+    #[must_use]
+    pub fn breach(&self, entries: &[MapWrite]) -> Breach {
+        let last = entries.iter().rposition(|entry| entry.map == self.map && entry.key == self.key);
+        let cause = match self.failed.as_ref().map(|(_, error)| &error.fault) {
+            Some(Fault::False) => BreachCause::False,
+            Some(Fault::Budget) | None => BreachCause::Budget,
+            Some(_) => BreachCause::Error,
+        };
+        let write = last.and_then(|last| u16::try_from(last).ok()).unwrap_or_default();
+        Breach { write, cause, scope: self.scope }
+    }
+
+    /// The part of the expression that has decided, with its place and its fault.
+    #[must_use]
+    pub fn part(&self) -> Option<String> {
+        self.failed.as_ref().map(|(rule, error)| located(rule.source(), error))
+    }
+}
+
+/// Judges trxs. It parses a rule once, and counts the units of all that it does.
+#[derive(Debug, Default)]
+pub struct Judge {
+    /// By their rows.
+    parsed: BTreeMap<Vec<u8>, (Value, Arc<Rule>)>,
+    spent: u64,
+}
+
+/// A key that a trx writes, and the rules for it.
+struct Judged<'a> {
+    map: &'a str,
+    key: &'a [u8],
+    new: Option<&'a [u8]>,
+    rules: Vec<Stored<'a>>,
+}
+
+impl Judge {
+    pub(super) const fn spent(&self) -> u64 {
+        self.spent
+    }
+
+    /// The first objection to the net effect of a trx, with a budget of so many units.
+    pub fn objection(
+        &mut self,
+        case: &Case<'_>,
+        writes: &WriteSet,
+        units: u64,
+    ) -> Option<Objection> {
+        let mut budget = Budget::new(units);
+        let found = self.judge(case, writes, &mut budget, false).err();
+        self.spent += units - budget.left();
+        found
+    }
+
+    /// An objection that these rules have in every state and at every time, whatever else is ordered first.
+    pub fn certain_objection(&mut self, case: &Case<'_>, writes: &WriteSet) -> Option<Objection> {
+        // This judge outlives blocks, and with them the rules that it has parsed.
+        if self.parsed.len() > MAX_RULES {
+            self.parsed.clear();
+        }
+        let found = self.judge(case, writes, &mut Budget::new(MAX_TRX_UNITS), true).err();
+        found.filter(|it| it.failed.as_ref().is_some_and(|(_, error)| error.fault != Fault::Budget))
+    }
+
+    fn judge(
+        &mut self,
+        case: &Case<'_>,
+        writes: &WriteSet,
+        budget: &mut Budget,
+        only_certain: bool,
+    ) -> Result<(), Objection> {
+        let objection = |map: &str, key: &[u8], scope, failed| Objection {
+            map: map.to_owned(),
+            key: key.to_vec(),
+            scope,
+            failed,
+        };
+        let mut keys = Vec::new();
+        for (map, key, new) in writes.iter() {
+            if case.reads(map) && Target::new("", map, key, new.is_some()).is_some() {
+                let rules = covering(case.state, map, key, budget);
+                let rules = rules.map_err(|_| objection(map, key, Breach::ALL_MAPS, None))?;
+                keys.push(Judged { map, key, new: new.map(|new| &**new), rules });
+            }
+        }
+        if keys.iter().all(|key| key.rules.is_empty()) {
+            return Ok(());
+        }
+        let mut olds = Vec::with_capacity(keys.len());
+        for &Judged { map, key, .. } in &keys {
+            let old = (!only_certain).then(|| case.state.compared(map, key)).flatten();
+            let units = old.as_ref().map_or(0, |old| OPEN + old.len() as u64 / OPENED_BYTES);
+            budget.charge(units).map_err(|_| objection(map, key, Breach::ALL_MAPS, None))?;
+            olds.push(old);
+        }
+        let all = keys.iter().zip(&olds);
+        let all: Vec<_> = all
+            .map(|(&Judged { map, key, new, .. }, old)| Write {
+                map,
+                key,
+                old: old.as_deref(),
+                new,
+            })
+            .collect();
+        case.in_scope(&all, |scope| {
+            for (place, Judged { map, key, rules, .. }) in keys.iter().enumerate() {
+                for stored in rules {
+                    let rule = self.parse(stored);
+                    let verdict = rule.judge(scope, place, budget);
+                    let may_change = scope.take_has_read_ledger();
+                    if let Err(error) = verdict
+                        && !(only_certain && may_change)
+                    {
+                        return Err(objection(map, key, stored.scope, Some((rule, error))));
+                    }
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// The block pays for this, so that the result of a trx does not depend on those before it.
+    fn parse(&mut self, Stored { row, value, .. }: &Stored<'_>) -> Arc<Rule> {
+        if let Some((_, rule)) = self.parsed.get(*row).filter(|(known, _)| known == *value) {
+            return Arc::clone(rule);
+        }
+        let rule = rule_expression(value).and_then(|source| Rule::parse(source).ok());
+        let rule = Arc::new(rule.expect("the executor stores only rules that parse"));
+        self.spent += rule.source().len() as u64;
+        self.parsed.insert(row.to_vec(), (Value::clone(value), Arc::clone(&rule)));
+        rule
+    }
+}

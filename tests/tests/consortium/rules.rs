@@ -1,0 +1,57 @@
+//! Runs the commands of docs/use/rules.md.
+
+use quorate_tests::prelude::*;
+
+use super::firms::{Consortium, field};
+
+/// The page's commands. One with the comment `# fails: TEXT` must fail with that text.
+fn script(page: &str) -> String {
+    let blocks = page.split("```").filter_map(|block| block.strip_prefix("sh\n"));
+    let line = |line: &str| match line.split_once("# fails: ") {
+        Some((command, text)) => {
+            format!("{command} 2> error && exit 1\ncat error >&2; grep -qF '{text}' error\n")
+        }
+        None => format!("{line}\n"),
+    };
+    blocks.flat_map(str::lines).map(line).collect()
+}
+
+#[tokio::test]
+async fn no_firm_breaks_the_order_book_of_the_page() {
+    let firms = Consortium::found(3, 3).await;
+    let (page, dir) = (
+        std::fs::read_to_string(root().join("docs/use/rules.md")).expect("the page"),
+        firms.net.dir(),
+    );
+    std::os::unix::fs::symlink(binary(), dir.join("quorate")).expect("a link");
+    let mut shell = Command::new("/bin/sh");
+    shell.env_clear().env("PATH", format!("{}:/usr/bin:/bin", dir.display())).current_dir(dir);
+    shell.envs(
+        [("ALICE", "p1"), ("BOB", "p2"), ("CAROL", "p3")]
+            .map(|(name, node)| (name, firms.net.url(node))),
+    );
+    let output = shell.args(["-ec", &script(&page)]).output().expect("a shell");
+    let printed = output.printed();
+    assert!(output.status.success(), "{printed}\n{}", output.errors());
+    assert!(
+        printed.starts_with("false\n") && printed.ends_with("the draft refuses 1 of 1 entries\n"),
+        "{printed}"
+    );
+    firms.level(&[]).await;
+    for (key, value) in [
+        ("stock bolts", "100"),
+        ("orders 1001", "paid"),
+        ("payments 1001", "250"),
+        ("audit 0001", "order 1001 is paid"),
+    ] {
+        assert_eq!(firms.read("p2", &format!("kv get {key}")).trim_end(), value);
+    }
+
+    // The founder's own node does not refuse this one, so the block does, and a receipt proves that.
+    let sent = firms.at("p1", "kv put orders 1001 cancelled --early");
+    let id = field(&sent, "transaction_id");
+    assert!(firms.read("p1", &format!("tx status {id} --wait")).contains("refused_by_rule"));
+    let receipt =
+        firms.net.api("p1").own(&firms.id, &format!("trx/{id}/receipt")).await.expect("a receipt");
+    assert!(receipt.to_string().contains("refused_by_rule"), "{receipt}");
+}
