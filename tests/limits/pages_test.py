@@ -21,7 +21,11 @@ CACHE = "it bounds what a program remembers, and refuses nothing"
 OF_PROOFS = "it bounds an answer; crates/replica/src/blocks/query/prover/claim.rs tests it for maps"
 OF_OWNERS = "crates/server/src/tests/consortium.rs tests it"
 OF_PACKETS = "it bounds packets between nodes, which these cases do not make"
+OF_RULES = "it bounds expressions and their values; crates/cel tests it"
 NOT_TRIED = [
+    ("rules.md", "more than 48 levels", OF_RULES),
+    ("rules.md", "years 1 to 9999", "it is the range of a type of CEL, which `make test-conformance` tries"),
+    ("rules.md", "at most 4,096 bytes", OF_RULES),
     ("api-consortium.md", "a quota of 256 MiB", OF_OWNERS),
     ("api-consortium.md", "(at most 25,000)", OF_OWNERS),
     ("api-kv.md", "The latest 16 votes", CACHE),

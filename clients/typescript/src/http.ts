@@ -2,7 +2,15 @@
 import { toHex, utf8ToBytes } from "#verify/bytes";
 
 import { Answer, ensure } from "./answer.js";
-import { InvalidInput, MissingHistory, NodeError, QuotaExceeded, QuorateError, Rejected, Unreachable } from "./errors.js";
+import {
+  InvalidInput,
+  MissingHistory,
+  NodeError,
+  QuotaExceeded,
+  QuorateError,
+  Rejected,
+  Unreachable,
+} from "./errors.js";
 import type { Bytes, ClientOptions } from "./types.js";
 
 /** Bytes of an answer or event. The largest are view chains, which grow with each change of the producers. */

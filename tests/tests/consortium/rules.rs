@@ -52,6 +52,6 @@ async fn no_firm_breaks_the_order_book_of_the_page() {
     let id = field(&sent, "transaction_id");
     assert!(firms.read("p1", &format!("tx status {id} --wait")).contains("refused_by_rule"));
     let receipt =
-        firms.net.api("p1").own(&firms.id, &format!("trx/{id}/receipt")).await.expect("a receipt");
+        firms.net.api("p1").own(&firms.id, &format!("receipt/{id}")).await.expect("a receipt");
     assert!(receipt.to_string().contains("refused_by_rule"), "{receipt}");
 }

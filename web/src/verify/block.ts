@@ -156,7 +156,9 @@ function readStatus(reader: Reader): TrxResult {
   if (kind === 1) return { status: "condition_failed", write: reader.u16() };
   if (kind === 3) {
     const [write, cause, scope] = [reader.u16(), CAUSES[reader.u8()], reader.u16()];
-    return cause ? { status: "refused_by_rule", write, cause, scope } : reader.wrong("unknown result of a trx");
+    return cause
+      ? { status: "refused_by_rule", write, cause, scope }
+      : reader.wrong("unknown result of a trx");
   }
   const reason = kind === 2 ? REASONS[reader.u8()]?.[0] : undefined;
   return reason ? { status: "refused", reason } : reader.wrong("unknown result of a trx");
