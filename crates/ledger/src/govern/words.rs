@@ -185,13 +185,13 @@ fn remove(address: &Address, owners: &mut Option<Owners>, names: &Names<'_>) -> 
     let rest = match &next {
         next if next == owners => String::new(),
         Some(next) => {
-            format!(" The owners are then {}. Open invitations end.", of_owners(next, names))
+            format!(" The owners are then {}.", of_owners(next, names))
         }
         None => " It is the last owner, so this cannot take effect.".to_owned(),
     };
     *owners = next;
     format!(
-        "Remove {} from the group for ever, with its applications.{rest}",
+        "Remove {} from the group for ever, with its applications.{rest} Open invitations end.",
         names.address(address)
     )
 }

@@ -391,6 +391,8 @@ impl ConsortiumModel {
         let board = self.board.clone().after(&act);
         if std::mem::replace(&mut self.board, board) != self.board {
             self.change = None;
+        }
+        if matches!(act, Act::Remove(_)) {
             self.invitations.clear();
         }
         match act {

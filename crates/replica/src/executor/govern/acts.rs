@@ -4,7 +4,7 @@
 //! |---|---|
 //! | ACT-1 | The acts run in their order. The new group key, the roster and the consensus change are judged by the members that remain after all of them. |
 //! | ACT-2 | A removal and the closing of the group need a new group key behind them, from a proposer that remains. It is wrapped for exactly the remaining members, of which there is at least one. |
-//! | ACT-3 | No removed key is an owner. New owners, and the removal of an owner, end the open invitations, whose secrets a former owner may hold, and an approved consensus change. |
+//! | ACT-3 | No removed key is an owner. New owners and each removal end the open invitations, because the member that has drafted one holds its secret. New owners also end an approved consensus change. |
 //! | ACT-4 | A group is closed only if all its producers are partners. A producer that may not order any more leaves the roster of a `bft` group; in a `poa` group the same proposal must replace it. |
 
 use quorate_crypto::member::MemberPublicKey;
@@ -103,10 +103,9 @@ pub(super) fn carry_out(
             }
             Act::Remove(address) => {
                 (sequel.needs_key, sequel.last_of_members) = (Some(at), Some(at));
-                let next = owners.without(address).ok_or((at, Reason::LastOwner.into()))?;
-                let was_owner = std::mem::replace(&mut owners, next) != owners;
+                owners = owners.without(address).ok_or((at, Reason::LastOwner.into()))?;
                 members::remove(scene, state, address)
-                    .and_then(|()| end_invitations(state, |_| was_owner))
+                    .and_then(|()| end_invitations(state, |_| true))
             }
             Act::Close if govern::is_closed(state) => Err(invalid("the group is closed already")),
             Act::Close => {

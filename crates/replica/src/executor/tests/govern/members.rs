@@ -56,6 +56,12 @@ fn an_invitation_admits_one_key_once() {
     let before = firms.state().clone();
     assert_eq!(firms.decide(vec![Act::Owners(owners_of(0, &all))], &all), Ok(Status::Done));
     assert_eq!(reason(firms.join(23, 7)), Reason::NoSuchInvitation, "a former owner may have it");
+    firms.world.state = before.clone();
+    assert_eq!(
+        firms.decide(firms.with_key(vec![Act::Remove(key(6).address())]), &all),
+        Ok(Status::Done)
+    );
+    assert_eq!(reason(firms.join(23, 7)), Reason::NoSuchInvitation, "a writer may have drafted it");
     (firms.world.state, firms.now) = (before, NOW + HOUR + 1);
     assert_eq!(reason(firms.join(24, 7)), Reason::Expired);
     assert_eq!((firms.put(0), firms.state().len(maps::INVITATIONS)), (DONE, 0));
