@@ -384,9 +384,9 @@ impl<C: Core> Replica<C> {
             Inbound::Genesis(documents) => self.genesis(env, *documents, out),
             Inbound::FetchLinks(view) => self.serve_links(journal, peer, view, out),
             Inbound::Links(first, links) => {
-                if let Some(bootstrap) = self.sync.bootstrap() {
-                    let descriptor = &self.config.descriptor;
-                    bootstrap.links::<C::Generation>(env.now, descriptor, first, &links, out);
+                if let Some((bootstrap, chain)) = self.sync.bootstrap().zip(self.ledger.chain()) {
+                    let own = (&self.config.descriptor, chain);
+                    bootstrap.links::<C::Generation>(env.now, own, first, &links, out);
                 }
             }
             Inbound::FetchOffer(by)

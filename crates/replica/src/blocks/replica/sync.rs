@@ -184,7 +184,7 @@ impl Syncer {
             return None;
         }
         bootstrap.ask(now, self.group, out);
-        let finished = bootstrap.finished()?;
+        let finished = bootstrap.finished(chain)?;
         if finished.is_err() && bootstrap.reject_peers(out) {
             return None;
         }

@@ -9,6 +9,7 @@
 //! | BST-5 | If the producers have stored no state, the node begins with the first block. If they do not answer, it also tries that for a while, and then asks for a state again. |
 //! | BST-6 | From block format 4 on the node compares the state with the root in the block's certified header. So while no state counts by BST-2, it tries those that single peers offer ([`super::offers`]). |
 //! | BST-7 | A peer that has removed the blocks which the node asks for offers its states instead. If no block arrives for a while, a node that has joined with a state and has no seat takes a later one. So a peer cannot strand it with an old state. |
+//! | BST-8 | The founder can sign a second history with its key of view 0. So the state's block must be of the view that has its height, and the views must continue those that the node has. |
 //!
 //! Before the node can order, it needs the ids of the earlier trxs (`earlier_ids.rs`).
 
@@ -221,7 +222,7 @@ impl Bootstrap {
     pub(in crate::blocks::replica) fn links<G: KeyGeneration>(
         &mut self,
         now: Time,
-        descriptor: &GroupDescriptor,
+        (descriptor, chain): (&GroupDescriptor, &Chain),
         first: ViewNumber,
         links: &[Arc<[u8]>],
         out: &mut Out,
@@ -236,6 +237,11 @@ impl Bootstrap {
             let next = link.and_then(|link| {
                 let next = link.verify::<G>(self.view(), owner, cipher);
                 next.map_err(|error| error.to_string())
+            });
+            let next = next.and_then(|view| {
+                let own = chain.views.get(self.views.len());
+                let continues = own.map_or(view.parent.0 > chain.head.id, |own| **own == view);
+                continues.then_some(view).ok_or_else(|| "it is of another history".to_owned())
             });
             match next {
                 Ok(view) => {
@@ -340,18 +346,19 @@ impl Bootstrap {
             else {
                 continue;
             };
-            let view = self.views.iter().find(|view| view.number == block.header.view);
+            let Checkpoint { block: id, hash, .. } = target.checkpoint;
+            let view = self.views.iter().rfind(|view| view.parent.0 < id);
             let is_certified = view
                 .is_some_and(|view| certificate.certifies_for_node(&block.header, view).is_ok());
-            let Checkpoint { block: id, hash, .. } = target.checkpoint;
-            if is_certified && block.header.id == id && block.hash() == hash {
+            let has_rival = self.views.iter().any(|it| it.parent.0 == id && it.parent.1 != hash);
+            if is_certified && !has_rival && block.header.id == id && block.hash() == hash {
                 target.block = Some((Arc::new(block), certificate));
             }
         }
     }
 
     /// BST-4: the state with its block and views, once all have arrived.
-    pub(super) fn finished(&self) -> Option<Result<Downloaded, Unreadable>> {
+    pub(super) fn finished(&self, chain: &Chain) -> Option<Result<Downloaded, Unreadable>> {
         let target = self.target.as_ref()?;
         let (block, certificate) = target.block.as_ref()?;
         let bytes = target.download.whole()?;
@@ -359,7 +366,7 @@ impl Bootstrap {
             self.views.iter().filter(|view| view.parent.0 <= block.header.id).cloned().collect();
         let mut links = self.links.clone();
         links.retain(|number, _| views.iter().any(|view| view.number == *number));
-        let state = State::from_bytes(&bytes).ok();
+        let state = State::from_bytes(&bytes).ok().filter(|_| views.starts_with(&chain.views));
         let state = state.filter(|state| executor::views(state).count() == views.len());
         let state =
             state.and_then(|state| Some((StateTree::checked(&state, &block.header).ok()?, state)));

@@ -187,6 +187,30 @@ fn a_node_that_took_an_old_state_takes_a_later_one_if_no_peer_has_the_blocks_bet
 }
 
 #[test]
+fn the_founder_cannot_move_a_node_to_a_second_history_by_a_later_state() {
+    let mut net = with_states(Net::with_history(Protocol::Poa, 2, 2, 69));
+    let late = net.join_late();
+    follows(&mut net, late);
+    let before = net.nodes[late].driver().status();
+    // The same group, in which the founder has stayed the only producer.
+    let mut fork = Net::with_format(Format::WITH_HISTORY, 2, 69);
+    fork.await_view("genesis everywhere", |_| true);
+    fork.store_states_every(4);
+    for number in 0..28 {
+        fork.order_posts(0, number..number + 1);
+    }
+    fork.prune(0);
+    assert_eq!(fork.nodes[0].proven_views()[0], net.nodes[late].proven_views()[0]);
+    assert!(fork.nodes[0].driver().status().first > before.head.next());
+    (0..2).for_each(|index| net.kill(index));
+    net.nodes[0].journal = fork.nodes[0].journal.clone();
+    net.nodes[0].committed.clear();
+    net.start(0);
+    net.run_for(4 * crate::limits::OFFER_PATIENCE_MS);
+    assert_eq!(net.nodes[late].driver().status().head_hash, before.head_hash);
+}
+
+#[test]
 fn a_state_replaces_a_first_block_without_a_certificate() {
     let mut net = with_states(Net::with_committee(2, 2, 68));
     let late = net.join_late();
