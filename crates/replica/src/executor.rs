@@ -345,6 +345,9 @@ fn assemble(
     let first = candidates.iter().filter_map(nonce).min();
     let timestamp = position.timestamp;
     candidates.retain(|c| nonce(c).is_none() || nonce(c) == first);
+    if let Some(next) = candidates.iter().find_map(|c| c.next_view.clone()) {
+        candidates.retain(|c| !authority::outruns_upgrade(position.view, &next, &c.admitted));
+    }
     let mut requests = Requests::default();
     candidates.retain(|c| requests.is_first(&c.admitted.payload));
     let candidates = Order::new(ground, position.view, draw).arrange(candidates);
@@ -425,7 +428,7 @@ pub enum ReplayError {
     /// The trxs are not in their order, or one of them occurs twice.
     #[error("the trxs are not in their order")]
     Order,
-    /// The block has two results of one request, or two that end the view.
+    /// The block has two results of one request, or two that end the view, or it breaks AUT-5.
     #[error("the block holds consensus results that exclude each other")]
     Results,
     /// AUT-4.
@@ -506,6 +509,11 @@ where
     let ids: BTreeSet<_> = admitted.iter().map(|a| a.id).collect();
     if ids.len() != admitted.len() {
         return Ok(Err(ReplayError::Order));
+    }
+    if let Some(next) = &next_view
+        && admitted.iter().any(|it| authority::outruns_upgrade(view, next, it))
+    {
+        return Ok(Err(ReplayError::Results));
     }
     let executed =
         execute(ground, &position_of(view, block), &block.trxs, admitted.iter().map(Arc::as_ref));

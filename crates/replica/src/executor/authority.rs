@@ -6,6 +6,7 @@
 //! | AUT-2 | An approval ends with its result, with a later approval, when the owners change, and after [`APPROVAL_NS`]. |
 //! | AUT-3 | The *floor* is the highest nonce that has a result or has had an approval. A signer that acts alone uses one of the [`NONCE_WINDOW`] nonces above it, and a proposal one of as many above these. So nobody uses the nonces up, an approved request replaces whatever a former sole owner has begun, and no request can be approved after participants have erased its secrets. |
 //! | AUT-4 | A block has a result only if its request counts at its place, and its signer has sent it. Only in a block of two trxs can the first one approve it; a takeover needs that. |
+//! | AUT-5 | The block of an upgrade to format 5 has no result with a higher nonce than the upgrade's. Otherwise the founder could use the nonces up in it. |
 
 use std::ops::RangeInclusive;
 
@@ -19,6 +20,7 @@ use quorate_ledger::proto::{ChangeConsensusReq, TrxType};
 use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::{Maps, StateView, WriteError};
 use quorate_ledger::trx::Sender;
+use quorate_ledger::view::View;
 
 use super::rules::{Admitted, Payload, RuleContext};
 use super::{Candidate, Planned, Position, layout};
@@ -165,6 +167,13 @@ pub(super) fn refuses(
         && request_of(ground, admitted).is_none_or(|request| {
             !Authority { state, ..Authority::of(ground) }.allows(request, position.timestamp)
         })
+}
+
+/// AUT-5: whether a trx may not stand in the block of `view` that makes the view `next`.
+pub(super) fn outruns_upgrade(view: &View, next: &View, admitted: &Admitted) -> bool {
+    let Payload::Consensus(bundle) = &admitted.payload else { return false };
+    let is_upgrade = next.format.has_history() && !view.format.has_history();
+    is_upgrade && bundle.req.as_ref().is_some_and(|request| request.nonce > next.nonce)
 }
 
 /// AUT-4: assembles a block without the results that its execution refuses. Clients take a CONSENSUS trx in a block

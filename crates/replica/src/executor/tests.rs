@@ -184,6 +184,16 @@ impl Fixture {
 
     /// The result of a change whose only producer is the owner.
     fn bundle(&mut self, nonce: u64, result: ChangeResult) -> ChangeConsensusResultBundle {
+        self.bundle_to(None, nonce, result)
+    }
+
+    /// The same for a request that may name a format.
+    fn bundle_to(
+        &mut self,
+        format: Option<Format>,
+        nonce: u64,
+        result: ChangeResult,
+    ) -> ChangeConsensusResultBundle {
         let (owner, group) = (self.owner().clone(), self.descriptor().id);
         let params = ChangeParams {
             req_id: self.fresh().0,
@@ -194,7 +204,7 @@ impl Fixture {
             agreement_tick_count: 10,
             start_from_epoch: 100,
             epoch_tick_ms: 500,
-            contract: Contract::default(),
+            contract: Contract { format, ..Contract::default() },
         };
         let req = ledger_change::build_request(&owner, &params);
         if result != ChangeResult::Success {
@@ -205,7 +215,7 @@ impl Fixture {
         let context = request.keygen_context();
         let (log, _) = genesis::deal_alone::<BlsGeneration>(&context, &view_key, [nonce as u8; 32])
             .expect("one player can deal");
-        let resp_id = Format::WITH_REFUSALS.response_id(Uuid::nil());
+        let resp_id = format.unwrap_or(Format::WITH_REFUSALS).response_id(Uuid::nil());
         let material = KeyMaterial { view_key: view_key.public().0.to_vec(), dealer_log: log };
         let resp = ledger_change::build_response(&owner, resp_id, &req, Some(material));
         ledger_change::build_bundle(result, &req, vec![resp])

@@ -91,6 +91,21 @@ fn forged_results_are_refused() {
 }
 
 #[test]
+fn the_founder_cannot_use_the_nonces_up_in_the_block_of_an_upgrade() {
+    let mut world = world();
+    let last = world.change(ledger_change::MAX_NUMBER, ChangeResult::Timeout);
+    assert_eq!(world.plan(&[std::slice::from_ref(&last)]).trxs.len(), 1);
+    let bundle = world.bundle_to(Some(Format::WITH_HISTORY), 1, ChangeResult::Success);
+    let upgrade = world.result(&bundle);
+    let planned = world.plan(&[&[last.clone(), upgrade.clone()]]);
+    assert_eq!(planned.next_view.as_ref().map(|view| view.format), Some(Format::WITH_HISTORY));
+    assert_eq!(planned.trxs, [upgrade]);
+    let mut block = world.block(&planned);
+    block.trxs.insert(0, last);
+    assert_eq!(world.replay(&block), Err(ReplayError::Results));
+}
+
+#[test]
 fn proposals_are_united_and_ordered() {
     let mut world = world();
     let (owner, alice, bob) = (world.owner().clone(), member(5), member(6));
