@@ -46,6 +46,12 @@ pub const APP: &str = "quorate.app";
 pub const WRITERS: &str = "quorate.writers";
 /// Rules for values.
 pub const RULES: &str = "quorate.rules";
+/// In a `cft` group, the change that waits for its learners.
+pub const MEMBER_CHANGE: &str = "quorate.member_change";
+/// The maps whose entries a proposal can list. Each block hashes these entries, so no single member may be able to
+/// make them large.
+pub const LISTABLE: [&str; 10] =
+    [USERS, MODES, ALLOW, DENY, APP, WRITERS, RULES, MEMBERS, QUOTAS, MEMBER_CHANGE];
 
 /// The key in [`WRITERS`] and [`RULES`] of the rule for a map and a prefix.
 #[must_use]

@@ -4,12 +4,13 @@ use quorate_crypto::hash::{Digest, Hasher, sha256};
 use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
 use serde::{Deserialize, Serialize};
 
+use super::maps::LISTABLE;
 use super::{Act, Owners};
 use crate::certificate::is_signed_by;
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::ids::GroupId;
 use crate::limits::{MAX_ACTS, MAX_LISTED, MAX_OWNERS, MAX_PROPOSAL, MAX_PROPOSAL_MEMO};
-use crate::state::{MAX_KEY, MAX_MAP_NAME, Maps, SYSTEM};
+use crate::state::{MAX_KEY, MAX_MAP_NAME, Maps};
 
 /// Most votes on a proposal: those of the present and the next owners, and a withdrawal.
 pub(super) const MAX_VOTES: usize = 2 * MAX_OWNERS + 1;
@@ -40,14 +41,16 @@ impl Listed {
     }
 
     pub(super) fn read_all(reader: &mut Reader<'_>) -> Result<Vec<Self>, CodecError> {
-        reader.list("listed entries", MAX_LISTED, |reader| {
+        let all = reader.list("listed entries", MAX_LISTED, |reader| {
             let map = reader.text("map name", MAX_MAP_NAME)?;
-            if !map.starts_with(SYSTEM) {
+            if !LISTABLE.contains(&map.as_str()) {
                 return Err(CodecError::Invalid("listed map"));
             }
             let key = reader.bytes("key", MAX_KEY)?.to_vec();
             Ok(Self { map, key, value: reader.option(Digest::read)? })
-        })
+        })?;
+        let ascends = all.is_sorted_by(|one, next| (&one.map, &one.key) < (&next.map, &next.key));
+        if ascends { Ok(all) } else { Err(CodecError::Invalid("order of listed entries")) }
     }
 }
 

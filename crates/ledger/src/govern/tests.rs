@@ -140,6 +140,20 @@ fn each_value_has_one_encoding() {
 }
 
 #[test]
+fn a_proposal_lists_no_entry_twice_and_none_that_one_member_can_make_large() {
+    let reads = |entries: &[(&str, u8)]| {
+        let listed = entries.iter().map(|(map, key)| Listed::of(&State::new(), map, &[*key]));
+        let proposal =
+            Proposal { listed: listed.collect(), ..propose(owners_of(0, &[1]), vec![Act::Close]) };
+        Proposal::from_bytes(&proposal.to_bytes()).is_ok()
+    };
+    assert!(reads(&[(maps::APP, 1), (maps::APP, 2), (maps::QUOTAS, 1)]));
+    assert!(!reads(&[(maps::APP, 1), (maps::APP, 1)]));
+    assert!(!reads(&[(maps::PROPOSALS, 1)]));
+    assert!(!reads(&[(crate::state::usage::PENDING, 1)]));
+}
+
+#[test]
 fn names_that_look_alike_have_one_skeleton() {
     for alike in ["ALICE gmbh", "A1ice-GmbH.", "Allce Grnbh", "AIice & GmbH"] {
         assert_eq!(name(alike).skeleton(), name("Alice GmbH").skeleton(), "{alike}");

@@ -14,6 +14,7 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::maps::SINGLE;
 use quorate_ledger::codec::Canonical as _;
+pub use quorate_ledger::govern::maps::MEMBER_CHANGE;
 use quorate_ledger::govern::maps::{self, GROUP, PROPOSALS};
 use quorate_ledger::govern::{
     self, Act, Failure, Message, OwnerItem, Proposal, Record, Status, Tally,
@@ -36,8 +37,6 @@ use crate::kv::{Code, Error};
 pub const PUBLIC_GROUP: &str = "public:quorate.group";
 /// The key in [`GROUP`] of the time of the last GOVERN trx, in nanoseconds (8). Each one raises it.
 const TIME: &[u8] = b"time";
-/// The name under which a proposal lists the change that waits for its learners.
-pub const MEMBER_CHANGE: &str = "quorate.member_change";
 
 /// OWN-4: the time of the next GOVERN trx by a clock that shows `now`, in nanoseconds. A proposer counts its expiry
 /// from this, or else one leader whose clock was far ahead would make all later proposals expire at once.
