@@ -210,6 +210,52 @@ fn the_founder_cannot_move_a_node_to_a_second_history_by_a_later_state() {
     assert_eq!(net.nodes[late].driver().status().head_hash, before.head_hash);
 }
 
+/// Node 0 alone serves a new node the true links, and its state as that after this block. Returns whether it is taken.
+fn takes_state_with(net: &mut Net, block: &Block, certificate: &Certificate) -> bool {
+    let (group, id, hash) = (block.header.group, block.header.id, block.hash());
+    let ledger = net.nodes[0].ledger();
+    let state = ledger.state().expect("readable").to_bytes();
+    let links = ledger.view_chain().expect("readable").links;
+    let links: Vec<Arc<[u8]>> = links.iter().map(|link| link.to_bytes().into()).collect();
+    let checkpoints = vec![Checkpoint { block: id, hash, segments: Segments::of(&state) }];
+    let offer = Offer { view: ViewNumber(1), sender: NodeIndex(0), checkpoints };
+    let packets = [
+        wire::encode_links(&group, ViewNumber(0), &links),
+        wire::encode_offer(&group, &offer, &net.nodes[0].view_key(ViewNumber(1))),
+        wire::encode_segment(&group, id, 0, &state),
+    ];
+    let late = net.join_late();
+    net.run_until("ready", |net| net.nodes[late].driver().status().ready);
+    net.cut.insert(late);
+    for _ in 0..5 {
+        for packet in &packets {
+            net.deliver(0, late, packet.bytes());
+        }
+        net.offer_block(late, block, certificate);
+        net.run_for(10);
+    }
+    net.nodes[late].driver().status().head_hash == hash
+}
+
+#[test]
+fn the_founder_cannot_certify_a_state_with_the_key_of_an_ended_view() {
+    let mut net = Net::with_history(Protocol::Poa, 2, 2, 70);
+    net.order_posts(0, 0..1);
+    // The same group, in which the founder has kept its key of view 0.
+    let mut fork = Net::with_format(Format::WITH_HISTORY, 2, 70);
+    fork.await_view("genesis everywhere", |_| true);
+    let views = net.nodes[0].proven_views();
+    let head = net.nodes[0].ledger().block(net.nodes[0].head()).expect("certified");
+    assert!(takes_state_with(&mut net, &head.block, &head.certificate), "the true block");
+    let mut block = head.block.clone();
+    (block.header.id, block.header.view) = (BlockId(1_000), ViewNumber(0));
+    let votes = fork.votes_for(&[0], &views[0], &block.header);
+    let certificate = Certificate::assemble(&votes, 1, Format::WITH_HISTORY).expect("enough");
+    certificate.certifies(&block.header, &views[0]).expect("view 0 has signed it");
+    Block::from_bytes(&block.to_bytes()).expect("it decodes");
+    assert!(!takes_state_with(&mut net, &block, &certificate));
+}
+
 #[test]
 fn a_state_replaces_a_first_block_without_a_certificate() {
     let mut net = with_states(Net::with_committee(2, 2, 68));
