@@ -178,19 +178,17 @@ impl MemberPublicKey {
     /// The Ethereum address of this key, with the checksum of EIP-55.
     #[must_use]
     pub fn eth_address(&self) -> String {
-        address_of(&self.point())
+        points::address(&self.0, |_, text| text.to_owned()).expect(IS_POINT)
     }
 
     /// The bytes of that address.
     #[must_use]
     pub fn address(&self) -> [u8; 20] {
-        address_bytes(&self.point())
-    }
-
-    fn point(&self) -> PublicKey {
-        points::find(&self.0).expect("checked when the key was made")
+        points::address(&self.0, |bytes, _| bytes).expect(IS_POINT)
     }
 }
+
+const IS_POINT: &str = "checked when the key was made";
 
 impl fmt::Display for MemberPublicKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -263,7 +261,7 @@ pub fn recover_eth_address(digest: &Digest, signature: &[u8]) -> Option<String> 
     // What stands in for a signature tells whose it is.
     let signer: [u8; 33] = [&[2 + v], &rs[32..]].concat().try_into().ok()?;
     if let Some(known) = hook().and_then(|hook| hook.instead(&signer, DOMAIN, digest)) {
-        return points::find(&signer).filter(|_| rs == known).map(|key| address_of(&key));
+        return points::address(&signer, |_, text| text.to_owned()).filter(|_| rs == known);
     }
     let parsed = Signature::from_compact(rs).ok()?;
     let mut low = parsed;
