@@ -23,7 +23,7 @@ use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::keyring::Recipient;
 use quorate_ledger::proto::TrxType;
-use quorate_ledger::view::{Protocol, View};
+use quorate_ledger::view::View;
 use quorate_replica::blocks::api::Command;
 use quorate_replica::blocks::wire::Knock;
 use rand::RngExt;
@@ -190,7 +190,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         if self.plan.producers == 2 {
             self.reach(Goal::OfflineOwner)?;
         }
-        if self.plan.protocol == Protocol::Poa {
+        if !self.plan.protocol.elects_committees() {
             self.reach(Goal::Protocol)?;
         }
         self.reach(Goal::Quota)

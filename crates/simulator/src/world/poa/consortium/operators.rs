@@ -124,7 +124,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         let mut partners = (0..self.plan.nodes()).map(|node| self.key_of(node)).filter(is_partner);
         // Before the faults an election must seat each partner, so that the committee tolerates the plan's traitors.
         let lacks_one = self.consortium().schemer.is_none()
-            && view.protocol == Protocol::Bft
+            && view.protocol.elects_committees()
             && partners.any(|key| view.index_of(&key).is_none());
         (!model.seats.is_empty() && (has_other || lacks_one)).then_some(Goal::Producers)
     }
@@ -140,7 +140,9 @@ impl<C: ObservedCore> PoaWorld<C> {
             Goal::OfflineOwner => {
                 consortium.model.board.keys.contains(&consortium.offline[0].public())
             }
-            Goal::Protocol => self.last_view().is_some_and(|view| view.protocol == Protocol::Poa),
+            Goal::Protocol => {
+                self.last_view().is_some_and(|view| !view.protocol.elects_committees())
+            }
             Goal::Producers => self.needs_repair().is_none(),
             Goal::Quota => govern::quota(state, &[0; 20]) == Some(QUOTA),
             Goal::Setting => state.get(govern::maps::APP, b"last").is_some(),
