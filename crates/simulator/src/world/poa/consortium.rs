@@ -269,7 +269,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             self.want_member(from, node, role);
         }
         let kept =
-            if traitors.is_empty() { producers.min(3).max(2) - 1 } else { 3 * traitors.len() + 1 };
+            if traitors.is_empty() { producers.clamp(2, 3) - 1 } else { 3 * traitors.len() + 1 };
         let mut spare = producers.saturating_sub(kept);
         let mut nodes: Vec<usize> = (0..self.plan.founders()).collect();
         nodes.shuffle(&mut self.clients);

@@ -367,7 +367,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             motion.iter().flat_map(|motion| &motion.votes).map(|vote| vote.key).collect();
         let eagerness = if self.faulty { 0.4 } else { 1.0 };
         for node in self.present(|node| self.owns(node) && !voted.contains(&self.key_of(node))) {
-            let rejects = stance == Stance::Contested && id.0[node % 32] % 2 == 0;
+            let rejects = stance == Stance::Contested && id.0[node % 32].is_multiple_of(2);
             if self.clients.random_bool(eagerness) {
                 let verdict = if rejects { Verdict::Reject } else { Verdict::Approve };
                 self.command(at(node), Command::Govern(Box::new(Request::Vote(id, verdict))));
@@ -443,7 +443,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 ..MapWrite::default()
             }
         };
-        let count = 1 + usize::from(self.now % 3 == 0);
+        let count = 1 + usize::from(self.now.is_multiple_of(3));
         MapWriteBatch { entries: (0..count).map(write).collect() }.encode_to_vec()
     }
 
