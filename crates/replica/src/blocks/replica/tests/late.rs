@@ -245,15 +245,23 @@ fn the_founder_cannot_certify_a_state_with_the_key_of_an_ended_view() {
     let mut fork = Net::with_format(Format::WITH_HISTORY, 2, 70);
     fork.await_view("genesis everywhere", |_| true);
     let views = net.nodes[0].proven_views();
-    let head = net.nodes[0].ledger().block(net.nodes[0].head()).expect("certified");
+    let certified = |id| net.nodes[0].ledger().block(id).expect("certified");
+    let head = certified(net.nodes[0].head());
+    let mut beyond = head.block.clone();
+    (beyond.header.id, beyond.header.view) = (BlockId(1_000), ViewNumber(0));
+    let mut rival = certified(views[1].parent.0).block;
+    rival.header.roots.as_mut().expect("format 5").checkpoint_root =
+        head.block.header.state_root().expect("format 5");
+    rival.header.timestamp += 1;
+    assert_ne!(rival.hash(), views[1].parent.1);
     assert!(takes_state_with(&mut net, &head.block, &head.certificate), "the true block");
-    let mut block = head.block.clone();
-    (block.header.id, block.header.view) = (BlockId(1_000), ViewNumber(0));
-    let votes = fork.votes_for(&[0], &views[0], &block.header);
-    let certificate = Certificate::assemble(&votes, 1, Format::WITH_HISTORY).expect("enough");
-    certificate.certifies(&block.header, &views[0]).expect("view 0 has signed it");
-    Block::from_bytes(&block.to_bytes()).expect("it decodes");
-    assert!(!takes_state_with(&mut net, &block, &certificate));
+    for block in [beyond, rival] {
+        let votes = fork.votes_for(&[0], &views[0], &block.header);
+        let certificate = Certificate::assemble(&votes, 1, Format::WITH_HISTORY).expect("enough");
+        certificate.certifies(&block.header, &views[0]).expect("view 0 has signed it");
+        Block::from_bytes(&block.to_bytes()).expect("it decodes");
+        assert!(!takes_state_with(&mut net, &block, &certificate), "block {}", block.header.id);
+    }
 }
 
 #[test]
