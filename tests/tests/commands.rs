@@ -56,7 +56,10 @@ fn without_a_node_the_exit_code_is_3_and_the_error_says_what_to_do() {
 fn wrong_flags_and_files_have_exit_code_2() {
     assert_eq!(code(&quorate(&["group", "frobnicate"])), 2);
     assert_eq!(code(&quorate(&["dev", "--nodes", "0"])), 2);
-    assert_eq!(code(&quorate(&["trx", "post", "group", "not json"])), 2);
+    assert_eq!(
+        code(&quorate(&["trx", "post", "00000000-0000-4000-8000-000000000000", "not json"])),
+        2
+    );
     assert_eq!(code(&quorate(&["verify", "block", "/nonexistent"])), 2);
     assert_eq!(code(&quorate(&["doctor", "--data-dir", "/nonexistent"])), 2);
     assert_eq!(code(&quorate(&["keys", "list", "--data-dir", "/nonexistent"])), 2);

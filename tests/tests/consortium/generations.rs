@@ -107,6 +107,7 @@ async fn a_newcomer_reads_all_generations_also_alone_and_from_its_backup() {
     std::fs::remove_dir_all(&dir).expect("removed");
     firms.net.with_password(&["restore", &backup, "--data-dir", &dir]).succeeded();
     firms.net.restart("p4").await;
+    firms.at("p4", "para follow trade store");
     reads_everything(&firms, "p4").await;
     firms.net.stop_node("p4").await;
 

@@ -5,7 +5,7 @@
 //! | ACC-1 | A sender may write a key if it has not been removed, is in a closed group a member other than a reader, may send MAP_WRITE trxs (TRX-4), and if the rule for the key names it (WRT-1). That holds for each ledger and each kind of trx. |
 //! | ACC-2 | From block format 5 on, every node checks all writes of a trx at its place in the block, and refuses the trx as a whole. |
 //! | ACC-3 | It checks writes that have waited for a chain (PAR-9) again at the place that releases them. If the sender may no longer write one of them, it discards all. The chain keeps its part, which was allowed at its own place. |
-//! | ACC-4 | Blocks of format 4 check only WRT-1, and only for the group's own maps. In all formats a node accepts no trx from its clients that breaks ACC-1. |
+//! | ACC-4 | Blocks of format 4 check only WRT-1, and only for the group's own maps. In all formats a node accepts no trx from its clients that breaks ACC-1; but before format 5 a write to chains alone needs only the right to send PARALLEL. |
 
 use quorate_ledger::parallel::Item;
 use quorate_ledger::proto::{MapWrite, MapWriteOp, TrxType};
@@ -122,7 +122,14 @@ pub fn admit_writes(
     sender: &Sender,
     payload: &Payload,
 ) -> Result<(), Refusal> {
-    may_write(state, sender, Target::of(payload)).map_err(|why| refuse(ground, view, sender, why))
+    let is_for_chains = || Target::of(payload).all(|target| !target.ledger.is_empty());
+    let allowed = match may_write(state, sender, Target::of(payload)) {
+        Err(Denial::Listed) if !view.format.has_history() && is_for_chains() => {
+            writers::permit(state, sender, Target::of(payload)).map_err(Denial::Rule)
+        }
+        allowed => allowed,
+    };
+    allowed.map_err(|why| refuse(ground, view, sender, why))
 }
 
 /// ACC-2, ACC-4: what blocks of the view's format check.
