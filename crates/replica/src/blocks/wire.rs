@@ -421,7 +421,8 @@ pub fn holds_trxs(packet: &[u8]) -> bool {
 /// Whether a packet has trxs of any type, also GOVERN, according to its first bytes.
 #[must_use]
 pub fn is_bundle(packet: &[u8]) -> bool {
-    holds_trxs(packet) || header(&mut Reader::new(packet)).is_ok_and(|(kind, _)| kind == KIND_GOVERN_TRXS)
+    holds_trxs(packet)
+        || header(&mut Reader::new(packet)).is_ok_and(|(kind, _)| kind == KIND_GOVERN_TRXS)
 }
 
 /// Whether a packet is a frame of a producer, according to its first bytes.
