@@ -274,14 +274,15 @@ mod tests {
 
     #[test]
     fn every_command_with_a_group_takes_its_name() {
-        // Some commands need one of several flags.
-        let further: [&[&str]; 6] = [
+        // Some commands need one of several flags or values.
+        let further: [&[&str]; 7] = [
             &[],
             &["--everyone"],
             &["--in", "1"],
             &["--expected", "1"],
             &["--producers"],
             &["--key-file", "1"],
+            &["1"],
         ];
         let lines = lines(&Cli::command(), &[]);
         assert!(lines.len() > 60);
