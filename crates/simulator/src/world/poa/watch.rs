@@ -106,7 +106,12 @@ impl<C: ObservedCore> PoaWorld<C> {
         for answer in unsaid {
             match answer {
                 Ok(Certified { block, certificate, view }) => {
-                    let result = self.play.groups[place.group].ledger.view(&view);
+                    let group = &mut self.play.groups[place.group];
+                    let result = group.ledger.view(&view);
+                    // The crash may have come before any node has reported this view.
+                    if !group.views.contains(&view) {
+                        group.views.push(view);
+                    }
                     self.check(result);
                     self.is_final(place, &block, &certificate);
                 }
