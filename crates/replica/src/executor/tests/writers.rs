@@ -135,7 +135,7 @@ fn lists_and_rules_cover_every_ledger_in_format_5_and_a_node_applies_them_in_for
         };
         world.list(ActionType::Add, &bob);
         expect(&mut world, &[("", "orders"), ("store", "x")], false);
-        expect(&mut world, &[("store", "x")], false);
+        expect(&mut world, &[("store", "x")], !format.has_history());
         world.list(ActionType::Remove, &bob);
         for (map, writer, x, y) in [
             ("x", &owner, true, true),

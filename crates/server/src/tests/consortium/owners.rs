@@ -40,6 +40,9 @@ const OF_ANY_MEMBER: &[&str] = &[
     "/app/api/v1/token",
     "/app/api/v1/token/create",
     "/app/api/v1/token/revoke",
+    // They only try a draft.
+    "/api/v1/group/{gid}/rules/check",
+    "/api/v1/group/{gid}/rules/test",
     // They refuse every request.
     "/api/v1/group/producer",
     "/api/v1/group/{gid}/startsync",
@@ -66,6 +69,10 @@ fn acts(gid: &str, own: &str, other: &str, offline: &str) -> Vec<(&'static str, 
         (
             "/api/v1/group/{gid}/writers",
             json!({ "action": "set", "map": "orders", "writers": [own] }),
+        ),
+        (
+            "/api/v1/group/{gid}/rules",
+            json!({ "action": "set", "map": "public:stock", "expression": "new >= 0" }),
         ),
         (
             "/api/v1/group/{gid}/members",
