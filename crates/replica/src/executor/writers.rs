@@ -132,7 +132,7 @@ impl fmt::Display for Excluded {
 }
 
 /// WRT-2: checks that the rules let a sender write all these keys.
-pub(super) fn permit<'a>(
+pub fn permit<'a>(
     state: &dyn Maps,
     sender: &Sender,
     targets: impl Iterator<Item = Target<'a>>,
