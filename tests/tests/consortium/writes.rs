@@ -28,7 +28,8 @@ async fn no_member_wins_every_race(firms: &Consortium) {
     let partner =
         firms.net.node("p2").pid().and_then(|pid| Pid::from_raw(pid as i32)).expect("it runs");
     let claim = async |by: &KvApi, seat: &str| {
-        let options = WriteOptions { condition: Condition::Absent, ..WriteOptions::default() };
+        let options =
+            WriteOptions { condition: Condition::Absent, wait: None, ..WriteOptions::default() };
         by.put("seats", seat, b"mine".to_vec(), &options).await.expect("it waits").transaction_id
     };
     let ended = async |id: &str| {
