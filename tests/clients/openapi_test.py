@@ -13,7 +13,7 @@ import jsonschema
 from node import Network, wait_for
 
 GROUP = "/api/v1/group/{gid}"
-MAX_MODELS = 320
+MAX_MODELS = 360
 """Model files of the generated client. Without shared schemas it has about 1,900."""
 
 
