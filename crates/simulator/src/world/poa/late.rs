@@ -17,9 +17,11 @@ impl<C: ObservedCore> PoaWorld<C> {
             return;
         }
         let ids = self.play.groups[GROUP].ends.ordered.clone();
+        // An upgrade may just have made a block that the node has yet to get.
+        let (head, _) = self.play.groups[GROUP].ledger.head();
         let end = self.now + self.plan.heal_ms * MS;
         if !self.run_until(end, |world| {
-            world.status_at(node).is_some_and(|status| status.lacks_ids == 0)
+            world.status_at(node).is_some_and(|status| status.lacks_ids == 0 && status.head >= head)
         }) {
             return self.fail("progress_after_heal", format!("node {node} lacks earlier ids"));
         }
