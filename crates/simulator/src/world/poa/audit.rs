@@ -322,7 +322,11 @@ impl<C: ObservedCore> PoaWorld<C> {
                         block.trxs.iter().any(|its| its.id() == Some(*trx))
                     })
             }),
-            (ProveError::NoWrite(version), _) => lacks(version.block) || is_damaged,
+            (ProveError::NoWrite(version), _) => {
+                // A node that has joined with a state has that state's block, but has not executed it.
+                let is_taken = self.seat(place).record.lacks_first && version.block == status.first;
+                lacks(version.block) || is_taken || is_damaged
+            }
             (ProveError::Query(QueryError::Storage(_)), _) => is_damaged,
             _ => false,
         }
