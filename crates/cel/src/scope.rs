@@ -66,7 +66,7 @@ pub struct Transaction<'a> {
 }
 
 impl Transaction<'_> {
-    /// No writes, by nobody, in 1970.
+    /// A transaction without writes or a sender, at the time 0.
     pub const NONE: Self = Self {
         sender: Sender { key: "", name: "", role: "", member: "" },
         time_ns: 0,

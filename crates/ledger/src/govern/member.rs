@@ -172,7 +172,7 @@ pub struct Invitation {
     pub name: Name,
     /// The last time of a block that takes the join, in nanoseconds since the Unix epoch.
     pub expiry: i64,
-    /// The only member key that can join with it. Without one, whoever has the secret can, also the inviter.
+    /// The only member key that can join with it. Without one, any node with the secret can, also the inviter's.
     pub bound_to: Option<MemberPublicKey>,
 }
 

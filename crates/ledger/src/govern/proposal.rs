@@ -163,7 +163,7 @@ pub enum Verdict {
     Reject = 1,
     /// The proposer takes it back.
     Withdraw = 2,
-    /// A key that the proposal makes an owner shows that somebody holds it.
+    /// A key that the proposal makes an owner signs, to show that it is not lost or mistyped.
     Accept = 3,
 }
 

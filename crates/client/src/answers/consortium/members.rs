@@ -96,11 +96,11 @@ pub struct OpenInvitation {
     pub role: MemberRole,
     /// RFC 3339.
     pub expires_at: String,
-    /// The only key that it admits; null: that of whoever has its text.
+    /// The only key that it admits; null: any node that has its text can join.
     pub key: Option<String>,
 }
 
-/// A new invitation. It admits nobody before the owners have approved it.
+/// A new invitation. Members refuse a join with it until the owners have approved it.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Invited {
     /// The text for `quorate group join`. It is a secret, and the node does not keep it.

@@ -98,7 +98,7 @@ pub struct Proposal {
     pub proposer: NamedKey,
     /// What it does: one sentence for each act, computed from the acts.
     pub words: Vec<String>,
-    /// The proposer's own text, which binds nobody.
+    /// The proposer's own text. Nodes show it, and do not act on it.
     pub memo: String,
     /// RFC 3339.
     pub expires_at: String,
