@@ -7,6 +7,7 @@
 //! | ACC-3 | It checks writes that have waited for a chain (PAR-9) again at the place that releases them. If the sender may no longer write one of them, it discards all. The chain keeps its part, which was allowed at its own place. |
 //! | ACC-4 | Blocks of format 4 check only WRT-1, and only for the group's own maps. In all formats a node accepts no trx from its clients that breaks ACC-1; but before format 5 a write to chains alone needs only the right to send PARALLEL. |
 
+use quorate_ledger::format::Format;
 use quorate_ledger::parallel::Item;
 use quorate_ledger::proto::{MapWrite, MapWriteOp, TrxType};
 use quorate_ledger::result::Reason;
@@ -114,6 +115,22 @@ pub fn may_write<'a>(
     writers::permit(state, sender, targets).map_err(Denial::Rule)
 }
 
+/// ACC-1 as a node checks it for its clients, with the exception of ACC-4.
+pub fn may_submit<'a, T: Iterator<Item = Target<'a>>>(
+    state: &dyn Maps,
+    format: Format,
+    sender: &Sender,
+    targets: impl Fn() -> T,
+) -> Result<(), Denial> {
+    let is_for_chains = || targets().all(|target| !target.ledger.is_empty());
+    match may_write(state, sender, targets()) {
+        Err(Denial::Listed) if !format.has_history() && is_for_chains() => {
+            writers::permit(state, sender, targets()).map_err(Denial::Rule)
+        }
+        allowed => allowed,
+    }
+}
+
 /// ACC-1 for all writes of a trx.
 pub fn admit_writes(
     ground: &RuleContext<'_>,
@@ -122,13 +139,7 @@ pub fn admit_writes(
     sender: &Sender,
     payload: &Payload,
 ) -> Result<(), Refusal> {
-    let is_for_chains = || Target::of(payload).all(|target| !target.ledger.is_empty());
-    let allowed = match may_write(state, sender, Target::of(payload)) {
-        Err(Denial::Listed) if !view.format.has_history() && is_for_chains() => {
-            writers::permit(state, sender, Target::of(payload)).map_err(Denial::Rule)
-        }
-        allowed => allowed,
-    };
+    let allowed = may_submit(state, view.format, sender, || Target::of(payload));
     allowed.map_err(|why| refuse(ground, view, sender, why))
 }
 

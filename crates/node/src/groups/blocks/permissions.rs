@@ -11,7 +11,7 @@ use quorate_ledger::state::State;
 use quorate_ledger::trx::{Sender, TrxType};
 use quorate_ledger::view::View;
 use quorate_replica::blocks::api::CommandError;
-use quorate_replica::executor::access::{Denial, Target, may_write};
+use quorate_replica::executor::access::{Target, may_submit};
 use quorate_replica::executor::committee::Roster;
 use quorate_replica::executor::{ChainConfig, ListEntry, USERS, chain_config, permitted, writers};
 
@@ -91,13 +91,8 @@ impl Permissions {
         writes: &[MapWrite],
     ) -> Result<(), CommandError> {
         let sender = Sender::Key(member);
-        let targets = Target::all(ledger, writes);
-        // Before format 5 the lists for MAP_WRITE do not cover chains (ACC-4).
-        let allowed = if ledger.is_empty() || self.view.format.has_history() {
-            may_write(&self.state, &sender, targets)
-        } else {
-            writers::permit(&self.state, &sender, targets).map_err(Denial::Rule)
-        };
+        let allowed =
+            may_submit(&self.state, self.view.format, &sender, || Target::all(ledger, writes));
         allowed.map_err(|denial| {
             denial.refusal(&writers::authority(owner, &self.state, &self.view), &sender).into()
         })
