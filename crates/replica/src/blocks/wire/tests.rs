@@ -1,18 +1,29 @@
 //! Tests which packets [`verify`] accepts and refuses.
 
+use std::sync::Arc;
+
 use prost::Message as _;
+use quorate_consensus::core::Message;
+use quorate_consensus::evidence::Fault;
 use quorate_crypto::member::MemberKey;
+use quorate_crypto::threshold::NodeIndex;
+use quorate_crypto::view::ViewKey;
 use quorate_ledger::block::Block;
+use quorate_ledger::certificate::{BlockVote, Certificate};
+use quorate_ledger::codec::CodecError;
 use quorate_ledger::format::Format;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{self, TrxType};
-use quorate_ledger::view::{Producer, Protocol};
+use quorate_ledger::view::{Producer, Protocol, View};
 use rand_chacha::ChaCha20Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 
+use super::status::{read_status, write_status};
 use super::*;
 use crate::blocks::block_maker::{Head, build};
+use crate::blocks::change::ChangeMessage;
+use crate::limits::{MAX_BUNDLE_TRXS, MAX_FRAME_PAYLOADS, MAX_PACKET};
 use crate::testing::{config, env, member};
 
 /// A message of a test protocol: any byte but 13.

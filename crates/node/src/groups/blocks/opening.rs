@@ -1,0 +1,218 @@
+//! Opens a `poa` or `bft` group from its directory, and starts its thread.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::anchor::Anchor;
+use quorate_ledger::format::Format;
+use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::ids::GroupId;
+use quorate_ledger::invitation::InvitationTicket;
+use quorate_p2p::Network;
+use quorate_replica::blocks::OpenError as ReplicaError;
+use quorate_replica::blocks::api::{GroupConfig, GroupStatus};
+use quorate_replica::incident::Sink;
+use quorate_replica::limits::SNAPSHOT_BLOCKS;
+use quorate_storage::disk::{DiskError, RealDisk};
+use quorate_storage::error::OpenError as StoreError;
+use quorate_storage::store::{GroupStore, Options};
+use tokio::sync::broadcast;
+
+use super::generations::GenerationStore;
+use super::keeper::ProducerKeyStore;
+use super::signing::BatchSigner;
+use super::{
+    BlockWorker, Committed, Group, GroupDriver, Lag, Live, Port, Retention, UnreachedAnchor, limit,
+    trx_ids,
+};
+use crate::dropped::Drops;
+use crate::groups::parallel::Followers;
+use crate::groups::{Callers, Died, Timer, rng, waiting};
+use crate::keystore::{GroupKeys, Keystore, KeystoreError};
+
+/// Why a group cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum GroupError {
+    /// Its directory cannot be used.
+    #[error("group {group}: {source}")]
+    Disk {
+        /// The group.
+        group: GroupId,
+        /// The error of the disk.
+        source: DiskError,
+    },
+    /// Its data are damaged.
+    #[error("group {group}: {source}; run `quorate doctor --repair` on its data directory")]
+    Store {
+        /// The group.
+        group: GroupId,
+        /// What is damaged.
+        source: StoreError,
+    },
+    /// The recovered data are not a ledger of this group.
+    #[error("group {group}: {source}; run `quorate doctor` on its data directory")]
+    Replica {
+        /// The group.
+        group: GroupId,
+        /// What is wrong.
+        source: ReplicaError,
+    },
+    /// An error of the keystore.
+    #[error(transparent)]
+    Keystore(#[from] KeystoreError),
+    /// No thread could be started.
+    #[error("group {group}: no thread: {source}")]
+    Thread {
+        /// The group.
+        group: GroupId,
+        /// The error of the operating system.
+        source: std::io::Error,
+    },
+}
+
+/// What is needed to open a group.
+pub(crate) struct Opening {
+    /// The group.
+    pub descriptor: GroupDescriptor,
+    /// The anchor of the seed with which this node has joined.
+    pub anchor: Option<Anchor>,
+    /// The invitation, if the seed has one.
+    pub invitation: Option<InvitationTicket>,
+    /// The member's keys.
+    pub keys: GroupKeys,
+    /// Whether this node has created the group. Then the genesis documents are made if there are
+    /// none.
+    pub create: bool,
+    /// The block format with which it does, if not the first one of the protocol.
+    pub genesis_format: Option<Format>,
+    /// Whether the node takes the state from the producers instead of executing all blocks.
+    pub from_checkpoint: bool,
+    /// Size of all files of the group, in bytes, above which the node removes old blocks. 0: never.
+    pub max_ledger: u64,
+    /// Whether posts that wait at the same time share one signature.
+    pub batch_signatures: bool,
+    /// The node's archive. Blocks that it must have and lacks are not removed.
+    pub archive: Arc<dyn Retention>,
+    /// The parallel chains of the node, which may need old blocks.
+    pub parallel: Arc<Followers>,
+    /// Takes the group's turns, if the node records them.
+    pub recording: Option<Box<dyn Sink>>,
+    /// Directory of the group's store.
+    pub dir: PathBuf,
+    /// The key that encrypts the group's secrets on the disk.
+    pub sealing_key: SymmetricKey,
+    /// The keystore, which also stores the keys of a producer without which the group could order
+    /// nothing.
+    pub keystore: Arc<Keystore>,
+    /// The network to which packets go.
+    pub network: Network,
+    /// The channel to which final blocks go.
+    pub events: broadcast::Sender<Committed>,
+    /// The channel to which dropped trxs go.
+    pub drops: Drops,
+    /// How long packets wait for their check.
+    pub lag: Arc<Lag>,
+    /// Called with the reason if the group's thread ends because of a mistake in the program.
+    pub died: Died,
+}
+
+impl Group {
+    /// Opens a group from its directory and starts its thread. This reads the ledger, so it may
+    /// take a while.
+    pub(crate) fn open(opening: Opening) -> Result<Self, GroupError> {
+        let group = opening.descriptor.id;
+        let disk =
+            RealDisk::open(&opening.dir).map_err(|source| GroupError::Disk { group, source })?;
+        let options = || Options::new(opening.sealing_key.clone(), rng(), trx_ids);
+        let damaged = |source| match source {
+            // An error of the disk does not mean that the data are damaged.
+            StoreError::Disk(source) => GroupError::Disk { group, source },
+            source => GroupError::Store { group, source },
+        };
+        let (mut store, mut recovered) = GroupStore::open(disk, options()).map_err(damaged)?;
+        let generations = GenerationStore::new(Arc::clone(&opening.keystore), group)?;
+        let mut keeper = ProducerKeyStore::new(opening.keystore, group)?;
+        if keeper.give_back(&mut store, &recovered).map_err(|error| damaged(error.into()))? {
+            (store, recovered) = GroupStore::open(store.into_disk(), options()).map_err(damaged)?;
+        }
+        store.write_snapshots_aside(RealDisk::existing(&opening.dir));
+        keeper.begin()?;
+        generations.give_back(&mut recovered);
+        let config = GroupConfig {
+            descriptor: opening.descriptor.clone(),
+            member: opening.keys.member.clone(),
+            encrypt: opening.keys.encrypt.clone(),
+            create: opening.create,
+            genesis_format: opening.genesis_format,
+            from_checkpoint: opening.from_checkpoint,
+            snapshot_blocks: SNAPSHOT_BLOCKS,
+        };
+        let mut timer = Timer::start();
+        let (mut driver, first) = GroupDriver::open(&mut timer.env, config, recovered, store)
+            .map_err(|source| GroupError::Replica { group, source })?;
+        if let Some(sink) = opening.recording {
+            driver.record(sink);
+        }
+        let author = Arc::clone(driver.replica().author());
+        let port = Arc::new(Port::new(&opening.descriptor, Arc::clone(&author)));
+        let unreached = opening.anchor.map(|anchor| UnreachedAnchor { anchor, is_refuted: false });
+        port.unreached.store(unreached.map(Arc::new));
+        // The first turn tells who leads.
+        let status = GroupStatus { leadership: None, ..driver.status() };
+        let live = Live { status, stalled: None };
+        quorate_p2p::clocks::check_block(group, live.status.last_update);
+        let live = Arc::new(ArcSwap::from_pointee(live));
+        let mut worker = BlockWorker {
+            group,
+            label: group.to_string(),
+            driver,
+            timer,
+            port: Arc::clone(&port),
+            live: Arc::clone(&live),
+            network: opening.network,
+            keeper,
+            generations,
+            events: opening.events,
+            drops: opening.drops,
+            lag: opening.lag,
+            lagged: false,
+            callers: Callers::new(),
+            limit: limit::Limit {
+                group,
+                most: opening.max_ledger,
+                dir: opening.dir.clone(),
+                parallel: opening.parallel,
+                archive: opening.archive,
+            }
+            .start(),
+        };
+        waiting::opened(group);
+        // The first outputs are dispatched before the caller has the handle, so that the first
+        // answers are there at once.
+        worker.publish_audience(true);
+        worker.dispatch(first);
+        opening.invitation.iter().for_each(|ticket| worker.join_with(ticket, &opening.keys));
+        worker.limit_ledger();
+        port.host
+            .start(group, worker, opening.died)
+            .map_err(|source| GroupError::Thread { group, source })?;
+        Ok(Self {
+            descriptor: opening.descriptor,
+            keys: opening.keys,
+            dir: opening.dir,
+            posts: Arc::default(),
+            signer: BatchSigner::new(Arc::clone(&author), Arc::clone(&port)),
+            batches_posts: opening.batch_signatures,
+            from_checkpoint: opening.from_checkpoint,
+            invitation: opening.invitation,
+            key_index: Arc::default(),
+            sent_proposals: Mutex::default(),
+            author,
+            port,
+            live,
+        })
+    }
+}

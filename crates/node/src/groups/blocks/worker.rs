@@ -1,0 +1,171 @@
+//! The thread of a `poa` or `bft` group: it gives the driver its turns, and dispatches the outputs.
+
+use std::sync::{Arc, atomic};
+use std::time::Instant;
+
+use arc_swap::ArcSwap;
+use quorate_client::answers::own::LeaderTerm;
+use quorate_ledger::ids::GroupId;
+use quorate_p2p::Network;
+use quorate_replica::api::Ticket;
+use quorate_replica::blocks::api::{Command, Input, Output, REFUSED};
+use quorate_replica::driver::TurnOutput;
+use tokio::sync::{broadcast, watch};
+
+use super::generations::GenerationStore;
+use super::keeper::{self, ProducerKeyStore};
+use super::port::NOT_BEHIND;
+use super::{CommandAnswer, Committed, GroupDriver, Lag, Live, Message, Port, limit};
+use crate::dropped::Drops;
+use crate::groups::{Callers, NextTurn, Timer, Worker, log_stall, send, waiting};
+
+/// The state that the group's thread owns.
+pub(super) struct BlockWorker {
+    pub(super) group: GroupId,
+    pub(super) label: String,
+    pub(super) driver: GroupDriver,
+    pub(super) timer: Timer,
+    pub(super) port: Arc<Port>,
+    pub(super) live: Arc<ArcSwap<Live>>,
+    pub(super) network: Network,
+    pub(super) keeper: ProducerKeyStore,
+    pub(super) generations: GenerationStore,
+    pub(super) events: broadcast::Sender<Committed>,
+    pub(super) drops: Drops,
+    pub(super) lag: Arc<Lag>,
+    /// Whether the last turn has told the replica of a lag.
+    pub(super) lagged: bool,
+    pub(super) callers: Callers<CommandAnswer>,
+    /// Tells the task that limits the group's files about the ledger, if there is a limit.
+    pub(super) limit: Option<watch::Sender<limit::Extent>>,
+}
+
+impl Worker for BlockWorker {
+    type Input = Input<Message>;
+    type Command = (Command, CommandAnswer);
+
+    fn turn(&mut self, mut inputs: Vec<Self::Input>, commands: Vec<Self::Command>) {
+        for (command, caller) in commands {
+            inputs.push(Input::Command(self.callers.add(caller), command));
+        }
+        if self.timer.tick() {
+            inputs.push(Input::Wake);
+        }
+        if !inputs.is_empty() {
+            let lag_ms = self.lag.ms(Instant::now());
+            if std::mem::replace(&mut self.lagged, lag_ms > 0) || lag_ms > 0 {
+                inputs.push(Input::Lag(lag_ms));
+            }
+            let turn = self.driver.recorded_turn(&mut self.timer.env, inputs);
+            self.dispatch(turn);
+            self.limit_ledger();
+        }
+    }
+
+    fn next(&self) -> NextTurn {
+        NextTurn { wait: self.timer.wait(), ..NextTurn::default() }
+    }
+
+    fn end(&mut self) {
+        self.timer.tick();
+        // No caller has this ticket.
+        let goodbye = vec![Input::Command(Ticket(0), Command::Leave)];
+        let turn = self.driver.recorded_turn(&mut self.timer.env, goodbye);
+        self.dispatch(turn);
+        self.port.waiters.close();
+        self.keeper.end(&self.driver);
+        tracing::info!(group = %self.group, "group stopped");
+    }
+}
+
+impl BlockWorker {
+    pub(super) fn dispatch(&mut self, turn: TurnOutput) {
+        self.keeper.follow(&self.driver);
+        self.generations.follow(self.port.author.key_ring());
+        // Before the outputs, so that a removed member's streams do not get the blocks of this turn.
+        self.publish_permissions();
+        self.publish_audience(false);
+        self.compare_with_anchor();
+        for trace in &turn.trace {
+            tracing::trace!(group = %self.group, line = trace.line, "{}", trace.text);
+        }
+        for output in turn.outputs {
+            match output {
+                // Asking for the bytes signs the packet, so it is signed on this thread.
+                Output::Send { to, packet } => {
+                    send(&self.network, self.group, &to, Arc::clone(packet.bytes()))
+                }
+                Output::Reply(ticket, reply) => {
+                    if let Some(answer) = self.callers.waiting.remove(&ticket) {
+                        let _ = answer.send(reply);
+                    }
+                }
+                Output::Notice(notice) => self.notice(notice),
+            }
+        }
+        if let Some(reason) = &turn.stalled {
+            // The disk may stay full for longer than any caller waits.
+            for (ticket, answer) in std::mem::take(&mut self.callers.waiting) {
+                let _ = answer.send(Err(self.driver.answer_stalled(ticket, reason)));
+            }
+        }
+        self.timer.wake = turn.wake;
+        self.publish(turn.stalled);
+    }
+
+    fn publish(&self, stalled: Option<String>) {
+        let status = self.driver.status();
+        let behind = if status.syncing { status.head.0 } else { NOT_BEHIND };
+        self.port.behind.store(behind, atomic::Ordering::Relaxed);
+        let keeps_trxs = self.driver.replica().keeps_gossip();
+        self.port.keeps_trxs.store(keeps_trxs, atomic::Ordering::Relaxed);
+        let backlog = self.driver.replica().retry_ms();
+        let full_until =
+            backlog.map_or(0, |retry_ms| self.timer.env.now.0.saturating_add(retry_ms));
+        self.port.full_until.store(full_until, atomic::Ordering::Relaxed);
+        let before = self.live.load();
+        if before.status == status && before.stalled == stalled {
+            return;
+        }
+        if (before.status.head, before.status.syncing) != (status.head, status.syncing) {
+            let (head, epoch, behind) = (status.head, status.epoch, status.syncing);
+            tracing::debug!(group = %self.group, %head, %epoch, behind, "head");
+        }
+        log_stall(self.group, before.stalled.as_deref(), stalled.as_deref());
+        if let Some(led) = status.leadership
+            && (before.status.leadership, before.status.view) != (status.leadership, status.view)
+        {
+            let (leader, regency) = (led.leader, led.regency);
+            let producer = self.driver.replica().view().and_then(|view| view.producer(leader));
+            if let Some(producer) = producer {
+                let (leader, since) = (producer.member, self.timer.env.now.0);
+                self.port.note_leader(LeaderTerm { view: status.view.0, regency, leader, since });
+            }
+            tracing::info!(group = %self.group, %leader, regency, "a producer leads");
+            metrics::gauge!("quorate_regency", "group" => self.label.clone()).set(regency as f64);
+        }
+        if before.status.silence != status.silence {
+            keeper::tell(self.group, status.silence);
+        }
+        if before.status.admission != status.admission {
+            self.tell_admission(status.admission.as_ref());
+        }
+        if status.refused && !before.status.refused {
+            tracing::warn!(group = %self.group, "{REFUSED}");
+        }
+        let (was, is) = (before.status.waiting_for.as_ref(), status.waiting_for.as_ref());
+        waiting::tell(self.group, was, is);
+        let label = || self.label.clone();
+        metrics::gauge!("quorate_epoch", "group" => label()).set(status.epoch.0 as f64);
+        metrics::gauge!("quorate_block", "group" => label()).set(status.head.0 as f64);
+        metrics::gauge!("quorate_pool_trxs", "group" => label()).set(status.pool as f64);
+        metrics::gauge!("quorate_view", "group" => label()).set(status.view.0 as f64);
+        metrics::gauge!("quorate_stalled", "group" => label()).set(f64::from(stalled.is_some()));
+        metrics::gauge!("quorate_syncing", "group" => label()).set(f64::from(status.syncing));
+        let moved = before.status.head != status.head;
+        self.live.store(Arc::new(Live { status, stalled }));
+        if moved {
+            self.port.waiters.head_moved();
+        }
+    }
+}
