@@ -100,13 +100,14 @@ fn short(name: &str) -> Option<&str> {
 fn dependencies(package: &Package) -> BTreeSet<String> {
     let real = |kind| matches!(kind, DependencyKind::Normal | DependencyKind::Build);
     let named = package.dependencies.iter().filter(|d| real(d.kind));
-    // Only tests turn the feature `mutants` on, and with it the dependencies that it alone names.
-    let is_for_mutants = |name: &String| {
-        let features = package.features.iter();
-        let users = features.filter(|(_, parts)| parts.contains(&format!("dep:{name}")));
-        users.map(|(feature, _)| feature.as_str()).eq(["mutants"])
-    };
-    named.map(|d| d.name.clone()).filter(|name| !is_for_mutants(name)).collect()
+    named.map(|d| d.name.clone()).filter(|name| !is_for_mutants(package, name)).collect()
+}
+
+/// Only tests turn the feature `mutants` on, and with it the dependencies that it alone names.
+fn is_for_mutants(package: &Package, dependency: &str) -> bool {
+    let features = package.features.iter();
+    let users = features.filter(|(_, parts)| parts.contains(&format!("dep:{dependency}")));
+    users.map(|(feature, _)| feature.as_str()).eq(["mutants"])
 }
 
 fn ours(metadata: &Metadata) -> BTreeMap<String, BTreeSet<String>> {
@@ -154,7 +155,8 @@ fn test_dependencies_follow_the_arrows_too() {
     for package in metadata.workspace_packages() {
         let Some(name) = short(&package.name) else { continue };
         let allowed = ARROWS.iter().find(|(n, _)| *n == name).expect("every crate has arrows").1;
-        for dependency in &package.dependencies {
+        for dependency in package.dependencies.iter().filter(|d| !is_for_mutants(package, &d.name))
+        {
             if let Some(other) = short(&dependency.name) {
                 assert!(
                     allowed.split(' ').any(|one| one == other)

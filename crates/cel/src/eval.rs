@@ -105,6 +105,7 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
                 Ok(truth) if truth == decisive => return Ok(Value::Bool(decisive)),
                 Ok(_) => {}
                 Err(error) if error.fault == Fault::Budget => return Err(error),
+                Err(_) if !decisive && mutated!(CelErrorForgotten) => {}
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }
@@ -128,6 +129,9 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
         };
         let elements = items.iter().chain(entries.iter().map(|(key, _)| key));
         let holds = |this: &mut Self, element| this.with(element, |this| this.truth(&bodies[0]));
+        if kind == Macro::All && mutated!(CelFirstElementOnly) {
+            return self.decide(false, elements.take(1), holds);
+        }
         if matches!(kind, Macro::All | Macro::Exists) {
             return self.decide(kind == Macro::Exists, elements, holds);
         }

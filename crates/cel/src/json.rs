@@ -128,7 +128,9 @@ impl<'a> Reader<'a> {
         {
             return Err(Stop::NoJson);
         }
-        Ok(if has_fraction || has_exponent {
+        Ok(if has_fraction && mutated!(CelFractionDropped) {
+            Value::Int(functions::finite(text).unwrap_or_default() as i64)
+        } else if has_fraction || has_exponent {
             self.budget.charge(text.len() as u64)?;
             Value::Double(functions::finite(text).ok_or(Fault::Range(Type::Double))?)
         } else {

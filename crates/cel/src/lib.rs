@@ -14,6 +14,17 @@
 //! # Ok::<(), quorate_cel::Error>(())
 //! ```
 
+/// Whether a deliberate bug is awake. Without the feature `mutants` it is the constant `false`.
+macro_rules! mutated {
+    ($name:ident) => {{
+        #[cfg(feature = "mutants")]
+        let is_awake = quorate_ledger::mutants::mutated(quorate_ledger::mutants::Mutant::$name);
+        #[cfg(not(feature = "mutants"))]
+        let is_awake = false;
+        is_awake
+    }};
+}
+
 mod budget;
 mod check;
 mod error;

@@ -104,6 +104,7 @@ impl Operator {
             (Self::Less, ..) => order(Ordering::is_lt),
             (Self::AtMost, ..) => order(Ordering::is_le),
             (Self::Greater, ..) => order(Ordering::is_gt),
+            (Self::AtLeast, ..) if mutated!(CelAtLeastIsGreater) => order(Ordering::is_gt),
             (Self::AtLeast, ..) => order(Ordering::is_ge),
             (Self::In, _, List(list)) => Ok(Bool(list.items.iter().any(|item| item.equals(left)))),
             (Self::In, Bool(_) | Int(_) | Double(_) | String(_), Map(map)) => {
@@ -117,6 +118,9 @@ impl Operator {
                 map.get(right).cloned().ok_or_else(|| Fault::NoField(name.clone()))
             }
             (Self::Index, Map(map), _) => map.get(right).cloned().ok_or(Fault::NoElement),
+            (Self::Add, Int(a), Int(b)) if mutated!(CelOverflowWraps) => {
+                Ok(Int(a.wrapping_add(*b)))
+            }
             (Self::Add, Int(a), Int(b)) => int(a.checked_add(*b)),
             (Self::Subtract, Int(a), Int(b)) => int(a.checked_sub(*b)),
             (Self::Multiply, Int(a), Int(b)) => int(a.checked_mul(*b)),

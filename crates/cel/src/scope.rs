@@ -163,6 +163,7 @@ impl<'a> Scope<'a> {
             }
             (_, None) => Ok(Value::Null),
             (Variable::Old, Some(write)) => {
+                let place = if mutated!(CelOldShared) { 0 } else { place };
                 once(&mut self.parts[place][0], || json::read(write.old, budget))
             }
             (Variable::New, Some(write)) => {

@@ -124,7 +124,9 @@ impl Value {
             return Err(Fault::Types("a map's key", key.kind(), None));
         }
         items.sort_unstable_by(|one, other| one.0.key_order(&other.0));
-        if items.windows(2).any(|pair| pair[0].0.key_order(&pair[1].0).is_eq()) {
+        if items.windows(2).any(|pair| pair[0].0.key_order(&pair[1].0).is_eq())
+            && !mutated!(CelDuplicateKeys)
+        {
             return Err(Fault::DuplicateKey);
         }
         let (size, depth) = measure(items.iter().flat_map(|(key, value)| [key, value]))?;
@@ -195,6 +197,13 @@ impl Value {
             (Self::Null, Self::Null) => true,
             (Self::Bytes(one), Self::Bytes(other)) => one == other,
             (Self::Type(one), Self::Type(other)) => one == other,
+            (Self::List(one), Self::List(other)) if mutated!(CelLastElementUncompared) => one
+                .items
+                .iter()
+                .zip(&other.items)
+                .rev()
+                .skip(1)
+                .all(|(one, other)| one.equals(other)),
             (Self::List(one), Self::List(other)) => {
                 one.items.len() == other.items.len()
                     && one.items.iter().zip(&other.items).all(|(one, other)| one.equals(other))

@@ -297,6 +297,48 @@ mutants! {
         /// An owner signs a takeover before the producers that stay have consented.
         TakeoverWithoutConsent,
     }
+    /// Those of the language of rules.
+    EVALUATOR {
+        /// A sum of ints wraps around.
+        CelOverflowWraps,
+        /// `&&` and `all` forget the errors of their operands.
+        CelErrorForgotten,
+        /// `all` looks at the first element alone.
+        CelFirstElementOnly,
+        /// Lists are equal if all but their last elements are.
+        CelLastElementUncompared,
+        /// `>=` is false for equal operands.
+        CelAtLeastIsGreater,
+        /// A JSON object may have a key twice.
+        CelDuplicateKeys,
+        /// A JSON number loses its fraction.
+        CelFractionDropped,
+        /// All writes of a transaction share the `old` that a rule has read first.
+        CelOldShared,
+    }
+    /// Those of the application of rules, and of the writes that rules judge.
+    RULES {
+        /// No rule judges a deletion.
+        RulesSkipDeletions,
+        /// Only the first key of a trx is judged.
+        RulesFirstKeyOnly,
+        /// The rule with the longest prefix is an exception to the others.
+        RulesNarrowestOnly,
+        /// `old` is the value after the parent block, whatever the block's earlier trxs have written.
+        RulesOldFromParent,
+        /// A rule that ends in an error accepts.
+        RulesErrorAccepts,
+        /// A rule that exhausts the budget accepts.
+        RulesBudgetAccepts,
+        /// No rule binds an owner.
+        RulesSpareOwners,
+        /// An application has the name of its sponsor.
+        RulesSponsorsName,
+        /// The sum of an `ADD` wraps around.
+        AddWraps,
+        /// A write that expects another version takes effect.
+        VersionIgnored,
+    }
     /// Those of parallel chains.
     PARALLEL {
         /// Parallel chains: what one member has committed becomes final, not what most have.

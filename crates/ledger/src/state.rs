@@ -537,6 +537,12 @@ impl<'a> StateView<'a> {
         if let Some(written) = self.writes.get(map, key) {
             return written.map(|value| Cow::Borrowed(&**value));
         }
+        self.compared_in_base(map, key)
+    }
+
+    /// [`Self::compared`] without the writes of this view.
+    #[must_use]
+    pub fn compared_in_base(&self, map: &str, key: &[u8]) -> Option<Cow<'_, [u8]>> {
         let stored = self.base.get(map, key)?;
         let keys = self.keys.filter(|_| sealed::is_encrypted(map));
         let opened = keys.and_then(|keys| entry::open_held(keys, map, key, stored));

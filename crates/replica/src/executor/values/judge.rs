@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_cel::{Budget, Error, Fault, Rule, Scope, Store, Transaction, Write};
-use quorate_ledger::govern::{self, rule_expression};
+use quorate_ledger::govern::{self, Owners, rule_expression};
+use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::proto::MapWrite;
 use quorate_ledger::result::{Breach, BreachCause};
 use quorate_ledger::sealed::is_encrypted;
@@ -56,7 +57,8 @@ impl Case<'_> {
         let name = govern::name_of(state, &address).unwrap_or_default();
         let role = govern::standing(state, &address).map_or("", |standing| standing.role.as_str());
         let member = name.split('/').next().unwrap_or_default();
-        let sender = quorate_cel::Sender { key: &key, name: &name, role, member };
+        let name = if mutated(Mutant::RulesSponsorsName) { member } else { &name };
+        let sender = quorate_cel::Sender { key: &key, name, role, member };
         with(&mut Scope::new(Transaction { sender, time_ns: self.time_ns, writes, store: self }))
     }
 }
@@ -162,7 +164,10 @@ impl Judge {
         }
         let mut olds = Vec::with_capacity(keys.len());
         for &Judged { map, key, .. } in &keys {
-            let old = (!only_certain).then(|| case.state.compared(map, key)).flatten();
+            let mut old = (!only_certain).then(|| case.state.compared(map, key)).flatten();
+            if mutated(Mutant::RulesOldFromParent) {
+                old = case.state.compared_in_base(map, key);
+            }
             let units = old.as_ref().map_or(0, |old| OPEN + old.len() as u64 / OPENED_BYTES);
             budget.charge(units).map_err(|_| objection(map, key, Breach::ALL_MAPS, None))?;
             olds.push(old);
@@ -184,6 +189,7 @@ impl Judge {
                     let may_change = scope.take_has_read_ledger();
                     if let Err(error) = verdict
                         && !(only_certain && may_change)
+                        && !is_overlooked(case, (place, &keys[place]), stored, &error.fault)
                     {
                         return Err(objection(map, key, stored.scope, Some((rule, error))));
                     }
@@ -204,4 +210,22 @@ impl Judge {
         self.parsed.insert(row.to_vec(), (Value::clone(value), Arc::clone(&rule)));
         rule
     }
+}
+
+/// Whether a deliberate bug ignores this fault of a rule for the key at this place.
+#[inline]
+fn is_overlooked(
+    case: &Case<'_>,
+    (place, key): (usize, &Judged<'_>),
+    rule: &Stored<'_>,
+    fault: &Fault,
+) -> bool {
+    let is_narrowest = || key.rules.last().is_some_and(|last| last.row == rule.row);
+    let is_owner = |owners: Owners| owners.keys().iter().any(|owner| case.sender.is(owner));
+    (mutated(Mutant::RulesSkipDeletions) && key.new.is_none())
+        || (mutated(Mutant::RulesFirstKeyOnly) && place > 0)
+        || (mutated(Mutant::RulesNarrowestOnly) && !is_narrowest())
+        || (mutated(Mutant::RulesErrorAccepts) && !matches!(fault, Fault::False | Fault::Budget))
+        || (mutated(Mutant::RulesBudgetAccepts) && *fault == Fault::Budget)
+        || (mutated(Mutant::RulesSpareOwners) && govern::owners(case.state).is_some_and(is_owner))
 }
