@@ -159,6 +159,19 @@ impl<C: ObservedCore> PoaWorld<C> {
         })
     }
 
+    /// Whether a node lacks the anchor of its invitation, which follows the closing in block 1. A real node then takes no write.
+    pub(super) fn is_before_anchor(&self, node: usize) -> bool {
+        self.play.consortium.is_some() && self.seat(at(node)).record.head.0 == 0
+    }
+
+    /// Whether a node may become the only producer. A damaged block would then cost it later ones that nobody else has.
+    pub(super) fn may_order_alone(&self, node: usize) -> bool {
+        self.play.consortium.as_ref().is_some_and(|its| {
+            let staying = (0..self.plan.producers).filter(|it| !its.leaving.contains(it));
+            its.partners.contains(&node) && staying.count() <= 1
+        })
+    }
+
     /// Runs set-up, the faulty phase and the healing phase of a consortium.
     #[must_use]
     pub(super) fn run_consortium(mut self) -> SeedResult {

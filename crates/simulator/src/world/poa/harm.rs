@@ -79,7 +79,8 @@ impl<C: ObservedCore> PoaWorld<C> {
                 record.head >= *head && !record.lacks_first
             })
         };
-        self.nodes[node].traitor || (whole && heads.iter().enumerate().all(lent))
+        self.nodes[node].traitor
+            || (whole && heads.iter().enumerate().all(lent) && !self.may_order_alone(node))
     }
 
     /// Whether a node may lose everything that is on its disk.

@@ -195,6 +195,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 let node = &self.nodes[n];
                 self.is_up(n) && node.paused_until <= self.now && !node.traitor
             })
+            .filter(|&n| !self.is_before_anchor(n))
             .collect();
         if live.is_empty() {
             return;

@@ -182,11 +182,13 @@ impl<C: ObservedCore> PoaWorld<C> {
     }
 
     pub(super) fn not_converged(&mut self) {
-        let missing: usize = self.play.groups.iter().map(|g| g.ledger.missing().count()).sum();
+        let missing = || self.play.groups.iter().flat_map(|group| group.ledger.missing());
+        let first = missing().next().map(|id| format!(", such as {id}")).unwrap_or_default();
+        let missing = missing().count();
         let heads: Vec<Vec<u64>> =
             self.nodes.iter().map(|n| n.seats.iter().map(|s| s.record.head.0).collect()).collect();
         let text = format!(
-            "{} ms after the faults heads are {heads:?}, {missing} acknowledged trxs missing",
+            "{} ms after the faults heads are {heads:?}, {missing} acknowledged trxs missing{first}",
             self.plan.heal_ms
         );
         let property = if missing > 0 { "no_acknowledged_loss" } else { "progress_after_heal" };

@@ -450,9 +450,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     /// Writes at any running node, member or not, and registers and uses applications.
     pub(super) fn write_anything(&mut self) {
         let node = self.clients.random_range(0..self.plan.nodes());
-        // A real node takes no write before it has the anchor of its invitation, which follows the closing in block 1.
-        let is_before_anchor = self.seat(at(node)).record.head.0 == 0;
-        if !self.is_up(node) || self.nodes[node].traitor || is_before_anchor {
+        if !self.is_up(node) || self.nodes[node].traitor || self.is_before_anchor(node) {
             return;
         }
         let (payload, application) =
