@@ -83,7 +83,7 @@ impl WriteLog {
         self.writes.push((map.into(), key.into(), Version { author: None, value }));
     }
 
-    /// Adds the writes of a trx that has taken effect.
+    /// Adds the writes of a trx that has taken effect, and has no ADD: its payload does not have the sum.
     pub fn extend<'a>(
         &mut self,
         writes: impl Iterator<Item = &'a MapWrite>,

@@ -72,6 +72,7 @@ pub mod keyring;
 pub mod limits;
 pub mod merkle;
 pub mod mutants;
+pub mod number;
 pub mod parallel;
 pub mod post;
 pub mod proofs;

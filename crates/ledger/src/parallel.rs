@@ -101,6 +101,18 @@ pub enum Item {
 }
 
 impl Item {
+    /// All its writes to maps, each batch with whether it is for the main group's own maps.
+    pub fn batches(&self) -> impl Iterator<Item = (&MapWriteBatch, bool)> {
+        let (parts, deposited) = match self {
+            Self::Write(parts) => (parts.as_slice(), None),
+            Self::Deposit(_, _, writes) => (&[][..], Some((writes, false))),
+            _ => (&[][..], None),
+        };
+        let parts =
+            parts.iter().filter_map(|part| Some((part.writes.as_ref()?, part.title.is_empty())));
+        parts.chain(deposited)
+    }
+
     /// The main group's own part of a WRITE in a block of this format, unless it waits for a chain's result.
     #[must_use]
     pub fn immediate(&self, format: Format) -> Option<&MapWriteBatch> {
@@ -110,7 +122,7 @@ impl Item {
     }
 }
 
-/// The first chain whose part of a WRITE has a condition.
+/// The first chain whose part of a WRITE has a condition or an ADD, and so can fail.
 #[must_use]
 pub fn deciding_chain(parts: &[ParallelPart]) -> Option<Title> {
     let decides = |part: &&ParallelPart| {

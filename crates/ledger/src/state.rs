@@ -29,7 +29,7 @@ use std::sync::Arc;
 use compact_str::CompactString;
 use quorate_crypto::hash::{Digest, Hasher};
 
-use self::entry::Entry;
+use self::entry::{Entry, Version};
 pub use self::key::Key;
 pub use self::path::{Leaf, PathEnd, StatePath};
 pub use self::recorder::Recorder;
@@ -88,9 +88,18 @@ pub trait Maps: std::fmt::Debug {
         map: &str,
         from: &[u8],
     ) -> Box<dyn Iterator<Item = (&'a [u8], &'a Value)> + 'a>;
+
+    /// The version of a key's value. Only a state with entries has versions, and a value gets its own when its block ends.
+    fn version(&self, _map: &str, _key: &[u8]) -> Option<Version> {
+        None
+    }
 }
 
 impl Maps for State {
+    fn version(&self, map: &str, key: &[u8]) -> Option<Version> {
+        self.entry(map, key).filter(|entry| entry.stored().is_some()).map(|entry| entry.version)
+    }
+
     fn get(&self, map: &str, key: &[u8]) -> Option<&Value> {
         Self::get(self, map, key)
     }
@@ -499,6 +508,10 @@ pub struct StateView<'a> {
 }
 
 impl Maps for StateView<'_> {
+    fn version(&self, map: &str, key: &[u8]) -> Option<Version> {
+        self.base.version(map, key).filter(|_| self.writes.get(map, key).is_none())
+    }
+
     fn get(&self, map: &str, key: &[u8]) -> Option<&Value> {
         Self::get(self, map, key)
     }

@@ -12,9 +12,10 @@ use quorate_crypto::member::{self, MemberKey, MemberPublicKey};
 use rand_core::CryptoRng;
 
 use crate::codec::{Canonical, CodecError, Reader, Writer};
-use crate::ids::{GroupId, TrxId};
+use crate::ids::{BlockId, GroupId, TrxId};
 pub use crate::limits::{MAX_CLOCK_ERROR_NS, MAX_CONSENSUS_DATA, MAX_MAP_WRITES, MAX_TRX_DATA};
 use crate::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx};
+use crate::state::entry::Version;
 use crate::state::{self, WriteError};
 
 pub use crate::proto::TrxType;
@@ -283,10 +284,52 @@ pub fn decrypt_payload(key: &SymmetricKey, data: &[u8]) -> Result<Vec<u8>, ciphe
 pub const MARKERS: &str = "public:quorate.markers";
 
 impl MapWrite {
-    /// Whether the write can make its batch fail.
+    /// The write that adds an amount to the number of a key.
+    #[must_use]
+    pub fn add(map: &str, key: &[u8], amount: i64) -> Self {
+        let (op, value) = (MapWriteOp::Add as i32, amount.to_be_bytes().to_vec());
+        Self { map: map.to_owned(), key: key.to_vec(), op, value, expected: None }
+    }
+
+    /// The write that puts a value if the key's present one has this version.
+    #[must_use]
+    pub fn set_if_version(map: &str, key: &[u8], version: Version, value: &[u8]) -> Self {
+        let (op, expected) = (MapWriteOp::SetIfVersion as i32, Some(version.to_array().to_vec()));
+        Self { map: map.to_owned(), key: key.to_vec(), op, value: value.to_vec(), expected }
+    }
+
+    /// The amount of an ADD; `None` for other operations.
+    #[must_use]
+    pub fn amount(&self) -> Option<i64> {
+        let bytes = self.value.as_slice().try_into().ok();
+        bytes.filter(|_| self.op() == MapWriteOp::Add).map(i64::from_be_bytes)
+    }
+
+    /// The version that a SET_IF_VERSION expects; `None` for other operations.
+    #[must_use]
+    pub fn expected_version(&self) -> Option<Version> {
+        let bytes = self.expected.as_deref().filter(|_| self.op() == MapWriteOp::SetIfVersion)?;
+        let (block, place) = bytes.split_first_chunk()?;
+        let place = u32::from_be_bytes(place.try_into().ok()?);
+        Some(Version { block: BlockId(u64::from_be_bytes(*block)), place })
+    }
+
+    /// Whether `value` is what the key gets. An ADD has an amount there, and a DELETE nothing.
+    #[must_use]
+    pub fn has_value(&self) -> bool {
+        !matches!(self.op(), MapWriteOp::Delete | MapWriteOp::Add)
+    }
+
+    /// Whether the write reads its key, and so can make its batch fail.
     #[must_use]
     pub fn is_condition(&self) -> bool {
-        self.op() == MapWriteOp::CompareAndSet
+        !matches!(self.op(), MapWriteOp::Put | MapWriteOp::Delete)
+    }
+
+    /// Whether only blocks of format 5 or a later one take the write.
+    #[must_use]
+    pub fn needs_entries(&self) -> bool {
+        matches!(self.op(), MapWriteOp::Add | MapWriteOp::SetIfVersion)
     }
 }
 
@@ -332,6 +375,8 @@ pub fn check_map_writes(batch: &MapWriteBatch) -> Result<(), MapWriteError> {
             Ok(MapWriteOp::Put) => write.expected.is_none(),
             Ok(MapWriteOp::Delete) => write.expected.is_none() && write.value.is_empty(),
             Ok(MapWriteOp::CompareAndSet) => true,
+            Ok(MapWriteOp::Add) => write.expected.is_none() && write.amount().is_some(),
+            Ok(MapWriteOp::SetIfVersion) => write.expected_version().is_some(),
             Err(_) => false,
         };
         if !fits {

@@ -137,6 +137,8 @@ fn map_writes_say_what_their_operation_takes() {
         map_write(Delete, b"", None),
         map_write(CompareAndSet, b"v", None),
         map_write(CompareAndSet, b"v", Some(b"")),
+        MapWrite::add("m", b"k", -1),
+        MapWrite::set_if_version("m", b"k", Version::CONVERTED, b"v"),
     ];
     assert_eq!(batch(good.clone()).unwrap().entries, good);
     assert_eq!(batch(vec![]), Err(MapWriteError::Count(0)));
@@ -146,7 +148,11 @@ fn map_writes_say_what_their_operation_takes() {
         map_write(Put, b"v", Some(b"x")),
         map_write(Delete, b"v", None),
         map_write(Delete, b"", Some(b"x")),
-        MapWrite { op: 3, ..map_write(Put, b"v", None) },
+        map_write(MapWriteOp::Add, b"1", None),
+        map_write(MapWriteOp::Add, &[0; 8], Some(b"")),
+        map_write(MapWriteOp::SetIfVersion, b"v", None),
+        map_write(MapWriteOp::SetIfVersion, b"v", Some(&[0; 13])),
+        MapWrite { op: 5, ..map_write(Put, b"v", None) },
     ] {
         assert_eq!(batch(vec![good[0].clone(), bad]), Err(MapWriteError::Operation(1)));
     }

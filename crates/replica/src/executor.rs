@@ -59,7 +59,7 @@ pub use checked::{CheckedTrx, DecodedTrx};
 pub use committee::Position;
 pub use entries::{charter, next_owners, owners, owners_after};
 pub(crate) use execute::maps;
-pub use execute::{Executed, execute, genesis_state};
+pub use execute::{Executed, evaluate, execute, genesis_state};
 pub use layout::{
     ChainConfig, ListEntry, Proof, USERS, VIEWS, ViewEntry, announced, announced_producer,
     announced_user, app_config, chain_config, excludes_some, holds_permissions, known_nonce,
@@ -310,6 +310,7 @@ fn admit_payload_in(
     admitted: &Admitted,
 ) -> Result<(), Refusal> {
     let sender = &admitted.sender;
+    entries::admit_operations(view.format, &admitted.payload)?;
     if view.format.has_history() {
         gate::admit(ground, state, sender, &admitted.payload)?;
     }

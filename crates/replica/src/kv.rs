@@ -61,7 +61,32 @@ pub enum Op {
     },
     /// Writes what a signed PARALLEL or GOVERN trx changes. The trx is in its canonical encoding.
     Signed(Value),
+    /// Adds to the [number](quorate_ledger::number) that a key has, or to 0. If the value is no number or the sum
+    /// overflows, the whole request does nothing.
+    Add {
+        /// Map.
+        map: Arc<str>,
+        /// Key.
+        key: Vec<u8>,
+        /// What it adds.
+        amount: i64,
+    },
+    /// Writes a key if it has a value of this version. `value: None` removes it. Otherwise the whole request does
+    /// nothing.
+    SetIfVersion {
+        /// Map.
+        map: Arc<str>,
+        /// Key.
+        key: Vec<u8>,
+        /// The version as a read has answered it. Each kind of group has its own form.
+        version: Arc<str>,
+        /// The value that the key gets.
+        value: Option<Value>,
+    },
 }
+
+/// Longest text of a version, in bytes. It leaves room for a digest in hexadecimal.
+pub const MAX_VERSION: usize = 64;
 
 /// The result of an [`Op`]. Results are in the order of the request.
 #[derive(Clone, PartialEq, Eq, Debug, Image)]
@@ -72,6 +97,8 @@ pub enum OpResult {
     Range(Vec<(Vec<u8>, Value)>, bool),
     /// Of a write.
     Done,
+    /// Of [`Op::Add`]: what the key has after it.
+    Sum(i64),
 }
 
 /// When the caller of a write gets its answer.
@@ -177,6 +204,8 @@ codes! {
     QuorumLost "add members first",
     /// The node was removed before. It can only return with a new key.
     NodeRemoved "join with a new key",
+    /// The value to which a request adds is no number, or the sum would overflow.
+    NotANumber "add needs a key without a value, or with a whole number of 64 bits such as -12: put one there",
 }
 
 /// Why a command or query has no answer. Nothing has changed, unless the code says that this is

@@ -114,6 +114,12 @@ pub struct OperationResult {
     /// Stands for a value that is no text, in a batch that writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<String>,
+    /// The version of the value that a get has found, if the group has versions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// What the key has after an add. It is decimal text, because not every reader of JSON keeps 64 bits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sum: Option<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unreadable: bool,
 }

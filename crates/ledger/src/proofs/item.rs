@@ -87,7 +87,9 @@ impl ProvedItem {
 
     /// What the transaction has written to a key; `None` if it has written only other keys.
     pub fn written(&self, map: &str, key: &[u8]) -> Result<Option<Content>, NoWrites> {
-        let writes = writes_of(&self.header, &self.trx, self.result, self.plaintext.as_deref())?;
+        let wanted = |write: &MapWrite| write.map == map && write.key == key;
+        let writes =
+            writes_of(&self.header, &self.trx, self.result, self.plaintext.as_deref(), wanted)?;
         let found = writes.get(map, key);
         Ok(found.map(|sent| sent.map_or(Content::Absent, |sent| self.value(map, key, sent))))
     }

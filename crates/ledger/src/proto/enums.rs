@@ -134,5 +134,9 @@ enumeration! {
         Put = 0 => "PUT",
         Delete = 1 => "DELETE",
         CompareAndSet = 2 => "COMPARE_AND_SET",
+        /// Adds the value, a signed number of 8 bytes, to the [number](crate::number) that the key has. From format 5 on.
+        Add = 3 => "ADD",
+        /// Puts the value if the key has a value whose version is `expected`, in 12 bytes. From format 5 on.
+        SetIfVersion = 4 => "SET_IF_VERSION",
     }
 }

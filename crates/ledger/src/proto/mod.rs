@@ -162,11 +162,11 @@ pub struct MapWrite {
     #[prost(enumeration = "MapWriteOp", tag = "3")]
     #[serde(skip_serializing_if = "is_zero_i32")]
     pub op: i32,
-    /// The new value (put, compare-and-set).
+    /// The new value, or the number to add.
     #[prost(bytes = "vec", tag = "4")]
     #[serde(skip_serializing_if = "Vec::is_empty", with = "json_fields::base64_bytes")]
     pub value: Vec<u8>,
-    /// Compare-and-set: the value that must be there; absent: there must be none.
+    /// Compare-and-set: the value that must be there; absent: there must be none. Set-if-version: the version.
     #[prost(bytes = "vec", optional, tag = "5")]
     #[serde(skip_serializing_if = "Option::is_none", with = "json_fields::optional_base64")]
     pub expected: Option<Vec<u8>>,

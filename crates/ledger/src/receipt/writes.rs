@@ -33,6 +33,9 @@ pub enum NoWrites {
     /// It has a condition, and its block has no results.
     #[error("the trx has a condition, and its block of format 1 does not show that it has held")]
     NoResult,
+    /// It has added to the key. The sum depends on the state, which a receipt does not show.
+    #[error("the trx has added to the key, and its receipt shows the amount but not the sum")]
+    Sum,
 }
 
 impl Receipt {
@@ -41,26 +44,32 @@ impl Receipt {
     pub fn writes(&self, cipher: &SymmetricKey) -> Result<WriteSet, NoWrites> {
         let result = self.result.as_ref().map(|proven| proven.result);
         let payload = decrypt_payload(cipher, &self.trx.data).ok();
-        writes_of(&self.header, &self.trx, result, payload.as_deref())
+        writes_of(&self.header, &self.trx, result, payload.as_deref(), |_| true)
     }
 }
 
-/// As [`Receipt::writes`], for a trx with this result and this plaintext.
+/// As [`Receipt::writes`], for a trx with this result and this plaintext. The set is right for the keys of the
+/// writes that are `wanted`.
 pub(crate) fn writes_of(
     header: &BlockHeader,
     trx: &Trx,
     result: Option<TrxResult>,
     payload: Option<&[u8]>,
+    wanted: impl Fn(&MapWrite) -> bool,
 ) -> Result<WriteSet, NoWrites> {
     if let Some(failed) = result.filter(|result| *result != TrxResult::Done) {
         return Err(NoWrites::Failed(failed));
     }
     let batch = own_batch(header, trx, payload)?;
     let mut writes = WriteSet::new();
-    for write in &batch.entries {
+    // The last write to a key decides.
+    for write in batch.entries.iter().rev() {
         let added = match write.op() {
+            _ if writes.get(&write.map, &write.key).is_some() => continue,
+            MapWriteOp::Add if wanted(write) => return Err(NoWrites::Sum),
+            MapWriteOp::Add => continue,
             MapWriteOp::Delete => writes.delete(&write.map, &write.key),
-            MapWriteOp::Put | MapWriteOp::CompareAndSet => {
+            MapWriteOp::Put | MapWriteOp::CompareAndSet | MapWriteOp::SetIfVersion => {
                 writes.put(&write.map, &write.key, write.value.as_slice())
             }
         };
@@ -135,6 +144,24 @@ mod tests {
         assert_eq!(set.writes(&world.cipher), Err(NoWrites::NoResult));
         let post = world.receipt(&member(2), TrxType::Post, &payload);
         assert_eq!(post.writes(&world.cipher), Err(NoWrites::NoMapWrites));
+    }
+
+    #[test]
+    fn a_receipt_proves_no_sum_and_no_value_that_an_add_has_replaced() {
+        let mut world = GroupFixture::owned_by(member(1), Some(Format(4)));
+        let (put, add) = (batch(MapWriteOp::Put).entries.remove(0), MapWrite::add("m", b"k", 1));
+        for (entries, wanted, expected) in [
+            (vec![put.clone(), add.clone()], "k", Err(NoWrites::Sum)),
+            (vec![add, put.clone()], "k", Ok(written())),
+            (vec![put, MapWrite::add("m", b"other", 1)], "k", Ok(written())),
+        ] {
+            let payload = MapWriteBatch { entries }.encode_to_vec();
+            let Receipt { header, trx, .. } =
+                world.receipt(&member(2), TrxType::MapWrite, &payload);
+            let is_wanted = |write: &MapWrite| write.key == wanted.as_bytes();
+            let found = writes_of(&header, &trx, Some(TrxResult::Done), Some(&payload), is_wanted);
+            assert_eq!(found, expected);
+        }
     }
 
     #[test]

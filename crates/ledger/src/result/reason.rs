@@ -58,6 +58,7 @@ reasons! {
     26 TooManyRules "the group has as many rules about writers as it may",
     27 Quota "the sender's account would use more of the state than its quota: delete values, or ask the owners for more",
     28 NotAMember "the sender is no member of the group, or was removed",
+    29 NotANumber "a value to add to is no whole number of 64 bits, or the sum would be none",
     30 NotEncrypted "in a private group the values of encrypted maps must be encrypted to its readers",
     31 NotAnOwner "the key is no owner of the group",
     32 InUse "the key, or a name that looks the same, belongs to a present or former member",

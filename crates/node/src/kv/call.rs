@@ -187,12 +187,15 @@ pub enum Found {
     Value(Content),
     /// Of a range: entries, and whether more follow.
     Range(Vec<(Vec<u8>, Content)>, bool),
+    /// Of an add: what the key has after it.
+    Sum(i64),
 }
 
 impl From<OpResult> for Found {
     fn from(result: OpResult) -> Self {
         match result {
             OpResult::Done => Self::Done,
+            OpResult::Sum(sum) => Self::Sum(sum),
             OpResult::Value(value) => Self::Value(value.into()),
             OpResult::Range(entries, more) => {
                 let plain = entries.into_iter().map(|(key, value)| (key, Content::Plain(value)));

@@ -2,12 +2,14 @@
 //! reads the committed state.
 
 use quorate_ledger::ccf::maps::is_reserved;
+use quorate_ledger::number;
+use quorate_ledger::result::Reason;
 use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, State, Value, WriteSet};
 use quorate_ledger::trx::MAX_TRX;
 
 use super::kv::{Store, merge};
 use super::limits::{MAX_IDEMPOTENCY_KEY, MAX_OPS, MAX_RANGE, MAX_REQUEST, MAX_RESULTS};
-use crate::kv::{Code, Error, Op, OpResult};
+use crate::kv::{Code, Error, MAX_VERSION, Op, OpResult};
 
 /// The state that operations read.
 #[derive(Clone, Copy, Debug)]
@@ -75,14 +77,20 @@ pub fn check(ops: &[Op], reads_only: bool, idempotency: Option<&[u8]>) -> Result
                 return too_large(format!("a trx has at most {MAX_TRX} bytes"));
             }
             Op::Signed(_) => continue,
-            Op::Get { map, key } | Op::Delete { map, key } => (map, key, [None, None]),
+            Op::Get { map, key } | Op::Delete { map, key } | Op::Add { map, key, .. } => {
+                (map, key, [None, None])
+            }
+            Op::SetIfVersion { version, .. } if version.len() > MAX_VERSION => {
+                return Err(invalid(format!("a version has at most {MAX_VERSION} characters")));
+            }
+            Op::SetIfVersion { map, key, value, .. } => (map, key, [value.as_deref(), None]),
             Op::Range { map, from, to, .. } => (map, from, [to.as_deref(), None]),
             Op::Put { map, key, value } => (map, key, [Some(&**value), None]),
             Op::CompareAndSet { map, key, expected, value } => {
                 (map, key, [expected.as_deref(), value.as_deref()])
             }
         };
-        let writes = matches!(op, Op::Put { .. } | Op::Delete { .. } | Op::CompareAndSet { .. });
+        let writes = !matches!(op, Op::Get { .. } | Op::Range { .. });
         if writes && reads_only {
             return Err(invalid("a read cannot write"));
         }
@@ -161,6 +169,17 @@ pub fn execute(view: ReadState<'_>, ops: &[Op]) -> Result<ExecutionResult, Error
                 }
                 .map_err(too_large)?;
                 OpResult::Done
+            }
+            Op::Add { map, key, amount } => {
+                let value = current(view, &out.writes, map, key).map(|value| &**value);
+                let sum = number::sum(value, *amount).ok_or_else(|| {
+                    Error::new(Code::NotANumber, format!("operation {at}: {}", Reason::NotANumber))
+                })?;
+                out.writes.put(map, key.as_slice(), number::value(sum)).map_err(too_large)?;
+                OpResult::Sum(sum)
+            }
+            Op::SetIfVersion { .. } => {
+                return Err(invalid("the values of this group have no versions"));
             }
             Op::Signed(_) => unreachable!("the member executes it itself"),
         };

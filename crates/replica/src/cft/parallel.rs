@@ -227,7 +227,12 @@ pub(super) fn decree(
 
 fn read(payload: &[u8], group: GroupId) -> Result<Item, Error> {
     let item = read_item(payload, &group.to_string());
-    item.map_err(|error| Error::new(Code::InvalidInput, error.to_string()))
+    let item = item.map_err(|error| Error::new(Code::InvalidInput, error.to_string()))?;
+    if item.batches().flat_map(|(batch, _)| &batch.entries).any(|write| write.needs_entries()) {
+        let message = "in a cft group a write to chains takes neither `add` nor a version";
+        return Err(Error::new(Code::InvalidInput, message));
+    }
+    Ok(item)
 }
 
 fn refused(refusal: Refusal) -> Error {

@@ -5,7 +5,8 @@
 //! | ENT-1 | The first block of the format converts each value of the state to an entry, and writes the charter and the owners. |
 //! | ENT-2 | Trxs read and write plain values. A value that its writer has sealed with the group's key is opened first. |
 //! | ENT-3 | After the last trx every node seals the values, and makes a record of each write ([`Recorder`]). |
-//! | ENT-4 | In a private group a trx is refused as a whole if one of its values for an encrypted map is not encrypted to the readers. |
+//! | ENT-4 | In a private group a trx is refused as a whole if one of its values for an encrypted map is not encrypted to the readers, or if it adds to one. |
+//! | ENT-5 | No block of an earlier format takes a trx with ADD or SET_IF_VERSION, not even with a refusal: to a release without format 5 it is malformed. The states of parallel chains have no entries, so no block takes a SET_IF_VERSION for them. |
 
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::Salting;
@@ -13,7 +14,8 @@ use quorate_ledger::certificate::Owners;
 use quorate_ledger::change::Contract;
 use quorate_ledger::changes::WriteLog;
 use quorate_ledger::codec::{Canonical, VERSION_WITH_HISTORY};
-use quorate_ledger::proto::{MapWriteBatch, MapWriteOp, Trx};
+use quorate_ledger::format::Format;
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx};
 use quorate_ledger::result::Reason;
 use quorate_ledger::sealed::{is_encrypted, is_for_readers};
 use quorate_ledger::state::entry::{CHARTER, GROUP, OWNERS};
@@ -24,7 +26,7 @@ use quorate_ledger::view::{Protocol, View};
 
 use super::committee::Position;
 use super::layout;
-use super::rules::{Refusal, RuleContext};
+use super::rules::{Payload, Refusal, RuleContext};
 
 fn decode<T: Canonical>(value: &[u8]) -> Option<T> {
     T::from_bytes(&[&[VERSION_WITH_HISTORY][..], value].concat()).ok()
@@ -65,6 +67,28 @@ fn charter_of_upgraded(ground: &RuleContext<'_>) -> Charter {
     }
 }
 
+/// ENT-5.
+pub(super) fn admit_operations(format: Format, payload: &Payload) -> Result<(), Refusal> {
+    let check = |batch: &MapWriteBatch, is_own: bool| {
+        let is_versioned = |write: &MapWrite| write.op() == MapWriteOp::SetIfVersion;
+        let why = if !format.has_history() && batch.entries.iter().any(MapWrite::needs_entries) {
+            "`add` and versions need block format 5: the owner can run `quorate group upgrade GROUP`"
+        } else if !is_own && batch.entries.iter().any(is_versioned) {
+            "the values of a parallel chain have no versions: compare the value"
+        } else {
+            return Ok(());
+        };
+        Err(Refusal::Payload { kind: payload.kind().as_str_name(), why: why.to_owned() })
+    };
+    match payload {
+        Payload::Maps(batch) => check(batch, true),
+        Payload::Parallel(item) => {
+            item.batches().try_for_each(|(batch, is_own)| check(batch, is_own))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// ENT-4.
 pub(super) fn admit(
     ground: &RuleContext<'_>,
@@ -75,7 +99,8 @@ pub(super) fn admit(
         return Ok(());
     }
     let mut values = batch.entries.iter().filter(|write| write.op() != MapWriteOp::Delete);
-    if values.any(|write| is_encrypted(&write.map) && !is_for_readers(&write.value)) {
+    let is_closed = |write: &MapWrite| write.has_value() && is_for_readers(&write.value);
+    if values.any(|write| is_encrypted(&write.map) && !is_closed(write)) {
         return Err(Refusal::Writers(Reason::NotEncrypted, Reason::NotEncrypted.to_string()));
     }
     Ok(())

@@ -1,5 +1,7 @@
 //! Executes trxs: what each one writes to the state.
 
+use std::borrow::Cow;
+
 use prost::Message as _;
 use quorate_ledger::block::Salting;
 use quorate_ledger::changes::{Author, WriteLog};
@@ -8,6 +10,7 @@ use quorate_ledger::format::Format;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::number;
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AnnounceType, ChangeConsensusResultBundle, MapWrite, MapWriteBatch,
     MapWriteOp, Trx, TrxType,
@@ -301,32 +304,58 @@ pub(super) fn set(
     }
 }
 
-/// Collects the writes of a batch in `own`, up to the first comparison that fails.
-pub(super) fn evaluate(
+/// Collects the writes of a batch in `own`, up to the first one that fails.
+///
+/// # Errors
+/// If a write breaks a limit of the state.
+pub fn evaluate(
     state: &StateView<'_>,
     batch: &MapWriteBatch,
     own: &mut WriteSet,
 ) -> Result<TrxResult, WriteError> {
     for (place, write) in (0..).zip(&batch.entries) {
-        let set = MapWriteOp::try_from(write.op) == Ok(MapWriteOp::CompareAndSet);
-        if set && !compares(state, own, write) {
+        let MapWrite { map, key, value, .. } = write;
+        if !holds(state, own, write) {
             return Ok(TrxResult::ConditionFailed { write: place });
         }
-        if MapWriteOp::try_from(write.op) == Ok(MapWriteOp::Delete) {
-            own.delete(&write.map, write.key.as_slice())?;
+        if let Some(amount) = write.amount() {
+            let Some(sum) = number::sum(current(state, own, write).as_deref(), amount) else {
+                return Ok(TrxResult::Refused { reason: Reason::NotANumber });
+            };
+            own.put(map, key, number::value(sum))?;
+        } else if write.has_value() {
+            own.put(map, key, &*state.unsealed(map, key, value))?;
         } else {
-            let value = state.unsealed(&write.map, &write.key, &write.value);
-            own.put(&write.map, write.key.as_slice(), &*value)?;
+            own.delete(map, key)?;
         }
     }
     Ok(TrxResult::Done)
 }
 
-fn compares(state: &StateView<'_>, own: &WriteSet, write: &MapWrite) -> bool {
+/// Whether the key has the value or the version that a write expects.
+fn holds(state: &StateView<'_>, own: &WriteSet, write: &MapWrite) -> bool {
     let MapWrite { map, key, expected, .. } = write;
-    let expected = expected.as_deref().map(|expected| state.unsealed(map, key, expected));
-    match own.get(map, key) {
-        Some(written) => written.map(|value| &**value) == expected.as_deref(),
-        None => state.compared(map, key) == expected,
+    match write.op() {
+        MapWriteOp::Put | MapWriteOp::Delete | MapWriteOp::Add => true,
+        MapWriteOp::CompareAndSet => {
+            current(state, own, write) == expected.as_deref().map(|it| state.unsealed(map, key, it))
+        }
+        MapWriteOp::SetIfVersion => {
+            let version = state.version(map, key).filter(|_| own.get(map, key).is_none());
+            version.is_some() && version == write.expected_version()
+                || mutated(Mutant::VersionIgnored)
+        }
+    }
+}
+
+/// The value that a write finds at its key.
+fn current<'a>(
+    state: &'a StateView<'_>,
+    own: &'a WriteSet,
+    write: &MapWrite,
+) -> Option<Cow<'a, [u8]>> {
+    match own.get(&write.map, &write.key) {
+        Some(written) => written.map(|value| Cow::Borrowed(&**value)),
+        None => state.compared(&write.map, &write.key),
     }
 }

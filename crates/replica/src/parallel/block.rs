@@ -1,5 +1,7 @@
 //! A block of a parallel chain, and how it is executed.
 
+use std::collections::BTreeMap;
+
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::MemberPublicKey;
@@ -7,10 +9,11 @@ use quorate_ledger::block::{MAX_CONTENT, MAX_TRXS};
 use quorate_ledger::changes::{Author, BlockWrites, WriteLog};
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::ids::TrxId;
+use quorate_ledger::number;
 use quorate_ledger::parallel::derive::{ChainTrx, Draft, Moved};
 use quorate_ledger::parallel::{MAX_TITLE, Outcome, Point, Results, Title};
 use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::{MAX_WRITES, State, StateView, WriteError, WriteSet};
+use quorate_ledger::state::{MAX_WRITES, State, StateView, Value, WriteError, WriteSet};
 
 use crate::executor::maps;
 use crate::executor::parallel::assets;
@@ -74,9 +77,24 @@ impl Block {
     #[must_use]
     pub fn changes(&self, writes: WriteSet, undo: &WriteSet) -> BlockWrites {
         let mut log = WriteLog::default();
+        let mut latest: BTreeMap<_, Option<Value>> = BTreeMap::new();
         for (trx, _) in self.trxs.iter().zip(&self.results.0).filter(|(_, done)| **done) {
-            let author = || Author { trx: trx.id.to_string(), sender: String::new() };
-            log.extend(trx.writes.entries.iter(), author);
+            let mark = log.mark();
+            for write in &trx.writes.entries {
+                let (map, key) = (write.map.as_str(), write.key.as_slice());
+                let value = match write.amount() {
+                    Some(amount) => {
+                        let before =
+                            latest.get(&(map, key)).map(Option::as_ref).or(undo.get(map, key));
+                        number::sum(before.flatten().map(|value| &**value), amount)
+                            .map(number::value)
+                    }
+                    None => write.has_value().then(|| write.value.as_slice().into()),
+                };
+                latest.insert((map, key), value.clone());
+                log.push(map, key, value);
+            }
+            log.attribute(mark, || Author { trx: trx.id.to_string(), sender: String::new() });
         }
         BlockWrites::new(writes, log, |map, key| {
             undo.get(map, key).map(Into::into).unwrap_or_default()

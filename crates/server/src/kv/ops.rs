@@ -171,6 +171,7 @@ pub fn results(
                 (result.value, result.unreadable) = (Some(None), *other == Content::Unreadable)
             }
             Found::Done => {}
+            Found::Sum(sum) => result.sum = Some(sum.to_string()),
             Found::Range(..) => return Err(Refusal::from(unexpected(found))),
         }
         Ok(result)

@@ -160,9 +160,10 @@ const fn status_of(code: Code) -> StatusCode {
         Code::ResourceNotFound | Code::TransactionPendingOrUnknown | Code::TransactionInvalid => {
             StatusCode::NOT_FOUND
         }
-        Code::IdempotencyKeyReused | Code::ChangeInProgress | Code::NodeRemoved => {
-            StatusCode::CONFLICT
-        }
+        Code::IdempotencyKeyReused
+        | Code::ChangeInProgress
+        | Code::NodeRemoved
+        | Code::NotANumber => StatusCode::CONFLICT,
         Code::PreconditionFailed => StatusCode::PRECONDITION_FAILED,
         Code::RequestBodyTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         Code::InternalError => StatusCode::INTERNAL_SERVER_ERROR,
@@ -238,6 +239,7 @@ impl From<Error> for Refusal {
             Error::NoEffect { id, block, reason: reason @ (Reason::Quota | Reason::NotAMember | Reason::WrongRole) } => {
                 in_block(AskError::from(CommandError::Refused(reason, message)).into(), id, block)
             }
+            Error::NoEffect { id, block, reason: Reason::NotANumber } => in_block(Self::of(Code::NotANumber, message), id, block),
             Error::NoEffect { id, block, .. } => in_block(Self::lost(message), id, block),
             Error::Dropped { id, dropped } => {
                 let (_, message, hint) = ApiError::dropped(&dropped, false).parts();

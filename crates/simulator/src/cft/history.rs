@@ -517,7 +517,11 @@ impl History {
                     }
                     written.insert((map, key), value.as_ref());
                 }
-                Op::Get { .. } | Op::Range { .. } | Op::Signed(_) => {}
+                Op::Get { .. }
+                | Op::Range { .. }
+                | Op::Signed(_)
+                | Op::Add { .. }
+                | Op::SetIfVersion { .. } => {}
             }
         }
         Ok(())

@@ -117,7 +117,7 @@ fn no_writes(why: NoWrites) -> CliError {
     match why {
         NoWrites::Failed(_) | NoWrites::NoMapWrites => error,
         NoWrites::Unreadable => error.hint("give the group's seed with --seed"),
-        NoWrites::Pending(_) => {
+        NoWrites::Pending(_) | NoWrites::Sum => {
             error.hint("`quorate kv get MAP KEY --prove FILE` proves what the key has now")
         }
         NoWrites::NoResult => error.hint("after `quorate group upgrade` blocks record results"),

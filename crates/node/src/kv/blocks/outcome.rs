@@ -157,7 +157,8 @@ pub async fn results(
     for (op, result) in ops.iter().zip(&mut results) {
         let (at, value) = match op {
             Op::Put { map, key, value } => ((map, key), Some(value)),
-            Op::CompareAndSet { map, key, value, .. } => ((map, key), value.as_ref()),
+            Op::CompareAndSet { map, key, value, .. }
+            | Op::SetIfVersion { map, key, value, .. } => ((map, key), value.as_ref()),
             Op::Delete { map, key } => ((map, key), None),
             Op::Get { map, key } => {
                 if let Some(value) = own.get(&(map, key)) {
@@ -165,7 +166,7 @@ pub async fn results(
                 }
                 continue;
             }
-            Op::Range { .. } | Op::Signed(_) => continue,
+            Op::Range { .. } | Op::Signed(_) | Op::Add { .. } => continue,
         };
         own.insert(at, value);
     }

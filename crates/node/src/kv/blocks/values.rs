@@ -98,6 +98,14 @@ pub fn entries_of(op: &Op) -> Vec<MapWrite> {
             let delete = value.is_none().then(|| entry(MapWriteOp::Delete, map, key, &[]));
             [set].into_iter().chain(delete).collect()
         }
+        Op::Add { map, key, amount } => vec![MapWrite::add(map, key, *amount)],
+        Op::SetIfVersion { map, key, version, value } => {
+            // No value has the default version.
+            let version = version.parse().unwrap_or_default();
+            let set = MapWrite::set_if_version(map, key, version, value.as_deref().unwrap_or(&[]));
+            let delete = value.is_none().then(|| entry(MapWriteOp::Delete, map, key, &[]));
+            [set].into_iter().chain(delete).collect()
+        }
         Op::Get { .. } | Op::Range { .. } | Op::Signed(_) => Vec::new(),
     }
 }

@@ -37,6 +37,7 @@ pub(super) fn weight(result: &OpResult) -> usize {
             16 + rows.iter().map(|(key, value)| 16 + key.len() + value.len()).sum::<usize>()
         }
         OpResult::Done => 1,
+        OpResult::Sum(_) => 9,
     }
 }
 
@@ -48,6 +49,10 @@ pub(super) fn command_weight(command: &Command) -> usize {
         Op::Range { map, from, to, .. } => map.len() + from.len() + to.as_ref().map_or(0, Vec::len),
         Op::Put { map, key, value } => map.len() + key.len() + value.len(),
         Op::Signed(trx) => trx.len(),
+        Op::Add { map, key, .. } => map.len() + key.len(),
+        Op::SetIfVersion { map, key, version, value } => {
+            map.len() + key.len() + version.len() + value.as_ref().map_or(0, |value| value.len())
+        }
         Op::CompareAndSet { map, key, expected, value } => {
             let values = [expected, value].into_iter().flatten().map(|value| value.len());
             map.len() + key.len() + values.sum::<usize>()

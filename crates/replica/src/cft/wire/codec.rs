@@ -84,6 +84,19 @@ fn write_op(writer: &mut Writer, op: &Op) {
         Op::CompareAndSet { map, key, expected, value } => {
             encode_write(writer, (map, key), Some(expected.as_deref()), value.as_deref());
         }
+        Op::Add { map, key, amount } => {
+            writer.u8(6);
+            writer.bytes(map.as_bytes());
+            writer.bytes(key);
+            writer.i64(*amount);
+        }
+        Op::SetIfVersion { map, key, version, value } => {
+            writer.u8(7);
+            writer.bytes(map.as_bytes());
+            writer.bytes(key);
+            writer.bytes(version.as_bytes());
+            writer.option(value.as_ref(), write_value);
+        }
     }
 }
 
@@ -102,6 +115,11 @@ fn read_op(reader: &mut Reader<'_>) -> Result<Op, CodecError> {
         4 => {
             let expected = reader.option(read_value)?;
             Op::CompareAndSet { map, key, expected, value: reader.option(read_value)? }
+        }
+        6 => Op::Add { map, key, amount: reader.i64()? },
+        7 => {
+            let version = reader.text("version", crate::kv::MAX_VERSION)?.into();
+            Op::SetIfVersion { map, key, version, value: reader.option(read_value)? }
         }
         _ => return tag("operation"),
     })
@@ -131,6 +149,10 @@ fn write_results(writer: &mut Writer, results: &[OpResult]) {
             write_bool(writer, *more);
         }
         OpResult::Done => writer.u8(2),
+        OpResult::Sum(sum) => {
+            writer.u8(3);
+            writer.i64(*sum);
+        }
     });
 }
 
@@ -145,6 +167,7 @@ fn read_results(reader: &mut Reader<'_>) -> Result<Vec<OpResult>, CodecError> {
                 OpResult::Range(rows, reader.bool()?)
             }
             2 => OpResult::Done,
+            3 => OpResult::Sum(reader.i64()?),
             _ => return tag("result"),
         })
     })
