@@ -12,6 +12,7 @@ from .errors import (
     NotFinal,
     QuorateError,
     QuotaExceeded,
+    RefusedByRule,
     Rejected,
     StaleAnswer,
     Unreachable,
@@ -34,20 +35,29 @@ from .results import (
     ProposalChange,
     Proved,
     Receipt,
+    RefusedEntry,
+    Rule,
+    RuleCheck,
+    RuleTest,
     Value,
     Vote,
     Write,
 )
+from .rules import APPEND_ONLY, WRITE_ONCE, Rules
 from .signer import Signer
 from .verify.basis import Basis
+from .verify.rules import Coverage, Refusal
 
 __all__ = [
     "ANY",
+    "APPEND_ONLY",
+    "WRITE_ONCE",
     "Basis",
     "Change",
     "Client",
     "ClientClosed",
     "ConditionFailed",
+    "Coverage",
     "Governance",
     "Group",
     "InvalidInput",
@@ -68,7 +78,14 @@ __all__ = [
     "QuorateError",
     "QuotaExceeded",
     "Receipt",
+    "Refusal",
+    "RefusedByRule",
+    "RefusedEntry",
     "Rejected",
+    "Rule",
+    "RuleCheck",
+    "RuleTest",
+    "Rules",
     "Signer",
     "StaleAnswer",
     "Unreachable",

@@ -20,7 +20,7 @@ from ._position import Position
 from ._proved import post_of, receipt_of, values_of
 from ._prover import UPGRADE, Prover
 from ._sent import check_writes
-from .errors import InvalidInput, MissingHistory, NodeError, StaleAnswer
+from .errors import InvalidInput, MissingHistory, NodeError, NotFinal, StaleAnswer
 from .results import Post, Receipt, Value
 from .signer import Signer
 from .verify.anchor import Anchor, Kind
@@ -41,6 +41,7 @@ from .verify.items import Item, read_items, read_records
 from .verify.keyring import Keyring
 from .verify.maps import MapWrite, is_encrypted
 from .verify.proof import KIND, Proof, read_proof
+from .verify.state import Stored
 from .verify.trust import Trust
 from .verify.trx import Trx
 from .verify.value import FORMAT_WITH_ROOT, ValueProof
@@ -138,9 +139,13 @@ class BlockLedger(Ledger):
 
     def system_value(self, map: str, key: bytes) -> tuple[bytes | None, int]:
         """The value of a key in a system map after the anchor's head or a later block, and that block."""
+        stored, block = self.system_entry(map, key)
+        return stored.value, block
+
+    def system_entry(self, map: str, key: bytes) -> tuple[Stored, int]:
         proof = self._upgraded().prove({"map": map, "key_hex": key.hex()}, is_present=True)
         require([one[:2] for one in proof.claim.values] == [(map, key)], "the proof is of another key")
-        return proof.claim.values[0].value, proof.block.id
+        return proof.claim.values[0], proof.block.id
 
     def named(self, event: E) -> E:
         if not event.sender or not self._prover or self._prover.anchor.kind != Kind.HISTORY:
@@ -348,6 +353,12 @@ class BlockLedger(Ledger):
             return None
 
         return self.await_final(trx_id, look, once)
+
+    def is_final(self, trx_id: str) -> bool:
+        """Whether the node proves now that a block has the transaction."""
+        with suppress(NotFinal):
+            return bool(self.final(trx_id, once=True))
+        return False
 
     def receipt(self, trx_id: str, once: bool) -> Receipt:
         return self.final(trx_id, once)[0]

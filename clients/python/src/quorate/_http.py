@@ -23,7 +23,6 @@ from .errors import (
     NodeError,
     QuorateError,
     QuotaExceeded,
-    Rejected,
     Unreachable,
     VerificationFailed,
 )
@@ -90,14 +89,13 @@ def _refusal(response: httpx.Response, body: bytes) -> QuorateError:
         error = error.get("error", error)
         hint = _TOKEN_HINT if status == 401 else str(error["hint"])
         refusal = NodeError(str(error["message"]), hint, status, str(error["code"]), str(error.get("cause", "")))
+        refusal.details = error.get("details")
     except (VerificationFailed, AttributeError, KeyError, TypeError):
         refusal = NodeError(
             f"the server answers with status {status}", "check the URL, and any proxy before the node", status
         )
     if re.fullmatch("[0-9]{1,9}", seconds := response.headers.get("retry-after", "")):
         refusal.retry_after = int(seconds)
-    if refusal.cause == "refused_by_rule":
-        return Rejected(refusal.message, refusal.hint)
     if refusal.cause == "over_quota":
         return QuotaExceeded(refusal.message)
     return MissingHistory(refusal.message, refusal.hint) if refusal.cause == "pruned" else refusal

@@ -1,5 +1,7 @@
 """The results that a proof of block format 5 yields."""
 
+from dataclasses import replace
+
 from ._position import Position
 from .results import Change, Post, Receipt, Value
 from .verify.basis import Basis
@@ -20,9 +22,8 @@ def values_of(proof: Proof, at: Position) -> list[Value]:
 def receipt_of(proof: Proof, item: Item, at: Position) -> Receipt:
     trx = item.trx
     place = at.block, str(at), proof.block.time
-    return Receipt(
-        trx.id, *place, trx.sender, item.status, proof.file, basis=proof.basis, reason=item.reason, breach=item.breach
-    )
+    receipt = Receipt(trx.id, *place, trx.sender, item.status, proof.file, basis=proof.basis)
+    return replace(receipt, reason=item.reason, breach=item.breach, refusal=item.refusal)
 
 
 def post_of(item: Item, receipt: Receipt) -> Post:

@@ -5,7 +5,7 @@ import re
 import secrets
 import time
 from base64 import b64encode
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Any
@@ -14,14 +14,14 @@ from ._blocks import BlockLedger
 from ._deadline import left
 from ._http import Http, Query, checked_timeout, did_nothing, may_pass
 from ._ledger import Ledger, Meanwhile
-from ._sent import as_ordered, payload_of, signed_request
+from ._refusals import claimed_refusal, require_effect
+from ._sent import payload_of, signed_request
 from ._service import ServiceLedger
 from .errors import (
     ConditionFailed,
     InvalidInput,
     NodeError,
     QuorateError,
-    QuotaExceeded,
     Rejected,
     StaleAnswer,
     Unreachable,
@@ -40,8 +40,6 @@ _KNOWN_ID = "trx is on the ledger already", "another trx has this id"
 """The messages of the cause `trx_id_taken`. Nodes before 0.4.0 name no cause."""
 _KEY_CHECK = 1.0
 """Seconds between two questions whether the group's key has changed under a signed transaction that waits."""
-_OVER_QUOTA, _NOT_A_MEMBER = 27, 28
-"""Reasons for which a block refuses a transaction."""
 _DESCRIPTION_AGE = 60.0
 """Seconds after which the client asks again whether a node was upgraded."""
 
@@ -221,6 +219,11 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
     except NodeError as error:
         if error.status == 409 and isinstance(ledger, BlockLedger):
             ledger.require_kept(known)
+        if error.cause == "refused_by_rule":
+            # A node refuses early what no state lets pass. If a block has refused the write, the receipt decides.
+            if not isinstance(ledger, BlockLedger) or not ledger.is_final(known):
+                raise claimed_refusal(error, writes) from None
+            return
         if error.status != 412:
             raise
         if not known:
@@ -229,19 +232,6 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
         return
     require(known in ("", answered), "the transaction has another idempotency key")
     request.trx_id = answered
-
-
-def require_effect(receipt: Receipt, writes: Sequence[MapWrite] = ()) -> None:
-    """Raises Rejected if the block has refused the transaction."""
-    refusal = f"block {receipt.block} refuses transaction {receipt.trx_id}"
-    if (breach := receipt.breach) and breach.write < len(writes):
-        raise Rejected(f"{refusal}: {breach.words(writes[breach.write].map, writes[breach.write].key)}", verified=True)
-    if receipt.reason == _OVER_QUOTA:
-        raise QuotaExceeded(f"{refusal}: its member would be above its quota", verified=True)
-    if receipt.reason == _NOT_A_MEMBER:
-        raise Rejected(f"{refusal}: the sender is no member", "let a partner or writer register the signer", True)
-    if receipt.status == "refused":
-        raise Rejected(refusal, verified=True)
 
 
 def write(request: Request, writes: list[MapWrite]) -> Receipt:
@@ -274,7 +264,7 @@ def write(request: Request, writes: list[MapWrite]) -> Receipt:
     verified = receipt.verified and not (hides and isinstance(ledger, ServiceLedger))
     if receipt.status == "condition_failed":
         raise ConditionFailed(f"a key had another value than expected in block {receipt.block}", verified=verified)
-    require_effect(receipt, as_ordered(writes))
+    require_effect(receipt)
     return replace(receipt, verified=verified, idempotency_key=request.key)
 
 

@@ -1,5 +1,12 @@
 """The errors of this package."""
 
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from .results import Receipt
+    from .verify.block import Cause
+    from .verify.rules import Coverage
+
 
 class QuorateError(Exception):
     """Base of all errors. `message` says what has happened, and `hint` what to do."""
@@ -40,6 +47,8 @@ class NodeError(QuorateError):
 
     retry_after: float = 0
     """Seconds for which the node has asked the client to wait."""
+    details: Any = None
+    """Further fields of the answer, which depend on the code."""
 
     def __init__(self, message: str, hint: str | None = None, status: int = 0, code: str = "", cause: str = "") -> None:
         super().__init__(message, hint)
@@ -96,6 +105,23 @@ class ConditionFailed(Rejected):
     """A key had another value than the write expected."""
 
     hint = "read the key again, and decide with its present value"
+
+
+class RefusedByRule(Rejected):
+    """A rule for values does not accept the write to `key` of `map`.
+
+    Unless `verified`, that is only the node's word: it has refused the write before a block had it, or the group is a
+    `cft` group.
+    """
+
+    hint = "group.rules.list() shows the rules, and group.rules.test(...) tries a write"
+    map: str
+    key: bytes
+    rule: "Coverage | None"
+    """As in `Refusal`, like `cause`."""
+    cause: "Cause"
+    receipt: "Receipt | None" = None
+    """The receipt that proves the refusal."""
 
 
 class QuotaExceeded(Rejected):

@@ -6,10 +6,10 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any, Literal, TypeVar, get_args
 
+from ._acts import act
 from ._blocks import BlockLedger
 from ._ledger import Ledger
-from ._writes import require_effect
-from .errors import InvalidInput, QuorateError, VerificationFailed
+from .errors import InvalidInput, VerificationFailed
 from .results import (
     Change,
     Invitation,
@@ -210,20 +210,7 @@ class Governance:
         return self._ledger
 
     def _act(self, path: str, **fields: str | int | None) -> Any:
-        """Sends a request once, and waits until its transaction has taken effect."""
-        ledger, body = self._ledger, {name: value for name, value in fields.items() if value is not None}
-        answer = ledger.http.post(f"{ledger.path}/{path}", body)
-        if not isinstance(ledger, BlockLedger):
-            # A node of a `cft` group answers after the commit.
-            return answer
-        trx_id = member(answer, "trx_id", str)
-        require(ledger.id_pattern.fullmatch(trx_id), "the answer has no valid transaction id")
-        try:
-            require_effect(ledger.receipt(trx_id, once=False))
-        except QuorateError as error:
-            error.trx_id = trx_id
-            raise
-        return answer
+        return act(self._ledger, path, **fields)[0]
 
     def _vote(self, id: str, verdict: Verdict) -> Proposal:
         with self._ledger.http.call():

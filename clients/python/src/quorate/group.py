@@ -7,6 +7,7 @@ from contextlib import closing
 from typing import Any, Literal, overload
 
 from . import _writes
+from ._arguments import given_bytes, given_map
 from ._blocks import BlockLedger
 from ._follow import steps
 from ._history import changes_of
@@ -16,6 +17,7 @@ from ._writes import PendingPost, PostKeys, Request, waiting
 from .errors import InvalidInput, StaleAnswer, Unverifiable
 from .governance import Governance
 from .results import ANY, Anything, Change, Post, Progress, Receipt, Value, Write
+from .rules import Rules
 from .verify.codec import binary, member, require
 from .verify.maps import MapWrite
 from .verify.trx import POST
@@ -23,25 +25,10 @@ from .verify.trx import POST
 _SYSTEM_MAPS = ("quorate.", "public:quorate.", "public:ccf.")
 
 
-def _bytes(data: str | bytes) -> bytes:
-    if not isinstance(data, str | bytes):
-        raise InvalidInput(f"a key or value is of type {type(data).__name__}", "pass str or bytes")
-    try:
-        return data.encode() if isinstance(data, str) else data
-    except UnicodeError:
-        raise InvalidInput("a text has half of a surrogate pair, which UTF-8 cannot encode", "pass bytes") from None
-
-
-def _name(map: str) -> str:
-    if not isinstance(map, str):
-        raise InvalidInput(f"the name of a map is of type {type(map).__name__}", "pass str")
-    return _bytes(map).decode()
-
-
 def _plain(write: Write) -> MapWrite:
-    value = None if write.value is None else _bytes(write.value)
-    expected = None if write.expected is None or write.expected is ANY else _bytes(write.expected)
-    return MapWrite(_name(write.map), _bytes(write.key), value, write.expected is not ANY, expected)
+    value = None if write.value is None else given_bytes(write.value)
+    expected = None if write.expected is None or write.expected is ANY else given_bytes(write.expected)
+    return MapWrite(given_map(write.map), given_bytes(write.key), value, write.expected is not ANY, expected)
 
 
 def _json(content: Mapping[str, Any]) -> bytes:
@@ -67,6 +54,8 @@ class Group:
         """The seed URL. It contains the group's cipher key. Empty, like `name`, if an anchor has opened the group."""
         self.governance = Governance(ledger, lambda map, after, live: self.watch(map, after=after, live=live))
         """Its owners, their proposals, and its members."""
+        self.rules = Rules(ledger, self.governance)
+        """The rules for the values of its maps."""
 
     @property
     def seen(self) -> str:
@@ -122,7 +111,7 @@ class Group:
     def get(self, map: str, key: str | bytes) -> Value:
         """Reads a key. In a new or just upgraded `poa` or `bft` group it lets the node order a block that proves it."""
         with self._ledger.http.call():
-            return self._ledger.value(_name(map), _bytes(key))
+            return self._ledger.value(given_map(map), given_bytes(key))
 
     def entries(self, map: str, prefix: str | bytes = b"", *, complete: bool | None = None) -> Iterator[Value]:
         """The keys of a map in order.
@@ -131,7 +120,7 @@ class Group:
         raises Unverifiable. In other groups, and with `complete=False`, the node lists the keys and could omit some,
         and `get` reads each. `complete=True` raises Unverifiable instead.
         """
-        ledger, map, start = self._ledger, _name(map), _bytes(prefix)
+        ledger, map, start = self._ledger, given_map(map), given_bytes(prefix)
         with ledger.http.call():
             is_whole = complete is not False and not map.startswith("quorate.") and ledger.has_proofs()
             whole = ledger.whole_map(map) if is_whole and isinstance(ledger, BlockLedger) else None
@@ -170,7 +159,7 @@ class Group:
         None of those in block format 5 is missing. Of others the node could omit some; `watch` cannot miss any.
         Raises MissingHistory if the node lacks old blocks: at once, or with `newest_first` after the writes it has.
         """
-        for change in changes_of(self._ledger, self._readable(map), _bytes(key), newest_first):
+        for change in changes_of(self._ledger, self._readable(map), given_bytes(key), newest_first):
             yield self._allowed(change)
 
     def export_proof(
@@ -188,7 +177,7 @@ class Group:
         ledger = self._ledger
         if (map is None) == (trx_id is None) or (key is not None and map is None):
             raise InvalidInput("the arguments name no single claim", "pass map and key, map alone, or trx_id")
-        name, wanted = None if map is None else _name(map), None if key is None else _bytes(key)
+        name, wanted = None if map is None else given_map(map), None if key is None else given_bytes(key)
         query = {"map": name} if name is not None else {"trx_id": self._given_id(trx_id or "")}
         query |= {} if wanted is None else {"key_hex": wanted.hex()}
         given = None if anchor is None else given_anchor(anchor)
@@ -221,7 +210,7 @@ class Group:
         idempotency_key: str | None = None,
     ) -> Receipt:
         """Writes one key, as `write` does. With `expected=None` the key must be absent."""
-        return self.write([Write(map, key, _bytes(value), expected)], idempotency_key=idempotency_key)
+        return self.write([Write(map, key, given_bytes(value), expected)], idempotency_key=idempotency_key)
 
     def delete(
         self, map: str, key: str | bytes, *, expected: str | bytes | Anything = ANY, idempotency_key: str | None = None
@@ -232,7 +221,7 @@ class Group:
     def write(self, writes: Iterable[Write], *, idempotency_key: str | None = None) -> Receipt:
         """Does all writes or none, and waits until that is final. A repetition with the same key writes nothing.
 
-        Raises ConditionFailed or Rejected if nothing was written, and NotFinal after the client's timeout.
+        Raises Rejected or a subclass if nothing was written, and NotFinal after the client's timeout.
         """
         asked, request = [_plain(write) for write in writes], Request(self._ledger, idempotency_key)
         if not asked:
@@ -327,7 +316,7 @@ class Group:
         progress: bool = False,
     ) -> Generator[Change, None, None]:
         """As `follow`, but only the changes of the keys with a prefix in one map."""
-        map, start = self._readable(map), _bytes(prefix)
+        map, start = self._readable(map), given_bytes(prefix)
 
         def select(step: Step) -> Iterator[Change]:
             changes = step.changes(overwritten)
@@ -352,7 +341,7 @@ class Group:
 
     def _readable(self, map: str) -> str:
         with self._ledger.http.call():
-            self._ledger.require_readable(_name(map))
+            self._ledger.require_readable(given_map(map))
         return map
 
     def _allowed(self, change: Change) -> Change:

@@ -14,6 +14,7 @@ from typing import Any, Final, Literal
 from .verify.basis import Basis
 from .verify.block import Breach, Status
 from .verify.members import Role, StoredStatus
+from .verify.rules import Refusal
 
 
 class Anything(enum.Enum):
@@ -58,7 +59,9 @@ class Receipt:
     reason: int | None = None
     """Why the block has refused it, as the ledger format numbers the reasons. Only in block format 5."""
     breach: Breach | None = None
-    """The rule for values that has refused it, in place of a reason."""
+    """What the block records if a rule for values has refused it, in place of a reason."""
+    refusal: Refusal | None = None
+    """The rule, map and key that `breach` stands for; None if the proof leaves the transaction closed."""
 
 
 @dataclass(frozen=True)
@@ -236,3 +239,34 @@ class ProposalChange:
     time_ns: int | None
     position: str
     basis: Basis | None = field(default=None, compare=False, repr=False)
+
+
+@dataclass(frozen=True)
+class Rule:
+    """A rule in force for the keys of a map that begin with a prefix."""
+
+    map: str
+    prefix: str
+    expression: str
+    verified: bool = True
+
+
+@dataclass(frozen=True)
+class RuleTest:
+    accepted: bool
+    message: str | None
+    """Otherwise the rule, the key, and the part of the expression that has decided."""
+
+
+@dataclass(frozen=True)
+class RefusedEntry:
+    key: str
+    message: str
+    """The part of the expression that has decided."""
+
+
+@dataclass(frozen=True)
+class RuleCheck:
+    checked: int
+    """How many entries the node has judged."""
+    refused: list[RefusedEntry]

@@ -16,7 +16,8 @@ ZEROS = bytes(32)
 
 Status = Literal["done", "condition_failed", "refused"]
 _REFUSED, _BY_RULE = 2, 3
-_CAUSES = "false", "error", "budget"
+Cause = Literal["false", "error", "budget"]
+CAUSES: tuple[Cause, ...] = "false", "error", "budget"
 
 
 class Header:
@@ -104,7 +105,7 @@ def read_result(reader: Reader) -> tuple[Status, bytes]:
     reader.require(kind < len(kinds), "a transaction has an unknown result")
     status, length = kinds[kind]
     leaf = bytes([kind]) + reader.raw(length)
-    reader.require(kind != _BY_RULE or leaf[3] < len(_CAUSES), "a transaction has an unknown result")
+    reader.require(kind != _BY_RULE or leaf[3] < len(CAUSES), "a transaction has an unknown result")
     return status, leaf
 
 
@@ -113,25 +114,15 @@ class Breach(NamedTuple):
 
     write: int
     """The place of the write in the transaction, from 0."""
-    cause: str
-    """`false`, `error` or `budget`."""
+    cause: Cause
     scope: int
     """The length of the rule's prefix; 65535 for the rule of all maps."""
-
-    def words(self, map: str, key: bytes) -> str:
-        """A sentence that names rule and key, given the refused write."""
-        at = f"key {key.decode(errors='replace')!r} of map {map!r}"
-        if self.cause == "budget":
-            return f"the rules exhaust the transaction's budget at {at}"
-        prefix = f" and prefix {key[: self.scope].decode(errors='replace')!r}" if self.scope else ""
-        rule = "all maps" if self.scope > len(key) else f"map {map!r}{prefix}"
-        return f"the rule for {rule} refuses {at}"
 
 
 def refusal_in(leaf: bytes) -> tuple[int | None, Breach | None]:
     """The reason that a result has, or the rule."""
     if leaf[0] == _BY_RULE:
-        return None, Breach(int.from_bytes(leaf[1:3]), _CAUSES[leaf[3]], int.from_bytes(leaf[4:]))
+        return None, Breach(int.from_bytes(leaf[1:3]), CAUSES[leaf[3]], int.from_bytes(leaf[4:]))
     return leaf[1] if leaf[0] == _REFUSED else None, None
 
 

@@ -10,6 +10,7 @@ from .codec import Reader, require
 from .hashes import mac, merkle_root, path_root, sha256
 from .keyring import Keyring
 from .maps import FOR_READERS, MapWrite, is_encrypted, open_for_readers, open_value, own_writes, read_writes_in
+from .rules import Refusal, refusal_among
 from .state import RECORD, Record, Stored, read_record
 from .trx import MAP_WRITE, PARALLEL, POST, Trx, decrypt
 
@@ -38,6 +39,10 @@ class Item:
     @cached_property
     def content(self) -> bytes | None:
         return decrypt(self.cipher, self.trx.data) if self.disclosed is None and not self.is_closed else self.disclosed
+
+    @property
+    def refusal(self) -> Refusal | None:
+        return self.breach and refusal_among(self.breach, own_writes(self.trx, self.content))
 
     @cached_property
     def _last_writes(self) -> dict[tuple[str, bytes], MapWrite]:

@@ -8,7 +8,7 @@ from .hashes import hash_fields, path_root, sha256
 from .keys import SIGNATURE, member_signed
 from .proto import Message
 
-POST, CONSENSUS, MAP_WRITE, PARALLEL = 0, 2, 16, 18
+POST, CONSENSUS, MAP_WRITE, PARALLEL, GOVERN = 0, 2, 16, 18, 20
 VERSION = "2.0.0"
 _MAX_BATCH = 64
 _FORMAT_WITH_BATCHES = 4

@@ -1,0 +1,45 @@
+"""The errors of transactions that have changed nothing."""
+
+from collections.abc import Sequence
+
+from .errors import NodeError, QuotaExceeded, RefusedByRule, Rejected, VerificationFailed
+from .results import Receipt
+from .verify.block import CAUSES
+from .verify.codec import member
+from .verify.maps import MapWrite
+from .verify.rules import Coverage, Refusal
+
+_OVER_QUOTA, _NOT_A_MEMBER = 27, 28
+"""Reasons for which a block refuses a transaction."""
+
+
+def _by_rule(message: str, refusal: Refusal, receipt: Receipt | None) -> RefusedByRule:
+    error = RefusedByRule(message, verified=bool(receipt))
+    (error.map, error.key, error.rule, error.cause), error.receipt = refusal, receipt
+    return error
+
+
+def claimed_refusal(error: NodeError, writes: Sequence[MapWrite]) -> RefusedByRule:
+    """The node's word that a rule refuses one of these writes."""
+    details, rule = error.details, member(error.details, "rule", dict)
+    # The node shows a key as text, which loses bytes that are no UTF-8.
+    named = member(details, "map", str), member(details, "key", str)
+    write = next((one for one in writes if (one.map, one.key.decode(errors="replace")) == named), None)
+    cause = next((one for one in CAUSES if one == details.get("cause")), None)
+    if not write or not cause:
+        raise VerificationFailed("the node's refusal names no write of the request, or no known cause")
+    refusal = Refusal.by(Coverage(member(rule, "map", str), member(rule, "prefix", str)), write, cause)
+    return _by_rule(f"{error.message}; this is only the node's word, without a receipt", refusal, None)
+
+
+def require_effect(receipt: Receipt) -> None:
+    """Raises Rejected if the block has refused the transaction."""
+    refusal = f"block {receipt.block} refuses transaction {receipt.trx_id}"
+    if receipt.refusal:
+        raise _by_rule(f"{refusal}: {receipt.refusal}", receipt.refusal, receipt)
+    if receipt.reason == _OVER_QUOTA:
+        raise QuotaExceeded(f"{refusal}: its member would be above its quota", verified=True)
+    if receipt.reason == _NOT_A_MEMBER:
+        raise Rejected(f"{refusal}: the sender is no member", "let a partner or writer register the signer", True)
+    if receipt.status == "refused":
+        raise Rejected(refusal, verified=True)

@@ -1,0 +1,139 @@
+"""The rules that a group's owners set for the values of its maps."""
+
+from typing import Any, Final
+
+from ._acts import act
+from ._arguments import given_map, given_text
+from ._blocks import BlockLedger
+from ._ledger import Ledger
+from .errors import InvalidInput, VerificationFailed
+from .governance import Governance
+from .results import Proposal, RefusedEntry, Rule, RuleCheck, RuleTest
+from .verify.codec import member, require
+from .verify.rules import RULES, Coverage, proposal_of_rule, read_expression, row_of
+from .verify.trx import GOVERN
+
+APPEND_ONLY: Final = "old == null && new != null"
+"""As an expression: a key is written once, and never changed or deleted."""
+WRITE_ONCE: Final = "new != null && (old == null || new == old)"
+"""As `APPEND_ONLY`, but a writer may send the same value again."""
+
+_LISTINGS = 3
+"""How often the client lists the rules, if they have changed between the list and its proofs."""
+
+
+def _coverage(map: str, prefix: str) -> Coverage:
+    return Coverage(given_map(map), given_text(prefix, "the prefix of a rule"))
+
+
+def _expression(text: str) -> str:
+    return given_text(text, "the expression")
+
+
+class Rules:
+    """`Group.rules`. A rule covers the keys of a map that begin with a prefix, or with the map `*` all own maps.
+
+    A mistake in an expression raises a NodeError with the cause `invalid_rule`, whose message has the place.
+    """
+
+    def __init__(self, ledger: Ledger, governance: Governance) -> None:
+        self._ledger = ledger
+        self._governance = governance
+
+    def set(
+        self, map: str, expression: str, *, prefix: str = "", memo: str | None = None, expires_in: int | None = None
+    ) -> Proposal:
+        """Proposes a rule, as `Governance` proposes other acts. With a single owner it is in force on return."""
+        return self._propose(_coverage(map, prefix), _expression(expression), memo, expires_in)
+
+    def remove(self, map: str, *, prefix: str = "", memo: str | None = None, expires_in: int | None = None) -> Proposal:
+        """Proposes to remove a rule."""
+        return self._propose(_coverage(map, prefix), None, memo, expires_in)
+
+    def test(
+        self,
+        map: str,
+        key: str,
+        value: str | None,
+        *,
+        sender: str | None = None,
+        expression: str | None = None,
+        prefix: str = "",
+    ) -> RuleTest:
+        """The node's word on what the rules would say to a write, or with None to a deletion. It writes nothing.
+
+        `sender` is a name or key, by default the node's member. `expression` is a draft for the map and `prefix`.
+        """
+        texts = {"key": key, "value": value, "sender": sender, "expression": expression}
+        body = {name: given_text(text, f"the {name}") for name, text in texts.items() if text is not None}
+        with self._ledger.http.call():
+            answer = self._ask("test", body | _coverage(map, prefix)._asdict())
+        accepted = member(answer, "accepted", bool)
+        return RuleTest(accepted, None if accepted else member(answer, "message", str))
+
+    def check(self, map: str, expression: str, *, prefix: str = "") -> RuleCheck:
+        """The node's word on the entries whose value a draft accepts neither for a new key nor in place of itself."""
+        body = {"expression": _expression(expression), **_coverage(map, prefix)._asdict()}
+        checked, refused = 0, list[RefusedEntry]()
+        with self._ledger.http.call():
+            while True:
+                page = self._ask("check", body)
+                checked += member(page, "checked", int)
+                for one in member(page, "refused", list):
+                    refused.append(RefusedEntry(member(one, "key", str), member(one, "message", str)))
+                if page.get("next") is None:
+                    return RuleCheck(checked, refused)
+                body["from"] = member(page, "next", str)
+
+    def _ask(self, path: str, body: dict[str, str]) -> Any:
+        http = self._ledger.http
+        return http.repeated(lambda: http.post(f"{self._ledger.path}/rules/{path}", body))
+
+    def _propose(self, rule: Coverage, expression: str | None, memo: str | None, expires_in: int | None) -> Proposal:
+        if len(rule.map.encode()) > 255:
+            raise InvalidInput("the name of the map has more than 255 bytes", "pass the name of a map, or *")
+        with self._ledger.http.call():
+            action, fields = "remove" if expression is None else "set", rule._asdict()
+            answer, item = act(
+                self._ledger, "rules", action=action, expression=expression, memo=memo, expires_in=expires_in, **fields
+            )
+            if not item:
+                return self._governance.proposal(member(answer, "proposal_id", str))
+            require(item.trx.type == GOVERN, "the transaction is no proposal")
+            return self._governance.proposal(proposal_of_rule(item.content or b"", rule, expression))
+
+    def _listed(self) -> list[Rule]:
+        said = member(self._ledger.http.get(f"{self._ledger.path}/rules"), "rules", list)
+        return [
+            Rule(member(one, "map", str), member(one, "prefix", str), member(one, "expression", str), verified=False)
+            for one in said
+        ]
+
+    def _proved(self, ledger: BlockLedger) -> list[Rule] | None:
+        """None unless as many of the listed rules as the ledger counts were in force after the block of that count."""
+        value, block = ledger.system_value("quorate.maps", RULES.encode())
+        count, listed = int.from_bytes((value or b"")[:8]), {Coverage(one.map, one.prefix) for one in self._listed()}
+        if len(listed) != count:
+            return None
+        found = {}
+        for rule in sorted(listed):
+            stored, _ = ledger.system_entry(RULES, row_of(rule))
+            if stored.value is not None and stored.version and stored.version.block <= block:
+                found[stored.key] = Rule(*rule, read_expression(stored.value))
+        return [*found.values()] if len(found) == count else None
+
+    def list(self) -> list[Rule]:
+        """The rules in force, by map and prefix. Proofs show each, and that none is missing.
+
+        In a `cft` group they are the node's word.
+        """
+        ledger = self._ledger
+        with ledger.http.call():
+            if not isinstance(ledger, BlockLedger):
+                return self._listed()
+            if not ledger.has_proofs():
+                raise InvalidInput("rules need block format 5", "run `quorate group upgrade GROUP`")
+            for _ in range(_LISTINGS):
+                if (found := self._proved(ledger)) is not None:
+                    return found
+        raise VerificationFailed("the node's list lacks rules that the ledger has")
