@@ -2,6 +2,7 @@
 
 mod anchors;
 mod consortium;
+mod rules;
 mod signers;
 
 use std::sync::{Arc, Mutex};

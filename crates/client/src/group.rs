@@ -10,6 +10,7 @@ mod govern;
 mod keys;
 mod position;
 mod roll;
+mod rules;
 mod signed;
 mod signer;
 mod trail;
@@ -30,6 +31,7 @@ use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proofs::Trust;
 pub use quorate_ledger::proofs::{Level, Standing};
+pub use quorate_ledger::result::{BreachCause, RuleRefusal};
 use quorate_ledger::sealed;
 use quorate_ledger::seed::{Seed, SeedError};
 pub use quorate_ledger::tlog::WitnessPolicy;
@@ -43,6 +45,7 @@ pub use self::govern::ProvedProposal;
 pub(crate) use self::keys::Keys;
 pub use self::position::Position;
 pub(crate) use self::roll::Roll;
+pub use self::rules::{ProposedRule, RefusedByRule};
 pub use self::signer::Signer;
 pub(crate) use self::trail::Trail;
 use crate::answers::kv::{ProvedValue, Written};
@@ -279,13 +282,14 @@ impl Group {
     ) -> Result<Committed, Error> {
         // The key tells the receipt of this request from that of an earlier one with the same writes.
         let key = key_or_random(idempotency_key);
-        if self.is_service {
+        let written = if self.is_service {
             self.seed()?;
             writes.iter().try_for_each(|write| self.require_readable(&write.map))?;
             self.write_entry(writes, &key).await
         } else {
             self.write_trx(writes, &key).await
-        }
+        };
+        written.map_err(|error| rules::typed(error, writes))
     }
 
     /// Refuses a map that nodes encrypt with a key that the seed lacks.

@@ -36,6 +36,8 @@ pub enum ApiError {
         cause: Option<Cause>,
         /// The node's advice on what to do; empty if it sent none.
         hint: String,
+        /// Further fields, which depend on the code.
+        details: Option<Box<serde_json::Value>>,
     },
     /// The response does not have the documented form.
     #[error("{path} answered something else than expected: {reason}")]
@@ -81,12 +83,13 @@ pub(crate) fn if_found<T>(answer: Result<T, ApiError>) -> Result<Option<T>, ApiE
 /// The error in a node's answer.
 pub fn refusal(path: &str, status: reqwest::StatusCode, body: &[u8]) -> ApiError {
     let nested = serde_json::from_slice(body).map(|NestedError { error }| error);
-    let ErrorBody { code, message, hint, cause, .. } =
+    let ErrorBody { code, message, hint, cause, details, .. } =
         nested.or_else(|_| serde_json::from_slice(body)).unwrap_or_else(|_| ErrorBody {
             message: format!("{path} answered {status}"),
             ..ErrorBody::default()
         });
-    ApiError::Refused { status: status.as_u16(), message, code, cause, hint }
+    let details = details.map(Box::new);
+    ApiError::Refused { status: status.as_u16(), message, code, cause, hint, details }
 }
 
 /// Header with a transaction id, in every response that has read or written the store of a service.

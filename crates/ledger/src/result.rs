@@ -9,7 +9,7 @@ mod reason;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::breach::{Breach, BreachCause};
+pub use self::breach::{Breach, BreachCause, RuleRefusal};
 pub use self::reason::Reason;
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::merkle::{MerkleTree, leaf_hash};

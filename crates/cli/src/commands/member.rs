@@ -364,6 +364,7 @@ mod tests {
     #[test]
     fn errors_say_what_to_do() {
         let refused = |code: &str| ApiError::Refused {
+            details: None,
             status: 409,
             message: "no".to_owned(),
             code: code.to_owned(),

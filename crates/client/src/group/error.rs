@@ -4,6 +4,7 @@ use quorate_ledger::proofs::ProofError;
 use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::seed::SeedError;
 
+use super::RefusedByRule;
 use crate::ApiError;
 use crate::answers::error::Cause;
 
@@ -34,6 +35,9 @@ pub enum Error {
     /// A receipt proves that the write has changed nothing.
     #[error("the transaction is final, but {0}")]
     Failed(TrxResult),
+    /// A rule for the values of a map has refused the write.
+    #[error(transparent)]
+    RefusedByRule(Box<RefusedByRule>),
 }
 
 impl Error {
@@ -56,11 +60,7 @@ impl Error {
     /// Whether a rule for the values of a map has refused a write.
     #[must_use]
     pub const fn is_refused_by_rule(&self) -> bool {
-        matches!(
-            self,
-            Self::Failed(TrxResult::RefusedByRule(_))
-                | Self::Node(ApiError::Refused { cause: Some(Cause::RefusedByRule), .. })
-        )
+        matches!(self, Self::RefusedByRule(_))
     }
 
     /// Whether a key had another value than a write expected. A `cft` group has no proof of that.

@@ -117,7 +117,7 @@ impl Group {
     }
 
     /// Waits for a GOVERN trx, and fails unless it has taken effect.
-    async fn governed(&mut self, trx_id: &str) -> Result<(Message, Committed), Error> {
+    pub(super) async fn governed(&mut self, trx_id: &str) -> Result<(Message, Committed), Error> {
         let id = TrxId(trx_id.parse().map_err(|_| Error::False(OTHER_REQUEST))?);
         let (item, committed) = self.final_item(id, PATIENCE, None).await?;
         let payload = item.plaintext.filter(|_| item.trx.trx_type() == Some(TrxType::Govern));

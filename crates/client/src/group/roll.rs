@@ -10,8 +10,8 @@ use quorate_ledger::trx::Sender;
 use super::{Error, Trail};
 use crate::Api;
 
-/// How often the client lists the members, if one has joined between the list and its proofs.
-const LISTINGS: usize = 3;
+/// How often the client lists the members or the rules, if they have changed between the list and its proofs.
+pub(super) const LISTINGS: usize = 3;
 
 /// The proved entries of the map of members. The ledger deletes none, and a member keeps its name.
 #[derive(Debug, Default)]

@@ -7,7 +7,7 @@ use quorate_ledger::anchor::{Anchor, AnchorKind};
 use quorate_ledger::block::BlockHeader;
 use quorate_ledger::certificate::{BareCertificate, Certificate, Takeovers};
 use quorate_ledger::ids::{BlockId, GroupId};
-use quorate_ledger::proofs::proof::{Basis, Facts, Proof, ProvedClaim, Start};
+use quorate_ledger::proofs::proof::{Basis, Facts, KeyFact, Proof, ProvedClaim, Start};
 use quorate_ledger::proofs::{
     Content, Encoded, Level, MaxAge, ProofError, ProofFile, Reliance, Standing, TakenOver, Trust,
 };
@@ -157,21 +157,28 @@ impl Trail {
         map: &str,
         key: &[u8],
     ) -> Result<(Option<Vec<u8>>, BlockId), Error> {
+        match self.system_entry(api, map, key).await? {
+            (KeyFact { content: Content::Plain(value), .. }, block) => Ok((Some(value), block)),
+            (KeyFact { content: Content::Absent, .. }, block) => Ok((None, block)),
+            _ => Err(Error::False(OTHER_KEY)),
+        }
+    }
+
+    /// As [`Self::system_value`], with the version.
+    pub(super) async fn system_entry(
+        &mut self,
+        api: &Api,
+        map: &str,
+        key: &[u8],
+    ) -> Result<(KeyFact, BlockId), Error> {
         let (ProvedClaim { block, facts, .. }, _) =
             self.prove(api, Claimed::Value(map, key), None).await?;
         if let Some(anchor) = self.anchor().filter(|anchor| block.id < anchor.head) {
             return Err(Error::Stale(anchor.head.0));
         }
         let Facts::Values(facts) = facts else { return Err(Error::False(OTHER_KEY)) };
-        match facts
-            .into_iter()
-            .find(|fact| fact.map == map && fact.key == key)
-            .map(|fact| fact.content)
-        {
-            Some(Content::Plain(value)) => Ok((Some(value), block.id)),
-            Some(Content::Absent) => Ok((None, block.id)),
-            _ => Err(Error::False(OTHER_KEY)),
-        }
+        let fact = facts.into_iter().find(|fact| fact.map == map && fact.key == key);
+        Ok((fact.ok_or(Error::False(OTHER_KEY))?, block.id))
     }
 
     /// The header of the block with this id.

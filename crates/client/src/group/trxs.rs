@@ -18,6 +18,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use super::rules::{self, RefusedByRule};
 use super::signed::Signed;
 use super::{Committed, Error, Group, OTHER_REQUEST, Signer, Write, key_or_random, require};
 use crate::ApiError;
@@ -90,6 +91,7 @@ impl Group {
             ));
         }
         let (id, cipher) = (self.prepare(key, has_condition).await?, self.keys.first()?.clone());
+        let mut refused = None;
         let (patience, signed) = if let Some(signer) = self.signer.clone() {
             let entries = writes.iter().flat_map(Write::entries);
             let entries = entries.map(|entry| encrypted(entry, &cipher, readers.as_deref()));
@@ -99,12 +101,20 @@ impl Group {
         } else {
             // The receipt decides the outcome, whatever the node says.
             match self.send(writes, key).await {
+                Err(error) if rules::is_claimed(&error) => refused = Some(error),
                 Err(error) if !error.is_condition_failed() => return Err(error),
-                _ => (Duration::ZERO, None),
+                _ => {}
             }
+            (Duration::ZERO, None)
         };
-        let (item, committed) = self.final_item(id, patience, signed).await?;
+        let (item, committed) = match (self.final_item(id, patience, signed).await, refused) {
+            (Err(Error::NotFinal), Some(early)) => return Err(early),
+            (found, _) => found?,
+        };
         check_writes(&item, writes, &cipher, readers.is_some())?;
+        if let Some(refusal) = item.refusal() {
+            return Err(RefusedByRule::proved(refusal, committed));
+        }
         outcome(item.result, has_condition, committed)
     }
 

@@ -4,9 +4,10 @@ use quorate_crypto::cipher::SymmetricKey;
 
 use super::{Content, ProofError};
 use crate::block::BlockHeader;
+use crate::parallel::{Item, read_item};
 use crate::proto::{MapWrite, Trx, TrxType};
 use crate::receipt::{NoWrites, Receipt, writes_of};
-use crate::result::TrxResult;
+use crate::result::{RuleRefusal, TrxResult};
 use crate::sealed;
 use crate::trx::{decrypt_payload, read_map_writes};
 
@@ -83,6 +84,24 @@ impl ProvedItem {
             Some((_, plain)) => Content::Plain(plain.clone()),
             None => Content::of_bytes(self.cipher.as_ref(), map, key, sent),
         }
+    }
+
+    /// Which rule has refused which key; `None` if none has, or if the payload is closed.
+    #[must_use]
+    pub fn refusal(&self) -> Option<RuleRefusal> {
+        let Some(TrxResult::RefusedByRule(breach)) = self.result else { return None };
+        let payload = self.plaintext.as_deref()?;
+        let batch = match self.trx.trx_type()? {
+            TrxType::MapWrite => read_map_writes(payload).ok()?,
+            TrxType::Parallel => match read_item(payload, &self.trx.group_id).ok()? {
+                Item::Write(parts) => {
+                    parts.into_iter().find(|part| part.title.is_empty())?.writes?
+                }
+                _ => return None,
+            },
+            _ => return None,
+        };
+        breach.among(&batch.entries)
     }
 
     /// What the transaction has written to a key; `None` if it has written only other keys.

@@ -1,5 +1,7 @@
 //! The result of a trx that a rule has refused.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 use crate::codec::{CodecError, Reader, Writer};
@@ -29,6 +31,41 @@ pub struct Breach {
     pub scope: u16,
 }
 
+/// A [`Breach`] with the names from its trx.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RuleRefusal {
+    /// The map of the refused write.
+    pub map: String,
+    /// Its key.
+    pub key: Vec<u8>,
+    /// The keys of the rule. `None` if the budget has ended in the rule for all maps or outside any rule, which a block
+    /// does not tell apart.
+    pub rule: Option<Coverage>,
+    /// Why.
+    pub cause: BreachCause,
+}
+
+impl RuleRefusal {
+    /// `rule` is what [`Breach::coverage`] gives.
+    #[must_use]
+    pub fn new(map: &str, key: &[u8], rule: Coverage, cause: BreachCause) -> Self {
+        let is_known = cause != BreachCause::Budget || rule != Coverage::all();
+        Self { map: map.to_owned(), key: key.to_vec(), rule: is_known.then_some(rule), cause }
+    }
+}
+
+impl fmt::Display for RuleRefusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (key, map) = (quoted(&String::from_utf8_lossy(&self.key)), quoted(&self.map));
+        match self.rule.as_ref().filter(|_| self.cause != BreachCause::Budget) {
+            Some(rule) => write!(f, "the rule for {rule} refuses key {key} of map {map}"),
+            None => {
+                write!(f, "the rules exhaust the transaction's budget at key {key} of map {map}")
+            }
+        }
+    }
+}
+
 impl Breach {
     /// The scope of the rule for all maps, and of a budget that has ended outside any rule.
     pub const ALL_MAPS: u16 = u16::MAX;
@@ -42,17 +79,18 @@ impl Breach {
         })
     }
 
-    /// A sentence that names rule and key, given the trx's writes to the group's own maps.
+    /// Names rule and key, given the trx's writes to the group's own maps.
+    #[must_use]
+    pub fn among(self, writes: &[MapWrite]) -> Option<RuleRefusal> {
+        let MapWrite { map, key, .. } = writes.get(usize::from(self.write))?;
+        Some(RuleRefusal::new(map, key, self.coverage(map, key), self.cause))
+    }
+
+    /// [`Self::among`] as a sentence.
     #[must_use]
     pub fn words(self, writes: &[MapWrite]) -> String {
-        let Some(MapWrite { map, key, .. }) = writes.get(usize::from(self.write)) else {
-            return format!("a rule refuses write {}", self.write);
-        };
-        let at = format!("key {} of map {}", quoted(&String::from_utf8_lossy(key)), quoted(map));
-        match self.cause {
-            BreachCause::Budget => format!("the rules exhaust the transaction's budget at {at}"),
-            _ => format!("the rule for {} refuses {at}", self.coverage(map, key)),
-        }
+        let unnamed = || format!("a rule refuses write {}", self.write);
+        self.among(writes).map_or_else(unnamed, |refusal| refusal.to_string())
     }
 
     pub(super) fn encode(self, writer: &mut Writer) {

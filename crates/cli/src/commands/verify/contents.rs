@@ -84,7 +84,16 @@ pub fn describe(proved: &ProvedItem, genesis: Option<&GenesisBlock>) -> (Value, 
             }
         }
     }
-    lines.push(became(kind, result));
+    match proved.refusal() {
+        Some(refusal) => {
+            let rule =
+                refusal.rule.as_ref().map(|it| json!({ "map": it.map, "prefix": it.prefix }));
+            let (map, key, cause) = (&refusal.map, name_of(&refusal.key), refusal.cause);
+            value["refusal"] = json!({ "map": map, "key": key, "rule": rule, "cause": cause });
+            lines.push(format!("it has changed nothing: {refusal}"));
+        }
+        None => lines.push(became(kind, result)),
+    }
     (value, format!("  {}", lines.join("\n  ")))
 }
 

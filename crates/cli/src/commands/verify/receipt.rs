@@ -108,6 +108,9 @@ fn of_item(footing: &Footing<'_>, item: &ProvedItem, claim: &WrittenArgs) -> Res
     let human =
         format!("trx {id} of {sender} is in block {} of group {}\n{lines}", block.id, block.group);
     proves(footing.finish(Report::new(value, human)), claim, |map, key| {
+        if let Some(refusal) = item.refusal() {
+            return Err(CliError::failed(format!("the trx has written nothing: {refusal}")));
+        }
         item.written(map, key).map_err(no_writes)
     })
 }
