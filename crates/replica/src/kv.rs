@@ -2,10 +2,13 @@
 //!
 //! Error codes have the names that CCF gives them, where CCF has the same error.
 
+mod image;
+
 use std::sync::Arc;
 
 use quorate_consensus::image::Image;
 use quorate_ledger::ccf::TxId;
+use quorate_ledger::result::Breach;
 use quorate_ledger::state::Value;
 
 /// One operation of a request on a named map. Maps with names like `public:...` are readable in the
@@ -206,11 +209,13 @@ codes! {
     NodeRemoved "join with a new key",
     /// The value to which a request adds is no number, or the sum would overflow.
     NotANumber "add needs a key without a value, or with a whole number of 64 bits such as -12: put one there",
+    /// A rule for the values of a map does not accept a write.
+    RefusedByRule "`quorate kv rules list` shows the rules, and `quorate kv rules test` tries a write",
 }
 
 /// Why a command or query has no answer. Nothing has changed, unless the code says that this is
 /// unknown.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Image)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{}: {message}", code.name())]
 pub struct Error {
     /// The kind of error.
@@ -219,12 +224,25 @@ pub struct Error {
     pub message: String,
     /// The transaction of a write that may still take effect, if this node knows it. It is never sent to other nodes.
     pub pending: Option<TxId>,
+    /// With [`Code::RefusedByRule`]: which rule has refused which key.
+    pub broken: Option<Box<BrokenRule>>,
+}
+
+/// A write that a rule has refused.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct BrokenRule {
+    /// The map.
+    pub map: String,
+    /// The key.
+    pub key: Vec<u8>,
+    /// The rule, and how it has failed.
+    pub breach: Breach,
 }
 
 impl Error {
     /// An error with a description.
     #[must_use]
     pub fn new(code: Code, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), pending: None }
+        Self { code, message: message.into(), pending: None, broken: None }
     }
 }

@@ -45,6 +45,10 @@ pub const SERVICE_HANDOVERS: &str = "public:quorate.service_handovers";
 /// Keys of requests that must not be executed twice.
 pub const IDEMPOTENCY: &str = "public:quorate.idempotency";
 
+/// The key in [`NODES_INFO`] of a row that shuts earlier releases out. They stop at a key that is no node id, in an
+/// entry and in a snapshot, whereas they pass over maps and fields that they do not know.
+pub const RELEASE: &[u8] = b"quorate-0.4";
+
 /// Maps with these prefixes are written by the group itself, never by users.
 const RESERVED: [&str; 2] = ["public:ccf.", "public:quorate."];
 
@@ -217,6 +221,15 @@ pub fn put_node(set: &mut WriteSet, node: &NodeId, info: &NodeInfo) -> Result<()
     set.put(NODES_INFO, node_key(node), row(info))
 }
 
+/// Writes the row of [`RELEASE`]. To CCF's tools it is that of a retired node.
+///
+/// # Errors
+/// [`WriteError`] if the set is too large.
+pub fn put_release(set: &mut WriteSet) -> Result<(), WriteError> {
+    let retired = NodeInfo { retired_committed: true, ..NodeInfo::new(NodeStatus::Retired) };
+    set.put(NODES_INFO, RELEASE, row(&retired))
+}
+
 /// Writes the service's row.
 ///
 /// # Errors
@@ -246,7 +259,17 @@ pub fn node(state: &State, node: &NodeId) -> Result<Option<NodeInfo>, RowError> 
 /// # Errors
 /// [`RowError`] if a key or a row is malformed.
 pub fn nodes(state: &State) -> Result<Vec<(NodeId, NodeInfo)>, RowError> {
-    state.iter(NODES_INFO).map(|(key, row)| node_row(key, row)).collect()
+    nodes_in(state.iter(NODES_INFO))
+}
+
+/// The nodes among these rows of [`NODES_INFO`].
+///
+/// # Errors
+/// [`RowError`] if a key or a row is malformed.
+pub fn nodes_in<'a>(
+    rows: impl Iterator<Item = (&'a [u8], &'a Value)>,
+) -> Result<Vec<(NodeId, NodeInfo)>, RowError> {
+    rows.filter(|(key, _)| *key != RELEASE).map(|(key, row)| node_row(key, row)).collect()
 }
 
 /// The node rows in a write set, ordered by node id; `None` for a row that the set deletes.
@@ -254,7 +277,8 @@ pub fn nodes(state: &State) -> Result<Vec<(NodeId, NodeInfo)>, RowError> {
 /// # Errors
 /// [`RowError`] if a key or a row is malformed.
 pub fn nodes_written(set: &WriteSet) -> Result<Vec<(NodeId, Option<NodeInfo>)>, RowError> {
-    let written = set.rows(NODES_INFO).map(|(key, row)| match row {
+    let rows = set.rows(NODES_INFO).filter(|(key, row)| key[..] != *RELEASE || row.is_none());
+    let written = rows.map(|(key, row)| match row {
         Some(row) => node_row(key, row).map(|(node, info)| (node, Some(info))),
         None => Ok((node_id(key)?, None)),
     });
@@ -262,7 +286,10 @@ pub fn nodes_written(set: &WriteSet) -> Result<Vec<(NodeId, Option<NodeInfo>)>, 
 }
 
 fn node_id(key: &[u8]) -> Result<NodeId, RowError> {
-    let why = || "the key is no node id".to_owned();
+    let why = || match key.strip_prefix(b"quorate-").filter(|_| key != RELEASE) {
+        Some(release) => format!("the group needs quorate {} or later", release.escape_ascii()),
+        None => "the key is no node id".to_owned(),
+    };
     node_of_key(key).ok_or_else(|| RowError { map: NODES_INFO, why: why() })
 }
 

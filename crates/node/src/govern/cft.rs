@@ -4,14 +4,17 @@ use quorate_consensus::raft::NodeId;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::maps::SINGLE;
 use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::{self, Act, Listed, Message, ProposalFile, Record, Status};
+use quorate_ledger::govern::{
+    self, Act, Coverage, Listed, Message, Proposal, ProposalFile, Record, Status, Verdict,
+};
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::TrxType;
 use quorate_ledger::state::State;
 use quorate_replica::blocks::api::{CommandError, Reply};
 use quorate_replica::blocks::govern::{Intent, Manner, Request, Terms, Voice, owners_act};
 use quorate_replica::cft::api::MemberChange;
-use quorate_replica::cft::govern::{MEMBER_CHANGE, time};
+use quorate_replica::cft::govern::{MEMBER_CHANGE, needs_this_release, time};
+use quorate_replica::executor::values;
 use uuid::Uuid;
 
 use crate::clock::now_ns;
@@ -38,6 +41,12 @@ pub(super) async fn request(group: &CftGroup, request: Request) -> Result<Reply,
         Request::Act(Intent::Item { kind, payload }, terms) => {
             let act = Act::of_trx(kind, &payload).map_err(invalid)?;
             return propose(group, &voice, act, &terms).await;
+        }
+        Request::Act(Intent::Rule { map, prefix, expression }, terms) => {
+            let coverage = Coverage { map, prefix };
+            // A longer name has no encoding.
+            values::check(&coverage, false).map_err(invalid)?;
+            return propose(group, &voice, Act::Rule { coverage, expression }, &terms).await;
         }
         Request::Act(Intent::Owners { .. }, _) => {
             return Err(invalid("a cft group has no producers: name the owners by their keys"));
@@ -95,6 +104,18 @@ async fn send(group: &CftGroup, voice: &Voice<'_>, message: &Message) -> Result<
         let offered = (&proposal.digest(), Some(&**proposal));
         Record::after(voice.state, &voice.owners, time(voice.state, now_ns()), offered, votes)
             .map_err(|reason| CommandError::Refused(reason, reason.to_string()))?;
+    }
+    let proposal = match message {
+        Message::Propose { proposal, .. } => Some(Proposal::clone(proposal)),
+        Message::Vote { proposal, vote }
+            if matches!(vote.verdict, Verdict::Approve | Verdict::Accept) =>
+        {
+            govern::proposal(voice.state, proposal).map(|record| record.proposal)
+        }
+        _ => None,
+    };
+    if proposal.is_some_and(|proposal| proposal.acts.iter().any(needs_this_release)) {
+        group.check_releases().await?;
     }
     let id = TrxId(Uuid::new_v4());
     let tx = group.order_signed(TrxType::Govern, id, message.to_bytes()).await?;

@@ -96,7 +96,10 @@ impl AskError {
             // With these codes a `cft` group refuses the request itself.
             Self::Cft(error) => !matches!(
                 error.code,
-                Code::InvalidInput | Code::PreconditionFailed | Code::RequestBodyTooLarge
+                Code::InvalidInput
+                    | Code::PreconditionFailed
+                    | Code::RefusedByRule
+                    | Code::RequestBodyTooLarge
             ),
             Self::Command(_)
             | Self::Query(_)

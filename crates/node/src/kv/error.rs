@@ -120,6 +120,9 @@ impl Error {
 
 impl From<kv::Error> for Error {
     fn from(error: kv::Error) -> Self {
+        if let Some(broken) = error.broken {
+            return Self::Rule(Box::new(super::rules::Refused::by_leader(error.message, *broken)));
+        }
         match error.code {
             Code::PreconditionFailed => {
                 Self::ConditionFailed { message: error.message, ordered: None, current: None }

@@ -3,8 +3,10 @@
 use std::cell::RefCell;
 
 use quorate_cel::{Budget, Rule, Write};
-use quorate_client::answers::rules::{RefusedEntry, RuleCheck, RuleTest};
+use quorate_client::answers::rules::{RefusedEntry, RuleCheck, RuleTest, ValueRule};
+use quorate_consensus::core::Time;
 use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::cft::stamp;
 use quorate_ledger::govern::maps::RULES;
 use quorate_ledger::govern::{self, Act, Coverage, Status, rule_value};
 use quorate_ledger::group::Encryption;
@@ -14,12 +16,14 @@ use quorate_ledger::proto::{MapWrite, MapWriteOp};
 use quorate_ledger::result::Breach;
 use quorate_ledger::state::{State, StateView, WriteSet};
 use quorate_ledger::trx::Sender;
-use quorate_replica::executor::values::{self, Case, Judge, Objection, located};
+use quorate_replica::cft::rules::{self as cft, Stated};
+use quorate_replica::executor::values::{self, Asker, Case, Judge, Objection, located};
+use quorate_replica::kv::BrokenRule;
 use quorate_replica::limits::{MAX_BLOCK_UNITS, MAX_TRX_UNITS};
 
-use crate::clock::now_ns;
-use crate::groups::AskError;
+use crate::clock::{now_ms, now_ns};
 use crate::groups::blocks::Group;
+use crate::groups::{AskError, Hosted};
 
 /// Entries of one page of a check.
 const PAGE: u64 = 1000;
@@ -39,6 +43,11 @@ pub struct Refused {
 }
 
 impl Refused {
+    /// What the leader of a `cft` group has answered.
+    pub(super) fn by_leader(message: String, BrokenRule { map, key, breach }: BrokenRule) -> Self {
+        Self { message, breach, write: (map, key), ordered: None }
+    }
+
     fn new(breach: Breach, entries: &[MapWrite], objection: Option<&Objection>) -> Self {
         let part = objection.and_then(Objection::part).map(|part| format!(" {part}"));
         let write = entries.get(usize::from(breach.write));
@@ -63,8 +72,8 @@ impl Draft {
     ///
     /// # Errors
     /// Its first mistake with the place, or why no rule of the group can cover these keys.
-    pub fn new(group: &Group, coverage: Coverage, expression: &str) -> Result<Self, String> {
-        values::check(&coverage, is_private(group))?;
+    pub fn new(group: &Hosted, coverage: Coverage, expression: &str) -> Result<Self, String> {
+        values::check(&coverage, matches!(group, Hosted::Group(group) if is_private(group)))?;
         let rule = Rule::parse(expression).and_then(|rule| rule.check().map(|()| rule));
         let rule = rule.map_err(|error| {
             format!("the expression has a mistake {}", located(expression, &error))
@@ -87,44 +96,101 @@ fn net_effect(entries: &[MapWrite]) -> Option<WriteSet> {
     done.ok().map(|()| writes)
 }
 
+/// Whose write is tried.
+#[derive(Clone, Debug)]
+pub enum Writer {
+    /// This node's member, or in a `cft` group this caller of the node.
+    Own(stamp::Caller),
+    /// The signer with this key.
+    Key(MemberPublicKey),
+}
+
+enum Resolved {
+    Signer(Sender),
+    Stated(Stated),
+}
+
 /// The last state of a group on this node, and a sender.
 struct Present {
     state: State,
-    keys: KeyRing,
+    /// `None` in a `cft` group, whose state has plain values.
+    keys: Option<KeyRing>,
     private: bool,
-    sender: Sender,
+    time_ns: i64,
+    sender: Resolved,
 }
 
 impl Present {
-    /// Runs `work` on a thread that may block, because rules can take milliseconds.
-    async fn with<T: Send + 'static>(
-        group: &Group,
-        sender: Option<MemberPublicKey>,
-        work: impl FnOnce(&Self) -> T + Send + 'static,
-    ) -> Result<T, AskError> {
+    async fn of(group: &Hosted, writer: Writer) -> Result<Self, AskError> {
+        let service = match (group, &writer) {
+            (Hosted::Group(group), Writer::Key(key)) => {
+                return Self::of_blocks(group, Some(*key)).await;
+            }
+            (Hosted::Group(group), Writer::Own(_)) => return Self::of_blocks(group, None).await,
+            (Hosted::Cft(service), _) => service,
+        };
+        let sender = match writer {
+            Writer::Key(key) => Resolved::Signer(Sender::Key(key)),
+            Writer::Own(caller) => {
+                Resolved::Stated(Stated::new(&service.live().status.node_id, &caller))
+            }
+        };
+        let (state, _) = service.read(|ledger| ledger.contents()).await?;
+        let time_ns = cft::time_ns(&state, Time(now_ms()));
+        Ok(Self { state, keys: None, private: false, time_ns, sender })
+    }
+
+    async fn of_blocks(group: &Group, sender: Option<MemberPublicKey>) -> Result<Self, AskError> {
         let (state, keys) =
             group.read(|ledger| Ok((ledger.state()?.clone(), ledger.key_ring()?.clone()))).await?;
-        let sender = Sender::Key(sender.unwrap_or_else(|| group.keys().member.public()));
-        let present = Self { state, keys, private: is_private(group), sender };
-        tokio::task::spawn_blocking(move || work(&present)).await.map_err(|_| AskError::Stopped)
+        let sender =
+            Resolved::Signer(Sender::Key(sender.unwrap_or_else(|| group.keys().member.public())));
+        Ok(Self { state, keys: Some(keys), private: is_private(group), time_ns: now_ns(), sender })
+    }
+
+    /// Runs `work` on a thread that may block, because rules can take milliseconds.
+    async fn run<T: Send + 'static>(
+        self,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Result<T, AskError> {
+        tokio::task::spawn_blocking(move || work(&self)).await.map_err(|_| AskError::Stopped)
+    }
+
+    /// Calls `with` with the state as the rules read it.
+    fn view<T>(&self, with: impl FnOnce(StateView<'_>) -> T) -> T {
+        match &self.keys {
+            Some(keys) => with(StateView::opening(&self.state, keys)),
+            None => with(StateView::new(&cft::named(&self.state))),
+        }
     }
 
     fn case<'a>(&'a self, state: &'a StateView<'a>) -> Case<'a> {
-        Case { state, private: self.private, time_ns: now_ns(), sender: &self.sender }
+        let sender = match &self.sender {
+            Resolved::Signer(signer) => Asker::Signer(signer),
+            Resolved::Stated(stated) => stated.asker(),
+        };
+        Case { state, private: self.private, time_ns: self.time_ns, sender }
     }
 
     fn objection(&self, entries: &[MapWrite], draft: Option<&Draft>) -> Option<Objection> {
-        let mut state = StateView::opening(&self.state, &self.keys);
-        if let Some(Draft { coverage, rule }) = draft {
-            state.put(RULES, coverage.row(), rule_value(rule.source())).expect("a draft is small");
-        }
-        Judge::default().objection(&self.case(&state), &net_effect(entries)?, MAX_TRX_UNITS)
+        self.view(|mut state| {
+            if let Some(Draft { coverage, rule }) = draft {
+                state
+                    .put(RULES, coverage.row(), rule_value(rule.source()))
+                    .expect("a draft is small");
+            }
+            Judge::default().objection(&self.case(&state), &net_effect(entries)?, MAX_TRX_UNITS)
+        })
     }
 
-    fn check(&self, Draft { coverage, rule }: &Draft, from: &[u8]) -> RuleCheck {
+    fn check(
+        &self,
+        state: &StateView<'_>,
+        Draft { coverage, rule }: &Draft,
+        from: &[u8],
+    ) -> RuleCheck {
         let (map, prefix) = (&coverage.map[..], coverage.prefix.as_bytes());
-        let state = StateView::opening(&self.state, &self.keys);
-        let (case, mut page, mut spent) = (self.case(&state), RuleCheck::default(), 0);
+        let (case, mut page, mut spent) = (self.case(state), RuleCheck::default(), 0);
         let keys = self.state.iter_from(map, from.max(prefix)).map(|(key, _)| key);
         for key in keys.take_while(|key| key.starts_with(prefix)) {
             if page.checked == PAGE || spent > MAX_BLOCK_UNITS {
@@ -152,28 +218,49 @@ impl Present {
     }
 }
 
+/// The rules in force, by the names of their maps.
+pub async fn list(group: &Hosted) -> Result<Vec<ValueRule>, AskError> {
+    let shown = |(Coverage { map, prefix }, source): (_, &str)| ValueRule {
+        map,
+        prefix,
+        expression: source.to_owned(),
+    };
+    let present = Present::of(group, Writer::Own(stamp::Caller::Unknown)).await?;
+    let mut rules = present.view(|state| Vec::from_iter(govern::rules(&state).map(shown)));
+    rules.sort_by(|a, b| a.map.cmp(&b.map));
+    Ok(rules)
+}
+
 /// What the rules would say to a write that is within the limits of the state. A draft takes the place of the rule
-/// for the same keys. The sender is this node's member by default.
+/// for the same keys.
 pub async fn test(
-    group: &Group,
-    sender: Option<MemberPublicKey>,
+    group: &Hosted,
+    writer: Writer,
     write: MapWrite,
     draft: Option<Draft>,
 ) -> Result<RuleTest, AskError> {
-    Present::with(group, sender, move |present| {
-        let entries = [write];
-        let objection = present.objection(&entries, draft.as_ref());
-        let message =
-            objection.map(|it| Refused::new(it.breach(&entries), &entries, Some(&it)).message);
-        RuleTest { accepted: message.is_none(), message }
-    })
-    .await
+    Present::of(group, writer)
+        .await?
+        .run(move |present| {
+            let entries = [write];
+            let objection = present.objection(&entries, draft.as_ref());
+            let message =
+                objection.map(|it| Refused::new(it.breach(&entries), &entries, Some(&it)).message);
+            RuleTest { accepted: message.is_none(), message }
+        })
+        .await
 }
 
 /// One page of the entries from the key `from` on whose value a draft accepts neither for a new key nor in place of
-/// itself, if this node's member writes it.
-pub async fn check(group: &Group, draft: Draft, from: Vec<u8>) -> Result<RuleCheck, AskError> {
-    Present::with(group, None, move |present| present.check(&draft, &from)).await
+/// itself, if `writer` writes it.
+pub async fn check(
+    group: &Hosted,
+    writer: Writer,
+    draft: Draft,
+    from: Vec<u8>,
+) -> Result<RuleCheck, AskError> {
+    let present = Present::of(group, writer).await?;
+    present.run(move |present| present.view(|state| present.check(&state, &draft, &from))).await
 }
 
 /// Explains what a block records about these writes. The part of the expression is that which refuses them now.
@@ -184,7 +271,8 @@ pub(super) async fn explain(
     breach: Breach,
 ) -> Refused {
     let plain = Refused::new(breach, &entries, None);
-    let explained = Present::with(group, sender, move |present| {
+    let Ok(present) = Present::of_blocks(group, sender).await else { return plain };
+    let explained = present.run(move |present| {
         let objection = present.objection(&entries, None);
         Refused::new(
             breach,
@@ -203,8 +291,10 @@ pub(super) fn foresee(group: &Group, entries: &[MapWrite]) -> Option<Refused> {
     let known = group.permissions().filter(|known| known.state().len(RULES) > 0)?;
     let (state, sender) =
         (&StateView::new(known.state()), &Sender::Key(group.keys().member.public()));
-    let (case, writes) =
-        (Case { state, private: is_private(group), time_ns: 0, sender }, net_effect(entries)?);
+    let (case, writes) = (
+        Case { state, private: is_private(group), time_ns: 0, sender: sender.into() },
+        net_effect(entries)?,
+    );
     let objection = JUDGE.with_borrow_mut(|judge| judge.certain_objection(&case, &writes))?;
     let open = govern::proposals(state).filter(|(_, record)| record.status == Status::Open);
     let may_change = open

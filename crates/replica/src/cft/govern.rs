@@ -3,19 +3,20 @@
 //! | line | rule |
 //! |---|---|
 //! | OWN-1 | A group has no owners' record until a proposal of its founder sets one. From then on only a proposal trusts, retires or refuses a node, or gives up a change. |
-//! | OWN-2 | A proposal has one act: other owners, other nodes, or an owner's item about parallel chains. The transaction with the last approval also has the act's writes. |
+//! | OWN-2 | A proposal has one act: other owners, other nodes, a rule for values, or an owner's item about parallel chains. The transaction with the last approval also has the act's writes. |
 //! | OWN-3 | While the nodes cannot be changed for a passing reason, the leader refuses that last approval, and its owner can repeat it. For any other reason the proposal fails. |
 //! | OWN-4 | The time by which proposals expire never goes back, whichever node leads. So none that has been deleted returns. |
+//! | OWN-5 | The transaction that first sets owners or a rule also writes the row of [`RELEASE`]. Earlier releases, which would ignore both, cannot execute it. So they never have it in their logs, and once it is committed none of them is elected or becomes a member. |
 //!
 //! The rows are those of [`maps`], with `public:` before the names of the maps. No request writes to these.
 
 use quorate_consensus::core::Time;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::maps::SINGLE;
+use quorate_ledger::ccf::maps::{NODES_INFO, RELEASE, SINGLE, put_release};
 use quorate_ledger::codec::Canonical as _;
 pub use quorate_ledger::govern::maps::MEMBER_CHANGE;
-use quorate_ledger::govern::maps::{self, GROUP, PROPOSALS};
+use quorate_ledger::govern::maps::{self, GROUP, PROPOSALS, RULES};
 use quorate_ledger::govern::{
     self, Act, Failure, Message, OwnerItem, Proposal, Record, Status, Tally,
 };
@@ -51,6 +52,12 @@ pub(super) fn has_owners(store: &Store) -> bool {
     Named(ReadState::Head(store)).get(GROUP, maps::OWNERS).is_some()
 }
 
+/// OWN-5: whether this act shuts earlier releases out.
+#[must_use]
+pub const fn needs_this_release(act: &Act) -> bool {
+    matches!(act, Act::Owners(_) | Act::Rule { .. })
+}
+
 /// The owners, the proposals and what these list, under the names that the readers of [`govern`] know. `None` if
 /// `known` has them.
 pub(super) fn rows_after(state: ReadState<'_>, known: &State) -> Option<State> {
@@ -60,7 +67,7 @@ pub(super) fn rows_after(state: ReadState<'_>, known: &State) -> Option<State> {
         return None;
     }
     let (named, mut rows) = (Named(state), State::new());
-    for map in [GROUP, PROPOSALS, MEMBER_CHANGE] {
+    for map in [GROUP, PROPOSALS, MEMBER_CHANGE, RULES] {
         for (key, value) in named.range(map, &[]) {
             let mut row = WriteSet::new();
             row.put(map, key, value.clone()).expect("a stored row is within the limits");
@@ -140,6 +147,12 @@ pub(super) fn execute(
             Err(error) => record.status = Status::Failed(Failure::Act(0, lasting(error)?)),
         }
     }
+    if record.status == Status::Done
+        && record.proposal.acts.iter().any(needs_this_release)
+        && store.head(NODES_INFO, RELEASE).is_none()
+    {
+        put_release(&mut done.writes).map_err(too_large)?;
+    }
     state.put(PROPOSALS, id.0, record.to_bare_bytes()).map_err(too_large)?;
     state.put(GROUP, TIME, now.to_be_bytes()).map_err(too_large)?;
     let owners = govern::owners_or(&state, &founder);
@@ -148,7 +161,7 @@ pub(super) fn execute(
     Ok(done)
 }
 
-/// OWN-2. It writes the owners to `state`, and returns all other rows.
+/// OWN-2. It writes owners and rules to `state`, and returns all other rows.
 fn act(
     state: &mut StateView<'_>,
     proposal: &Proposal,
@@ -156,13 +169,17 @@ fn act(
     chain_rows: impl Fn(&ParallelItem) -> Result<WriteSet, Error>,
 ) -> Result<Governed, Error> {
     let unfit = || {
-        let why =
-            "a proposal of a cft group has one act, about its owners, nodes or parallel chains";
+        let why = "a proposal of a cft group has one act, about its owners, nodes, rules or parallel chains";
         Err(Error::new(Code::InvalidInput, why))
     };
     match &proposal.acts[..] {
         [Act::Owners(next)] => {
             state.put(GROUP, maps::OWNERS, next.to_bare_bytes()).map_err(too_large)?;
+            Ok(Governed { writes: WriteSet::new(), change: None })
+        }
+        [Act::Rule { coverage, expression }] => {
+            executor::values::set(state, false, coverage, expression.as_deref())
+                .map_err(|why| Error::new(Code::InvalidInput, why))?;
             Ok(Governed { writes: WriteSet::new(), change: None })
         }
         [Act::Nodes { trust, retire }] => {

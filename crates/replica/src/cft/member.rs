@@ -61,6 +61,7 @@ use super::limits::{HAND_OVER_TIMEOUTS, MAX_FORWARDS, MAX_QUEUED, MAX_WAITERS};
 use super::nodes::digest;
 use super::waits::{Origin, PendingAnswer, Waiter, Waits};
 use super::wire::Packet;
+use crate::executor::values::Judge;
 use crate::kv::{Code, Error};
 use address::AddressReport;
 use applicants::Applicants;
@@ -96,7 +97,7 @@ pub struct Member<K> {
     sole: SoleConfiguration,
     behind: Behind,
     waits: Waits,
-    /// Writes that wait at this leader for the next batch.
+    /// Writes that wait at this leader for the next batch, or for the next turn's budget.
     queued: VecDeque<(Origin, Command)>,
     forwards: Forwards,
     replies: Replies,
@@ -122,6 +123,9 @@ pub struct Member<K> {
     watch: waiting::Watch,
     /// An entry without bytes, to ask the protocol whether one may be appended.
     probe: NewEntry,
+    /// Applies the rules for values in the present turn.
+    #[unsaved]
+    judge: Judge,
 }
 
 impl<K: Keys> Member<K> {
@@ -130,7 +134,11 @@ impl<K: Keys> Member<K> {
         self.ages.note(env.now, self.raft.commit_idx());
         self.now = env.now;
         self.log.begin_turn();
+        self.judge = Judge::default();
         let was_stopped = self.stopped.is_some();
+        if !was_stopped {
+            self.write_postponed(env);
+        }
         for input in inputs {
             if self.stopped.is_some() {
                 self.refuse(input);
@@ -224,7 +232,7 @@ impl<K: Keys> Member<K> {
         }
         let signing = self.log.chain().unsigned_since().filter(|_| self.leads());
         let signing = signing.map(|at| at.after(self.config.settings.signature_delay_ms));
-        let others = [self.applicants_wake(), self.telling.wake()];
+        let others = [self.applicants_wake(), self.telling.wake(), self.queue_wake()];
         [self.raft_wake, signing, self.waits.wake(), self.forwards.wake()]
             .into_iter()
             .chain(others)

@@ -19,6 +19,7 @@
 //! | `joining` | a node that asks to join, before its admission |
 //! | `download` | fetches a snapshot |
 //! | [`govern`] | the owners, and their proposals |
+//! | [`rules`] | the rules for values, which the leader applies |
 //! | [`member`] | the state machine of one turn |
 //! | [`driver`] | step, persist, release |
 //! | `settings` | what an operator can set |
@@ -39,6 +40,7 @@ pub mod member;
 mod nodes;
 mod parallel;
 mod replaced;
+pub mod rules;
 mod settings;
 mod signed;
 mod waits;

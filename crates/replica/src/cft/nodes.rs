@@ -7,9 +7,8 @@ use std::sync::Arc;
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::{EntryKind, NodeId, Seqno};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::maps::node_of_key;
 use quorate_ledger::ccf::maps::{
-    NODES_INFO, NodeInfo, NodeStatus, RowError, nodes_written, read_row,
+    NODES_INFO, NodeInfo, NodeStatus, RowError, nodes_in, nodes_written, read_row,
 };
 use quorate_ledger::state::WriteSet;
 use serde::{Deserialize, Serialize};
@@ -217,12 +216,8 @@ impl Nodes {
     /// # Errors
     /// If a row is malformed.
     pub fn reload(&mut self, store: &Store) -> Result<(), RowError> {
-        self.head.clear();
-        for (key, row) in store.head_from(NODES_INFO, b"") {
-            let why = || "the key is no node id".to_owned();
-            let node = node_of_key(key).ok_or_else(|| RowError { map: NODES_INFO, why: why() })?;
-            self.head.insert(NodeId(node.0), read_row(NODES_INFO, row)?);
-        }
+        let rows = nodes_in(store.head_from(NODES_INFO, b""))?;
+        self.head = rows.into_iter().map(|(node, row)| (NodeId(node.0), row)).collect();
         Ok(())
     }
 

@@ -172,6 +172,11 @@ pub fn concerns(writes: &WriteSet) -> bool {
     writes.get(END, &SINGLE).is_some()
 }
 
+/// The time of the last row, in nanoseconds since the Unix epoch; 0 if there is none.
+pub(super) fn last_time(state: ReadState<'_>) -> i64 {
+    End::of(&Named(state)).timestamp
+}
+
 /// Whether the group has had any PARALLEL trx.
 pub fn exists(store: &Store) -> bool {
     store.head(END, &SINGLE).is_some()

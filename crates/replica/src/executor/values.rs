@@ -20,9 +20,9 @@ use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{StateView, WriteSet};
 use quorate_ledger::trx::{MAX_MAP_WRITES, Sender};
 
-pub(super) use self::act::set;
+pub(crate) use self::act::set;
 pub use self::act::{check, located};
-pub use self::judge::{Case, Judge, Objection};
+pub use self::judge::{Asker, Case, Judge, Objection};
 use super::access::Target;
 use super::committee::Position;
 use super::rules::{Payload, RuleContext};
@@ -80,7 +80,8 @@ impl BlockRules {
         writes: &WriteSet,
         units: u64,
     ) -> Option<Objection> {
-        let case = Case { state, private: self.private, time_ns: self.time_ns, sender };
+        let case =
+            Case { state, private: self.private, time_ns: self.time_ns, sender: sender.into() };
         self.judge.borrow_mut().objection(&case, writes, units)
     }
 

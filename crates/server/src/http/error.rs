@@ -389,6 +389,9 @@ impl From<AskError> for ApiError {
         match error {
             AskError::Command(error) => error.into(),
             AskError::Query(error) => error.into(),
+            AskError::Cft(error) if error.broken.is_some() => {
+                Self::forbidden(error.message).cause(Cause::RefusedByRule).hint(error.code.hint())
+            }
             AskError::Cft(error) if is_invalid => {
                 Self::invalid(error.message).hint(error.code.hint())
             }

@@ -164,6 +164,7 @@ const fn status_of(code: Code) -> StatusCode {
         | Code::ChangeInProgress
         | Code::NodeRemoved
         | Code::NotANumber => StatusCode::CONFLICT,
+        Code::RefusedByRule => StatusCode::FORBIDDEN,
         Code::PreconditionFailed => StatusCode::PRECONDITION_FAILED,
         Code::RequestBodyTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         Code::InternalError => StatusCode::INTERNAL_SERVER_ERROR,
@@ -224,8 +225,7 @@ impl From<Error> for Refusal {
                 in_block(AskError::from(CommandError::NotAWriter(message)).into(), id, block)
             }
             Error::Rule(refused) => {
-                let hint = "`quorate kv rules list` shows the rules, and `quorate kv rules test` tries a write";
-                let mut refusal = Self::new(StatusCode::FORBIDDEN, "RefusedByRule", message, hint).cause(Cause::RefusedByRule);
+                let mut refusal = Self::of(Code::RefusedByRule, message).cause(Cause::RefusedByRule);
                 if let Some((id, block)) = refused.ordered {
                     refusal = in_block(refusal, id, block);
                 }

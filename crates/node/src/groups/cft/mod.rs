@@ -9,6 +9,7 @@
 //! | [`log`] | its log on the disk |
 //! | [`recover`] | restores a service from one ledger |
 //! | [`signed`] | sends the trxs of this node's member |
+//! | [`releases`] | finds nodes that owners or rules would shut out |
 //! | [`known`] | the last known nodes of the group |
 //! | [`files`] | the places and names of its files |
 //! | [`cleanup`] | removes old files |
@@ -22,6 +23,7 @@ pub(crate) mod known;
 mod log;
 mod open;
 mod recover;
+mod releases;
 mod signed;
 mod worker;
 

@@ -15,7 +15,7 @@ use rand_core::Rng as _;
 use super::keyed::KeyedRow;
 use super::reads::{AfterConfirmation, PendingRead};
 use super::{Member, refused};
-use crate::cft::api::{Command, Reply, Ticket, TxStatus};
+use crate::cft::api::{Command, NodeId, Reply, Ticket, TxStatus};
 use crate::cft::execute::{ExecutionResult, ReadState, check, execute};
 use crate::cft::govern::{self, Governed};
 use crate::cft::keys::Keys;
@@ -24,6 +24,7 @@ use crate::cft::limits::{
     MAX_WAITERS,
 };
 use crate::cft::parallel;
+use crate::cft::rules::{self, InForce, Stated};
 use crate::cft::signed::SignedTrx;
 use crate::cft::waits::{Origin, PendingAnswer, Waiter};
 use crate::cft::wire::codec::write_ops;
@@ -134,8 +135,18 @@ impl<K: Keys> Member<K> {
     /// Whether this write should wait for the signatures in progress. All writes that arrive in
     /// that time are then signed, sent and made durable as one batch. Writes that are answered
     /// before their commit do not wait, and neither do those that this node forwards.
-    fn queues(&self, command: &Command) -> bool {
+    fn awaits_batch(&self, command: &Command) -> bool {
         command.awaits_commit() && self.holds_writes()
+    }
+
+    fn queues(&self, command: &Command) -> bool {
+        self.awaits_batch(command) || rules::is_spent(&self.judge)
+    }
+
+    /// When the writes go on that wait only for the budget of another turn.
+    pub(super) fn queue_wake(&self) -> Option<Time> {
+        let next = self.queued.front().filter(|(_, command)| !self.awaits_batch(command));
+        next.filter(|_| rules::is_spent(&self.judge)).map(|_| self.now.after(1))
     }
 
     /// Whether as many signatures wait for their commit as allowed, so that writes should wait for
@@ -150,7 +161,7 @@ impl<K: Keys> Member<K> {
             return self.write(env, origin, command);
         }
         if self.queued.len() >= MAX_QUEUED {
-            let message = "too many writes wait for a signature";
+            let message = "too many writes wait at the leader";
             let error = Error::new(Code::TooManyPendingTransactions, message);
             return self.reply(&origin, Err(error));
         }
@@ -164,6 +175,13 @@ impl<K: Keys> Member<K> {
         {
             let Some((origin, command)) = self.queued.pop_front() else { break };
             self.write(env, origin, command);
+        }
+    }
+
+    /// Lets the writes that have waited for a turn's budget spend it before new ones do.
+    pub(super) fn write_postponed(&mut self, env: &mut Env) {
+        if !self.queued.is_empty() && rules::exist(ReadState::Head(self.log.store())) {
+            self.write_queued(env);
         }
     }
 
@@ -192,13 +210,17 @@ impl<K: Keys> Member<K> {
             return self.written_before(origin, &row, request, deadline);
         }
         let at = TxId::new(self.raft.view(), self.raft.last_idx() + 1);
+        let node = match &origin {
+            Origin::Local(_) => self.raft.me(),
+            Origin::Remote(peer, _) => self.log.nodes().of_peer(peer).unwrap_or(NodeId([0; 32])),
+        };
         let mut change = None;
         let outcome = match ops.as_slice() {
             [Op::Signed(trx)] => self.execute_signed(env.now, at, trx).map(|done| {
                 change = done.change;
                 ExecutionResult { writes: done.writes, results: vec![OpResult::Done] }
             }),
-            ops => execute(ReadState::Head(self.log.store()), ops),
+            ops => self.execute_plain(env.now, ops, (&node, caller)),
         };
         let outcome = match outcome {
             Ok(outcome) => outcome,
@@ -213,13 +235,7 @@ impl<K: Keys> Member<K> {
         {
             return self.reply(&origin, Err(error));
         }
-        let node = match &origin {
-            Origin::Local(_) => self.raft.me().0,
-            Origin::Remote(peer, _) => {
-                self.log.nodes().of_peer(peer).map_or([0; 32], |node| node.0)
-            }
-        };
-        let stamp = Stamp::new(env.now.0, &node, caller.clone());
+        let stamp = Stamp::new(env.now.0, &node.0, caller.clone());
         match self.append_stamped(env, writes, &stamp, true) {
             Ok(tx) => {
                 if let Some(change) = &change {
@@ -232,13 +248,35 @@ impl<K: Keys> Member<K> {
         }
     }
 
-    fn execute_signed(&self, now: Time, at: TxId, trx: &[u8]) -> Result<Governed, Error> {
-        let (store, place) = (self.log.store(), (self.config.group, now, at));
-        let trx = SignedTrx::read(trx, self.config.group, now)?;
-        if trx.kind == TrxType::Govern {
-            return govern::execute(store, place, &trx, |change| self.change_rows(now, change));
+    fn execute_plain(
+        &mut self,
+        now: Time,
+        ops: &[Op],
+        (node, caller): (&NodeId, &Caller),
+    ) -> Result<ExecutionResult, Error> {
+        let state = ReadState::Head(self.log.store());
+        let mut done = execute(state, ops)?;
+        if let Some(rules) = InForce::at(state, now) {
+            let stated = Stated::new(node, caller);
+            rules.apply(&mut self.judge, stated.asker(), &mut done.writes)?;
         }
-        parallel::execute(store, place, &trx).map(|writes| Governed { writes, change: None })
+        Ok(done)
+    }
+
+    fn execute_signed(&mut self, now: Time, at: TxId, trx: &[u8]) -> Result<Governed, Error> {
+        let (store, group) = (self.log.store(), self.config.group);
+        let trx = SignedTrx::read(trx, group, now)?;
+        if trx.kind == TrxType::Govern {
+            let change_rows = |change: &_| self.change_rows(now, change);
+            return govern::execute(store, (group, now, at), &trx, change_rows);
+        }
+        let rules = InForce::at(ReadState::Head(store), now);
+        let now = rules.as_ref().map_or(now, |rules| rules.time);
+        let mut writes = parallel::execute(store, (group, now, at), &trx)?;
+        if let Some(rules) = rules {
+            rules.apply(&mut self.judge, (&trx.sender).into(), &mut writes)?;
+        }
+        Ok(Governed { writes, change: None })
     }
 
     fn may_write(&self, session: Option<TxId>, wait: Wait) -> Result<(), Error> {
@@ -349,8 +387,8 @@ impl<K: Keys> Member<K> {
         self.waits.add(waiter);
     }
 
-    /// Refuses a request whose comparison has failed. A caller that waits for commits gets this
-    /// answer only when the state that was compared is committed and this node is known to have led
+    /// Refuses a request that the state does not allow. A caller that waits for commits gets this
+    /// answer only when the state that was read is committed and this node is known to have led
     /// since.
     fn refuse_by_state(
         &mut self,
@@ -359,7 +397,8 @@ impl<K: Keys> Member<K> {
         error: Error,
         deadline: Option<Time>,
     ) {
-        let Some(deadline) = deadline.filter(|_| error.code == Code::PreconditionFailed) else {
+        let by_state = matches!(error.code, Code::PreconditionFailed | Code::RefusedByRule);
+        let Some(deadline) = deadline.filter(|_| by_state) else {
             return self.reply(&origin, Err(error));
         };
         let seen = self.last_tx();

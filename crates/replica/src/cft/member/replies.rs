@@ -85,6 +85,9 @@ impl Replies {
                 Ok(Reply::Written { results, .. } | Reply::Read { results, .. }) => {
                     128 + results.iter().map(commands::weight).sum::<usize>()
                 }
+                Err(Error { broken: Some(broken), message, .. }) => {
+                    128 + message.len() + broken.map.len() + broken.key.len()
+                }
                 _ => 128,
             };
             for part in FORWARDS.split(answers, weight) {

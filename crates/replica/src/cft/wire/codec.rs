@@ -15,7 +15,7 @@ use crate::cft::limits::{
     MAX_ERROR_TEXT, MAX_FORWARDS, MAX_IDEMPOTENCY_KEY, MAX_JOIN_FIELD, MAX_OPS,
     MAX_PACKET_MESSAGES, MAX_PEER, MAX_RANGE, SNAPSHOT_PART,
 };
-use crate::kv::{Code, Consistency, Error, Op, OpResult, Wait};
+use crate::kv::{BrokenRule, Code, Consistency, Error, Op, OpResult, Wait};
 
 fn tag<T>(what: &'static str) -> Result<T, CodecError> {
     Err(CodecError::Invalid(what))
@@ -362,13 +362,20 @@ fn write_error(writer: &mut Writer, error: &Error) {
         end -= 1;
     }
     writer.bytes(&error.message.as_bytes()[..end]);
+    if error.code == Code::RefusedByRule {
+        writer.option(error.broken.as_deref(), |writer, broken| broken.write(writer));
+    }
 }
 
 fn read_error(reader: &mut Reader<'_>) -> Result<Error, CodecError> {
     let name = reader.text("code", 64)?;
     let code = Code::ALL.into_iter().find(|code| code.name() == name);
     let code = code.ok_or(CodecError::Invalid("code"))?;
-    Ok(Error::new(code, reader.text("message", MAX_ERROR_TEXT)?))
+    let mut error = Error::new(code, reader.text("message", MAX_ERROR_TEXT)?);
+    if code == Code::RefusedByRule {
+        error.broken = reader.option(BrokenRule::read)?.map(Box::new);
+    }
+    Ok(error)
 }
 
 fn write_forwarded(writer: &mut Writer, (id, result): &Forwarded) {

@@ -45,7 +45,7 @@ pub fn check(Coverage { map, prefix }: &Coverage, private: bool) -> Result<(), S
 }
 
 /// Carries out act 9. After an error `state` may have its write.
-pub(in crate::executor) fn set(
+pub(crate) fn set(
     state: &mut StateView<'_>,
     private: bool,
     coverage: &Coverage,

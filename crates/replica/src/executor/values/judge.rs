@@ -22,6 +22,21 @@ use crate::limits::{MAX_RULES, MAX_TRX_UNITS};
 const OPEN: u64 = 16;
 const OPENED_BYTES: u64 = 64;
 
+/// Who asks for writes.
+#[derive(Clone, Copy, Debug)]
+pub enum Asker<'a> {
+    /// The signer of a trx, whose name and role are in the state.
+    Signer(&'a Sender),
+    /// A caller that is already described.
+    Stated(quorate_cel::Sender<'a>),
+}
+
+impl<'a> From<&'a Sender> for Asker<'a> {
+    fn from(signer: &'a Sender) -> Self {
+        Self::Signer(signer)
+    }
+}
+
 /// What the rules see of a trx beside its writes.
 #[derive(Clone, Copy, Debug)]
 pub struct Case<'a> {
@@ -31,8 +46,8 @@ pub struct Case<'a> {
     pub private: bool,
     /// The block's time.
     pub time_ns: i64,
-    /// Who has signed it.
-    pub sender: &'a Sender,
+    /// Who asks for it.
+    pub sender: Asker<'a>,
 }
 
 impl Store for Case<'_> {
@@ -48,8 +63,15 @@ impl Case<'_> {
 
     /// Calls `with` with the scope of these writes.
     pub fn in_scope<T>(&self, writes: &[Write<'_>], with: impl FnOnce(&mut Scope<'_>) -> T) -> T {
-        let (state, address) = (self.state, govern::address_of(self.sender));
-        let key = match self.sender {
+        let time_ns = self.time_ns;
+        let signer = match self.sender {
+            Asker::Signer(signer) => signer,
+            Asker::Stated(sender) => {
+                return with(&mut Scope::new(Transaction { sender, time_ns, writes, store: self }));
+            }
+        };
+        let (state, address) = (self.state, govern::address_of(signer));
+        let key = match signer {
             Sender::Key(key) => Some(*key),
             Sender::Address(_) => govern::member(state, &address).map(|member| member.key),
         };
@@ -59,7 +81,7 @@ impl Case<'_> {
         let member = name.split('/').next().unwrap_or_default();
         let name = if mutated(Mutant::RulesSponsorsName) { member } else { &name };
         let sender = quorate_cel::Sender { key: &key, name, role, member };
-        with(&mut Scope::new(Transaction { sender, time_ns: self.time_ns, writes, store: self }))
+        with(&mut Scope::new(Transaction { sender, time_ns, writes, store: self }))
     }
 }
 
@@ -87,6 +109,12 @@ impl Objection {
         Breach { write, cause, scope: self.scope }
     }
 
+    /// The map and the key.
+    #[must_use]
+    pub fn write(&self) -> (&str, &[u8]) {
+        (&self.map, &self.key)
+    }
+
     /// The part of the expression that has decided, with its place and its fault.
     #[must_use]
     pub fn part(&self) -> Option<String> {
@@ -111,7 +139,7 @@ struct Judged<'a> {
 }
 
 impl Judge {
-    pub(super) const fn spent(&self) -> u64 {
+    pub(crate) const fn spent(&self) -> u64 {
         self.spent
     }
 
@@ -221,7 +249,7 @@ fn is_overlooked(
     fault: &Fault,
 ) -> bool {
     let is_narrowest = || key.rules.last().is_some_and(|last| last.row == rule.row);
-    let is_owner = |owners: Owners| owners.keys().iter().any(|owner| case.sender.is(owner));
+    let is_owner = |owners: Owners| owners.keys().iter().any(|owner| matches!(case.sender, Asker::Signer(signer) if signer.is(owner)));
     (mutated(Mutant::RulesSkipDeletions) && key.new.is_none())
         || (mutated(Mutant::RulesFirstKeyOnly) && place > 0)
         || (mutated(Mutant::RulesNarrowestOnly) && !is_narrowest())

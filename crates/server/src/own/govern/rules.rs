@@ -1,18 +1,18 @@
 //! The rules for the values of maps.
 
-use std::sync::Arc;
-
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
 use quorate_client::answers::consortium::OwnersAct;
 use quorate_client::answers::error::Cause;
-use quorate_client::answers::rules::{RuleCheck, RuleTest, ValueRule, ValueRules};
-use quorate_ledger::govern::{self, Coverage};
+use quorate_client::answers::rules::{RuleCheck, RuleTest, ValueRules};
+use quorate_ledger::ccf::maps::is_reserved;
+use quorate_ledger::cft::stamp;
+use quorate_ledger::govern::Coverage;
 use quorate_ledger::proto::{MapWrite, MapWriteOp};
 use quorate_ledger::state::{SYSTEM, check_write};
 use quorate_node::groups::Hosted;
-use quorate_node::groups::blocks::Group;
-use quorate_node::kv::rules::{self, Draft};
+use quorate_node::kv::Caller as _;
+use quorate_node::kv::rules::{self, Draft, Writer};
 use quorate_replica::blocks::govern::Intent;
 
 use super::members::unused;
@@ -44,12 +44,20 @@ fn invalid(message: impl Into<String>) -> ApiError {
         .hint("docs/reference/rules.md describes rules")
 }
 
-fn with_rules(hosted: &Hosted) -> Result<&Arc<Group>, ApiError> {
-    match hosted {
-        Hosted::Group(group) => Ok(group),
-        Hosted::Cft(_) => {
-            Err(invalid("a cft group has no rules for values: they need a poa or bft group"))
-        }
+/// The writer that `sender` names, or else the caller.
+fn writer(group: &Hosted, pass: &Authorization, input: &JsonInput) -> Result<Writer, ApiError> {
+    if input.value("sender").is_none() {
+        return Ok(Writer::Own(pass.stamp()));
+    }
+    let sender = input.text("sender")?;
+    if group.cft().is_none() {
+        return Directory::of(group).key(&sender).map(Writer::Key);
+    }
+    match stamp::Caller::from_text(&sender) {
+        stamp::Caller::Unknown => sender.parse().map(Writer::Key).map_err(|_| {
+            invalid("in a cft group a sender is `local`, `token:NAME`, or the key that signs a write to a chain")
+        }),
+        caller => Ok(Writer::Own(caller)),
     }
 }
 
@@ -57,7 +65,7 @@ fn coverage(input: &JsonInput) -> Result<Coverage, ApiError> {
     Ok(Coverage { map: input.required_text("map")?, prefix: input.text("prefix")? })
 }
 
-fn draft(group: &Group, input: &JsonInput) -> Result<Draft, ApiError> {
+fn draft(group: &Hosted, input: &JsonInput) -> Result<Draft, ApiError> {
     Draft::new(group, coverage(input)?, &input.required_text("expression")?).map_err(invalid)
 }
 
@@ -66,16 +74,7 @@ async fn list(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
 ) -> Result<Json<ValueRules>, ApiError> {
-    let hosted = ctx.hosted(&gid)?;
-    let state = with_rules(&hosted)?.read(|ledger| ledger.state().cloned()).await?;
-    let shown = |(Coverage { map, prefix }, source): (_, &str)| ValueRule {
-        map,
-        prefix,
-        expression: source.to_owned(),
-    };
-    let mut rules: Vec<_> = govern::rules(&state).map(shown).collect();
-    rules.sort_by(|a, b| a.map.cmp(&b.map));
-    Ok(Json(ValueRules { rules }))
+    Ok(Json(ValueRules { rules: rules::list(&ctx.hosted(&gid)?).await? }))
 }
 
 /// `POST /api/v1/group/:gid/rules`
@@ -87,12 +86,11 @@ async fn change(
 ) -> Result<Json<OwnersAct>, ApiError> {
     let (terms, action) = (terms(&pass, &input)?, input.one_of("action", ACTIONS)?);
     let (hosted, Coverage { map, prefix }) = (ctx.hosted(&gid)?, coverage(&input)?);
-    let group = with_rules(&hosted)?;
     let expression = if action == "remove" {
         unused(&input, &action, &["expression"])?;
         None
     } else {
-        draft(group, &input)?;
+        draft(&hosted, &input)?;
         Some(input.text("expression")?)
     };
     propose(&hosted, Intent::Rule { map, prefix, expression }, terms).await
@@ -101,38 +99,38 @@ async fn change(
 /// `POST /api/v1/group/:gid/rules/test`
 async fn test(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
     ExactInput(input): ExactInput,
 ) -> Result<Json<RuleTest>, ApiError> {
     let (hosted, Coverage { map, prefix }) = (ctx.hosted(&gid)?, coverage(&input)?);
-    let (group, key, value) = (with_rules(&hosted)?, input.text("key")?, input.text("value")?);
+    let (group, key, value) = (&hosted, input.text("key")?, input.text("value")?);
     check_write(&map, key.as_bytes(), value.as_bytes())
         .map_err(|error| ApiError::invalid(error.to_string()))?;
     let draft = input.value("expression").map(|_| draft(group, &input)).transpose()?;
-    if map.starts_with(SYSTEM) {
+    if map.starts_with(SYSTEM) || (group.cft().is_some() && is_reserved(&map)) {
         return Err(invalid("only the group itself writes this map"));
     }
     if !key.starts_with(&prefix) || (draft.is_none() && !prefix.is_empty()) {
         return Err(invalid("a prefix belongs to a draft, and the key must begin with it"));
     }
-    let sender = input.value("sender").map(|_| Directory::of(&hosted).key(&input.text("sender")?));
     let op = input.value("value").map_or(MapWriteOp::Delete, |_| MapWriteOp::Put) as i32;
     let write = MapWrite { map, key: key.into(), value: value.into(), op, ..MapWrite::default() };
-    Ok(Json(rules::test(group, sender.transpose()?, write, draft).await?))
+    Ok(Json(rules::test(group, writer(group, &pass, &input)?, write, draft).await?))
 }
 
 /// `POST /api/v1/group/:gid/rules/check`
 async fn check(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
     ExactInput(input): ExactInput,
 ) -> Result<Json<RuleCheck>, ApiError> {
-    let hosted = ctx.hosted(&gid)?;
-    let group = with_rules(&hosted)?;
+    let group = &ctx.hosted(&gid)?;
     if coverage(&input)?.map == Coverage::ALL_MAPS {
         return Err(invalid("a check reads one map: name each in turn"));
     }
     let from = hex::decode(input.text("from")?)
         .map_err(|_| ApiError::invalid("from must be `next` of an answer"))?;
-    Ok(Json(rules::check(group, draft(group, &input)?, from).await?))
+    Ok(Json(rules::check(group, Writer::Own(pass.stamp()), draft(group, &input)?, from).await?))
 }
