@@ -1,6 +1,7 @@
 //! Executes the operations of a request. Writes see the state after the last appended transaction,
 //! reads the committed state.
 
+use quorate_crypto::hash::sha256;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::number;
 use quorate_ledger::result::Reason;
@@ -150,25 +151,11 @@ pub fn execute(view: ReadState<'_>, ops: &[Op]) -> Result<ExecutionResult, Error
                 rows -= found.len();
                 OpResult::Range(found, more)
             }
-            Op::Put { map, key, value } => {
-                out.writes.put(map, key.as_slice(), value.clone()).map_err(too_large)?;
-                OpResult::Done
-            }
-            Op::Delete { map, key } => {
-                out.writes.delete(map, key.as_slice()).map_err(too_large)?;
-                OpResult::Done
-            }
+            Op::Put { map, key, value } => set(&mut out.writes, (map, key), Some(value))?,
+            Op::Delete { map, key } => set(&mut out.writes, (map, key), None)?,
             Op::CompareAndSet { map, key, expected, value } => {
-                if current(view, &out.writes, map, key) != expected.as_ref() {
-                    let message = format!("the comparison of operation {at} failed");
-                    return Err(Error::new(Code::PreconditionFailed, message));
-                }
-                match value {
-                    Some(value) => out.writes.put(map, key.as_slice(), value.clone()),
-                    None => out.writes.delete(map, key.as_slice()),
-                }
-                .map_err(too_large)?;
-                OpResult::Done
+                require(at, current(view, &out.writes, map, key) == expected.as_ref())?;
+                set(&mut out.writes, (map, key), value.as_ref())?
             }
             Op::Add { map, key, amount } => {
                 let value = current(view, &out.writes, map, key).map(|value| &**value);
@@ -178,8 +165,10 @@ pub fn execute(view: ReadState<'_>, ops: &[Op]) -> Result<ExecutionResult, Error
                 out.writes.put(map, key.as_slice(), number::value(sum)).map_err(too_large)?;
                 OpResult::Sum(sum)
             }
-            Op::SetIfVersion { .. } => {
-                return Err(invalid("the values of this group have no versions"));
+            Op::SetIfVersion { map, key, version, value } => {
+                let found = current(view, &out.writes, map, key);
+                require(at, found.is_some_and(|found| version_of(found) == **version))?;
+                set(&mut out.writes, (map, key), value.as_ref())?
             }
             Op::Signed(_) => unreachable!("the member executes it itself"),
         };
@@ -195,6 +184,31 @@ pub fn execute(view: ReadState<'_>, ops: &[Op]) -> Result<ExecutionResult, Error
 pub fn read_state(state: &State, ops: &[Op]) -> Result<Vec<OpResult>, Error> {
     check(ops, true, None)?;
     Ok(execute(ReadState::Committed(state), ops)?.results)
+}
+
+/// The version of a value: its SHA-256 in hexadecimal. CCF's snapshots do not say which transaction has written a
+/// key, so nodes can agree only on what follows from the value.
+#[must_use]
+pub fn version_of(value: &[u8]) -> String {
+    hex::encode(sha256(value).0)
+}
+
+fn require(at: usize, holds: bool) -> Result<(), Error> {
+    let message = || format!("the comparison of operation {at} failed");
+    if holds { Ok(()) } else { Err(Error::new(Code::PreconditionFailed, message())) }
+}
+
+/// Puts a value, or removes the key.
+pub(super) fn set(
+    writes: &mut WriteSet,
+    (map, key): (&str, &[u8]),
+    value: Option<&Value>,
+) -> Result<OpResult, Error> {
+    let written = match value {
+        Some(value) => writes.put(map, key, value.clone()),
+        None => writes.delete(map, key),
+    };
+    written.map(|()| OpResult::Done).map_err(too_large)
 }
 
 fn too_large(error: quorate_ledger::state::WriteError) -> Error {

@@ -22,6 +22,13 @@ pub const MAX_RANGE: usize = 10_000;
 /// range ends earlier.
 pub const MAX_RESULTS: usize = 4 * 1024 * 1024;
 
+/// Largest sum of the bytes of the values whose versions one request compares. A request with more is refused.
+pub const MAX_VERSIONED: usize = 4 * 1024 * 1024;
+
+/// The units of rules after which a turn takes no further new write, and again no further one that has waited. The
+/// rest waits for the next turn, so that heartbeats stay in time.
+pub const TURN_UNITS: u64 = 256 * 1024;
+
 /// Longest idempotency key, in bytes.
 pub const MAX_IDEMPOTENCY_KEY: usize = 128;
 

@@ -54,6 +54,7 @@ use quorate_ledger::ccf::maps::{SERVICE_ENDORSEMENTS, node_key};
 
 use super::api::{Address, Command, Config, Input, Notice, Output, PeerRef, Reply, TxStatus};
 use super::chain::Chain;
+use super::effort::Effort;
 use super::forward::Forwards;
 use super::keys::Keys;
 use super::kv::Store;
@@ -61,7 +62,6 @@ use super::limits::{HAND_OVER_TIMEOUTS, MAX_FORWARDS, MAX_QUEUED, MAX_WAITERS};
 use super::nodes::digest;
 use super::waits::{Origin, PendingAnswer, Waiter, Waits};
 use super::wire::Packet;
-use crate::executor::values::Judge;
 use crate::kv::{Code, Error};
 use address::AddressReport;
 use applicants::Applicants;
@@ -97,7 +97,7 @@ pub struct Member<K> {
     sole: SoleConfiguration,
     behind: Behind,
     waits: Waits,
-    /// Writes that wait at this leader for the next batch, or for the next turn's budget.
+    /// Writes that wait at this leader for the next batch, or for the next turn's allowance.
     queued: VecDeque<(Origin, Command)>,
     forwards: Forwards,
     replies: Replies,
@@ -123,9 +123,8 @@ pub struct Member<K> {
     watch: waiting::Watch,
     /// An entry without bytes, to ask the protocol whether one may be appended.
     probe: NewEntry,
-    /// Applies the rules for values in the present turn.
     #[unsaved]
-    judge: Judge,
+    effort: Effort,
 }
 
 impl<K: Keys> Member<K> {
@@ -134,11 +133,8 @@ impl<K: Keys> Member<K> {
         self.ages.note(env.now, self.raft.commit_idx());
         self.now = env.now;
         self.log.begin_turn();
-        self.judge = Judge::default();
+        self.effort = Effort::default();
         let was_stopped = self.stopped.is_some();
-        if !was_stopped {
-            self.write_postponed(env);
-        }
         for input in inputs {
             if self.stopped.is_some() {
                 self.refuse(input);
@@ -182,6 +178,8 @@ impl<K: Keys> Member<K> {
     /// Does the leader's work, and what has become due.
     fn end_turn(&mut self, env: &mut Env) {
         self.follow_leader(env);
+        // With an allowance of their own, the writes that have waited go on however many new ones arrive.
+        self.effort = Effort::default();
         self.write_queued(env);
         self.tell_address(env);
         self.tend_applicants(env);

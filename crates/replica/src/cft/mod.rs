@@ -11,6 +11,7 @@
 //! | [`keys`] | what a member needs keys for |
 //! | [`log`] | what a member needs from the log on its disk |
 //! | `kv`, `execute` | committed state and the writes after it; operations of a request |
+//! | `effort` | how much a turn may compute for requests |
 //! | `chain` | entries, Merkle tree, chunks, and what is not signed yet |
 //! | `nodes` | the nodes' rows in the ledger, and what they mean to the protocol |
 //! | `waits`, `forward` | callers that wait for a commit, or for the leader |
@@ -28,6 +29,7 @@ pub mod api;
 mod chain;
 mod download;
 pub mod driver;
+mod effort;
 mod execute;
 mod forward;
 pub mod govern;
@@ -47,7 +49,7 @@ mod waits;
 pub mod wire;
 
 pub use driver::{CftDriver, CftLedger, CftTurnOutput, DeferredWork, OpenError, Sender};
-pub use execute::{check as check_ops, read_state};
+pub use execute::{check as check_ops, read_state, version_of};
 
 #[cfg(test)]
 mod tests;

@@ -5,18 +5,18 @@
 //! | RUL-1 | The leader judges what a request writes to the group's own maps, by the rules and values at the end of its log. A refused request appends nothing. |
 //! | RUL-2 | `sender` is the signer of a trx to a chain. For any other request it is what the stamp states: the caller and the node that was asked. |
 //! | RUL-3 | `time` is the leader's, but never earlier than that of a judged transaction before it. |
-//! | RUL-4 | Each request has a budget of its own. Once a turn has spent that of a block, further writes wait for the next turn, so heartbeats are never far apart. |
+//! | RUL-4 | Each request has a budget of its own. It is that of a trx, and more for more writes, up to that of a block. |
 
 use quorate_consensus::core::Time;
 use quorate_ledger::ccf::maps::{SINGLE, is_reserved};
 use quorate_ledger::govern::Coverage;
 use quorate_ledger::proto::MapWrite;
 use quorate_ledger::result::{Breach, BreachCause};
-use quorate_ledger::state::{Maps, SYSTEM, State, StateView, WriteError, WriteSet};
+use quorate_ledger::state::{Maps, SYSTEM, State, StateView, WriteSet};
 use quorate_ledger::trx::MAX_MAP_WRITES;
 
 use super::api::{Caller, NodeId};
-use super::execute::ReadState;
+use super::execute::{ReadState, set};
 use super::parallel::{self, Named};
 use super::signed::nanoseconds;
 use crate::executor::values::{Asker, Case, Judge};
@@ -28,12 +28,7 @@ const RULES: &str = "public:quorate.rules";
 /// One row: the time of the last judged transaction, in milliseconds (8). Streams leave out maps with this prefix.
 const CLOCK: &str = "public:ccf.internal.quorate_time";
 
-/// RUL-4: whether the turn of this judge may not pay for another request.
-pub(super) const fn is_spent(judge: &Judge) -> bool {
-    judge.spent() + MAX_TRX_UNITS > MAX_BLOCK_UNITS
-}
-
-/// RUL-4. A request can have more writes than a trx, and each has the same share.
+/// RUL-4.
 fn budget(keys: usize) -> u64 {
     (keys as u64 * (MAX_TRX_UNITS / MAX_MAP_WRITES as u64)).clamp(MAX_TRX_UNITS, MAX_BLOCK_UNITS)
 }
@@ -86,11 +81,6 @@ fn time(state: ReadState<'_>, now: Time) -> Time {
     now.max(clock(state)).max(Time(of_chains.div_ceil(1_000_000)))
 }
 
-/// Whether a state has any rule.
-pub(super) fn exist(state: ReadState<'_>) -> bool {
-    state.range(RULES, &[]).next().is_some()
-}
-
 /// The rules at the end of the log.
 pub(super) struct InForce<'a> {
     state: ReadState<'a>,
@@ -101,7 +91,8 @@ pub(super) struct InForce<'a> {
 impl<'a> InForce<'a> {
     /// `None` if the group has no rules.
     pub fn at(state: ReadState<'a>, now: Time) -> Option<Self> {
-        exist(state).then(|| Self { state, time: time(state, now) })
+        let has_rules = state.range(RULES, &[]).next().is_some();
+        has_rules.then(|| Self { state, time: time(state, now) })
     }
 
     /// RUL-1: judges the writes of a transaction, and adds its time to them.
@@ -111,16 +102,10 @@ impl<'a> InForce<'a> {
         sender: Asker<'_>,
         writes: &mut WriteSet,
     ) -> Result<(), Error> {
-        let too_large =
-            |error: WriteError| Error::new(Code::RequestBodyTooLarge, error.to_string());
         let mut own = WriteSet::new();
         for (map, key, value) in writes.iter().filter(|(map, ..)| !is_reserved(map)) {
             self.check_name(map, key)?;
-            match value {
-                Some(value) => own.put(map, key, value.clone()),
-                None => own.delete(map, key),
-            }
-            .map_err(too_large)?;
+            set(&mut own, (map, key), value)?;
         }
         if own.is_empty() {
             return Ok(());
@@ -132,7 +117,7 @@ impl<'a> InForce<'a> {
             return Err(refusal(objection.write(), objection.breach(&[]), objection.part()));
         }
         if self.time > clock(self.state) {
-            writes.put(CLOCK, SINGLE, self.time.0.to_be_bytes()).map_err(too_large)?;
+            set(writes, (CLOCK, &SINGLE), Some(&self.time.0.to_be_bytes().into()))?;
         }
         Ok(())
     }

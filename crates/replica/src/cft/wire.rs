@@ -10,6 +10,7 @@
 //! sender has introduced itself.
 
 pub(super) mod codec;
+pub(super) mod later;
 
 use std::sync::Arc;
 

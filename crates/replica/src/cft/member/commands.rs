@@ -24,10 +24,11 @@ use crate::cft::limits::{
     MAX_WAITERS,
 };
 use crate::cft::parallel;
-use crate::cft::rules::{self, InForce, Stated};
+use crate::cft::rules::{InForce, Stated};
 use crate::cft::signed::SignedTrx;
 use crate::cft::waits::{Origin, PendingAnswer, Waiter};
 use crate::cft::wire::codec::write_ops;
+use crate::cft::wire::later;
 use crate::kv::{Code, Consistency, Error, Op, OpResult, Wait};
 
 /// Approximate length of a result in a packet, in bytes.
@@ -140,13 +141,13 @@ impl<K: Keys> Member<K> {
     }
 
     fn queues(&self, command: &Command) -> bool {
-        self.awaits_batch(command) || rules::is_spent(&self.judge)
+        self.awaits_batch(command) || self.effort.is_spent()
     }
 
-    /// When the writes go on that wait only for the budget of another turn.
+    /// When the writes go on that wait only for the allowance of another turn.
     pub(super) fn queue_wake(&self) -> Option<Time> {
         let next = self.queued.front().filter(|(_, command)| !self.awaits_batch(command));
-        next.filter(|_| rules::is_spent(&self.judge)).map(|_| self.now.after(1))
+        next.filter(|_| self.effort.is_spent()).map(|_| self.now.after(1))
     }
 
     /// Whether as many signatures wait for their commit as allowed, so that writes should wait for
@@ -175,13 +176,6 @@ impl<K: Keys> Member<K> {
         {
             let Some((origin, command)) = self.queued.pop_front() else { break };
             self.write(env, origin, command);
-        }
-    }
-
-    /// Lets the writes that have waited for a turn's budget spend it before new ones do.
-    pub(super) fn write_postponed(&mut self, env: &mut Env) {
-        if !self.queued.is_empty() && rules::exist(ReadState::Head(self.log.store())) {
-            self.write_queued(env);
         }
     }
 
@@ -255,10 +249,11 @@ impl<K: Keys> Member<K> {
         (node, caller): (&NodeId, &Caller),
     ) -> Result<ExecutionResult, Error> {
         let state = ReadState::Head(self.log.store());
+        self.effort.count_versions(state, ops)?;
         let mut done = execute(state, ops)?;
         if let Some(rules) = InForce::at(state, now) {
             let stated = Stated::new(node, caller);
-            rules.apply(&mut self.judge, stated.asker(), &mut done.writes)?;
+            rules.apply(&mut self.effort.judge, stated.asker(), &mut done.writes)?;
         }
         Ok(done)
     }
@@ -274,7 +269,7 @@ impl<K: Keys> Member<K> {
         let now = rules.as_ref().map_or(now, |rules| rules.time);
         let mut writes = parallel::execute(store, (group, now, at), &trx)?;
         if let Some(rules) = rules {
-            rules.apply(&mut self.judge, (&trx.sender).into(), &mut writes)?;
+            rules.apply(&mut self.effort.judge, (&trx.sender).into(), &mut writes)?;
         }
         Ok(Governed { writes, change: None })
     }
@@ -397,7 +392,8 @@ impl<K: Keys> Member<K> {
         error: Error,
         deadline: Option<Time>,
     ) {
-        let by_state = matches!(error.code, Code::PreconditionFailed | Code::RefusedByRule);
+        let by_state =
+            matches!(error.code, Code::PreconditionFailed | Code::RefusedByRule | Code::NotANumber);
         let Some(deadline) = deadline.filter(|_| by_state) else {
             return self.reply(&origin, Err(error));
         };
@@ -514,6 +510,7 @@ impl<K: Keys> Member<K> {
             return;
         }
         let Some(forward) = self.forwards.take(id) else { return };
+        let result = result.map_err(later::explained);
         let origin = Origin::Local(forward.ticket);
         if forward.is_doubtful(1) {
             self.replies.doubt(forward.ticket);

@@ -117,7 +117,7 @@ impl<K: Keys> Member<K> {
             ages: super::keyed::Ages::default(),
             watch: super::waiting::Watch::new(env.now),
             probe,
-            judge: super::Judge::default(),
+            effort: super::Effort::default(),
         }
     }
 

@@ -9,7 +9,7 @@ use quorate_ledger::cft::request::encode_write;
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, Value};
 
-use super::{Forwarded, Introduction, JoinAnswer, JoinRequest, Packet};
+use super::{Forwarded, Introduction, JoinAnswer, JoinRequest, Packet, later};
 use crate::cft::api::{Caller, Command, MemberChange, NodeId, PeerRef, Reply, TxId, TxStatus};
 use crate::cft::limits::{
     MAX_ERROR_TEXT, MAX_FORWARDS, MAX_IDEMPOTENCY_KEY, MAX_JOIN_FIELD, MAX_OPS,
@@ -116,11 +116,6 @@ fn read_op(reader: &mut Reader<'_>) -> Result<Op, CodecError> {
             let expected = reader.option(read_value)?;
             Op::CompareAndSet { map, key, expected, value: reader.option(read_value)? }
         }
-        6 => Op::Add { map, key, amount: reader.i64()? },
-        7 => {
-            let version = reader.text("version", crate::kv::MAX_VERSION)?.into();
-            Op::SetIfVersion { map, key, version, value: reader.option(read_value)? }
-        }
         _ => return tag("operation"),
     })
 }
@@ -131,7 +126,11 @@ pub(in crate::cft) fn write_ops(writer: &mut Writer, ops: &[Op]) {
 }
 
 fn read_ops(reader: &mut Reader<'_>) -> Result<Vec<Op>, CodecError> {
-    reader.list("operations", MAX_OPS, read_op)
+    reader.list("operations", MAX_OPS, |reader| later::unwrap(read_op(reader)?))
+}
+
+fn send_ops(writer: &mut Writer, ops: &[Op]) {
+    writer.list(ops, |writer, op| write_op(writer, later::wrap(op).as_ref().unwrap_or(op)));
 }
 
 fn write_results(writer: &mut Writer, results: &[OpResult]) {
@@ -222,7 +221,7 @@ fn write_command(writer: &mut Writer, command: &Command) {
     match command {
         Command::Write { ops, idempotency, wait, session, .. } => {
             writer.u8(0);
-            write_ops(writer, ops);
+            send_ops(writer, ops);
             writer.option(idempotency.as_ref(), |writer, key| writer.bytes(key));
             match wait {
                 Wait::Response => writer.u8(0),
@@ -235,7 +234,7 @@ fn write_command(writer: &mut Writer, command: &Command) {
         }
         Command::Read { ops, consistency, session } => {
             writer.u8(1);
-            write_ops(writer, ops);
+            send_ops(writer, ops);
             writer.u8(match consistency {
                 Consistency::Linearizable => 0,
                 Consistency::Committed => 1,

@@ -249,7 +249,12 @@ fn is_overlooked(
     fault: &Fault,
 ) -> bool {
     let is_narrowest = || key.rules.last().is_some_and(|last| last.row == rule.row);
-    let is_owner = |owners: Owners| owners.keys().iter().any(|owner| matches!(case.sender, Asker::Signer(signer) if signer.is(owner)));
+    let is_owner = |owners: Owners| {
+        owners
+            .keys()
+            .iter()
+            .any(|owner| matches!(case.sender, Asker::Signer(signer) if signer.is(owner)))
+    };
     (mutated(Mutant::RulesSkipDeletions) && key.new.is_none())
         || (mutated(Mutant::RulesFirstKeyOnly) && place > 0)
         || (mutated(Mutant::RulesNarrowestOnly) && !is_narrowest())
