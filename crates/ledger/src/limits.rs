@@ -169,8 +169,14 @@ pub const MAX_RECORD: usize = 256 * 1024;
 /// Longest proof of block format 5, in bytes. It holds a million links of four producers.
 pub const MAX_PROOF: usize = 1024 * 1024 * 1024;
 
-/// Most keys that one proof names. It bounds the copies of a large value that a repeated key would make.
+/// Most keys or writes that one proof names. It bounds the copies of a large value that a repeated key would make.
 pub const MAX_CLAIMED_KEYS: usize = 1024;
+
+/// Most keys in a claim about the past. They are distinct.
+pub const MAX_PAST_KEYS: usize = 65_536;
+
+/// A proved page of a key's history takes no further write once it has so many bytes.
+pub const MAX_PAGE_BYTES: usize = 2 * 1024 * 1024;
 
 /// Longest proof of a fork, in bytes; ample for a view chain of thousands of changes.
 pub const MAX_FORK: usize = 256 * 1024 * 1024;

@@ -13,7 +13,7 @@ mod entries;
 pub mod entry;
 mod key;
 pub mod part;
-mod path;
+pub(crate) mod path;
 mod recorder;
 pub mod records;
 mod small_map;

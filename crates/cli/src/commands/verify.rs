@@ -83,9 +83,12 @@ fn other_claim(facts: &Facts) -> CliError {
     let (what, command) = match facts {
         Facts::Item(_) => ("a trx", "receipt"),
         Facts::Block => ("only a block", "block"),
-        Facts::Values(_) | Facts::Map { .. } | Facts::Write { .. } | Facts::Written(_) => {
-            ("values of keys", "value")
-        }
+        Facts::Values(_)
+        | Facts::Map { .. }
+        | Facts::Write { .. }
+        | Facts::Written(_)
+        | Facts::Past(_)
+        | Facts::History(_) => ("values of keys", "value"),
     };
     CliError::usage(format!("the file proves {what}"))
         .hint(format!("check it with `quorate verify {command}`"))

@@ -7,14 +7,16 @@ mod compare;
 mod encoding;
 mod facts;
 mod file;
+mod past;
 #[cfg(test)]
 mod tests;
 
 use quorate_crypto::hash::Digest;
 
 pub use self::compare::Relation;
-pub use self::facts::{Facts, KeyFact, ProvedClaim};
+pub use self::facts::{Facts, HistoryFacts, KeyFact, PastFacts, ProvedClaim, WriteFact};
 pub use self::file::ProofFile;
+pub use self::past::{Gatherer, Goal, HistoryClaim, PastClaim, Source, Successor, Ungathered};
 use crate::block::{BlockHeader, Run, TrxLeaf};
 use crate::certificate::BareCertificate;
 use crate::ids::BlockId;
@@ -128,6 +130,10 @@ pub enum Claim {
     OldWritten(Box<Written>),
     /// Only the block.
     Block,
+    /// Keys had these values after an earlier block, or none.
+    Past(Box<PastClaim>),
+    /// These writes to a key follow each other.
+    History(Box<HistoryClaim>),
 }
 
 /// A single transaction and its result.

@@ -1,5 +1,7 @@
 //! The [entries](super::entry) of a state of format 5. They share their values with the maps that readers see.
 
+use std::ops::Bound;
+
 use super::entry::Entry;
 use super::records::RecordedWrite;
 use super::{Key, MAX_ENTRIES, MAX_KEY, State, read_name, require_ascending, size_of};
@@ -19,6 +21,17 @@ impl State {
     #[must_use]
     pub fn entry(&self, map: &str, key: &[u8]) -> Option<&Entry> {
         self.entries.get(map)?.get(key)
+    }
+
+    /// The entries of a map from key `from` on, in key order, also the tombstones.
+    pub fn entries_from<'a>(
+        &'a self,
+        map: &str,
+        from: &[u8],
+    ) -> impl Iterator<Item = (&'a [u8], &'a Entry)> + use<'a> {
+        let range = (Bound::Included(from), Bound::Unbounded);
+        let entries = self.entries.get(map).map(|entries| entries.range::<_, [u8]>(range));
+        entries.into_iter().flatten().map(|(key, entry)| (&**key, entry))
     }
 
     /// All entries with map and key, also the tombstones.

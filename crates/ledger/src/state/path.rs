@@ -15,7 +15,7 @@ use crate::mutants::{Mutant, mutated};
 pub(super) const EMPTY: Digest = Digest(*b"SPARSE_MERKLE_PLACEHOLDER_HASH__");
 
 /// The position of a key in the tree.
-pub(super) fn key_hash(map: &str, key: &[u8]) -> Digest {
+pub(crate) fn key_hash(map: &str, key: &[u8]) -> Digest {
     let length = u32::try_from(map.len()).unwrap_or(u32::MAX);
     let length = if mutated(Mutant::StateNamesJoined) { 0 } else { length };
     sha256_concat(&[&length.to_be_bytes(), map.as_bytes(), key])

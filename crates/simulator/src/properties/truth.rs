@@ -10,7 +10,7 @@ use quorate_ledger::block::{Block, BlockHeader};
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::proofs::proof::{Facts, KeyFact, ProvedClaim};
+use quorate_ledger::proofs::proof::{Facts, KeyFact, ProvedClaim, WriteFact};
 use quorate_ledger::proofs::{Content, ProvedItem};
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use quorate_ledger::result::TrxResult;
@@ -252,6 +252,40 @@ impl Truth {
                         && before.unwrap_or(Version::NONE) == *replaced
                 }),
                 Facts::Block => true,
+                Facts::Past(past) => {
+                    let (map, entries) = (past.map.clone(), past.entries.clone());
+                    let facts = if past.is_whole {
+                        Facts::Map { map, entries }
+                    } else {
+                        Facts::Values(entries)
+                    };
+                    let next = self.header(past.at.id.next()).map(|next| next.timestamp);
+                    past.until.is_none_or(|until| next == Some(until))
+                        && self.confirms(&ProvedClaim {
+                            block: past.at.clone(),
+                            facts,
+                            ..proved.clone()
+                        })
+                }
+                Facts::History(history) => {
+                    let version = |end| {
+                        self.before(&history.map, &history.key, end).1.unwrap_or(Version::NONE)
+                    };
+                    let first = history.writes.first().and_then(|write| write.entry.version);
+                    let mut next =
+                        first.filter(|_| !history.is_latest).unwrap_or_else(|| version(end));
+                    let is_next = |write: &WriteFact| {
+                        let own = std::mem::replace(
+                            &mut next,
+                            version(write.entry.version.unwrap_or_default()),
+                        );
+                        let after = Version { place: own.place.saturating_add(1), ..own };
+                        let (value, found) = self.before(&history.map, &history.key, after);
+                        [found, write.entry.version] == [Some(own); 2] && has(&write.entry, value)
+                    };
+                    !AUDITED.contains(&history.map.as_str())
+                        || (history.writes.iter().all(is_next) && next == history.next)
+                }
             }
     }
 

@@ -46,7 +46,9 @@ fn of_block(footing: &Footing<'_>, facts: &Facts, expected: &WrittenArgs) -> Res
             (has, "after", "the proof says nothing about later blocks")
         }
         Facts::Write { .. } | Facts::Written(_) => (got, "in", NOT_LATEST),
-        Facts::Item(_) | Facts::Block => return Err(other_claim(facts)),
+        Facts::Item(_) | Facts::Block | Facts::Past(_) | Facts::History(_) => {
+            return Err(other_claim(facts));
+        }
     };
     let whole = if let Facts::Map { map, .. } = facts { Some(map.as_str()) } else { None };
     let Report { mut value, mut human, .. } = keys(facts.keys(), whole, says, expected)?;

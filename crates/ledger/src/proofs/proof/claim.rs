@@ -13,11 +13,12 @@ use crate::proto::TrxType;
 use crate::receipt::ReceiptError;
 use crate::state::entry::{Opened, ShownEntry, open_held};
 use crate::state::part::{CheckedPart, PartError, StatePart};
+use crate::state::records::WriteRecord;
 use crate::state::{SYSTEM, Value};
 use crate::trx;
 use crate::value_proof::ValueProofError;
 
-const fn wrong<T>(why: &'static str) -> Result<T, ProofError> {
+pub(super) const fn wrong<T>(why: &'static str) -> Result<T, ProofError> {
     Err(ProofError::Claim(why))
 }
 
@@ -33,9 +34,12 @@ impl Claim {
             Self::OldReceipt(old) => block.commitments().is_none() && old.header == *block,
             Self::OldValue(old) => block.commitments().is_none() && old.header == *block,
             Self::OldWritten(old) => block.commitments().is_none() && old.header == *block,
-            Self::Values { .. } | Self::Map { .. } | Self::Item(_) | Self::Write(_) => {
-                block.commitments().is_some()
-            }
+            Self::Values { .. }
+            | Self::Map { .. }
+            | Self::Item(_)
+            | Self::Write(_)
+            | Self::Past(_)
+            | Self::History(_) => block.commitments().is_some(),
             Self::Block => true,
         };
         if !fits {
@@ -67,7 +71,12 @@ impl Claim {
                 Facts::Map { map: map.clone(), entries }
             }
             Self::Item(item) => Facts::Item(Box::new(item.check(block, cipher)?)),
-            Self::Write(write) => write.check(block, cipher)?,
+            Self::Write(write) => {
+                let WriteRecord { replaced, item, .. } = write.record;
+                Facts::Write { entry: write.check(block, cipher)?, replaced, item }
+            }
+            Self::Past(past) => Facts::Past(Box::new(past.check(block, cipher)?)),
+            Self::History(history) => Facts::History(history.check(block, cipher)?),
             Self::OldReceipt(receipt) => {
                 receipt.verify_inclusion()?;
                 Facts::Item(Box::new(ProvedItem::of_receipt(receipt, cipher)))
@@ -95,11 +104,14 @@ impl Claim {
     }
 }
 
-fn checked<'a>(part: &'a StatePart, block: &BlockHeader) -> Result<CheckedPart<'a>, PartError> {
+pub(super) fn checked<'a>(
+    part: &'a StatePart,
+    block: &BlockHeader,
+) -> Result<CheckedPart<'a>, PartError> {
     part.check(&block.state_root().ok_or(PartError::Root)?)
 }
 
-fn fact(shown: &ShownEntry, opened: &Opened, cipher: Option<&SymmetricKey>) -> KeyFact {
+pub(super) fn fact(shown: &ShownEntry, opened: &Opened, cipher: Option<&SymmetricKey>) -> KeyFact {
     let ShownEntry { map, key, entry, .. } = shown;
     let content = match opened {
         Opened::Deleted => Content::Absent,
@@ -117,23 +129,33 @@ fn is_under(root: &Digest, leaf: &[u8], (index, count): (u32, u32), path: &[Dige
         || mutated(Mutant::LeafUnchecked)
 }
 
+/// Checks that a block has a write record at this position.
+pub(super) fn check_record(
+    block: &BlockHeader,
+    (index, record, path): (u32, &WriteRecord, &[Digest]),
+) -> Result<(), ProofError> {
+    let count = block.commitments().map_or(0, |named| named.writes);
+    if is_under(&block.write_set, &record.leaf(), (index, count), path) {
+        Ok(())
+    } else {
+        wrong("the block has no such write")
+    }
+}
+
 impl WriteClaim {
-    fn check(
+    /// What the key got.
+    pub(super) fn check(
         &self,
         block: &BlockHeader,
         cipher: Option<&SymmetricKey>,
-    ) -> Result<Facts, ProofError> {
+    ) -> Result<KeyFact, ProofError> {
         let Self { index, record, path, shown } = self;
-        let count = block.commitments().map_or(0, |named| named.writes);
-        if !is_under(&block.write_set, &record.leaf(), (*index, count), path) {
-            return wrong("the block has no such write");
-        }
+        check_record(block, (*index, record, path))?;
         if !record.is_of(shown) && !mutated(Mutant::WriteOfAnotherEntry) {
             return wrong("the write was to another key, or of another value");
         }
         let opened = shown.open().map_err(|_| PartError::WrongKey(shown.map.clone()))?;
-        let entry = fact(shown, &opened, cipher);
-        Ok(Facts::Write { entry, replaced: record.replaced, item: record.item })
+        Ok(fact(shown, &opened, cipher))
     }
 }
 

@@ -2,7 +2,9 @@
 
 use quorate_crypto::hash::Digest;
 
-use super::{Basis, Claim, Earlier, ItemClaim, Proof, Start, Tie, WriteClaim};
+use super::{
+    Basis, Claim, Earlier, HistoryClaim, ItemClaim, PastClaim, Proof, Start, Tie, WriteClaim,
+};
 use crate::block::{BlockHeader, Run, TrxLeaf};
 use crate::certificate::BareCertificate;
 use crate::codec::{Canonical, CodecError, Reader, VERSION_WITH_HISTORY, Writer};
@@ -123,12 +125,12 @@ impl Start {
 }
 
 impl Earlier {
-    fn write(&self, writer: &mut Writer) {
+    pub(super) fn write(&self, writer: &mut Writer) {
         writer.part(&self.header);
         write_path(writer, &self.path);
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         Ok(Self { header: reader.whole("header")?, path: read_path(reader)? })
     }
 }
@@ -155,10 +157,7 @@ impl Claim {
             }
             Self::Write(write) => {
                 writer.u8(3);
-                writer.u32(write.index);
-                write.record.write(writer);
-                write_path(writer, &write.path);
-                write.shown.write(writer);
+                write.write(writer);
             }
             Self::OldReceipt(receipt) => {
                 writer.u8(4);
@@ -173,6 +172,14 @@ impl Claim {
                 writer.part(&**written);
             }
             Self::Block => writer.u8(7),
+            Self::Past(past) => {
+                writer.u8(8);
+                past.write(writer);
+            }
+            Self::History(history) => {
+                writer.u8(9);
+                history.write(writer);
+            }
         }
     }
 
@@ -187,17 +194,32 @@ impl Claim {
             },
             1 => Self::Map { map: map(reader)?, part: StatePart::read(reader)? },
             2 => Self::Item(Box::new(ItemClaim::read(reader)?)),
-            3 => Self::Write(Box::new(WriteClaim {
-                index: reader.u32()?,
-                record: WriteRecord::read(reader)?,
-                path: read_path(reader)?,
-                shown: ShownEntry::read(reader)?,
-            })),
+            3 => Self::Write(Box::new(WriteClaim::read(reader)?)),
             4 => Self::OldReceipt(Box::new(reader.whole("receipt")?)),
             5 => Self::OldValue(Box::new(reader.whole("proof of a value")?)),
             6 => Self::OldWritten(Box::new(reader.whole("writes")?)),
             7 => Self::Block,
+            8 => Self::Past(Box::new(PastClaim::read(reader)?)),
+            9 => Self::History(Box::new(HistoryClaim::read(reader)?)),
             _ => return Err(CodecError::Invalid("kind of claim")),
+        })
+    }
+}
+
+impl WriteClaim {
+    pub(super) fn write(&self, writer: &mut Writer) {
+        writer.u32(self.index);
+        self.record.write(writer);
+        write_path(writer, &self.path);
+        self.shown.write(writer);
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self {
+            index: reader.u32()?,
+            record: WriteRecord::read(reader)?,
+            path: read_path(reader)?,
+            shown: ShownEntry::read(reader)?,
         })
     }
 }

@@ -54,6 +54,51 @@ pub enum Facts {
     Written(Vec<KeyFact>),
     /// Nothing beside the block.
     Block,
+    /// What keys had after this block or an earlier one.
+    Past(Box<PastFacts>),
+    /// Consecutive writes to a key.
+    History(HistoryFacts),
+}
+
+/// What keys of a map had after a block.
+#[derive(Clone, PartialEq, Debug)]
+pub struct PastFacts {
+    /// The block.
+    pub at: BlockHeader,
+    /// The time of the next block in nanoseconds, if the proof has it.
+    pub until: Option<i64>,
+    /// The map's name.
+    pub map: String,
+    /// Whether `entries` are all keys that had a value.
+    pub is_whole: bool,
+    /// In the order of their keys.
+    pub entries: Vec<KeyFact>,
+}
+
+/// Writes to a key between which there is no other.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct HistoryFacts {
+    /// The map's name.
+    pub map: String,
+    /// The key.
+    pub key: Vec<u8>,
+    /// Whether no write follows these, up to the claim's block.
+    pub is_latest: bool,
+    /// Newest first.
+    pub writes: Vec<WriteFact>,
+    /// The version before the oldest of them: [`Version::NONE`], [`Version::CONVERTED`], or that of a further write.
+    pub next: Version,
+}
+
+/// A write in a history.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct WriteFact {
+    /// What the key got.
+    pub entry: KeyFact,
+    /// The item that has written.
+    pub item: TrxId,
+    /// The time of its block, in nanoseconds.
+    pub time: i64,
 }
 
 /// What a key has.
@@ -80,13 +125,24 @@ impl KeyFact {
 }
 
 impl Facts {
-    /// The keys that the facts name. Those of a transaction are in [`ProvedItem::written`].
+    /// The time of facts that are older than the block of their claim. A recent block does not make them recent.
+    pub(super) fn earlier_time(&self, block: &BlockHeader) -> Option<i64> {
+        match self {
+            Self::Past(past) if past.at.id < block.id => Some(past.at.timestamp),
+            Self::History(page) if !page.is_latest => page.writes.first().map(|write| write.time),
+            _ => None,
+        }
+    }
+
+    /// The keys that the facts name. Those of a transaction are in [`ProvedItem::written`], and a history has
+    /// its writes.
     #[must_use]
     pub fn keys(&self) -> &[KeyFact] {
         match self {
             Self::Values(entries) | Self::Map { entries, .. } | Self::Written(entries) => entries,
             Self::Write { entry, .. } => std::slice::from_ref(entry),
-            Self::Item(_) | Self::Block => &[],
+            Self::Past(past) => &past.entries,
+            Self::Item(_) | Self::History(_) | Self::Block => &[],
         }
     }
 }

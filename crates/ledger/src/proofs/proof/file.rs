@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::basis::Ground;
-use super::{Proof, ProvedClaim};
+use super::{Facts, Proof, ProvedClaim};
 use crate::anchor::{Anchor, AnchorKind};
 use crate::heads::{Heads, HeadsError};
 use crate::ids::GroupId;
@@ -60,6 +60,11 @@ impl ProofFile {
 }
 
 impl Proof {
+    /// What the claim says about the block that the proof names. It does not check that the ledger has that block.
+    pub fn claimed(&self) -> Result<Facts, ProofError> {
+        self.claim.check(self.basis.block(), None)
+    }
+
     fn check(&self, trust: &Trust, heads: Option<&Heads>) -> Result<ProvedClaim, ProofError> {
         let Ground { mut standing, view } = self.basis.check(trust)?;
         let (block, header) = (self.basis.block(), self.basis.header());
@@ -72,6 +77,9 @@ impl Proof {
             None => trust.check_age(Some(block.timestamp))?,
         }
         let facts = self.claim.check(block, trust.group.as_ref().map(|group| &group.cipher_key))?;
+        if let Some(time) = facts.earlier_time(block) {
+            trust.check_age(Some(time))?;
+        }
         let is_later = trust.anchor.is_none_or(|anchor| anchor.head < header.id);
         let may_move = is_later && standing.level != Level::Signed;
         let anchor = view.as_ref().filter(|_| may_move).map(|view| Anchor {

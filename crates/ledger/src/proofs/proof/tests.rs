@@ -3,6 +3,7 @@ mod cases;
 mod claims;
 mod histories;
 mod older;
+mod past;
 mod sizes;
 mod world;
 
@@ -50,6 +51,9 @@ fn all_cases() -> Cases {
     parts.iter().for_each(|add| add(story, &mut cases));
     older::upgraded(&mut cases);
     older::with_view_chains(&mut cases);
+    past::values(&mut cases);
+    past::histories(&mut cases);
+    past::upgraded(&mut cases);
     cases
 }
 

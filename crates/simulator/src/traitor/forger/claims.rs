@@ -36,7 +36,11 @@ pub fn forgeries(proof: &Proof, truth: &Truth) -> Vec<(&'static str, Proof)> {
             moved.index += 1;
             vec![("an old trx at another place", Claim::OldReceipt(moved))]
         }
-        Claim::OldValue(_) | Claim::OldWritten(_) | Claim::Block => Vec::new(),
+        Claim::OldValue(_)
+        | Claim::OldWritten(_)
+        | Claim::Block
+        | Claim::Past(_)
+        | Claim::History(_) => Vec::new(),
     };
     let mut other = Proof { basis: proof.basis.clone(), claim: Claim::Block };
     match &mut other.basis {

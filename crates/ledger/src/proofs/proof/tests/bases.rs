@@ -268,7 +268,7 @@ pub fn of_a_node(story: &Story, cases: &mut Cases) {
     );
     refused(
         "an unknown claim",
-        Case::of(&proof).bytes(&proof, |bytes| *bytes.last_mut().unwrap() = 8),
+        Case::of(&proof).bytes(&proof, |bytes| *bytes.last_mut().unwrap() = 10),
         "kind of claim",
     );
     refused("another version", Case::of(&proof).bytes(&proof, |bytes| bytes[0] = 2), "version");

@@ -192,6 +192,26 @@ fn facts(block: &BlockHeader, standing: &Standing, anchor: Option<Anchor>, facts
             })
         }
         Facts::Block => json!({ "claim": "block" }),
+        Facts::Past(past) => json!({
+            "claim": "past",
+            "map": past.map,
+            "whole": past.is_whole,
+            "entries": entries,
+            "at": past.at.id,
+            "at_hash": past.at.hash(),
+            "at_time": past.at.timestamp.to_string(),
+            "until": past.until.map(|time| time.to_string()),
+        }),
+        Facts::History(HistoryFacts { map, key, is_latest, writes, next }) => {
+            let entries = Value::from_iter(writes.iter().map(|write| {
+                let mut shown = entry(&write.entry);
+                (shown["item_id"], shown["time"]) =
+                    (json!(write.item), json!(write.time.to_string()));
+                shown
+            }));
+            let (key, next) = (STANDARD.encode(key), pair(*next));
+            json!({ "claim": "history", "map": map, "key": key, "latest": is_latest, "entries": entries, "next": next })
+        }
     };
     let common = json!({
         "level": standing.level,

@@ -32,13 +32,15 @@ pub struct World {
     pub blocks: BTreeMap<u64, (Block, WriteSet)>,
     /// Opens the age files.
     pub reader: EncryptKey,
+    /// That of the blocks that it executes.
+    pub time: i64,
 }
 
 impl World {
     pub fn founded_in(format: Format) -> Self {
         let (group, state) = (GroupFixture::owned_by(member(1), Some(format)), State::new());
         let (tree, reader) = (StateTree::of(&state), EncryptKey::generate(&mut rng(3)));
-        Self { group, state, tree, blocks: BTreeMap::new(), reader }
+        Self { group, state, tree, blocks: BTreeMap::new(), reader, time: NOW }
     }
 
     /// The owner makes a `bft` view of so many members.
@@ -138,6 +140,7 @@ impl World {
             block.header.write_set = writes.digest();
             block.header.roots.as_mut().unwrap().checkpoint_root = self.tree.root();
         }
+        block.header.timestamp = self.time;
         self.append(block.header.clone());
         self.blocks.insert(id.0, (block, writes));
     }
@@ -173,7 +176,7 @@ impl World {
         Seed::new(self.group.descriptor(), Vec::new(), Some(&self.group.owner))
     }
 
-    fn earlier(&self, id: u64, later: u64) -> Earlier {
+    pub fn earlier(&self, id: u64, later: u64) -> Earlier {
         Earlier {
             header: self.header(id),
             path: self.group.history.path(id, later).unwrap_or_default(),
@@ -254,10 +257,33 @@ impl World {
 
     pub fn written(&self, (block, place): (u64, u32), map: &str, key: &str) -> WriteClaim {
         let writes = &self.blocks[&block].1;
-        let index = writes.find_record(place, map, key.as_bytes()).unwrap();
-        let (found, path) = (&writes.records()[index], writes.record_tree().proof(index).unwrap());
-        let shown = self.discloser().show(map, key.as_bytes(), &found.shown.entry);
-        WriteClaim { index: index as u32, record: found.record, path, shown }
+        let name = (map, key.as_bytes());
+        WriteClaim::of((writes, &writes.record_tree()), name, place, &self.discloser()).unwrap()
+    }
+
+    /// A claim about the past, for the head.
+    pub fn gather(&self, map: &str, goal: Goal) -> Result<Claim, Ungathered> {
+        Ok(self.gather_with(map, goal, None)?.0)
+    }
+
+    /// The same with the block of the successor. It also gives the blocks that it has read.
+    pub fn gather_with(
+        &self,
+        map: &str,
+        goal: Goal,
+        successor: Option<BlockId>,
+    ) -> Result<(Claim, Vec<u64>), Ungathered> {
+        let (head, present) = (self.group.head.0, (self.state.clone(), self.tree.clone()));
+        let (mut gatherer, mut read) =
+            (Gatherer::new(head, present, map.to_owned(), goal), Vec::new());
+        gatherer.plan(|_, _| successor)?;
+        loop {
+            let Some(BlockId(id)) = gatherer.wanted().next() else { break };
+            let writes = self.blocks.get(&id).map(|(_, writes)| writes);
+            gatherer.take(self.earlier(id, head.0), writes, &self.discloser())?;
+            read.push(id);
+        }
+        Ok((gatherer.finish(&self.discloser()), read))
     }
 }
 
