@@ -109,8 +109,13 @@ class Peers(PeerCase):
     @tries("wire-format.md", "| incoming streams of a peer | 8 |")
     def test_streams(self, limit):
         peer = self.peer()
-        answers = [peer.open("packets/1").read(1) for _ in range(10 * limit)]
-        self.assertEqual(answers, [b"\1"] * limit + [b""] * 9 * limit)
+        streams = []
+        for _ in range(10 * limit):
+            streams.append(peer.open("packets/1"))
+            self.assertEqual(streams[-1].read(1), b"\1")
+        self.assertEqual([stream.read(1) for stream in streams[:-limit]], [b""] * 9 * limit)
+        streams[-limit].send(self.packet(KIB))
+        self.reaches("rex_in_bytes_total", KIB // 2)
 
     @slow
     @tries("wire-format.md", "| a frame that has begun | 30 s |")

@@ -4,6 +4,9 @@
 //! A frame draws on the node's budget as its bytes arrive. When the budget is used up, the oldest unfinished
 //! frame gives way. So frames never wait for each other in a circle, and peers that stop in the middle of a frame
 //! cannot keep others out.
+//!
+//! When this node closes a connection, yamux neither ends its streams nor wakes their readers. So a reader also
+//! ends when its peer has no connection left, and when the peer has opened [`MAX_STREAMS`] newer streams.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::ErrorKind;
@@ -57,7 +60,8 @@ pub struct Budgets {
 #[derive(Debug)]
 struct PeerBudget {
     room: Arc<Semaphore>,
-    streams: usize,
+    /// Oldest first. A reader ends when its sender is dropped.
+    readers: VecDeque<oneshot::Sender<()>>,
 }
 
 /// A packet counts at least so many bytes, for what the node keeps beside it.
@@ -137,27 +141,46 @@ impl Budgets {
         }
     }
 
-    fn open(&self, peer: PeerId) -> Option<Arc<Semaphore>> {
+    /// Counts a new stream. Returns the peer's budget, and what tells the stream's reader to end.
+    fn open(&self, peer: PeerId) -> (Arc<Semaphore>, oneshot::Receiver<()>) {
         let mut peers = self.peers.lock();
         let entry = peers.entry(peer).or_insert_with(|| PeerBudget {
             room: Arc::new(Semaphore::new(MAX_PEER_INBOUND_KIB)),
-            streams: 0,
+            readers: VecDeque::new(),
         });
-        if entry.streams >= MAX_STREAMS {
-            return None;
+        if entry.readers.len() >= MAX_STREAMS {
+            entry.readers.pop_front();
         }
-        entry.streams += 1;
-        Some(Arc::clone(&entry.room))
+        let (sender, ended) = oneshot::channel();
+        entry.readers.push_back(sender);
+        (Arc::clone(&entry.room), ended)
     }
 
+    /// Forgets the readers of a peer that have ended.
     fn close(&self, peer: PeerId) {
         let mut peers = self.peers.lock();
         if let Some(entry) = peers.get_mut(&peer) {
-            entry.streams -= 1;
-            if entry.streams == 0 {
+            entry.readers.retain(|reader| !reader.is_closed());
+            if entry.readers.is_empty() {
                 peers.remove(&peer);
             }
         }
+    }
+
+    /// Ends the readers of a peer that has no connection left, after a time for the frames that have arrived.
+    pub fn disconnected(&self, peer: PeerId) {
+        if let Some(entry) = self.peers.lock().remove(&peer) {
+            tokio::spawn(async move {
+                sleep(GRACE).await;
+                drop(entry);
+            });
+        }
+    }
+
+    /// The number of streams that count for a peer.
+    #[cfg(test)]
+    pub fn streams(&self, peer: PeerId) -> usize {
+        self.peers.lock().get(&peer).map_or(0, |entry| entry.readers.len())
     }
 }
 
@@ -169,10 +192,7 @@ pub async fn accept(
     commands: mpsc::Sender<SwarmCommand>,
 ) {
     while let Some((peer, stream)) = incoming.next().await {
-        let Some(room) = shared.budgets.open(peer) else {
-            tracing::debug!(%peer, "too many streams");
-            continue;
-        };
+        let (room, ended) = shared.budgets.open(peer);
         let shared = Arc::clone(&shared);
         let (links, commands) = (Arc::clone(&links), commands.clone());
         tokio::spawn(async move {
@@ -188,6 +208,7 @@ pub async fn accept(
             let mut stopped = shared.stopped.subscribe();
             tokio::select! {
                 () = reader.run(stream) => {}
+                _ = ended => {}
                 _ = stopped.wait_for(|stop| *stop) => {}
             }
             shared.budgets.close(peer);
@@ -332,6 +353,19 @@ mod tests {
     fn hanging(bytes: usize) -> impl AsyncRead + Unpin {
         let first = stream::iter([Ok::<_, std::io::Error>(vec![0_u8; bytes])]);
         first.chain(stream::pending()).into_async_read()
+    }
+
+    #[tokio::test]
+    async fn streams_that_never_end_do_not_keep_a_peer_out() {
+        let (budgets, peer) = (Budgets::new(ByteBudget::default()), PeerId::random());
+        let mut readers: Vec<_> = (0..=MAX_STREAMS).map(|_| budgets.open(peer).1).collect();
+        let has_ended = |reader: &mut oneshot::Receiver<()>| reader.now_or_never().is_some();
+        assert!(has_ended(&mut readers.remove(0)));
+        assert!(!readers.iter_mut().any(has_ended));
+        budgets.disconnected(peer);
+        let (_, mut newest) = budgets.open(peer);
+        futures::future::join_all(readers).await;
+        assert!(!has_ended(&mut newest), "it belongs to the next connection");
     }
 
     #[tokio::test]

@@ -41,7 +41,7 @@ pub const MAX_PAYLOAD: usize = 16 * 1024 * 1024;
 /// How many KiB of packets of one peer may be between reading and the end of their check.
 pub const MAX_PEER_INBOUND_KIB: usize = 4 * 1024;
 
-/// Largest number of open incoming streams of one peer.
+/// Largest number of open incoming streams of one peer. A further one ends the oldest.
 pub const MAX_STREAMS: usize = 8;
 
 /// Largest sum of the bytes of queued frames, for each lane.

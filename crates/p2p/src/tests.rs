@@ -199,6 +199,7 @@ async fn a_peer_that_sends_rubbish_is_banned() {
     }
     until("the peer is disconnected", || a.peers().is_empty()).await;
     assert!(*judged.lock() >= 4);
+    until("its streams have ended", || a.shared.budgets.streams(b.peer_id()) == 0).await;
     a.stop().await;
     b.stop().await;
 }

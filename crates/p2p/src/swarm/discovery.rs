@@ -286,6 +286,7 @@ impl Task {
         self.shared.book.lock().left(&peer, now_ms());
         self.plan_dial(peer, Instant::now());
         self.links.set_connected(peer, false);
+        self.shared.budgets.disconnected(peer);
         self.subscribed.remove(&peer);
         for group in self.groups.values_mut() {
             group.waiting.remove(&peer);
