@@ -137,11 +137,30 @@ def proof(data):
     case = proof_cases()[int.from_bytes(data[:1]) % len(proof_cases())]
     found = read_proof(case["file"] | {"proof": base64.b64encode(data[1:]).decode()}, trust_of(case))
     assert found.block.group == case["facts"]["group_id"]
-    if found.block.hash.hex() == case["facts"]["block_hash"] and case["facts"]["claim"] in ("values", "map"):
-        true = {(one["map"], binary(one, "key")): one for one in case["facts"]["entries"]}
-        for one in found.claim.values:
-            fact = true.get(one[:2], {"state": "closed"})
-            assert one.is_closed or fact["state"] == "closed" or one.value == (fact["value"] and binary(fact, "value"))
+    facts, past, history = case["facts"], found.claim.past, found.claim.history
+    if found.block.hash.hex() != facts["block_hash"]:
+        return
+    if facts["claim"] in ("values", "map"):
+        agree(found.claim.values, facts["entries"])
+    if past and facts["claim"] == "past" and past.at.id == facts["at"]:
+        agree(past.values, facts["entries"])
+        assert not (past.is_whole and facts["whole"] and past.map == facts["map"]) or len(past.values) == len(
+            facts["entries"]
+        )
+    if history and facts["claim"] == "history" and (history.map, history.key) == (facts["map"], binary(facts, "key")):
+        shown, true = [list(one.record.version) for one in history.writes], [one["version"] for one in facts["entries"]]
+        assert not (history.is_latest and facts["latest"]) or shown[: len(true)] == true[: len(shown)]
+        for one in history.writes:
+            agree(
+                [one.record.stored], [fact for fact in facts["entries"] if tuple(fact["version"]) == one.record.version]
+            )
+
+
+def agree(values, entries):
+    true = {(one["map"], binary(one, "key")): one for one in entries}
+    for one in values:
+        fact = true.get(one[:2], {"state": "closed"})
+        assert one.is_closed or fact["state"] == "closed" or one.value == (fact["value"] and binary(fact, "value"))
 
 
 def heads(data):

@@ -9,7 +9,7 @@ from quorate._options import demanding, trust_in
 from quorate.verify import basis, g2
 from quorate.verify.blake3 import blake3
 from quorate.verify.hashes import Frontier, merkle_root
-from quorate.verify.proof import read_proof
+from quorate.verify.proof import KIND, read_proof
 from vectors_test import vectors
 
 RESTS_ON = {
@@ -26,7 +26,17 @@ def encoded(data):
 
 def entry(one):
     state = "closed" if one.unreadable else "absent" if one.value is None else "plain"
-    return {"map": one.map, "key": encoded(one.key), "state": state, "value": encoded(one.value)}
+    return {
+        "map": one.map,
+        "key": encoded(one.key),
+        "state": state,
+        "value": encoded(one.value),
+        "version": one.version,
+    }
+
+
+def version(parts):
+    return None if parts in (None, [0, 0]) else "{}.{}".format(*parts)
 
 
 def facts_of(case):
@@ -46,7 +56,14 @@ def facts_of(case):
         facts |= {"trx_id": receipt.trx_id, "sender": receipt.sender, "result": receipt.status}
     if proved.post:
         facts["content"] = encoded(proved.post.data)
-    return facts | {"entries": [entry(one) for one in proved.values or proved.changes]}
+    if case["name"].startswith("past"):
+        facts["until"] = proved.until_ns and str(proved.until_ns)
+    if chain := proved.history:
+        facts |= {"map": chain.map, "key": encoded(chain.key), "latest": chain.is_latest, "next": chain.earlier}
+        facts["writes"] = [(one.trx_id, str(one.time_ns)) for one in proved.changes]
+    # The vectors have only the versions that a ledger records.
+    versions = {} if case["file"]["kind"] == KIND else {"version": None}
+    return facts | {"entries": [entry(one) | versions for one in proved.values or proved.changes]}
 
 
 def expected(facts):
@@ -57,7 +74,19 @@ def expected(facts):
     if "result" in facts:
         found["result"] = facts["result"] and facts["result"]["status"]
     if "entries" in facts:
-        found["entries"] = [{name: one[name] for name in one if name != "version"} for one in facts["entries"]]
+        found["entries"] = [
+            {name: one[name] for name in ("map", "key", "state", "value")}
+            | {"version": None if one["state"] == "absent" else version(one.get("version"))}
+            for one in facts["entries"]
+        ]
+    if facts.get("claim") == "past":
+        found |= {"block_id": facts["at"], "block_hash": facts["at_hash"], "time": facts["at_time"]}
+        found["map"] = facts["map"] if facts["whole"] else None
+    if facts.get("claim") == "history":
+        found |= {"next": version(facts["next"]), "writes": [(one["item_id"], one["time"]) for one in facts["entries"]]}
+        if not facts["latest"]:
+            found |= {"block_id": facts["entries"][0]["version"][0], "time": facts["entries"][0]["time"]}
+            del found["block_hash"]
     return found
 
 

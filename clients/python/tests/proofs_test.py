@@ -276,9 +276,8 @@ class Lies(Case):
     @for_each("bft/5")
     def test_in_a_history_or_stream(self, group):
         written = [b"first", b"honest", b"last"]
-        blocks = [group.put(M, "k", value).block for value in written]
-        with self.refuses("out of place"):
-            list(self.lying(f"version={blocks[0]}.0", group).history(M, "k"))
+        for value in written:
+            group.put(M, "k", value)
         with self.refuses("written something else"):
             list(self.lying("forge", group).history(M, "k"))
         for lie, kind, why, delivered in [

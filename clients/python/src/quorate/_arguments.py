@@ -1,6 +1,10 @@
 """Checks the arguments of the calls on maps."""
 
+import re
+
 from .errors import InvalidInput
+from .results import ANY, Write
+from .verify.maps import MapWrite
 
 
 def given_bytes(data: str | bytes) -> bytes:
@@ -20,3 +24,27 @@ def given_text(text: str, what: str) -> str:
 
 def given_map(map: str) -> str:
     return given_text(map, "the name of a map")
+
+
+def _condition(write: Write) -> tuple[bool, bytes | None, str | None]:
+    expected, version = write.expected, write.expected_version
+    if version is ANY:
+        return expected is not ANY, None if expected is None or expected is ANY else given_bytes(expected), None
+    if expected is not ANY:
+        raise InvalidInput("a write has two conditions", "pass either expected or expected_version")
+    if version is not None and not (isinstance(version, str) and re.fullmatch("[0-9A-Za-z._-]{1,64}", version)):
+        raise InvalidInput(f"{version!r} is not a version", "pass the `version` of a result, unchanged")
+    return True, None, version
+
+
+def given_write(write: Write) -> MapWrite:
+    map, key, value = given_map(write.map), given_bytes(write.key), write.value
+    if write.add is None:
+        if value is ANY:
+            raise InvalidInput("a write has no value", "pass a value, None to delete the key, or a number as add")
+        return MapWrite(map, key, None if value is None else given_bytes(value), *_condition(write))
+    if type(write.add) is not int or not -(2**63) <= write.add < 2**63:
+        raise InvalidInput("what is added is no whole number of 64 bits", "pass an int, for money in its smallest unit")
+    if (value, write.expected, write.expected_version) != (ANY, ANY, ANY):
+        raise InvalidInput("a write that adds takes no value and no condition", "let a rule bound the sum")
+    return MapWrite(map, key, None, amount=write.add)

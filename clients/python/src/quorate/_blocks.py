@@ -19,7 +19,7 @@ from ._members import Members
 from ._position import Position
 from ._proved import post_of, receipt_of, values_of
 from ._prover import UPGRADE, Prover
-from ._sent import check_writes
+from ._sent import added_to, check_writes, read_sum
 from .errors import InvalidInput, MissingHistory, NodeError, NotFinal, StaleAnswer
 from .results import Post, Receipt, Value
 from .signer import Signer
@@ -45,6 +45,7 @@ from .verify.state import Stored
 from .verify.trust import Trust
 from .verify.trx import Trx
 from .verify.value import FORMAT_WITH_ROOT, ValueProof
+from .verify.version import Version
 
 _HIDDEN_POSTS = (
     "before block format 5 only nodes can decrypt the posts of a private group, so their content has no proof"
@@ -217,6 +218,10 @@ class BlockLedger(Ledger):
         proof = self._upgraded().prove(query)
         return proof, self._noted(proof)
 
+    def fresh_proof(self, query: Query, check: Callable[[Proof], None]) -> tuple[Proof, Position]:
+        proof = self._upgraded().fresh(query, check)
+        return proof, self._noted(proof)
+
     def export(self, query: Query, anchor: Anchor | None) -> Proof:
         """A proof for the holder of another anchor, or from view 0. Its block is in the client's history."""
         prover = self._upgraded()
@@ -227,7 +232,7 @@ class BlockLedger(Ledger):
         prover.require_block(proof.block.id, proof.block.hash)
         return proof
 
-    def _latest(self, query: Query) -> tuple[Proof, Position]:
+    def latest(self, query: Query) -> tuple[Proof, Position]:
         """A proof of format 5 about the present."""
         floor, proof = self.seen.block, self._upgraded().latest(query)
         if proof.block.id < floor:
@@ -250,12 +255,9 @@ class BlockLedger(Ledger):
     def value(self, map: str, key: bytes) -> Value:
         if not self.prover() and (found := self._value_by_views(map, key)):
             return found
-        return values_of(*self.stored(map, key))[0]
-
-    def stored(self, map: str, key: bytes) -> tuple[Proof, Position]:
-        proof, at = self._latest({"map": map, "key_hex": key.hex()})
+        proof, at = self.latest({"map": map, "key_hex": key.hex()})
         require([one[:2] for one in proof.claim.values] == [(map, key)], "the proof is of another key")
-        return proof, at
+        return values_of(proof, at)[0]
 
     def _value_by_views(self, map: str, key: bytes) -> Value | None:
         """None if the group has been upgraded."""
@@ -298,7 +300,7 @@ class BlockLedger(Ledger):
         return Value(map, key, value, at.block, str(at), kept, unreadable, verified, proof.header.time, basis)
 
     def whole_map(self, map: str) -> list[Value]:
-        proof, at = self._latest({"map": map})
+        proof, at = self.latest({"map": map})
         require(proof.claim.whole_map == map, "the proof is of another map")
         return values_of(proof, at)
 
@@ -384,7 +386,26 @@ class BlockLedger(Ledger):
             self.unverifiable(
                 f"transaction {trx_id} is final, but the node shows no key for the values that it has encrypted"
             )
-        return replace(receipt, verified=is_open)
+        sums = {name: self._sum(receipt, *name) for name in added_to(writes)} if receipt.status == "done" else {}
+        return replace(receipt, verified=is_open, sums=sums)
+
+    def _sum(self, receipt: Receipt, map: str, key: bytes) -> int:
+        """The number that a transaction has left in a key, by its write record."""
+        write = self.proof({"map": map, "key_hex": key.hex(), "version": receipt.version or ""})[0].claim.write
+        found = write and (*write.record.stored[:2], str(write.record.version), write.record.trx_id)
+        require(found == (map, key, receipt.version, receipt.trx_id), "the sum is that of another write")
+        return read_sum(write.record.stored.value if write else None)
+
+    def require_operations(self, writes: list[MapWrite]) -> None:
+        if not self.has_proofs():
+            raise InvalidInput("`add` and versions need block format 5", UPGRADE)
+        for one in writes:
+            if one.version is not None and not Version.parse(one.version):
+                raise InvalidInput(f"{one.version!r} is no version of this group", "pass the `version` of a result")
+            if one.amount is not None and self.is_hidden(one.map):
+                raise InvalidInput(
+                    "the producers of a private group cannot add to an encrypted value", "use a map named public:..."
+                )
 
     def proves_conditions(self) -> bool:
         if self.prover() or self._committees.views[-1].format > 1:
@@ -431,7 +452,7 @@ class BlockLedger(Ledger):
                 at, _ = self._certify(*certified)
                 self.trust.require_recent(at.block, certified[0].time, began)
                 return at
-        proof, at = self._latest({})
+        proof, at = self.latest({})
         require(proof.claim == Claim(), "the proof is not of the node's head")
         return at
 

@@ -9,16 +9,21 @@ from itertools import chain
 
 from ._blocks import BlockLedger
 from ._ledger import Ledger
-from ._proved import change_of, place_of_write
+from ._position import Position
+from ._proved import change_in
 from .errors import MissingHistory
 from .results import Change
 from .verify.codec import member, require
-from .verify.state import Version
+from .verify.past import History, ProvedWrite
+from .verify.proof import Proof
+from .verify.version import Version
 
 _OUT_OF_PLACE = "the history has a block out of place"
 _CHARTER = "quorate.group", b"charter"
 _PAGE = 20
 """Changes in a page. Pages carry values that the client does not use, and 20 of the largest fit into an answer."""
+_PROVED_PAGE = 100
+"""Writes in a page with a proof. The node ends a page of large values earlier."""
 
 
 def _blocks(ledger: Ledger, map: str, key: bytes, newest_first: bool) -> Iterator[int]:
@@ -64,42 +69,53 @@ def _listed(ledger: Ledger, map: str, key: bytes, newest_first: bool, end: int |
         yield from reversed(found) if newest_first else found
 
 
-def _versions(ledger: BlockLedger, map: str, key: bytes) -> tuple[Version | None, int]:
-    """The version that a key has now, and the group's first block of format 5, which has written the charter."""
-    (found,), (charter,) = ledger.stored(map, key)[0].claim.values, ledger.stored(*_CHARTER)[0].claim.values
-    require(charter.version, "the group's state has no charter")
-    return found.version, charter.version.block if charter.version else 0
+def answer_to(proof: Proof, map: str, key: bytes, first: Version | None = None) -> History:
+    """Compares a page with the question: it begins with the version `first`, or else with the key's last write."""
+    page = proof.claim.history
+    require(page and (page.map, page.key) == (map, key), "the proof is not the history of this key")
+    assert page
+    begins = page.writes and page.writes[0].record.version == first if first else page.is_latest
+    require(begins, "the history has a write out of place")
+    return page
 
 
-def _chained(ledger: BlockLedger, map: str, key: bytes, version: Version | None) -> Iterator[Change]:
-    """The writes of format 5 up to a version, the newest first."""
-    while version and version.block:
+def _pages(ledger: BlockLedger, map: str, key: bytes) -> Iterator[tuple[Proof, Position, ProvedWrite]]:
+    """The writes of format 5, the newest first. Their versions fall, so the pages end."""
+    query, first = {"map": map, "key_hex": key.hex(), "history": "true", "limit": str(_PROVED_PAGE)}, None
+    while not first or first.block:
         with ledger.http.call():
-            proof, at = ledger.proof({"map": map, "key_hex": key.hex(), "version": f"{version.block}.{version.place}"})
-            record = proof.claim.write
-            require(record and record.stored[:2] == (map, key), "the proof is of another key")
-            assert record
-            require(record.stored.version == version, "the history has a write out of place")
-            # A record names its transaction, but only that shows the sender.
-            item = ledger.final(record.trx_id, once=True)[1] if record.trx_id else None
-        place = place_of_write(proof.block, proof.claim.write_index, at)
-        yield change_of(record, item, proof.block, place, proof.basis)
-        version = record.replaced
+            proof, at = ledger.proof(query | {"version": str(first)}) if first else ledger.latest(query)
+        page = answer_to(proof, map, key, first)
+        yield from ((proof, at, write) for write in page.writes)
+        first = page.next
+
+
+def _chained(ledger: BlockLedger, map: str, key: bytes, newest_first: bool) -> Iterator[Change]:
+    writes = _pages(ledger, map, key)
+    for proof, at, write in writes if newest_first else reversed(list(writes)):
+        # A record names its transaction, but only that shows the sender.
+        with ledger.http.call():
+            item = ledger.final(write.record.trx_id, once=True)[1] if write.record.trx_id else None
+        yield change_in(proof, at, write, item)
+
+
+def _first_block(ledger: BlockLedger) -> int:
+    """The group's first block of format 5, which has written the charter."""
+    charter, _ = ledger.system_entry(*_CHARTER)
+    require(charter.version, "the group's state has no charter")
+    return charter.version.block if charter.version else 0
 
 
 def changes_of(ledger: Ledger, map: str, key: bytes, newest_first: bool) -> Iterator[Change]:
     with ledger.http.call():
         # A system map keeps no tombstones, so its chains of versions break.
         chained = ledger if isinstance(ledger, BlockLedger) and not map.startswith("quorate.") else None
-        found = _versions(chained, map, key) if chained and chained.has_proofs() else None
-        if not found and ledger.trust.max_age is not None:
+        first = _first_block(chained) if chained and chained.has_proofs() else None
+        if not first and ledger.trust.max_age is not None:
             ledger.head()
-    if not chained or not found:
+    if not chained or not first:
         yield from _listed(ledger, map, key, newest_first)
         return
-    version, first = found
-    newer, older = (
-        _chained(chained, map, key, version),
-        _listed(ledger, map, key, newest_first, first) if first > 1 else (),
-    )
-    yield from chain(newer, older) if newest_first else chain(older, reversed(list(newer)))
+    newer = _chained(chained, map, key, newest_first)
+    older = _listed(ledger, map, key, newest_first, first) if first > 1 else ()
+    yield from chain(newer, older) if newest_first else chain(older, newer)

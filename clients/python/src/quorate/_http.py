@@ -94,6 +94,7 @@ def _refusal(response: httpx.Response, body: bytes) -> QuorateError:
         refusal = NodeError(
             f"the server answers with status {status}", "check the URL, and any proxy before the node", status
         )
+    refusal.headers = dict(response.headers)
     if re.fullmatch("[0-9]{1,9}", seconds := response.headers.get("retry-after", "")):
         refusal.retry_after = int(seconds)
     if refusal.cause == "over_quota":
@@ -235,6 +236,13 @@ class Http:
 
     def raw(self, path: str, query: Query | None = None, headers: Mapping[str, str] | None = None) -> bytes:
         return self.repeated(lambda: self._body(self._open("GET", path, query, headers, None)))
+
+    def with_headers(self, path: str, query: Query) -> tuple[bytes, Mapping[str, str]]:
+        def read() -> tuple[bytes, Mapping[str, str]]:
+            response = self._open("GET", path, query, None, None)
+            return self._body(response), response.headers
+
+        return self.repeated(read)
 
     def get(self, path: str, query: Query | None = None, headers: Mapping[str, str] | None = None) -> Any:
         return parse(self.raw(path, query, headers))

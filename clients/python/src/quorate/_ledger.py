@@ -189,6 +189,10 @@ class Ledger(ABC):
         """Whether the group has block format 5, whose proofs open what only nodes can decrypt."""
         return False
 
+    def require_operations(self, writes: list[MapWrite]) -> None:
+        """Raises InvalidInput if the group cannot do these writes, of which one adds or expects a version."""
+        return None
+
     def unverifiable(self, why: str, remedy: str = "") -> None:
         """Returns only if the caller accepts answers without proof."""
         if not self.allow_unverified:
@@ -211,7 +215,8 @@ class Ledger(ABC):
 
     def claimed_value(self, map: str, key: bytes) -> Value:
         try:
-            return Value(map, key, self.http.raw(f"{self.path}/app/kv", {"map": map, "key": key}), verified=False)
+            value, headers = self.http.with_headers(f"{self.path}/app/kv", {"map": map, "key": key})
+            return Value(map, key, value, verified=False, version=headers.get("etag", "").strip('"') or None)
         except NodeError as error:
             if error.code not in ("ResourceNotFound", "Unreadable"):
                 raise

@@ -8,6 +8,7 @@ from .results import Change, Member
 from .verify.codec import require
 from .verify.keys import address_of
 from .verify.members import MEMBERS, read_member
+from .verify.state import COUNTS, count_in
 
 _MAX_NAMELESS = 4096
 """Senders without a name that the client remembers. An open group has any number."""
@@ -34,8 +35,8 @@ class Members:
 
     def count(self) -> tuple[int, int]:
         """How many there are, and after which block."""
-        value, block = self._read("quorate.maps", MEMBERS.encode())
-        return int.from_bytes((value or b"")[:8]), block
+        value, block = self._read(COUNTS, MEMBERS.encode())
+        return count_in(value), block
 
     def get(self, sender: str) -> Member | None:
         value, _ = self._read(MEMBERS, address_of(sender))

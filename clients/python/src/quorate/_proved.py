@@ -7,23 +7,36 @@ from .results import Change, Post, Receipt, Value
 from .verify.basis import Basis
 from .verify.block import Header
 from .verify.items import Item
+from .verify.past import ProvedWrite
 from .verify.proof import Proof
-from .verify.state import Record
+from .verify.state import Record, Stored
+from .verify.trx import MAP_WRITE
+from .verify.version import Version
+
+
+def _version(stored: Stored) -> str | None:
+    return str(stored.version) if stored.version and stored.has_value else None
+
+
+def _position(block: Header, later: Position) -> Position:
+    return Position(block.view, block.id, block.hash, anchor=later.anchor)
 
 
 def values_of(proof: Proof, at: Position) -> list[Value]:
-    position, time = str(at), proof.block.time
-    return [
-        Value(one.map, one.key, one.value, at.block, position, proof.file, one.is_closed, True, time, proof.basis)
-        for one in proof.claim.values
-    ]
+    """`at` is the position of the proof's own block."""
+    past = proof.claim.past
+    block, values = (past.at, past.values) if past else (proof.block, proof.claim.values)
+    place = block.id, str(_position(block, at)), proof.file
+    return [Value(*one[:3], *place, one.is_closed, True, block.time, proof.basis, _version(one)) for one in values]
 
 
 def receipt_of(proof: Proof, item: Item, at: Position) -> Receipt:
     trx = item.trx
     place = at.block, str(at), proof.block.time
     receipt = Receipt(trx.id, *place, trx.sender, item.status, proof.file, basis=proof.basis)
-    return replace(receipt, reason=item.reason, breach=item.breach, refusal=item.refusal)
+    has_written = (trx.type, item.status) == (MAP_WRITE, "done")
+    version = str(Version(at.block, item.place)) if has_written and item.place is not None else None
+    return replace(receipt, reason=item.reason, breach=item.breach, refusal=item.refusal, version=version)
 
 
 def post_of(item: Item, receipt: Receipt) -> Post:
@@ -40,4 +53,11 @@ def change_of(record: Record, item: Item | None, header: Header, place: Position
     """`item` is the transaction that the record names. Its sender counts only if it has signed this write."""
     map, key, value, is_closed, *_ = record.stored
     sender = item.trx.sender if item and item.has_written(record.stored) else None
-    return Change(map, key, value, record.trx_id, sender, header.id, header.time, str(place), is_closed, True, basis)
+    found = Change(map, key, value, record.trx_id, sender, header.id, header.time, str(place), is_closed, True, basis)
+    return replace(found, version=_version(record.stored))
+
+
+def change_in(proof: Proof, at: Position, write: ProvedWrite, item: Item | None = None) -> Change:
+    """A write that a proof shows. `at` is the position of the proof's own block."""
+    place = place_of_write(write.block, write.number, _position(write.block, at))
+    return change_of(write.record, item, write.block, place, proof.basis)

@@ -3,6 +3,7 @@
 import secrets
 import threading
 import time
+from collections.abc import Callable
 from dataclasses import replace
 
 from ._deadline import left
@@ -130,10 +131,15 @@ class Prover:
         proof = self.prove(query, is_present=True)
         if not self._trust.is_too_old(proof.block.time, began):
             return proof
+        return self.fresh(query, lambda _: None)
+
+    def fresh(self, query: Query, check: Callable[[Proof], None]) -> Proof:
+        """A proof whose block the producers call the last. It asks again while `check` raises StaleAnswer."""
         failure: QuorateError | None = None
         for _ in self._http.attempts():
             try:
-                return self.prove(query, secrets.token_bytes(32), is_present=True)
+                check(proof := self.prove(query, secrets.token_bytes(32), is_present=True))
+                return proof
             except StaleAnswer as error:
                 # In a busy group a producer may have voted for a block that the node does not have yet.
                 failure = error

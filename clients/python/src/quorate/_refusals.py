@@ -2,14 +2,14 @@
 
 from collections.abc import Sequence
 
-from .errors import NodeError, QuotaExceeded, RefusedByRule, Rejected, VerificationFailed
+from .errors import NodeError, NotANumber, QuotaExceeded, RefusedByRule, Rejected, VerificationFailed
 from .results import Receipt
 from .verify.block import CAUSES
 from .verify.codec import member
 from .verify.maps import MapWrite
 from .verify.rules import Coverage, Refusal
 
-_OVER_QUOTA, _NOT_A_MEMBER = 27, 28
+_OVER_QUOTA, _NOT_A_MEMBER, _NOT_A_NUMBER = 27, 28, 29
 """Reasons for which a block refuses a transaction."""
 
 
@@ -41,5 +41,7 @@ def require_effect(receipt: Receipt) -> None:
         raise QuotaExceeded(f"{refusal}: its member would be above its quota", verified=True)
     if receipt.reason == _NOT_A_MEMBER:
         raise Rejected(f"{refusal}: the sender is no member", "let a partner or writer register the signer", True)
+    if receipt.reason == _NOT_A_NUMBER:
+        raise NotANumber(f"{refusal}: it adds to a value that is no number, or a sum overflows", verified=True)
     if receipt.status == "refused":
         raise Rejected(refusal, verified=True)

@@ -1,5 +1,6 @@
 """The transactions of a client: those that it signs itself, and the comparison of any with what it has asked for."""
 
+import re
 import secrets
 import time
 from base64 import b64encode
@@ -26,6 +27,17 @@ def as_ordered(writes: list[MapWrite]) -> list[MapWrite]:
     return ordered
 
 
+def added_to(writes: list[MapWrite]) -> dict[tuple[str, bytes], int]:
+    """The keys whose last write adds, each with the index of that write."""
+    last = {(write.map, write.key): index for index, write in enumerate(writes)}
+    return {name: index for name, index in last.items() if writes[index].amount is not None}
+
+
+def read_sum(value: bytes | None) -> int:
+    require(value and re.fullmatch(rb"-?[0-9]{1,19}", value), "the sum is no number")
+    return int(value or b"")
+
+
 def payload_of(writes: list[MapWrite], cipher: bytes, readers: list[str] | None) -> bytes:
     """`readers` are those of a private group."""
 
@@ -48,7 +60,7 @@ def check_writes(item: Item, writes: list[MapWrite], is_hidden: Callable[[str], 
     asked, found = as_ordered(writes), writes_of(item.trx, item.content)
     require(len(asked) == len(found), otherwise)
     for own, sent in zip(asked, found, strict=True):
-        require((own.map, own.key, own.is_conditional) == (sent.map, sent.key, sent.is_conditional), otherwise)
+        require(own._replace(value=None, expected=None) == sent._replace(value=None, expected=None), otherwise)
         for plain, stored in ((own.value, sent.value), (own.expected, sent.expected)):
             if plain is None or stored is None:
                 require(plain is stored, otherwise)

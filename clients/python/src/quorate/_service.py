@@ -4,11 +4,13 @@ import re
 import time
 from collections import OrderedDict
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 
 from ._http import Http, parse
 from ._ledger import Event, Frame, Ledger, Meanwhile, Step, claimed
 from ._position import Position
+from ._sent import added_to, read_sum
 from .errors import NodeError, Rejected, StaleAnswer, Unreachable, VerificationFailed
 from .results import Change, Receipt, Value
 from .verify.anchor import Anchor
@@ -25,6 +27,7 @@ from .verify.service import (
     hands_over,
     is_founded,
     request_digest,
+    version_of,
 )
 from .verify.trust import Trust
 
@@ -270,7 +273,8 @@ class ServiceLedger(Ledger):
         self.trust.require_recent(at.block, entry.time, began)
         kept = {name: file[name] for name in ("group_id", "map", "key", "receipt", "entry", "lineage") if name in file}
         proof = {"kind": "quorate.write.v1", **kept}
-        return Value(map, key, values[0], at.block, str(at), proof, time_ns=entry.time, basis=self._basis(receipt))
+        found = Value(map, key, values[0], at.block, str(at), proof, time_ns=entry.time, basis=self._basis(receipt))
+        return replace(found, version=version_of(found.value))
 
     def _final(self, trx_id: str, once: bool) -> tuple[Receipt, Entry]:
         def look() -> Frame | None:
@@ -294,9 +298,11 @@ class ServiceLedger(Ledger):
         receipt, entry = self._final(trx_id, once=False)
         asked = {(write.map, write.key): write.value for write in writes if not self.is_hidden(write.map)}
         found = {(row.map, row.key): row.value for row in entry.rows if not row.map.startswith(_RESERVED)}
+        # The digest of the request covers what it adds, and the entry has the sums.
+        added = {name: found.get(name) for name in added_to(writes) if name in asked}
         hides = any(self.is_hidden(write.map) for write in writes)
         require(
-            asked == found and hides == entry.has_private_part,
+            asked | added == found and hides == entry.has_private_part,
             "the transaction has other writes than the client has sent",
         )
         rows = [row.value for row in entry.rows if (row.map, row.key) == (_IDEMPOTENCY, idempotency_key.encode())]
@@ -304,7 +310,7 @@ class ServiceLedger(Ledger):
         # The entry records no conditions, but this digest covers them.
         is_same = (rows[0] or b"").endswith(request_digest(writes))
         require(is_same, "the transaction has other writes or conditions than the client has sent")
-        return receipt
+        return replace(receipt, sums={name: read_sum(value) for name, value in added.items()})
 
     def head(self) -> Position:
         began, head = time.time_ns(), self.claimed_head()
@@ -342,7 +348,7 @@ class ServiceLedger(Ledger):
                 change = Change(
                     map, key, value, entry.id, None, at.block, entry.time, str(place), False, verified, basis
                 )
-                events.append(Event(place, change))
+                events.append(Event(place, replace(change, version=version_of(value))))
             return Step(at, events, has_hidden_writes=entry.has_private_part)
 
         return step

@@ -15,12 +15,13 @@ from ._deadline import left
 from ._http import Http, Query, checked_timeout, did_nothing, may_pass
 from ._ledger import Ledger, Meanwhile
 from ._refusals import claimed_refusal, require_effect
-from ._sent import payload_of, signed_request
+from ._sent import added_to, payload_of, read_sum, signed_request
 from ._service import ServiceLedger
 from .errors import (
     ConditionFailed,
     InvalidInput,
     NodeError,
+    NotANumber,
     QuorateError,
     Rejected,
     StaleAnswer,
@@ -140,10 +141,13 @@ def waiting(http: Http, timeout: float | None) -> tuple[float, bool]:
 
 def _operation(write: MapWrite) -> dict[str, str]:
     parts = {"key": write.key, "value": write.value, "expected": write.expected}
-    name = "cas" if write.is_conditional else "delete" if write.value is None else "put"
-    return {"op": name, "map": write.map} | {
-        part: b64encode(data).decode() for part, data in parts.items() if data is not None
-    }
+    fields = {"map": write.map} | {part: b64encode(data).decode() for part, data in parts.items() if data is not None}
+    if write.amount is not None:
+        return {"op": "add", "amount": str(write.amount)} | fields
+    # Nodes before 0.4.0 refuse this operation, whereas they ignore If-Match and write.
+    if write.version is not None:
+        return {"op": "set_if_version", "version": write.version} | fields
+    return {"op": "cas" if write.is_conditional else "delete" if write.value is None else "put"} | fields
 
 
 def _readers(ledger: BlockLedger) -> list[str] | None:
@@ -199,8 +203,8 @@ def _submit_signed(ledger: BlockLedger, request: Request, kind: int, payload: by
     request.meanwhile = signed.renew
 
 
-def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -> None:
-    """Returns when the write has its id, and the node has accepted it or says that a block has refused it."""
+def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -> object:
+    """Returns when the write has its id: with the node's answer, or None if a block may have refused it."""
 
     def query() -> Query:
         if by_receipt:
@@ -210,12 +214,11 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
     ledger, known = request.ledger, request.ledger.id_of(request.key)
     request.trx_id = known
     if isinstance(ledger, BlockLedger) and ledger.signer:
-        return _submit_signed(ledger, request, MAP_WRITE, payload_of(writes, ledger.trust.cipher, _readers(ledger)))
+        _submit_signed(ledger, request, MAP_WRITE, payload_of(writes, ledger.trust.cipher, _readers(ledger)))
+        return None
     body = {"ops": [_operation(write) for write in writes], "encoding": "base64"}
     try:
-        answered = request.answered_id(
-            request.send(f"{ledger.path}/app/batch", body, query, lambda: True), "transaction_id"
-        )
+        answer = request.send(f"{ledger.path}/app/batch", body, query, lambda: True)
     except NodeError as error:
         if error.status == 409 and isinstance(ledger, BlockLedger):
             ledger.require_kept(known)
@@ -223,19 +226,30 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
             # A node refuses early what no state lets pass. If a block has refused the write, the receipt decides.
             if not isinstance(ledger, BlockLedger) or not ledger.is_final(known):
                 raise claimed_refusal(error, writes) from None
-            return
-        if error.status != 412:
+            return None
+        if error.status != 412 and error.code != "NotANumber":
             raise
         if not known:
-            raise ConditionFailed(error.message) from None
+            raise (ConditionFailed if error.status == 412 else NotANumber)(error.message) from None
         # The answer has no proof, but the transaction's receipt has.
-        return
+        return None
+    answered = request.answered_id(answer, "transaction_id")
     require(known in ("", answered), "the transaction has another idempotency key")
     request.trx_id = answered
+    return answer
 
 
-def write(request: Request, writes: list[MapWrite]) -> Receipt:
-    ledger = request.ledger
+def _claimed_sums(answer: object, writes: list[MapWrite]) -> dict[tuple[str, bytes], int]:
+    """The node's word. Its answer to a repetition has no results."""
+    results = member(answer, "results", list)
+    added = added_to(writes) if len(results) == len(writes) else {}
+    return {name: read_sum(member(results[at], "sum", str).encode(errors="replace")) for name, at in added.items()}
+
+
+def write(request: Request, writes: list[MapWrite], names_versions: bool) -> Receipt:
+    ledger, adds = request.ledger, any(write.amount is not None for write in writes)
+    if adds or names_versions:
+        ledger.require_operations(writes)
     hidden = [write for write in writes if ledger.is_hidden(write.map)]
     hides = bool(hidden)
     compares_hidden = any(one.expected is not None for one in hidden)
@@ -252,9 +266,9 @@ def write(request: Request, writes: list[MapWrite]) -> Receipt:
         )
     ledger.before_write()
     # The client takes the outcome of a condition from the receipt if it can, and not from the node's answer.
-    by_receipt = not hides and any(write.is_conditional for write in writes) and ledger.proves_conditions()
+    by_receipt = not hides and (adds or any(one.is_conditional for one in writes)) and ledger.proves_conditions()
     for _ in ledger.http.attempts():
-        _submit_writes(request, writes, by_receipt)
+        answer = _submit_writes(request, writes, by_receipt)
         # An election in a `cft` group may undo a write before it is committed.
         with suppress(Rejected):
             receipt = ledger.confirm(request.trx_id, writes, request.key, request.meanwhile)
@@ -263,8 +277,11 @@ def write(request: Request, writes: list[MapWrite]) -> Receipt:
         raise Rejected(f"an election has undone transaction {request.trx_id}", "send the write again")
     verified = receipt.verified and not (hides and isinstance(ledger, ServiceLedger))
     if receipt.status == "condition_failed":
-        raise ConditionFailed(f"a key had another value than expected in block {receipt.block}", verified=verified)
+        message = f"a key had another value or version than expected in block {receipt.block}"
+        raise ConditionFailed(message, verified=verified)
     require_effect(receipt)
+    if adds and hides and isinstance(ledger, ServiceLedger):
+        receipt = replace(receipt, sums={**_claimed_sums(answer, writes), **receipt.sums})
     return replace(receipt, verified=verified, idempotency_key=request.key)
 
 

@@ -55,6 +55,7 @@ class NodeError(QuorateError):
         self.status = status
         self.code = code
         self.cause = cause
+        self.headers: dict[str, str] = {}
 
 
 class VerificationFailed(QuorateError):
@@ -102,7 +103,7 @@ class Rejected(QuorateError):
 
 
 class ConditionFailed(Rejected):
-    """A key had another value than the write expected."""
+    """A key had another value or version than the write expected."""
 
     hint = "read the key again, and decide with its present value"
 
@@ -122,6 +123,12 @@ class RefusedByRule(Rejected):
     cause: "Cause"
     receipt: "Receipt | None" = None
     """The receipt that proves the refusal."""
+
+
+class NotANumber(Rejected):
+    """An `add` has met a value that is no whole number of 64 bits, or the sum would be none."""
+
+    hint = "read the key: its value must be absent, or the shortest decimal text of a number"
 
 
 class QuotaExceeded(Rejected):

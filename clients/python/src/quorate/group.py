@@ -4,31 +4,27 @@ import json
 import re
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing
+from datetime import datetime
 from typing import Any, Literal, overload
 
 from . import _writes
-from ._arguments import given_bytes, given_map
+from ._arguments import given_bytes, given_map, given_write
 from ._blocks import BlockLedger
+from ._export import exported
 from ._follow import steps
 from ._history import changes_of
 from ._ledger import Ledger, Step
+from ._listing import listed
+from ._past import Moment, proved_at, value_at, with_proofs
 from ._position import Position, given_anchor
 from ._writes import PendingPost, PostKeys, Request, waiting
 from .errors import InvalidInput, StaleAnswer, Unverifiable
 from .governance import Governance
 from .results import ANY, Anything, Change, Post, Progress, Receipt, Value, Write
 from .rules import Rules
-from .verify.codec import binary, member, require
-from .verify.maps import MapWrite
 from .verify.trx import POST
 
 _SYSTEM_MAPS = ("quorate.", "public:quorate.", "public:ccf.")
-
-
-def _plain(write: Write) -> MapWrite:
-    value = None if write.value is None else given_bytes(write.value)
-    expected = None if write.expected is None or write.expected is ANY else given_bytes(write.expected)
-    return MapWrite(given_map(write.map), given_bytes(write.key), value, write.expected is not ANY, expected)
 
 
 def _json(content: Mapping[str, Any]) -> bytes:
@@ -108,28 +104,40 @@ class Group:
         with self._ledger.http.call(seconds, outlasts_restarts=not once):
             return self._ledger.receipt(self._given_id(trx_id), once)
 
-    def get(self, map: str, key: str | bytes) -> Value:
-        """Reads a key. In a new or just upgraded `poa` or `bft` group it lets the node order a block that proves it."""
-        with self._ledger.http.call():
-            return self._ledger.value(given_map(map), given_bytes(key))
+    def get(self, map: str, key: str | bytes, *, at: int | datetime | None = None) -> Value:
+        """Reads a key. In a new or just upgraded `poa` or `bft` group it lets the node order a block that proves it.
 
-    def entries(self, map: str, prefix: str | bytes = b"", *, complete: bool | None = None) -> Iterator[Value]:
-        """The keys of a map in order.
+        With `at` it reads the key as it was after that block, or after the last block that is not later than that
+        time. Only block format 5 proves this. Raises MissingHistory if the node has pruned what the answer needs.
+        """
+        ledger, map, name = self._ledger, given_map(map), given_bytes(key)
+        with ledger.http.call():
+            return ledger.value(map, name) if at is None else value_at(ledger, map, name, Moment.given(at))
+
+    def entries(
+        self, map: str, prefix: str | bytes = b"", *, complete: bool | None = None, at: int | datetime | None = None
+    ) -> Iterator[Value]:
+        """The keys of a map in order; `at` is as for `get`.
 
         In block format 5 one proof shows the whole map at one block, so none is missing; a map above the node's limit
         raises Unverifiable. In other groups, and with `complete=False`, the node lists the keys and could omit some,
         and `get` reads each. `complete=True` raises Unverifiable instead.
         """
         ledger, map, start = self._ledger, given_map(map), given_bytes(prefix)
+        moment = None if at is None else Moment.given(at)
         with ledger.http.call():
-            is_whole = complete is not False and not map.startswith("quorate.") and ledger.has_proofs()
-            whole = ledger.whole_map(map) if is_whole and isinstance(ledger, BlockLedger) else None
+            whole = None
+            if complete is not False and not map.startswith("quorate.") and ledger.has_proofs():
+                assert isinstance(ledger, BlockLedger)
+                whole = proved_at(ledger, map, None, moment) if moment else ledger.whole_map(map)
+            elif moment:
+                with_proofs(ledger)
         if whole is None and complete:
             raise Unverifiable(
                 "only block format 5 proves that a map is complete, and no system map",
                 "let the owner run `quorate group upgrade GROUP`, or watch the map from the beginning",
             )
-        found = self._entries(map, start) if whole is None else (one for one in whole if one.key.startswith(start))
+        found = listed(ledger, map, start, moment) if whole is None else (v for v in whole if v.key.startswith(start))
         while True:
             # One deadline covers the way to the next value, so that keys without one cannot go on for ever.
             with self._ledger.http.call():
@@ -137,21 +145,6 @@ class Group:
             if not value:
                 return
             yield value
-
-    def _entries(self, map: str, start: bytes) -> Iterator[Value]:
-        ledger, last = self._ledger, None
-        query: dict[str, str | bytes] = {"map": map, "prefix": start, "value_bytes": "1"}
-        while True:
-            page = ledger.http.get(f"{ledger.path}/app/kv", query)
-            for entry in member(page, "entries", list):
-                key = binary(entry, "key")
-                require(key.startswith(start) and (last is None or last < key), "the list has a key out of place")
-                last, found = key, ledger.value(map, key)
-                if found.value is not None or found.unreadable:
-                    yield found
-            if page.get("next") is None or not page["entries"]:
-                return
-            query["from"] = member(page, "next", str)
 
     def history(self, map: str, key: str | bytes, *, newest_first: bool = False) -> Iterator[Change]:
         """The writes to a key, each verified.
@@ -169,36 +162,25 @@ class Group:
         key: str | bytes | None = None,
         trx_id: str | None = None,
         anchor: str | None = None,
+        at: int | datetime | None = None,
+        history: bool = False,
     ) -> dict[str, Any]:
         """A verified file of block format 5 that proves a key, a whole map or a transaction, and opens nothing else.
 
         It holds for the auditor's `anchor`. Without one it holds for any anchor so far, but grows with each view.
+        `at` is as for `get`. With `history` it proves the latest writes to the key, as many as fit into one page.
         """
-        ledger = self._ledger
-        if (map is None) == (trx_id is None) or (key is not None and map is None):
-            raise InvalidInput("the arguments name no single claim", "pass map and key, map alone, or trx_id")
-        name, wanted = None if map is None else given_map(map), None if key is None else given_bytes(key)
-        query = {"map": name} if name is not None else {"trx_id": self._given_id(trx_id or "")}
-        query |= {} if wanted is None else {"key_hex": wanted.hex()}
+        is_single = (map is None) != (trx_id is None) and (key is None or map is not None)
+        if not is_single or (at is not None and (history or map is None)) or (history and key is None):
+            hint = "pass map and key, map alone, or trx_id; at needs a map, and history a key"
+            raise InvalidInput("the arguments name no single claim", hint)
+        name = None if key is None else given_bytes(key)
+        subject = self._given_id(trx_id or "") if map is None else (given_map(map), name)
         given = None if anchor is None else given_anchor(anchor)
         if given and given.group != self.id:
             raise InvalidInput("the anchor is of another group", f"get that of group {self.id}")
-        with ledger.http.call():
-            if not isinstance(ledger, BlockLedger) or not ledger.has_proofs():
-                raise Unverifiable(
-                    "only block format 5 has proofs that open nothing else",
-                    "let the owner run `quorate group upgrade GROUP`, or pass on the `proof` of a value or receipt",
-                )
-            floor, proof = ledger.floor(), ledger.export(query, given)
-        claim = proof.claim
-        if trx_id is not None:
-            require(claim.item and claim.item.trx.id == trx_id, "the receipt is of another transaction")
-        else:
-            same = claim.whole_map == name if wanted is None else [one[:2] for one in claim.values] == [(name, wanted)]
-            require(same, "the proof is of another key")
-            if proof.block.id < floor:
-                raise StaleAnswer(f"the proof is of block {proof.block.id}, but block {floor} was verified before")
-        return proof.file
+        with self._ledger.http.call():
+            return exported(self._ledger, subject, given, None if at is None else Moment.given(at), history)
 
     def put(
         self,
@@ -207,27 +189,41 @@ class Group:
         value: str | bytes,
         *,
         expected: str | bytes | None | Anything = ANY,
+        expected_version: str | None | Anything = ANY,
         idempotency_key: str | None = None,
     ) -> Receipt:
-        """Writes one key, as `write` does. With `expected=None` the key must be absent."""
-        return self.write([Write(map, key, given_bytes(value), expected)], idempotency_key=idempotency_key)
+        """Writes one key, as `write` does. With None as either condition the key must be absent."""
+        write = Write(map, key, given_bytes(value), expected, expected_version=expected_version)
+        return self.write([write], idempotency_key=idempotency_key)
 
     def delete(
-        self, map: str, key: str | bytes, *, expected: str | bytes | Anything = ANY, idempotency_key: str | None = None
+        self,
+        map: str,
+        key: str | bytes,
+        *,
+        expected: str | bytes | Anything = ANY,
+        expected_version: str | None | Anything = ANY,
+        idempotency_key: str | None = None,
     ) -> Receipt:
         """Deletes one key, as `write` does."""
-        return self.write([Write(map, key, None, expected)], idempotency_key=idempotency_key)
+        write = Write(map, key, None, expected, expected_version=expected_version)
+        return self.write([write], idempotency_key=idempotency_key)
+
+    def add(self, map: str, key: str | bytes, amount: int, *, idempotency_key: str | None = None) -> Receipt:
+        """Adds to the key's number at the transaction's place, as `write` does. The receipt has the proved `sum`."""
+        return self.write([Write(map, key, add=amount)], idempotency_key=idempotency_key)
 
     def write(self, writes: Iterable[Write], *, idempotency_key: str | None = None) -> Receipt:
         """Does all writes or none, and waits until that is final. A repetition with the same key writes nothing.
 
         Raises Rejected or a subclass if nothing was written, and NotFinal after the client's timeout.
         """
-        asked, request = [_plain(write) for write in writes], Request(self._ledger, idempotency_key)
+        given = list(writes)
+        asked, request = [given_write(write) for write in given], Request(self._ledger, idempotency_key)
         if not asked:
             raise InvalidInput("the list of writes is empty", "pass at least one Write")
         with request.call():
-            return _writes.write(request, asked)
+            return _writes.write(request, asked, any(write.expected_version is not ANY for write in given))
 
     @overload
     def follow(

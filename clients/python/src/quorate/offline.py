@@ -10,14 +10,16 @@ from typing import Any, Unpack
 from ._http import MAX_ANSWER, parse
 from ._options import Demands, demanding, trust_in
 from ._position import Position
-from ._proved import change_of, place_of_write, post_of, receipt_of, values_of
+from ._proved import change_in, post_of, receipt_of, values_of
 from .errors import InvalidInput, VerificationFailed
-from .results import Change, Proved, Value
+from .results import Change, Proved, ProvedHistory, Value
 from .verify import old_files, proof
 from .verify.codec import member, require
 from .verify.proof import Proof
+from .verify.service import version_of
 from .verify.trust import Trust
 from .verify.trx import POST
+from .verify.version import NO_VERSION
 
 
 def _of_block(found: Proof, trust: Trust) -> Proved:
@@ -33,7 +35,14 @@ def _of_block(found: Proof, trust: Trust) -> Proved:
         Change(*one[:3], *author, block.id, block.time, str(at), one.is_closed, basis=found.basis) for one in written
     ]
     if claim.write:
-        changes = [change_of(claim.write, None, block, place_of_write(block, claim.write_index, at), found.basis)]
+        changes = [change_in(found, at, claim.write)]
+    past, history, chain = claim.past, None, claim.history
+    if chain:
+        changes = [change_in(found, at, write) for write in chain.writes]
+        earlier = None if chain.next == NO_VERSION else str(chain.next)
+        history = ProvedHistory(chain.map, chain.key, chain.is_latest, earlier)
+    # The file's own block can be recent while its values are old, and `max_age` must not pass them.
+    block = past.at if past else chain.writes[0].block if chain and not chain.is_latest else block
     return Proved(
         block.group,
         block.id,
@@ -42,18 +51,21 @@ def _of_block(found: Proof, trust: Trust) -> Proved:
         found.basis,
         str(found.later) if found.later else None,
         values_of(found, at),
-        claim.whole_map,
+        past.map if past and past.is_whole else claim.whole_map,
         receipt,
         post_of(claim.item, receipt) if claim.item and receipt and claim.item.trx.type == POST else None,
         changes,
+        past.until if past else None,
+        history,
     )
 
 
 def _of_service(file: dict[str, Any], trust: Trust, certificate: str | None) -> Proved:
     entry, (map, key, value), basis = old_files.read_write(file, trust, certificate)
     position = str(Position(entry.view, entry.seqno, entry.leaf))
-    change = Change(map, key, value, entry.id, None, entry.seqno, entry.time, position, basis=basis)
-    found = Value(map, key, value, entry.seqno, position, file, time_ns=entry.time, basis=basis)
+    version = version_of(value)
+    change = Change(map, key, value, entry.id, None, entry.seqno, entry.time, position, basis=basis, version=version)
+    found = Value(map, key, value, entry.seqno, position, file, time_ns=entry.time, basis=basis, version=version)
     return replace(
         Proved(trust.group, entry.seqno, entry.leaf.hex(), entry.time, basis), values=[found], changes=[change]
     )

@@ -7,6 +7,7 @@ through a node that ignores idempotency keys. `basis` says who could have forged
 
 import enum
 import json
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final, Literal
@@ -22,7 +23,7 @@ class Anything(enum.Enum):
 
 
 ANY: Final = Anything.ANY
-"""As `expected`: the write has no condition."""
+"""As `expected` or `expected_version`: the write has no condition."""
 
 
 @dataclass(frozen=True)
@@ -31,10 +32,14 @@ class Write:
 
     map: str
     key: str | bytes
-    value: str | bytes | None
-    """None deletes the key."""
+    value: str | bytes | None | Anything = ANY
+    """None deletes the key. It is left out only beside `add`."""
     expected: str | bytes | None | Anything = ANY
     """The value that the key must have. None: it must have none."""
+    expected_version: str | None | Anything = field(default=ANY, kw_only=True)
+    """The `version` that the key's value must have, in place of `expected`. None: it must have no value."""
+    add: int | None = field(default=None, kw_only=True)
+    """Adds this to the key's number, in place of a value and a condition. A key without a value counts as 0."""
 
 
 @dataclass(frozen=True)
@@ -62,6 +67,16 @@ class Receipt:
     """What the block records if a rule for values has refused it, in place of a reason."""
     refusal: Refusal | None = None
     """The rule, map and key that `breach` stands for; None if the proof leaves the transaction closed."""
+    version: str | None = None
+    """That of each value which it has written. Only in block format 5."""
+    sums: Mapping[tuple[str, bytes], int] = field(default_factory=dict, compare=False)
+    """By map and key, the number after this transaction of each key whose last write in the caller's request adds."""
+
+    @property
+    def sum(self) -> int:
+        """The only one of `sums`. Raises ValueError if there is none, or several."""
+        (only,) = self.sums.values()
+        return only
 
 
 @dataclass(frozen=True)
@@ -83,6 +98,8 @@ class Value:
     time_ns: int | None = None
     """The block's time since 1970."""
     basis: Basis | None = field(default=None, compare=False, repr=False)
+    version: str | None = field(default=None, compare=False)
+    """An opaque text for `expected_version`. None without a value, and in block formats 1 to 4."""
 
 
 @dataclass(frozen=True)
@@ -126,6 +143,8 @@ class Change:
     basis: Basis | None = field(default=None, compare=False, repr=False)
     sender_name: str | None = field(default=None, compare=False)
     """As in `Post`."""
+    version: str | None = field(default=None, compare=False)
+    """As in `Value`."""
 
 
 @dataclass(frozen=True)
@@ -137,8 +156,24 @@ class Progress:
 
 
 @dataclass(frozen=True)
+class ProvedHistory:
+    """Says that the `changes` of a file are consecutive writes to this key, the newest first."""
+
+    map: str
+    key: bytes
+    is_latest: bool
+    """The key has no later write up to the file's block."""
+    earlier: str | None
+    """The version before the oldest of them. None if the key has had no earlier one in block format 5."""
+
+
+@dataclass(frozen=True)
 class Proved:
-    """What a file proves. Compare it with what you expect: a file can prove any key or transaction of its group."""
+    """What a file proves. Compare it with what you expect: a file can prove any key or transaction of its group.
+
+    In a file about the past, `block`, `block_hash` and `time_ns` are those of the block after which `values` held,
+    and in a history that is not the latest those of its newest write.
+    """
 
     group_id: str
     block: int
@@ -154,6 +189,9 @@ class Proved:
     post: Post | None = None
     changes: list[Change] = field(default_factory=list)
     """The writes of the receipt's transaction if it has taken effect, or those that the file shows of the block."""
+    until_ns: int | None = None
+    """The time of the next block, if a file about the past shows it."""
+    history: ProvedHistory | None = None
 
 
 @dataclass(frozen=True)

@@ -11,6 +11,7 @@ from .governance import Governance
 from .results import Proposal, RefusedEntry, Rule, RuleCheck, RuleTest
 from .verify.codec import member, require
 from .verify.rules import RULES, Coverage, proposal_of_rule, read_expression, row_of
+from .verify.state import COUNTS, count_in
 from .verify.trx import GOVERN
 
 APPEND_ONLY: Final = "old == null && new != null"
@@ -111,8 +112,8 @@ class Rules:
 
     def _proved(self, ledger: BlockLedger) -> list[Rule] | None:
         """None unless as many of the listed rules as the ledger counts were in force after the block of that count."""
-        value, block = ledger.system_value("quorate.maps", RULES.encode())
-        count, listed = int.from_bytes((value or b"")[:8]), {Coverage(one.map, one.prefix) for one in self._listed()}
+        value, block = ledger.system_value(COUNTS, RULES.encode())
+        count, listed = count_in(value), {Coverage(one.map, one.prefix) for one in self._listed()}
         if len(listed) != count:
             return None
         found = {}

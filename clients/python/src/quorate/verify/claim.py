@@ -4,14 +4,14 @@ from dataclasses import dataclass, field
 
 from .block import FORMAT_WITH_HISTORY, Certificate, Header, Row, read_receipt, read_writes
 from .codec import Reader, require
-from .hashes import path_root
 from .items import Item, read_item
 from .keyring import Keyring
 from .maps import open_value
-from .state import RECORD, Record, StatePart, Stored, read_record
+from .past import History, Past, ProvedWrite, read_history, read_past, read_write
+from .state import StatePart, Stored
 from .value import ValueProof
 
-_VALUES, _MAP, _ITEM, _WRITE, _OLD_RECEIPT, _OLD_VALUE, _OLD_WRITTEN, _BLOCK = range(8)
+_VALUES, _MAP, _ITEM, _WRITE, _OLD_RECEIPT, _OLD_VALUE, _OLD_WRITTEN, _BLOCK, _PAST, _HISTORY = range(10)
 
 
 @dataclass(frozen=True)
@@ -23,10 +23,11 @@ class Claim:
     whole_map: str | None = None
     """The map that has `values` and no others."""
     item: Item | None = None
-    write: Record | None = None
-    write_index: int = 0
+    write: ProvedWrite | None = None
     written: list[Stored] = field(default_factory=list)
     """All that a block of format 1 to 4 has written."""
+    past: Past | None = None
+    history: History | None = None
 
 
 def opened(row: Row, cipher: bytes) -> Stored:
@@ -48,10 +49,10 @@ def _read_old(kind: int, data: bytes, cipher: bytes) -> tuple[Header, Claim]:
 
 
 def read_claim(reader: Reader, block: Header, keys: Keyring) -> Claim:
-    kind, otherwise = reader.tag("a claim", *range(8)), "the claim is about another block, or one of another format"
+    kind, otherwise = reader.tag("a claim", *range(10)), "the claim is about another block, or one of another format"
     if kind == _BLOCK:
         return Claim()
-    if kind >= _OLD_RECEIPT:
+    if _OLD_RECEIPT <= kind <= _OLD_WRITTEN:
         header, claim = _read_old(kind, reader.string(), keys.first)
         require(header.hash == block.hash, otherwise)
         return claim
@@ -67,6 +68,8 @@ def read_claim(reader: Reader, block: Header, keys: Keyring) -> Claim:
         return Claim(StatePart(reader, block.state_root, keys).whole(map), map)
     if kind == _ITEM:
         return Claim(item=read_item(reader, block, keys))
-    index, record, path = reader.number(4), reader.raw(RECORD), reader.many(reader.digest)
-    require(path_root(record, index, block.writes, path) == block.write_set, f"block {block.id} has no such write")
-    return Claim(write=read_record(record, reader, block.id, keys), write_index=index)
+    if kind == _PAST:
+        return Claim(past=read_past(reader, block, keys))
+    if kind == _HISTORY:
+        return Claim(history=read_history(reader, block, keys))
+    return Claim(write=read_write(reader, {block.id: block}, keys))

@@ -34,7 +34,7 @@ class Footing:
     """That of the blocks before `block`, if the proof shows it."""
 
 
-class _Earlier(NamedTuple):
+class Earlier(NamedTuple):
     header: Header
     path: list[bytes]
 
@@ -57,11 +57,11 @@ class _Tie(NamedTuple):
         return before.then(anchor.head_hash)
 
 
-def _read_earlier(reader: Reader) -> _Earlier:
+def read_earlier(reader: Reader) -> Earlier:
     inner = reader_of_any_format(reader.string(), "a header")
     header = Header(inner)
     inner.finish()
-    return _Earlier(header, reader.many(reader.digest))
+    return Earlier(header, reader.many(reader.digest))
 
 
 def _check_charter(charter: bytes, signature: bytes, view: View, seed: Seed) -> None:
@@ -149,7 +149,7 @@ def _read_certified(reader: Reader, trust: Trust) -> Footing:
     start, links = _read_start(reader, trust), reader.many(lambda: Link(reader))
     header, signatures = Header(reader), read_signatures(reader)
     tie = reader.optional(lambda: _Tie(reader.number(8), reader.digest(), reader.many(reader.digest)))
-    earlier, anchor = reader.optional(lambda: _read_earlier(reader)), trust.anchor
+    earlier, anchor = reader.optional(lambda: read_earlier(reader)), trust.anchor
     require(header.group == trust.group, f"block {header.id} belongs to another group")
     is_fixed = bool(anchor and (anchor.kind, anchor.head_hash) == (Kind.HISTORY, header.hash))
     if anchor and is_fixed and anchor.view != header.view:
@@ -173,7 +173,7 @@ def _read_certified(reader: Reader, trust: Trust) -> Footing:
 
 
 def _read_fixed(reader: Reader, anchor: Anchor | None) -> Footing:
-    head, digest, earlier = reader.number(8), reader.digest(), _read_earlier(reader)
+    head, digest, earlier = reader.number(8), reader.digest(), read_earlier(reader)
     if not anchor or (anchor.kind, anchor.head) != (Kind.HISTORY, head):
         raise VerificationFailed(
             f"the proof holds only for an anchor whose head is block {head}", "ask for a proof for your anchor"

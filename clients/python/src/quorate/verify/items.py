@@ -35,6 +35,8 @@ class Item:
     """Its block names no plaintext that the reader has found, whatever `cipher` opens."""
     reason: int | None = None
     breach: Breach | None = None
+    place: int | None = None
+    """Its place in the block, if it is from a proof of format 5."""
 
     @cached_property
     def content(self) -> bytes | None:
@@ -49,14 +51,15 @@ class Item:
         return {(write.map, write.key): write for write in own_writes(self.trx, self.content)}
 
     def written(self, block_format: int) -> list[Stored]:
-        """The last write to each key that a MAP_WRITE transaction has made, as far as it is open."""
+        """The last write to each key that a MAP_WRITE transaction has made. A sum is closed: only its record has it."""
         writes = read_writes_in(self.content or b"") if self.trx.type == MAP_WRITE else []
         if self.status != "done" and (block_format > 1 or any(write.is_conditional for write in writes)):
             return []
         found = {}
-        for map, key, sent, *_ in writes:
+        for write in writes:
+            map, key, sent, *_ = write
             value = sent and self.opened.get((map, key, sent), open_value(self.cipher, map, key, sent))
-            found[map, key] = Stored(map, key, value, value is None and sent is not None)
+            found[map, key] = Stored(map, key, value, value is None and not write.deletes)
         return list(found.values())
 
     def has_written(self, stored: Stored) -> bool:
@@ -67,7 +70,7 @@ class Item:
             return True
         write = self._last_writes.get((stored.map, stored.key))
         if not write or write.value is None:
-            return bool(write) and stored.value is None and not stored.is_closed
+            return write is not None and write.deletes != stored.has_value
         plain = None if stored.for_readers else open_value(self.cipher, write.map, write.key, write.value)
         return (write.value if plain is None else plain) == (stored.for_readers or stored.value)
 
@@ -113,7 +116,7 @@ def read_item(reader: Reader, header: Header, keys: Keyring) -> Item:
     require(holds and first <= place <= last, "the result is not that of the block")
     item = _disclosed(trx, content, status, reader.many(reader.string), keys)
     reason, breach = refusal_in(result)
-    return replace(item, may_be_disclosed=True, reason=reason, breach=breach)
+    return replace(item, may_be_disclosed=True, reason=reason, breach=breach, place=place)
 
 
 def _runs(secret: bytes, items: int, failed: dict[int, bytes]) -> list[bytes]:
@@ -169,8 +172,9 @@ def read_records(data: bytes, header: Header, keys: Keyring) -> list[Record]:
     reader, leaves, records = reader_with_history(data, "the write set"), [], []
     for _ in range(reader.number(4)):
         leaves.append(reader.raw(RECORD))
-        records.append(read_record(leaves[-1], reader, header.id, keys))
+        records.append(read_record(leaves[-1], reader, keys))
     reader.finish()
     holds = len(leaves) == header.writes and merkle_root(leaves) == header.write_set
     require(holds, f"block {header.id} has written something else")
+    require(all(one.version.block == header.id for one in records), f"block {header.id} has a write of another")
     return records

@@ -7,13 +7,14 @@ from typing import NamedTuple
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from .age import open_file, seal_file
-from .codec import require
+from .codec import Reader, require
 from .hashes import hash_fields
 from .proto import Payload, field
 from .trx import MAP_WRITE, PARALLEL, Trx, decrypt
+from .version import NO_VERSION, Version
 
 _FOR_GROUP, FOR_READERS = b"\0qv\1", b"\0qv\2"
-_DELETE, _COMPARE_AND_SET = 1, 2
+_PUT, _DELETE, _COMPARE_AND_SET, _ADD, _SET_IF_VERSION = range(5)
 _PARALLEL_WRITE = 0
 
 
@@ -62,27 +63,46 @@ class MapWrite(NamedTuple):
     value: bytes | None
     is_conditional: bool = False
     expected: bytes | None = None
+    version: str | None = None
+    """The condition, in place of `expected`."""
+    amount: int | None = None
+    """What it adds, in place of a value."""
+
+    @property
+    def deletes(self) -> bool:
+        return self.value is None and self.amount is None
+
+
+def _encoded(write: MapWrite) -> bytes:
+    operation, value, expected = _DELETE if write.deletes else _PUT, write.value or b"", write.expected
+    if write.amount is not None:
+        operation, value = _ADD, write.amount.to_bytes(8, signed=True)
+    elif write.version is not None:
+        operation, expected = _SET_IF_VERSION, bytes(Version.parse(write.version) or NO_VERSION)
+    elif write.is_conditional:
+        operation = _COMPARE_AND_SET
+    parts: list[bytes | int] = [write.map.encode(), write.key, operation, value]
+    condition = b"" if expected is None else field(5, expected)
+    return b"".join(field(number, part) for number, part in enumerate(parts, 1) if part) + condition
 
 
 def encode_writes(writes: Iterable[MapWrite]) -> bytes:
     """The payload of a MAP_WRITE transaction."""
+    return b"".join(field(1, _encoded(write)) for write in writes)
 
-    def entry(write: MapWrite) -> bytes:
-        operation = _COMPARE_AND_SET if write.is_conditional else _DELETE if write.value is None else 0
-        parts: list[bytes | int] = [write.map.encode(), write.key, operation, write.value or b""]
-        expected = b"" if write.expected is None else field(5, write.expected)
-        return b"".join(field(number, part) for number, part in enumerate(parts, 1) if part) + expected
 
-    return b"".join(field(1, entry(write)) for write in writes)
+def _decoded(entry: Payload) -> MapWrite:
+    map, key, operation, value = entry.text(1), entry.data(2), entry.choice(3), entry.data(4)
+    if operation == _ADD:
+        return MapWrite(map, key, None, amount=int.from_bytes(value, signed=True))
+    if operation == _SET_IF_VERSION:
+        return MapWrite(map, key, value, True, version=str(Version.read(Reader(entry.data(5), "a version"))))
+    expected = entry.data(5) if entry.repeated(5) else None
+    return MapWrite(map, key, None if operation == _DELETE else value, operation == _COMPARE_AND_SET, expected)
 
 
 def _entries(batch: Payload) -> list[MapWrite]:
-    writes = []
-    for entry in map(Payload, batch.repeated(1)):
-        operation, expected = entry.choice(3), entry.data(5) if entry.repeated(5) else None
-        value = None if operation == _DELETE else entry.data(4)
-        writes.append(MapWrite(entry.text(1), entry.data(2), value, operation == _COMPARE_AND_SET, expected))
-    return writes
+    return [_decoded(Payload(entry)) for entry in batch.repeated(1)]
 
 
 def read_writes_in(payload: bytes) -> list[MapWrite]:

@@ -22,7 +22,7 @@ from .seed import Seed
 _PEM = re.compile(r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----\s*", re.ASCII)
 _MAX_ENDORSEMENTS = 16
 _ENTRY_TYPE = 4
-_PUT, _DELETE, _COMPARE_AND_SET = b"\2", b"\3", b"\4"
+_PUT, _DELETE, _COMPARE_AND_SET, _ADD, _SET_IF_VERSION = b"\2", b"\3", b"\4", b"\6", b"\7"
 
 
 def _certificate(pem: str) -> tuple[x509.Certificate, EllipticCurvePublicKey]:
@@ -145,6 +145,11 @@ class Entry:
             self.rows += [Row(name, reader.string(8), None) for _ in range(reader.number(8))]
 
 
+def version_of(value: bytes | None) -> str | None:
+    """The state of a `cft` group does not record where a value was written, so its version is its digest."""
+    return None if value is None else sha256(value).hex()
+
+
 def request_digest(writes: list[MapWrite]) -> bytes:
     """The digest of a request's operations, with which the row of its idempotency key ends."""
 
@@ -153,6 +158,10 @@ def request_digest(writes: list[MapWrite]) -> bytes:
 
     def operation(write: MapWrite) -> bytes:
         place = with_length(write.map.encode()) + with_length(write.key)
+        if write.amount is not None:
+            return _ADD + place + write.amount.to_bytes(8, signed=True)
+        if write.version is not None:
+            return _SET_IF_VERSION + place + with_length(write.version.encode()) + option(write.value)
         if write.is_conditional:
             return _COMPARE_AND_SET + place + option(write.expected) + option(write.value)
         return _DELETE + place if write.value is None else _PUT + place + with_length(write.value)

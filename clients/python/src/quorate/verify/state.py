@@ -9,13 +9,14 @@ from .hashes import mac, sha256
 from .keyring import Keyring
 from .maps import open_for_readers
 from .trx import decrypt
+from .version import Version
 
 # These spellings are those of the Jellyfish Merkle tree.
 _LEAF, _NODE, EMPTY = b"JMT::LeafNode", b"JMT::IntrnalNode", b"SPARSE_MERKLE_PLACEHOLDER_HASH__"
 BITS = 256
 _TOMBSTONE, _PLAIN, _SEALED, _FOR_READERS = range(4)
 _NOTHING, _HASH, _SPLIT, _ENTRY, _OTHER_LEAF = range(5)
-_COUNTS = "quorate.maps"
+COUNTS = "quorate.maps"
 
 
 def key_hash(map: str, key: bytes) -> bytes:
@@ -34,15 +35,9 @@ def commitment(key: bytes) -> bytes:
     return sha256(b"quorate.key.v5" + key)
 
 
-class Version(NamedTuple):
-    """Where a write is in the ledger. Block 0 stands for no write, or for one from before format 5."""
-
-    block: int
-    place: int
-
-
-def _read_version(reader: Reader) -> Version:
-    return Version(reader.number(8), reader.number(4))
+def count_in(value: bytes | None) -> int:
+    """The number of keys in a value of `COUNTS`."""
+    return int.from_bytes((value or b"")[:8])
 
 
 class Stored(NamedTuple):
@@ -57,6 +52,10 @@ class Stored(NamedTuple):
     for_readers: bytes | None = None
     """The age file, as the transaction has it."""
 
+    @property
+    def has_value(self) -> bool:
+        return self.is_closed or self.value is not None
+
 
 class _Entry:
     """A key with its entry, and the key that the prover discloses for it."""
@@ -68,7 +67,7 @@ class _Entry:
 
     def opened(self, keys: Keyring) -> Stored:
         reader = Reader(self._encoded, "an entry")
-        salt, version, _payer = reader.raw(16), _read_version(reader), reader.raw(20)
+        salt, version, _payer = reader.raw(16), Version.read(reader), reader.raw(20)
         kind, key = reader.tag("an entry", _TOMBSTONE, _PLAIN, _SEALED, _FOR_READERS), self._disclosed
         if kind == _SEALED:
             generation, committed, text = reader.number(4), reader.digest(), reader.raw(reader.left)
@@ -92,21 +91,22 @@ class _Entry:
 class Record:
     """One write of a block."""
 
+    version: Version
     replaced: Version
     trx_id: str | None
     """None for a system map."""
     stored: Stored
 
 
-def read_record(encoded: bytes, reader: Reader, block: int, keys: Keyring) -> Record:
-    """Reads the key and entry that follow an encoded record. The caller checks that the block has the record."""
+def read_record(encoded: bytes, reader: Reader, keys: Keyring) -> Record:
+    """Reads the key and entry that follow an encoded record. The caller checks that its block has the record."""
     fields, entry = Reader(encoded, "a write record"), _Entry(reader)
-    key, replaced, item, digest = fields.digest(), _read_version(fields), fields.raw(16), fields.digest()
-    require((key, digest) == (entry.key_hash, entry.hash), f"block {block} has written something else")
+    key, replaced, item, digest = fields.digest(), Version.read(fields), fields.raw(16), fields.digest()
+    require((key, digest) == (entry.key_hash, entry.hash), "a block has written something else")
     stored = entry.opened(keys)
-    holds = stored.version and stored.version.block == block and replaced < stored.version
-    require(holds, f"a write of block {block} has an impossible version")
-    return Record(replaced, str(UUID(bytes=item)) if any(item) else None, stored)
+    assert stored.version
+    require(replaced < stored.version, f"a write of block {stored.version.block} has an impossible version")
+    return Record(stored.version, replaced, str(UUID(bytes=item)) if any(item) else None, stored)
 
 
 RECORD = 92
@@ -154,7 +154,7 @@ class StatePart:
     def whole(self, map: str) -> list[Stored]:
         """All values of a map, sorted by key."""
         require(not map.startswith("quorate."), "a system map is proved key by key")
-        count = int.from_bytes((self.get(_COUNTS, map.encode()).value or b"")[:8])
-        found = [one for one in self._stored.values() if one.map == map and (one.is_closed or one.value is not None)]
+        count = count_in(self.get(COUNTS, map.encode()).value)
+        found = [one for one in self._stored.values() if one.map == map and one.has_value]
         require(len(found) == count, f"the map has {count} keys, but the proof shows {len(found)}")
         return sorted(found, key=lambda one: one.key)

@@ -1,0 +1,110 @@
+"""Reads keys as they were after an earlier block. Its requests need an enclosing `Http.call`."""
+
+from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
+
+from ._blocks import BlockLedger
+from ._ledger import Ledger
+from ._proved import values_of
+from ._prover import UPGRADE
+from .errors import InvalidInput, NodeError, StaleAnswer, Unverifiable
+from .results import Value
+from .verify.codec import require
+from .verify.past import Past
+from .verify.proof import Proof
+
+_EPOCH = datetime.fromtimestamp(0, UTC)
+
+
+class Moment(NamedTuple):
+    """A block, or a time that stands for the last block which is not later."""
+
+    text: str
+    block: int | None = None
+    time_ns: int = 0
+
+    @staticmethod
+    def given(at: int | datetime) -> "Moment":
+        if type(at) is int and 0 < at < 2**63:
+            return Moment(str(at), at)
+        if isinstance(at, datetime) and at.utcoffset() is not None:
+            return Moment(at.isoformat(), None, (at - _EPOCH) // timedelta(microseconds=1) * 1000)
+        raise InvalidInput(f"{at!r} names no block", "pass the number of a block, from 1, or a datetime with a zone")
+
+    def named_by(self, said: object) -> int:
+        """The block that an answer without proof names."""
+        if not (str(said).isascii() and str(said).isdigit() and len(str(said)) < 20):
+            raise NodeError("the node ignores `at`, and has answered with the present", "upgrade it to 0.4.0 or later")
+        require(self.block in (None, int(str(said))), f"the answer is of block {said}, not of block {self.block}")
+        return int(str(said))
+
+
+def answer_to(proof: Proof, map: str, key: bytes | None, moment: Moment) -> Past:
+    """Compares a claim with the question. If a time has no later block, the caller must show that none exists."""
+    past = proof.claim.past
+    require(past, "the proof is not about the past")
+    assert past
+    is_asked = past.is_whole if key is None else [one.key for one in past.values] == [key]
+    require(past.map == map and is_asked, "the proof is of another key or map")
+    if moment.block is not None:
+        require(past.at.id == moment.block, f"the proof is of block {past.at.id}, not of block {moment.block}")
+    else:
+        is_last = past.at.id == proof.block.id if past.until is None else moment.time_ns < past.until
+        require(past.at.time <= moment.time_ns and is_last, f"block {past.at.id} is not the last at {moment.text}")
+    return past
+
+
+def _proved(ledger: BlockLedger, map: str, key: bytes | None, moment: Moment) -> list[Value]:
+    query = {"map": map, "at": moment.text} | ({} if key is None else {"key_hex": key.hex()})
+
+    def is_settled(proof: Proof) -> bool:
+        return answer_to(proof, map, key, moment).until is not None or moment.block is not None
+
+    def require_no_later(proof: Proof) -> None:
+        if not is_settled(proof) and (proof.basis.fresh_at_ns or 0) < moment.time_ns:
+            raise StaleAnswer(f"the clock of a producer has not reached {moment.text}", "ask for an earlier time")
+
+    proof, at = ledger.proof(query)
+    if not is_settled(proof):
+        proof, at = ledger.fresh_proof(query, require_no_later)
+    return values_of(proof, at)
+
+
+def _claimed(ledger: Ledger, map: str, key: bytes, moment: Moment) -> Value:
+    try:
+        value, headers = ledger.http.with_headers(f"{ledger.path}/app/kv", {"map": map, "key": key, "at": moment.text})
+    except NodeError as error:
+        if error.code not in ("ResourceNotFound", "Unreadable"):
+            raise
+        ledger.require_group()
+        block = moment.named_by(error.headers.get("x-quorate-at"))
+        return Value(map, key, None, block, unreadable=error.code == "Unreadable", verified=False)
+    return Value(map, key, value, moment.named_by(headers.get("x-quorate-at")), verified=False)
+
+
+def with_proofs(ledger: Ledger) -> BlockLedger | None:
+    """None if the group proves no past, and the caller accepts that."""
+    if not isinstance(ledger, BlockLedger):
+        ledger.unverifiable("a cft group cannot prove what a key had at an earlier entry", "read its history")
+    elif ledger.has_proofs():
+        return ledger
+    else:
+        ledger.unverifiable("only block format 5 proves the past", UPGRADE)
+    return None
+
+
+def proved_at(ledger: Ledger, map: str, key: bytes | None, moment: Moment) -> list[Value] | None:
+    """One key, or with None the whole map. Returns None if no proof exists, and the caller accepts that."""
+    try:
+        return _proved(blocks, map, key, moment) if (blocks := with_proofs(ledger)) else None
+    except NodeError as error:
+        if error.code != "before_upgrade":
+            raise
+        if not ledger.allow_unverified:
+            raise Unverifiable(error.message) from None
+        return None
+
+
+def value_at(ledger: Ledger, map: str, key: bytes, moment: Moment) -> Value:
+    found = proved_at(ledger, map, key, moment)
+    return found[0] if found else _claimed(ledger, map, key, moment)
