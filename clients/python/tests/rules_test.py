@@ -21,9 +21,9 @@ class Rules(Case):
         return caught.exception
 
     def test_rules_are_set_tried_listed_and_removed(self):
+        self.group.write(Write("stock", f"b{number}", "5") for number in range(1000))
         self.group.write([Write("stock", "bolts", "5"), Write("stock", "nuts", "-1")])
-        checked = self.rules.check("stock", "new >= 0")
-        self.assertEqual((checked.checked, [one.key for one in checked.refused]), (2, ["nuts"]))
+        self.assertEqual([one.key for one in self.rules.check("stock", "new >= 0")], ["nuts"])
         self.assertFalse(self.rules.test("stock", "bolts", "1", expression="new > old").accepted)
         with self.assertRaisesRegex(quorate.NodeError, "column 8") as mistake:
             self.rules.set("stock", "new >= zero")
@@ -51,6 +51,7 @@ class Rules(Case):
         self.rules.set("*", "new == null || new.n > 0")
         anchor = self.group.seen
         self.client().group(anchor, signer=shop).put("orders", "eu/1", '{"n": 1}')
+        self.assertTrue(self.client().group(anchor, signer=shop).rules.test("orders", "eu/2", None).accepted)
         # The conditional deletion takes two places in the transaction.
         writes = [Write(M, "gone", None, expected=None), Write("orders", b"eu/\xff", '{"n": 1}')]
         expected = quorate.Refusal("orders", b"eu/\xff", ("orders", "eu/"), "false")

@@ -301,10 +301,3 @@ class RefusedEntry:
     key: str
     message: str
     """The part of the expression that has decided."""
-
-
-@dataclass(frozen=True)
-class RuleCheck:
-    checked: int
-    """How many entries the node has judged."""
-    refused: list[RefusedEntry]

@@ -1,5 +1,6 @@
 """The rules that a group's owners set for the values of its maps."""
 
+from collections.abc import Iterator
 from typing import Any, Final
 
 from ._acts import act
@@ -8,7 +9,7 @@ from ._blocks import BlockLedger
 from ._ledger import Ledger
 from .errors import InvalidInput, VerificationFailed
 from .governance import Governance
-from .results import Proposal, RefusedEntry, Rule, RuleCheck, RuleTest
+from .results import Proposal, RefusedEntry, Rule, RuleTest
 from .verify.codec import member, require
 from .verify.rules import RULES, Coverage, proposal_of_rule, read_expression, row_of
 from .verify.state import COUNTS, count_in
@@ -63,8 +64,11 @@ class Rules:
     ) -> RuleTest:
         """The node's word on what the rules would say to a write, or with None to a deletion. It writes nothing.
 
-        `sender` is a name or key, by default the node's member. `expression` is a draft for the map and `prefix`.
+        `sender` is a name or key: by default the client's signer, or else the node's member. `expression` is a draft
+        for the map and `prefix`.
         """
+        if sender is None and isinstance(self._ledger, BlockLedger) and self._ledger.signer:
+            sender = self._ledger.signer.key
         texts = {"key": key, "value": value, "sender": sender, "expression": expression}
         body = {name: given_text(text, f"the {name}") for name, text in texts.items() if text is not None}
         with self._ledger.http.call():
@@ -72,19 +76,21 @@ class Rules:
         accepted = member(answer, "accepted", bool)
         return RuleTest(accepted, None if accepted else member(answer, "message", str))
 
-    def check(self, map: str, expression: str, *, prefix: str = "") -> RuleCheck:
+    def check(self, map: str, expression: str, *, prefix: str = "") -> Iterator[RefusedEntry]:
         """The node's word on the entries whose value a draft accepts neither for a new key nor in place of itself."""
-        body = {"expression": _expression(expression), **_coverage(map, prefix)._asdict()}
-        checked, refused = 0, list[RefusedEntry]()
-        with self._ledger.http.call():
-            while True:
-                page = self._ask("check", body)
-                checked += member(page, "checked", int)
-                for one in member(page, "refused", list):
-                    refused.append(RefusedEntry(member(one, "key", str), member(one, "message", str)))
-                if page.get("next") is None:
-                    return RuleCheck(checked, refused)
-                body["from"] = member(page, "next", str)
+        return self._refused({"expression": _expression(expression), **_coverage(map, prefix)._asdict()})
+
+    def _refused(self, body: dict[str, str]) -> Iterator[RefusedEntry]:
+        is_over = False
+        while not is_over:
+            # One deadline covers the way to the next entry, so that pages without one cannot go on for ever.
+            with self._ledger.http.call():
+                refused: list[object] = []
+                while not refused and not is_over:
+                    page = self._ask("check", body)
+                    refused, is_over = member(page, "refused", list), page.get("next") is None
+                    body["from"] = "" if is_over else member(page, "next", str)
+            yield from (RefusedEntry(member(one, "key", str), member(one, "message", str)) for one in refused)
 
     def _ask(self, path: str, body: dict[str, str]) -> Any:
         http = self._ledger.http
