@@ -113,11 +113,11 @@ impl Item {
         parts.chain(deposited)
     }
 
-    /// The main group's own part of a WRITE in a block of this format, unless it waits for a chain's result.
+    /// The main group's own part of a WRITE in a block of this format, unless it may wait for a chain's result.
     #[must_use]
     pub fn immediate(&self, format: Format) -> Option<&MapWriteBatch> {
         let Self::Write(parts) = self else { return None };
-        let waits = format >= Format::WITH_REFUSALS && deciding_chain(parts).is_some();
+        let waits = awaited_chain(parts, format).is_some();
         parts.iter().find(|part| part.title.is_empty() && !waits)?.writes.as_ref()
     }
 }
@@ -129,6 +129,17 @@ pub fn deciding_chain(parts: &[ParallelPart]) -> Option<Title> {
         part.writes.as_ref().is_some_and(|writes| writes.entries.iter().any(MapWrite::is_condition))
     };
     parts.iter().filter(decides).find_map(|part| part.title.parse().ok())
+}
+
+/// The chain for whose result the main group's part of a WRITE may wait, as far as the payload tells. From format 5 on
+/// a chain's rules make it wait, too, and only the state has these.
+#[must_use]
+pub fn awaited_chain(parts: &[ParallelPart], format: Format) -> Option<Title> {
+    let mut chains = parts.iter().filter_map(|part| part.title.parse().ok());
+    match (chains.next(), chains.next()) {
+        (only, None) if format.has_history() => only,
+        _ => deciding_chain(parts).filter(|_| format >= Format::WITH_REFUSALS),
+    }
 }
 
 /// Why a payload is no [`Item`].

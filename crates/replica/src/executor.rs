@@ -58,7 +58,7 @@ pub use change::{admit_result, is_candidate, next_view};
 pub use checked::{CheckedTrx, DecodedTrx};
 pub use committee::Position;
 pub use entries::{charter, next_owners, owners, owners_after};
-pub(crate) use execute::maps;
+pub(crate) use execute::maps_if;
 pub use execute::{Executed, evaluate, execute, genesis_state};
 pub use layout::{
     ChainConfig, ListEntry, Proof, USERS, VIEWS, ViewEntry, announced, announced_producer,

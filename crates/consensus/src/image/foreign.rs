@@ -20,12 +20,13 @@ use quorate_ledger::heads::{Heads, SignedHead};
 use quorate_ledger::history::Frontier;
 use quorate_ledger::ids::{BlockId, Day, Epoch, GroupId, TrxId, ViewNumber};
 use quorate_ledger::keyring::Generation;
-use quorate_ledger::parallel::derive::{ChainTrx, MainBlock, MainTrx, Moved, Rules, Tip};
+use quorate_ledger::parallel::derive::{ChainTrx, MainBlock, MainTrx, Moved, Rules, Terms, Tip};
 use quorate_ledger::parallel::{Outcome, Point, Results, Title};
 use quorate_ledger::proto::{
     ActionType, AnnounceType, ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle,
     MapWriteBatch, ParallelPart, Trx, TrxType,
 };
+use quorate_ledger::result::{Breach, TrxResult};
 use quorate_ledger::state::{Key, MapName, State, WriteSet};
 use quorate_ledger::summary::{Charter, Summary};
 use quorate_ledger::view::{Protocol, View};
@@ -58,12 +59,10 @@ fields! {
         hash, group, owner, req_id, nonce, producers, agreement_tick_length_ms,
         agreement_tick_count, start_epoch, epoch_tick_ms, contract
     }
-    ChainTrx { id, writes, moved }
-    MainBlock { point, previous, timestamp, busy, trxs }
     MainTrx { id, done, parts, moved }
     Moved { asset, from, to, amount }
     Outcome { height, main, hash, results }
-    Point { block, hash } Results { 0 } Rules { title, interval } Tip { height, main }
+    Point { block, hash } Results { 0 } Rules { title, interval } Terms { rows, senders } Tip { height, main }
 }
 pub(super) use fields;
 
@@ -145,6 +144,64 @@ impl Image for Contract {
             _ => return Err(ImageError::value::<Self>()),
         };
         Ok(Self { protocol, format, blanked })
+    }
+}
+
+encoded! {
+    Breach => |breach| TrxResult::RefusedByRule(*breach).to_bytes(),
+    |bytes| match TrxResult::from_bytes(bytes) {
+        Ok(TrxResult::RefusedByRule(breach)) => Some(breach),
+        _ => None,
+    }
+}
+
+/// As for [`Contract`]: a trx that no rule has refused has no byte for that.
+impl Image for ChainTrx {
+    fn save(&self, to: &mut Saver) {
+        self.id.save(to);
+        self.writes.save(to);
+        if self.breach.is_some() {
+            2u8.save(to);
+            self.breach.save(to);
+        }
+        self.moved.save(to);
+    }
+
+    fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+        let (id, writes) = (Image::load(from)?, Image::load(from)?);
+        let (breach, moved) = match u8::load(from)? {
+            0 => (None, None),
+            1 => (None, Some(Moved::load(from)?)),
+            2 => (Image::load(from)?, Image::load(from)?),
+            _ => return Err(ImageError::value::<Self>()),
+        };
+        Ok(Self { id, writes, moved, breach })
+    }
+}
+
+/// As for [`Contract`]: a block without terms has no byte for them.
+impl Image for MainBlock {
+    fn save(&self, to: &mut Saver) {
+        self.point.save(to);
+        self.previous.save(to);
+        self.timestamp.save(to);
+        if !self.terms.is_empty() {
+            2u8.save(to);
+            self.terms.save(to);
+        }
+        self.busy.save(to);
+        self.trxs.save(to);
+    }
+
+    fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+        let (point, previous) = (Image::load(from)?, Image::load(from)?);
+        let timestamp = Image::load(from)?;
+        let (terms, busy) = match u8::load(from)? {
+            busy @ (0 | 1) => (Vec::new(), busy == 1),
+            2 => (Image::load(from)?, Image::load(from)?),
+            _ => return Err(ImageError::value::<Self>()),
+        };
+        Ok(Self { point, previous, timestamp, busy, trxs: Image::load(from)?, terms })
     }
 }
 

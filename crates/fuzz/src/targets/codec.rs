@@ -123,7 +123,7 @@ pub fn value_seeds() -> Vec<Vec<u8>> {
     let settled = settled.expect("a golden proof");
     let to = Some(group::member_key(1).public());
     let moved = Some(Moved { asset: "coin".parse().expect("a title"), from: None, to, amount: 1 });
-    let trxs = vec![ChainTrx { id, writes: group::map_write(), moved }];
+    let trxs = vec![ChainTrx { id, writes: group::map_write(), moved, breach: None }];
     let draft = Draft { height: 1, main: Point::default(), timestamp: 1, trxs };
     let (key, reason) = (quorate_crypto::view::ViewKey::from_seed(&[1; 32]), "refused".to_owned());
     let vote = BlockVote::sign(
@@ -153,7 +153,7 @@ pub fn value_seeds() -> Vec<Vec<u8>> {
         ledger.genesis().expect("documents").to_bytes(),
         Roster::of(state, &view).to_bytes(),
         Dropped { number: 1, at: Time(1), block: head, expired: false, reason, trx }.to_bytes(),
-        ChainBlock::execute(&State::new(), block.hash(), draft).0.to_bytes(),
+        ChainBlock::execute(&State::new(), block.hash(), draft, &[]).0.to_bytes(),
         settled
             .writes
             .iter()

@@ -6,12 +6,13 @@ use super::maps::{RULES, rule_key};
 use super::quoted;
 use crate::codec::{CodecError, Reader, Writer};
 use crate::limits::{MAX_KEY, MAX_PROPOSAL};
+use crate::parallel::Title;
 use crate::state::Maps;
 
 /// The keys that a rule judges.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Coverage {
-    /// The name of a map, or [`Self::ALL_MAPS`].
+    /// The name of a map, or [`Self::ALL_MAPS`]. For a parallel chain its title and `/` come first.
     pub map: String,
     /// How the keys begin.
     pub prefix: String,
@@ -33,7 +34,22 @@ impl Coverage {
         rule_key(&self.map, self.prefix.as_bytes())
     }
 
-    fn of_row(row: &[u8]) -> Option<Self> {
+    /// The parallel chain that it names, and the same keys as that chain names them.
+    #[must_use]
+    pub fn chain(&self) -> Option<(Title, Self)> {
+        let (title, map) = self.map.split_once('/')?;
+        Some((title.parse().ok()?, Self { map: map.to_owned(), prefix: self.prefix.clone() }))
+    }
+
+    /// The reverse of [`Self::chain`].
+    #[must_use]
+    pub fn in_chain(self, title: &Title) -> Self {
+        Self { map: format!("{title}/{}", self.map), ..self }
+    }
+
+    /// The reverse of [`Self::row`].
+    #[must_use]
+    pub fn of_row(row: &[u8]) -> Option<Self> {
         let (length, rest) = row.split_first()?;
         let (map, prefix) = str::from_utf8(rest).ok()?.split_at_checked(usize::from(*length))?;
         Some(Self { map: map.to_owned(), prefix: prefix.to_owned() })
@@ -86,11 +102,13 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Result<(Coverage, Option<String>)
 
 /// What act 9 does.
 pub(super) fn words(coverage: &Coverage, expression: Option<&str>) -> String {
-    let Some(expression) = expression else { return format!("Delete the rule for {coverage}.") };
-    let limit = if *coverage == Coverage::all() {
-        " It does not cover the maps of parallel chains."
-    } else {
-        ""
+    let (keys, limit) = match coverage.chain() {
+        Some((title, within)) => (format!("{within} of the parallel chain {title}"), ""),
+        None if *coverage == Coverage::all() => {
+            (coverage.to_string(), " It does not cover the maps of parallel chains.")
+        }
+        None => (coverage.to_string(), ""),
     };
-    format!("Set the rule for {coverage}: each write must satisfy {}.{limit}", quoted(expression))
+    let Some(expression) = expression else { return format!("Delete the rule for {keys}.") };
+    format!("Set the rule for {keys}: each write must satisfy {}.{limit}", quoted(expression))
 }

@@ -7,6 +7,7 @@
 //! | DER-3 | So does a main block without any, once `interval` main blocks have passed since the one that made the last block of the chain. One that holds nothing but commits never does: else an idle group and its chains would keep each other busy. From format 4 on, COMMITTEE trxs and refused trxs count like commits. |
 //! | DER-4 | A main block that the main group takes back takes the chain's block back that it made. |
 //! | DER-5 | Transfers between main group and chain come first in a block, so that the main group knows their places without counting what else concerns the chain. |
+//! | DER-6 | The chain judges a trx by the rules for its maps, and by the sender's name and role, as the main group had them at the trx's place ([`Terms`]). |
 //!
 //! Only main groups whose ends are not final at once ever take blocks back. The first block of the chain, at height
 //! 0, is made by the main block at which the chain begins, and is never taken back.
@@ -18,6 +19,8 @@ use super::{Item, Payment, Point, Title};
 use crate::ids::TrxId;
 use crate::mutants::{Mutant, mutated};
 use crate::proto::{MapWriteBatch, ParallelPart};
+use crate::result::Breach;
+use crate::state::State;
 
 /// A trx of a main block that has parts for parallel chains.
 #[derive(Clone, PartialEq, Debug)]
@@ -96,6 +99,18 @@ pub struct MainBlock {
     pub busy: bool,
     /// Its trxs with parts for parallel chains, in order. Others may be left out.
     pub trxs: Vec<MainTrx>,
+    /// For those of them at whose places the chain has rules for values.
+    pub terms: Vec<Terms>,
+}
+
+/// What a chain judges some trxs of a main block by (DER-6).
+#[derive(Clone, PartialEq, Debug)]
+pub struct Terms {
+    /// Rows of the main group's system maps at the places of the trxs: the chain's rules, under the names that its
+    /// maps have in the chain, and the senders as members.
+    pub rows: State,
+    /// The trxs, each with who has signed it.
+    pub senders: Vec<(TrxId, MemberPublicKey)>,
 }
 
 /// A change of the end of the main ledger.
@@ -125,6 +140,8 @@ pub struct ChainTrx {
     pub writes: MapWriteBatch,
     /// What it moves there.
     pub moved: Option<Moved>,
+    /// The rule that has refused it. A block keeps this, so that it can be executed again without the main group.
+    pub breach: Option<Breach>,
 }
 
 /// A block that is to be executed.
@@ -169,7 +186,8 @@ pub fn taken(title: &Title, trxs: &[MainTrx]) -> Vec<ChainTrx> {
         };
         let of_chain = |part: &&ParallelPart| part.title == title.as_str() || begins(part);
         let part = trx.parts.iter().find(of_chain)?;
-        Some(ChainTrx { id: trx.id, writes: part.writes.clone()?, moved: trx.moved.clone() })
+        let (writes, moved) = (part.writes.clone()?, trx.moved.clone());
+        Some(ChainTrx { id: trx.id, writes, moved, breach: None })
     };
     let mut taken: Vec<_> = trxs.iter().filter(|trx| trx.done).filter_map(own).collect();
     taken.sort_by_key(|trx| !trx.moved.as_ref().is_some_and(Moved::crosses));

@@ -61,7 +61,14 @@ impl Main {
     fn new() -> Self {
         let point = Point { block: 0, hash: sha256(b"start") };
         let previous = Digest::default();
-        Self(vec![MainBlock { point, previous, timestamp: 0, busy: true, trxs: Vec::new() }])
+        Self(vec![MainBlock {
+            point,
+            previous,
+            timestamp: 0,
+            busy: true,
+            trxs: Vec::new(),
+            terms: Vec::new(),
+        }])
     }
 
     /// `salt` tells blocks of the same place on two forks apart.
@@ -75,6 +82,7 @@ impl Main {
             timestamp: i64::try_from(block).unwrap(),
             busy: concerns || salt != 3,
             trxs: if concerns { vec![trx(u128::from(salt), true, &["a"])] } else { Vec::new() },
+            terms: Vec::new(),
         };
         self.0.push(block.clone());
         MainChange::Added(block)

@@ -7,7 +7,7 @@ use quorate_crypto::cipher::SymmetricKey;
 
 use super::Receipt;
 use crate::block::BlockHeader;
-use crate::parallel::{Item, deciding_chain, read_item};
+use crate::parallel::{Item, awaited_chain, read_item};
 use crate::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use crate::result::TrxResult;
 use crate::state::WriteSet;
@@ -27,7 +27,7 @@ pub enum NoWrites {
     Unreadable,
     /// Its writes wait for the result of this parallel chain, which a later block records.
     #[error(
-        "the trx writes only if its condition in the parallel chain {0} holds, and its receipt does not say that"
+        "the trx writes only if the parallel chain {0} accepts its part, and its receipt does not say that"
     )]
     Pending(String),
     /// It has a condition, and its block has no results.
@@ -97,7 +97,7 @@ fn own_batch(
             let batch = item.as_ref().and_then(|item| item.immediate(header.format()));
             if let (None, Some(Item::Write(parts))) = (batch, &item)
                 && parts.iter().any(|part| part.title.is_empty())
-                && let Some(chain) = deciding_chain(parts)
+                && let Some(chain) = awaited_chain(parts, header.format())
             {
                 return Err(NoWrites::Pending(chain.to_string()));
             }
@@ -171,6 +171,7 @@ mod tests {
         for (format, parts, expected) in [
             (4, &[("", condition), ("store", put)][..], Ok(written())),
             (4, &[("", put), ("store", condition)][..], pending),
+            (5, &[("", put), ("store", put)][..], Err(NoWrites::Pending("store".to_owned()))),
             (3, &[("", put), ("store", condition)][..], Ok(written())),
             (4, &[("store", condition)][..], Err(NoWrites::NoMapWrites)),
         ] {

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec::{CodecError, Reader, Writer};
 use crate::govern::{Coverage, quoted};
+use crate::parallel::Title;
 use crate::proto::MapWrite;
 
 /// Why a rule has not accepted a write. A block records no message, because messages change between releases.
@@ -23,7 +24,7 @@ pub enum BreachCause {
 /// Which rule has refused which write of a trx.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Breach {
-    /// Place of the key's last write among those to the group's own maps, from 0.
+    /// Place of the key's last write among those to the group's own maps, from 0. In a parallel chain: among those to it.
     pub write: u16,
     /// Why.
     pub cause: BreachCause,
@@ -51,6 +52,13 @@ impl RuleRefusal {
     pub fn new(map: &str, key: &[u8], rule: Coverage, cause: BreachCause) -> Self {
         let is_known = cause != BreachCause::Budget || rule != Coverage::all();
         Self { map: map.to_owned(), key: key.to_vec(), rule: is_known.then_some(rule), cause }
+    }
+
+    /// For a write to a parallel chain: with the names that the main group has for its maps.
+    #[must_use]
+    pub fn in_chain(self, title: &Title) -> Self {
+        let rule = self.rule.map(|rule| rule.in_chain(title));
+        Self { map: format!("{title}/{}", self.map), rule, ..self }
     }
 }
 

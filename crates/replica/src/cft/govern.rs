@@ -178,7 +178,8 @@ fn act(
             Ok(Governed { writes: WriteSet::new(), change: None })
         }
         [Act::Rule { coverage, expression }] => {
-            executor::values::set(state, false, coverage, expression.as_deref())
+            let place = parallel::next_place(state);
+            executor::values::set(state, place, false, coverage, expression.as_deref())
                 .map_err(|why| Error::new(Code::InvalidInput, why))?;
             Ok(Governed { writes: WriteSet::new(), change: None })
         }

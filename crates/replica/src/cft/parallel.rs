@@ -33,6 +33,7 @@ use super::kv::Store;
 use super::signed::{SignedTrx, nanoseconds};
 use crate::api::QueryError;
 use crate::executor::gate::Need;
+use crate::executor::parallel::terms::{Past, Place};
 use crate::executor::{self, Payload, Refusal, parallel};
 use crate::kv::{Code, Error};
 use crate::limits::MAX_BLOCKS;
@@ -45,6 +46,8 @@ const RULES: Format = Format::WITH_NEXT_VIEW;
 const LOG: &str = "public:quorate.parallel.log";
 /// Number, hash and time of the last row of [`LOG`], one row: [`End`].
 const END: &str = "public:quorate.parallel.end";
+/// The place of a row's trx. The rules that have changed since the row before it count as changed at place 0.
+const TRX_PLACE: u32 = 1;
 
 /// Gives access to the maps of a `cft` group by the names that they have in groups with blocks.
 #[derive(Clone, Copy, Debug)]
@@ -85,9 +88,10 @@ struct End {
 }
 
 impl End {
-    fn of(maps: &Named<'_>) -> Self {
+    /// `named` is a [`Named`] state, or a view of one.
+    fn of(named: &dyn Maps) -> Self {
         let read = |row: &Value| Self::from_bytes(row).expect("the leader writes what it can read");
-        maps.0.get(END, &SINGLE).map(read).unwrap_or_default()
+        named.get(END, &SINGLE).map(read).unwrap_or_default()
     }
 }
 
@@ -135,15 +139,23 @@ impl Row {
             .finish()
     }
 
-    fn main_block(self, group: GroupId, title: &Title, block: u64) -> Option<MainBlock> {
+    fn main_block(
+        self,
+        group: GroupId,
+        (title, past): (&Title, &mut Past<'_>),
+        block: u64,
+    ) -> Option<MainBlock> {
         let point = Point { block, hash: self.hash(block) };
         let trx: Trx = decode_message("trx", &self.trx, MAX_TRX).ok()?;
         let item = read_item(&trx.data, &group.to_string()).ok()?;
         let busy = !matches!(item, Item::Commit(..));
         let Sender::Key(sender) = trx.sender()? else { return None };
         let trx = MainTrx::new(trx.id()?, &sender, self.done, item);
-        let trxs = trx.filter(|trx| trx.concerns(title)).into_iter().collect();
-        Some(MainBlock { point, previous: self.previous, timestamp: self.timestamp, busy, trxs })
+        let trxs = Vec::from_iter(trx.filter(|trx| trx.concerns(title)));
+        let taken = trxs.iter().filter(|trx| trx.done).map(|trx| (TRX_PLACE, trx.id, sender));
+        let terms = past.terms(BlockId(block), &Vec::from_iter(taken));
+        let Self { previous, timestamp, .. } = self;
+        Some(MainBlock { point, previous, timestamp, busy, trxs, terms })
     }
 }
 
@@ -165,6 +177,11 @@ impl Canonical for Row {
         let (done, trx) = (reader.bool()?, reader.bytes("trx", MAX_TRX)?.to_vec());
         Ok(Self { previous, timestamp, at, done, trx })
     }
+}
+
+/// Where the chains see a change of their rules that the next transaction makes.
+pub(super) fn next_place(named: &dyn Maps) -> Place {
+    (BlockId(End::of(named).block + 1), 0)
 }
 
 /// Whether a transaction contains a PARALLEL trx.
@@ -345,7 +362,9 @@ impl MainGroup for Main<'_> {
 
     fn blocks(&self, title: &Title, first: u64, most: usize) -> Result<Vec<MainBlock>, QueryError> {
         let rows = rows(&self.head, BlockId(first)).take(most.min(MAX_BLOCKS));
-        Ok(rows.map_while(|(block, row)| row.main_block(self.group, title, block)).collect())
+        let mut past = Past::since(&self.head, title, BlockId(first));
+        let read = |(block, row): (u64, Row)| row.main_block(self.group, (title, &mut past), block);
+        Ok(rows.map_while(read).collect())
     }
 
     fn standing(

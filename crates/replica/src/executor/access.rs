@@ -73,6 +73,11 @@ pub enum Denial {
 }
 
 impl Denial {
+    /// What a block records of it.
+    pub(super) fn reason(&self) -> Reason {
+        if *self == Self::NotAMember { Reason::NotAMember } else { Reason::NotAWriter }
+    }
+
     /// The refusal of a trx of `sender`, whose text says who can allow the write.
     #[must_use]
     pub fn refusal(self, authority: &str, sender: &Sender) -> Refusal {
@@ -80,7 +85,7 @@ impl Denial {
             Sender::Key(key) => key.to_string(),
             Sender::Address(address) => address.clone(),
         };
-        let reason = if self == Self::NotAMember { Reason::NotAMember } else { Reason::NotAWriter };
+        let reason = self.reason();
         let text = match self {
             Self::NotAMember => format!("{member} is no member of the group"),
             Self::Reader => format!("member {member} is a reader; {authority} can let it write"),

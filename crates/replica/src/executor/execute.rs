@@ -101,7 +101,8 @@ pub fn execute<'a>(
                 setting(&mut state, &admitted.payload)
             }
             Payload::Govern(message) => {
-                let trx = (&admitted.id, &admitted.sender);
+                let index = u32::try_from(results.len()).expect("a block has few trxs");
+                let trx = (&admitted.id, index, &admitted.sender);
                 if let Err(refusal) = govern::execute(ground, &mut state, position, trx, message) {
                     let reason = refusal.recorded_at_its_place(position.view.format);
                     result = TrxResult::Refused { reason: reason.unwrap_or(Reason::InvalidAct) };
@@ -265,17 +266,9 @@ pub(super) fn setting(state: &mut StateView<'_>, payload: &Payload) -> Result<()
     }
 }
 
-/// Makes all writes of the batch. If one of its comparisons fails, it makes none, and the trx is on
-/// the ledger nevertheless.
-pub(crate) fn maps(
-    state: &mut StateView<'_>,
-    batch: &MapWriteBatch,
-) -> Result<TrxResult, WriteError> {
-    maps_if(state, batch, |_, _| TrxResult::Done)
-}
-
-/// [`maps`], where `judge` gives the result of a batch whose comparisons hold, from its net effect.
-pub(super) fn maps_if(
+/// Makes all writes of the batch, or none: the trx is on the ledger nevertheless. `judge` gives the result of a batch
+/// whose comparisons hold, from its net effect.
+pub(crate) fn maps_if(
     state: &mut StateView<'_>,
     batch: &MapWriteBatch,
     judge: impl FnOnce(&StateView<'_>, &WriteSet) -> TrxResult,

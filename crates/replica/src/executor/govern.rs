@@ -26,6 +26,7 @@ use quorate_ledger::view::View;
 
 use super::committee::Position;
 use super::gate;
+use super::parallel::terms::Place;
 use super::rules::{Refusal, RuleContext};
 use crate::limits::MAX_PROPOSAL_WRITES;
 
@@ -63,6 +64,14 @@ struct Scene<'a> {
     ground: &'a RuleContext<'a>,
     position: &'a Position<'a>,
     trx: &'a TrxId,
+    /// Of the trx in its block.
+    index: u32,
+}
+
+impl Scene<'_> {
+    const fn place(&self) -> Place {
+        (self.position.block, self.index)
+    }
 }
 
 /// Most writes that a message can cause. A vote does not say what it approves, so it counts as the largest proposal.
@@ -88,7 +97,7 @@ pub fn trial(
 ) -> Result<WriteSet, Refusal> {
     let position = some_block(view, timestamp);
     let mut state = StateView::logged(state);
-    execute(ground, &mut state, &position, (&TrxId::from_random([0; 16]), sender), message)?;
+    execute(ground, &mut state, &position, (&TrxId::from_random([0; 16]), 0, sender), message)?;
     Ok(state.into_writes())
 }
 
@@ -102,7 +111,7 @@ pub fn check_acts(
     proposal: &Proposal,
 ) -> Result<(), Refusal> {
     let position = some_block(view, timestamp);
-    let scene = Scene { ground, position: &position, trx: &TrxId::from_random([0; 16]) };
+    let scene = Scene { ground, position: &position, trx: &TrxId::from_random([0; 16]), index: 0 };
     let checked = acts::carry_out(scene, &mut StateView::new(ground.state), proposal);
     checked.map_err(|failed| impossible(failed).into())
 }
@@ -128,14 +137,14 @@ pub(super) fn execute(
     ground: &RuleContext<'_>,
     state: &mut StateView<'_>,
     position: &Position<'_>,
-    (trx, sender): (&TrxId, &Sender),
+    (trx, index, sender): (&TrxId, u32, &Sender),
     message: &Message,
 ) -> Result<(), Refusal> {
     if !position.view.format.has_history() {
         let text = "it needs block format 5: `quorate group upgrade` raises the format";
         return Err(Refusal::Govern(Reason::OldFormat, text.to_owned()));
     }
-    let scene = Scene { ground, position, trx };
+    let scene = Scene { ground, position, trx, index };
     let done = match message {
         Message::Propose { proposal, votes } => {
             count(scene, state, (&proposal.digest(), Some(proposal)), votes)

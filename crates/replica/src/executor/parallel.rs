@@ -12,12 +12,16 @@
 //! | PAR-7 | What a member moves to a chain leaves its balance at once, and comes back if the chain refuses it. What it moves from a chain arrives when the chain's block is final ([`assets`]). |
 //! | PAR-8 | A main group that can lose the end of its log refuses a commit that names a main block which it does not have ([`check_main_blocks`]). Certified blocks are never lost, so correct members of their chains cannot name a wrong one. |
 //! | PAR-9 | From format 4 on a WRITE takes effect in all its ledgers or in none. If the chain's part has conditions, the group checks its own at once, and keeps its writes pending until the chain's block is final (`pending`). Chains do not know each other's results, so a WRITE to several chains has conditions only in the group. |
+//! | PAR-10 | A chain's part for a map with a rule counts as one with a condition ([`terms`]). Where the group's part cannot wait, as in a `cft` group, such a WRITE has no other part. |
+//! | PAR-11 | A proposal releases no pending writes, because a vote must not wait for the block's budget of units. The next commit does. |
 //!
 //! The outcomes of the last [`KEPT`] final heights stay in the state.
 
 pub mod assets;
+pub mod discarded;
 mod pending;
 mod records;
+pub mod terms;
 
 use std::collections::BTreeMap;
 
@@ -37,6 +41,7 @@ use quorate_ledger::state::{Maps, SYSTEM, StateView, WriteError};
 use quorate_ledger::trx::Sender;
 
 use self::assets::{MAX_TRANSFERS, Transfers};
+use self::discarded::Discarded;
 pub use self::pending::OpenBlock;
 pub(super) use self::pending::write_now;
 use self::pending::{Pending, Size};
@@ -76,7 +81,8 @@ fn late(reason: Reason, why: impl Into<String>) -> Refusal {
 pub(super) fn writes(item: &Item, format: Format) -> usize {
     let atomic = format >= Format::WITH_REFUSALS;
     let heights = if atomic { SHARED_WRITES } else { AT_ONCE * HEIGHT_WRITES };
-    let settling = heights + 1 + 2 * MAX_TRANSFERS;
+    let discarded = if format.has_history() { 2 * AT_ONCE } else { 0 };
+    let settling = heights + discarded + 1 + 2 * MAX_TRANSFERS;
     match item {
         Item::Write(parts) => {
             let entries = |own: bool| -> usize {
@@ -130,7 +136,7 @@ pub fn admit(
                     known(&title)?;
                 }
             }
-            check_atomic(format, parts)?;
+            check_atomic(format, state, parts)?;
         }
         Item::Commit(title, _) => {
             if !known(title)?.members.contains(&member) {
@@ -231,10 +237,21 @@ pub(super) fn own_writes(item: &Item) -> Option<&MapWriteBatch> {
     parts.iter().find(|part| part.title.is_empty())?.writes.as_ref()
 }
 
-/// PAR-9.
-fn check_atomic(format: Format, parts: &[ParallelPart]) -> Result<(), Refusal> {
+/// PAR-9, PAR-10.
+fn check_atomic(format: Format, state: &dyn Maps, parts: &[ParallelPart]) -> Result<(), Refusal> {
     let chains = parts.iter().filter(|part| !part.title.is_empty()).count();
-    if format >= Format::WITH_REFUSALS && chains > 1 && deciding_chain(parts).is_some() {
+    let can_wait = format >= Format::WITH_REFUSALS;
+    if (chains > 1 || (parts.len() > 1 && !can_wait))
+        && let Some(title) = terms::ruled_chain(state, parts)
+    {
+        let other = if chains > 1 { "another chain" } else { "the main group of this kind" };
+        let why = format!(
+            "a rule of the parallel chain {title} may refuse its part, and {other} would keep its own: send the \
+             parts one by one"
+        );
+        return Err(late(Reason::ConditionAcrossChains, why));
+    }
+    if can_wait && chains > 1 && deciding_chain(parts).is_some() {
         return Err(late(Reason::ConditionAcrossChains, Reason::ConditionAcrossChains.to_string()));
     }
     Ok(())
@@ -420,6 +437,9 @@ fn settle(
         let main = BlockId(outcome.main.block);
         let (leading, waiting) =
             (Transfers::count(state, title, main), Pending::of(state, title, main));
+        if open.is_decree && !waiting.is_empty() {
+            break;
+        }
         transfers += leading;
         size = waiting.iter().fold(size, |size, pending| size + pending.size);
         let writes = heights * HEIGHT_WRITES + size.writes();
@@ -427,9 +447,12 @@ fn settle(
             break;
         }
         assets::settle(state, title, main, &outcome.results)?;
+        let results = outcome.results.0.get(leading..).unwrap_or_default();
+        let mut discarded = Discarded::default();
         for pending in waiting {
-            pending.complete(state, open, outcome.results.0.get(leading..).unwrap_or_default())?;
+            discarded.0.extend(pending.complete(state, open, results)?);
         }
+        discarded.save(state, title, height)?;
         let agreed = said.iter().filter(|(_, other)| *other == outcome).map(|(member, _)| *member);
         let settled = Final {
             outcome: outcome.clone(),
@@ -444,6 +467,7 @@ fn settle(
         }
         if let Some(old) = height.checked_sub(KEPT).filter(|old| *old > 0) {
             records::forget(state, title, old)?;
+            Discarded::default().save(state, title, old)?;
         }
     }
     founded.save(state, title)

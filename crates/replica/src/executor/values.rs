@@ -2,7 +2,7 @@
 //!
 //! | line | rule |
 //! |---|---|
-//! | VAL-1 | Act 9 sets or deletes the rule for a map and a prefix, or for all maps. None names a map of the system or of a parallel chain. In a private group a rule names a `public:` map, because producers can read no other. |
+//! | VAL-1 | Act 9 sets or deletes the rule for a map and a prefix, or for all maps, of the group or of one parallel chain ([`crate::parallel::rules`]). None names a map of the system. In a private group a rule for its own maps names a `public:` map, because producers can read no other. |
 //! | VAL-2 | A trx whose conditions hold is refused as a whole unless all rules that cover one of its keys accept what it does to that key. No rule sees the barrier of a linearizable read. |
 //! | VAL-3 | Writes that wait for a chain are judged at their own place, and again at the place that releases them. There the rules see only the keys that no later write has superseded, and a refusal discards all. |
 //! | VAL-4 | Each trx has a budget of its own, so its result does not depend on what others have spent. If the rest of the block's budget might not pay for a trx, this and all later trxs that can write to maps wait for the next block. |

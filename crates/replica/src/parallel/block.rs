@@ -10,12 +10,13 @@ use quorate_ledger::changes::{Author, BlockWrites, WriteLog};
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::number;
-use quorate_ledger::parallel::derive::{ChainTrx, Draft, Moved};
+use quorate_ledger::parallel::derive::{ChainTrx, Draft, Moved, Terms};
 use quorate_ledger::parallel::{MAX_TITLE, Outcome, Point, Results, Title};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{MAX_WRITES, State, StateView, Value, WriteError, WriteSet};
 
-use crate::executor::maps;
+use super::rules::ChainRules;
+use crate::executor::maps_if;
 use crate::executor::parallel::assets;
 
 /// A block of a parallel chain.
@@ -44,20 +45,27 @@ pub fn root(title: &Title) -> Digest {
 }
 
 impl Block {
-    /// Executes a draft on the state before it. Returns the block and what it writes.
+    /// Executes a draft on the state before it. Returns the block and what it writes. The trxs of a stored
+    /// block need no `terms`, because they say which a rule has refused.
     ///
     /// # Panics
     /// If a write breaks a limit of the state. The main group's rules check these limits, so that
     /// would be a mistake in this program.
     #[must_use]
-    pub fn execute(state: &State, previous: Digest, draft: Draft) -> (Self, WriteSet) {
+    pub fn execute(
+        state: &State,
+        previous: Digest,
+        mut draft: Draft,
+        terms: &[Terms],
+    ) -> (Self, WriteSet) {
+        let mut rules = ChainRules::new(terms, draft.timestamp);
         let mut view = StateView::new(state);
         let mut results = Vec::with_capacity(draft.trxs.len());
-        for trx in &draft.trxs {
+        for trx in &mut draft.trxs {
             // The main group limits only the writes of a block to its own maps, so the chain has to
             // check its limit itself.
             let fits = view.writes().len() + trx.writes.entries.len() + 2 <= MAX_WRITES;
-            let became = fits.then(|| carry_out(&mut view, trx));
+            let became = fits.then(|| carry_out(&mut view, trx, &mut rules));
             let became = became.transpose().expect("the main group checked the sizes");
             results.push(became == Some(true));
         }
@@ -105,7 +113,8 @@ impl Block {
     #[must_use]
     pub fn hash(&self) -> Digest {
         let trxs = self.trxs.iter().fold(Hasher::new("quorate.parallel.trxs.v1"), |hasher, trx| {
-            hasher.field(trx.id.0.as_bytes())
+            let breach = trx.breach.map(|breach| TrxResult::RefusedByRule(breach).leaf());
+            breach.iter().fold(hasher.field(trx.id.0.as_bytes()), |hasher, it| hasher.field(it))
         });
         Hasher::new("quorate.parallel.block.v1")
             .u64(self.height)
@@ -128,6 +137,9 @@ impl Block {
     }
 }
 
+/// In place of the kind of a movement: the result of a trx that a rule has refused, and then the movement, follow.
+const BREACH: u8 = 5;
+
 fn write_moved(writer: &mut Writer, moved: Option<&Moved>) {
     let Some(Moved { asset, from, to, amount }) = moved else { return writer.u8(0) };
     writer.u8(1 + u8::from(from.is_some()) + 2 * u8::from(to.is_some()));
@@ -136,8 +148,8 @@ fn write_moved(writer: &mut Writer, moved: Option<&Moved>) {
     from.iter().chain(to).for_each(|member| member.write(writer));
 }
 
-fn read_moved(reader: &mut Reader<'_>) -> Result<Option<Moved>, CodecError> {
-    let kind = match reader.u8()? {
+fn read_moved(reader: &mut Reader<'_>, kind: u8) -> Result<Option<Moved>, CodecError> {
+    let kind = match kind {
         0 => return Ok(None),
         kind @ 1..=4 => kind - 1,
         _ => return Err(CodecError::Invalid("movement")),
@@ -162,6 +174,10 @@ impl Canonical for Block {
         writer.list(&self.trxs, |writer, trx| {
             trx.id.write(writer);
             writer.message(&trx.writes);
+            if let Some(breach) = trx.breach {
+                writer.u8(BREACH);
+                TrxResult::RefusedByRule(breach).write(writer);
+            }
             write_moved(writer, trx.moved.as_ref());
         });
         writer.bytes(&self.results.bits());
@@ -175,7 +191,14 @@ impl Canonical for Block {
         let trxs = reader.list("trxs", MAX_TRXS, |reader| {
             let id = TrxId::read(reader)?;
             let writes = reader.message("writes", MAX_CONTENT)?;
-            Ok(ChainTrx { id, writes, moved: read_moved(reader)? })
+            let (breach, kind) = match reader.u8()? {
+                BREACH => match TrxResult::read(reader)? {
+                    TrxResult::RefusedByRule(breach) => (Some(breach), reader.u8()?),
+                    _ => return Err(CodecError::Invalid("refusal by a rule")),
+                },
+                kind => (None, kind),
+            };
+            Ok(ChainTrx { id, writes, moved: read_moved(reader, kind)?, breach })
         })?;
         let results = Results::from_bits(trxs.len(), reader.bytes("results", MAX_TRXS / 8)?);
         let results = results.ok_or(CodecError::Invalid("results"))?;
@@ -185,10 +208,21 @@ impl Canonical for Block {
 }
 
 /// Carries out a trx. Returns `false` and changes nothing if the trx cannot take effect.
-fn carry_out(view: &mut StateView<'_>, trx: &ChainTrx) -> Result<bool, WriteError> {
+fn carry_out(
+    view: &mut StateView<'_>,
+    trx: &mut ChainTrx,
+    rules: &mut ChainRules<'_>,
+) -> Result<bool, WriteError> {
+    let result = maps_if(view, &trx.writes, |view, writes| {
+        let breach = trx.breach.or_else(|| rules.breach(view, trx, writes));
+        breach.map_or(TrxResult::Done, TrxResult::RefusedByRule)
+    })?;
+    if let TrxResult::RefusedByRule(breach) = result {
+        trx.breach = Some(breach);
+    }
     // Only deposits have both writes and a movement, and a deposit cannot fail, because the main
     // group already holds the amount.
-    Ok(maps(view, &trx.writes)? == TrxResult::Done
+    Ok(result == TrxResult::Done
         && trx.moved.as_ref().map_or(Ok(true), |moved| assets::carry_out(view, moved))?)
 }
 

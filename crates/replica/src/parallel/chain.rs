@@ -93,16 +93,16 @@ impl Chain {
     ///
     /// # Panics
     /// If the block does not follow the last one that was read. That is a mistake of the caller.
-    pub fn add(&mut self, block: MainBlock) {
+    pub fn add(&mut self, mut block: MainBlock) {
         assert_eq!(block.previous, self.at().hash, "main blocks come in order");
-        let point = block.point;
+        let (point, terms) = (block.point, std::mem::take(&mut block.terms));
         let failed = block.trxs.iter().filter(|trx| !trx.done && trx.concerns(&self.rules.title));
         self.failed.extend(failed.map(|trx| (point.block, trx.id)));
         let derived = derive(&self.rules, self.tip(), &MainChange::Added(block));
         self.read.push_back(point);
         let Derived::Block(draft) = derived else { return };
         let previous = self.open.back().map_or(self.settled_hash, |open| open.block.hash());
-        let (block, writes) = Block::execute(&self.state, previous, draft);
+        let (block, writes) = Block::execute(&self.state, previous, draft, &terms);
         let undo = undoes(&self.state, &writes);
         self.state.apply(&writes);
         self.open.push_back(UnsettledBlock { block, writes, undo });

@@ -429,7 +429,7 @@ impl Member {
                 timestamp: block.timestamp,
                 trxs: block.trxs.clone(),
             };
-            let (again, writes) = Block::execute(&state, hash, draft);
+            let (again, writes) = Block::execute(&state, hash, draft, &[]);
             if again != block {
                 return Err(damaged(format!("block {height} comes to something else")));
             }

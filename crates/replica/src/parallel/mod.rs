@@ -7,6 +7,7 @@
 //! | [`chain`] | the end of the chain: keeps the blocks that the main group can still take back, with what undoes them |
 //! | [`commits`] | decides which outcomes are committed next, and when |
 //! | [`member`] | one turn: read the main group's ledger, execute, commit |
+//! | [`rules`] | judges the writes by the rules for values |
 //!
 //! Like all replicas it is deterministic: its caller provides the time and the main group's ledger.
 
@@ -15,6 +16,7 @@ pub mod chain;
 pub mod commits;
 mod failed;
 pub mod member;
+pub mod rules;
 
 use std::fmt::Display;
 

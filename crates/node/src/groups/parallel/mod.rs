@@ -52,7 +52,9 @@ impl Changes {
                 match blocks.recv().await {
                     Ok(committed) if committed.group != group => {}
                     Ok(committed) => {
-                        let about = |kind| kind == Some(TrxType::Parallel);
+                        // A proposal can found a chain, too.
+                        let about =
+                            |kind| matches!(kind, Some(TrxType::Parallel | TrxType::Govern));
                         return Some(committed.block.trxs.iter().any(|trx| about(trx.trx_type())));
                     }
                     // The blocks that were missed may have had changes of parallel chains.

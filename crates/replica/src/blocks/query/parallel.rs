@@ -18,6 +18,7 @@ use quorate_ledger::trx::Sender;
 use super::{BlockLedger, block};
 use crate::api::QueryError;
 use crate::blocks::replica::{Chain, Replica};
+use crate::executor::parallel::terms::Past;
 use crate::executor::{self, Payload, RuleContext};
 use crate::limits::MAX_BLOCKS;
 use crate::parallel::{ChainRecord, MainGroup, MainHeights, MainLedger, standing};
@@ -76,7 +77,9 @@ impl<C: Core, J: Journal<Error: Display>> MainGroup for Main<'_, C, J> {
     fn blocks(&self, title: &Title, first: u64, most: usize) -> Result<Vec<MainBlock>, QueryError> {
         let ids = (first..=self.head.0).take(most.min(MAX_BLOCKS));
         let blocks = ids.map_while(|id| self.block(id).transpose());
-        blocks.map(|block| Ok(self.replica.main_block(self.chain, title, block?))).collect()
+        let mut past = Past::since(self.state(), title, BlockId(first));
+        let mut read = |block| self.replica.main_block(self.chain, (title, &mut past), block);
+        blocks.map(|block| block.map(&mut read)).collect()
     }
 
     fn standing(
@@ -91,7 +94,12 @@ impl<C: Core, J: Journal<Error: Display>> MainGroup for Main<'_, C, J> {
 
 impl<C: Core> Replica<C> {
     /// The part of a block that a parallel chain needs.
-    fn main_block(&self, chain: &Chain, title: &Title, block: Block) -> MainBlock {
+    fn main_block(
+        &self,
+        chain: &Chain,
+        (title, past): (&Title, &mut Past<'_>),
+        block: Block,
+    ) -> MainBlock {
         let keys = &chain.keys.at(block.header.id);
         let ground = RuleContext { keys, ..Self::ground(&self.config, chain) };
         let item = |trx: &Trx| match trx.trx_type() {
@@ -102,12 +110,12 @@ impl<C: Core> Replica<C> {
             _ => None,
         };
         let point = Point { block: block.header.id.0, hash: block.hash() };
-        let (mut busy, mut trxs) = (false, Vec::new());
-        for (place, trx) in block.trxs.iter().enumerate() {
+        let (mut busy, mut trxs, mut taken) = (false, Vec::new(), Vec::new());
+        for (place, trx) in (0u32..).zip(&block.trxs) {
             match item(trx) {
                 Some(Item::Commit(..)) => {}
                 Some(item) => {
-                    let result = block.results.get(place);
+                    let result = block.results.get(place as usize);
                     busy |= !matches!(
                         result,
                         Some(TrxResult::Refused { .. } | TrxResult::RefusedByRule(_))
@@ -115,7 +123,9 @@ impl<C: Core> Replica<C> {
                     let done = result == Some(&TrxResult::Done);
                     if let (Some(id), Some(Sender::Key(sender))) = (trx.id(), trx.sender()) {
                         let trx = MainTrx::new(id, &sender, done, item);
-                        trxs.extend(trx.filter(|trx| trx.concerns(title)));
+                        let trx = trx.filter(|trx| trx.concerns(title));
+                        taken.extend((done && trx.is_some()).then_some((place, id, sender)));
+                        trxs.extend(trx);
                     }
                 }
                 // DER-3: the blocks of commits count towards the next rotation of a committee.
@@ -125,6 +135,7 @@ impl<C: Core> Replica<C> {
             }
         }
         let (previous, timestamp) = (block.header.previous, block.header.timestamp);
-        MainBlock { point, previous, timestamp, busy, trxs }
+        let terms = past.terms(block.header.id, &taken);
+        MainBlock { point, previous, timestamp, busy, trxs, terms }
     }
 }

@@ -3,14 +3,17 @@
 
 use quorate_consensus::core::Time;
 use quorate_crypto::hash::Digest;
-use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_crypto::member::MemberKey;
 use quorate_ledger::cft::stamp::Caller;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::govern::{Act, Coverage, Draft, Message, Owners, Verdict, Vote};
 use quorate_ledger::ids::{GroupId, TrxId};
 use quorate_ledger::parallel::derive::{MainBlock, Rules};
 use quorate_ledger::parallel::{Outcome, Title};
 use quorate_ledger::proto::{
     MapWrite, MapWriteBatch, MapWriteOp, ParallelAction, ParallelItem, ParallelPart, TrxType,
 };
+use quorate_ledger::state::State;
 use quorate_ledger::trx;
 use uuid::Uuid;
 
@@ -81,31 +84,57 @@ impl Fixture {
         let ticket = play.submit("a", &super::world::owner(), item, committed(1_000));
         play.world.run(100);
         assert!(play.world.replies[&ticket].is_ok(), "{:?}", play.world.replies[&ticket]);
-        let config = |key: MemberPublicKey| Config {
-            rules: Rules { title: title(), interval: 100 },
-            start: 1,
-            key: Some(key),
-            settings: Settings { send_ms: 100, ..Settings::default() },
-        };
-        let open = |(_, key): &(&str, MemberKey)| {
-            let journal = MemoryJournal::default();
-            let recovered = journal.recover();
-            ChainDriver::open(play.world.env.now, config(key.public()), recovered, journal)
-                .expect("new")
-        };
-        play.members = play.seats.iter().map(open).collect();
+        play.members = play.seats.iter().map(|(_, key)| play.open(key)).collect();
         play
     }
 
+    /// A member with an empty disk.
+    fn open(&self, key: &MemberKey) -> ChainDriver<MemoryJournal> {
+        let config = Config {
+            rules: Rules { title: title(), interval: 100 },
+            start: 1,
+            key: Some(key.public()),
+            settings: Settings { send_ms: 100, ..Settings::default() },
+        };
+        let journal = MemoryJournal::default();
+        ChainDriver::open(self.world.env.now, config, journal.recover(), journal).expect("new")
+    }
+
+    /// Lets the owner set or delete the rule for the chain's map `stock`.
+    fn set_rule(&mut self, node: &str, expression: Option<&str>) {
+        let (owner, group) = (super::world::owner(), GroupId::from_random(GROUP));
+        let coverage = Coverage { map: "store/stock".into(), prefix: String::new() };
+        let acts = vec![Act::Rule { coverage, expression: expression.map(Into::into) }];
+        let state = self.world.driver(node).ledger().governance(&State::new());
+        let state = state.expect("it runs").unwrap_or_default();
+        let (now, proposer) = (self.world.env.now.0, owner.public());
+        let (nonce, expiry) = (u128::from(now).to_be_bytes(), (now as i64 + 60_000) * 1_000_000);
+        let draft = Draft { group, nonce, proposer, expiry, acts, memo: String::new() };
+        let proposal = draft.into_proposal(&state, Owners::founder(proposer)).expect("it is small");
+        let votes = vec![Vote::sign(&owner, &proposal.digest(), Verdict::Approve)];
+        let data = Message::Propose { proposal: Box::new(proposal), votes }.to_bytes();
+        self.sign(node, &owner, (TrxType::Govern, data), Wait::Response);
+    }
+
     fn submit(&mut self, node: &str, key: &MemberKey, item: ParallelItem, wait: Wait) -> Ticket {
+        let item = ParallelItem { group_id: GroupId::from_random(GROUP).to_string(), ..item };
+        self.sign(node, key, (TrxType::Parallel, item.encode_to_vec()), wait)
+    }
+
+    fn sign(
+        &mut self,
+        node: &str,
+        key: &MemberKey,
+        (kind, data): (TrxType, Vec<u8>),
+        wait: Wait,
+    ) -> Ticket {
         self.trxs += 1;
         let (group, id) = (
             GroupId::from_random(GROUP),
             TrxId(Uuid::from_u128((4 << 76) | (2 << 62) | self.trxs)),
         );
         let now = self.world.env.now.0 as i64 * 1_000_000;
-        let data = ParallelItem { group_id: group.to_string(), ..item }.encode_to_vec();
-        let trx = trx::build(key, group, TrxType::Parallel, data, id, now, 0);
+        let trx = trx::build(key, group, kind, data, id, now, 0);
         let ops = vec![Op::Signed(trx.encode_to_vec().into())];
         let idempotency = Some(id.0.as_bytes().to_vec());
         self.world.command(
@@ -297,4 +326,46 @@ fn a_member_with_a_full_disk_commits_nothing_and_goes_on_afterwards() {
     assert!(play.commits.len() > commits);
     assert_eq!(play.members[0].status().reason, Reason::UpToDate);
     assert_eq!(play.members[0].ledger().durable(), play.members[0].status().settled);
+}
+
+#[test]
+fn a_rule_of_a_lost_leader_goes_with_its_log_and_a_late_member_judges_alike() {
+    let mut play = Fixture::new(1);
+    play.set_rule("a", Some("new >= 0"));
+    play.run(200);
+    play.put("c", "1", committed(1_000));
+    play.run(200);
+    play.put("c", "-1", committed(1_000));
+    play.run(1_500);
+    play.world.isolate("a");
+    play.set_rule("a", None);
+    play.put("a", "-2", Wait::Response);
+    play.run(100);
+    assert_eq!((play.apples(0), play.apples(1)), ("-2".to_owned(), "1".to_owned()));
+    play.run(4_000);
+    play.put("b", "-3", committed(1_000));
+    play.run(200);
+
+    // The group's part could not wait for the chain.
+    let write = MapWrite { map: "stock".into(), ..MapWrite::default() };
+    let writes = Some(MapWriteBatch { entries: vec![write] });
+    let parts = ["", "store"].map(|to| ParallelPart { title: to.into(), writes: writes.clone() });
+    let both = ParallelItem { parts: parts.into(), ..ParallelItem::default() };
+    let ticket = play.submit("b", &super::world::owner(), both, committed(1_000));
+    play.run(200);
+    let error = play.world.replies[&ticket].as_ref().expect_err("refused");
+    assert!(error.message.contains("send the parts one by one"), "{error:?}");
+
+    play.set_rule("b", None);
+    play.world.heal();
+    play.run(4_000);
+    play.members[3] = play.open(&play.seats[3].1);
+    play.run(1_000);
+    for member in 0..4 {
+        assert_eq!((play.apples(member), play.tip(member)), ("1".to_owned(), play.tip(1)));
+        assert_eq!(play.members[member].status().settled, Some(3));
+    }
+    play.put("b", "-4", committed(1_000));
+    play.run(200);
+    assert_eq!(play.apples(3), "-4");
 }

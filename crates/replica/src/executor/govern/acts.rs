@@ -23,8 +23,7 @@ use quorate_ledger::trx::Sender;
 use super::{Denied, MEMBER_WRITES, Scene, members};
 use crate::executor::gate::Need;
 use crate::executor::rules::{self, Payload};
-use crate::executor::values::{self, BlockRules};
-use crate::executor::{authority, committee, execute, parallel, users, writers};
+use crate::executor::{authority, committee, execute, parallel, users, values, writers};
 use crate::limits::MAX_PROPOSAL_WRITES;
 
 /// The place of an act that is not possible, and why.
@@ -119,7 +118,8 @@ pub(super) fn carry_out(
                 execute::set(state, QUOTAS, key, value.as_ref()).map_err(Denied::from)
             }
             Act::Rule { coverage, expression } => {
-                values::set(state, scene.ground.private(), coverage, expression.as_deref())
+                let private = scene.ground.private();
+                values::set(state, scene.place(), private, coverage, expression.as_deref())
                     .map_err(|why| invalid(&why))
             }
             Act::Nodes { .. } => Err(invalid("only a cft group has trusted nodes")),
@@ -152,7 +152,7 @@ fn owner_item(
     proposer: &MemberPublicKey,
     item: &OwnerItem,
 ) -> Result<(), Denied> {
-    let Scene { ground, position, trx } = scene;
+    let Scene { ground, position, trx, .. } = scene;
     let (kind, plain) = item.to_trx();
     let payload = rules::decode_payload(ground.group(), kind, &plain)?;
     rules::check_item(ground, &payload)?;
@@ -176,8 +176,7 @@ fn owner_item(
         Payload::Parallel(item) if Need::of(&payload, sender) == Need::Owners => {
             parallel::admit(|| true, view.format, state, sender, item)?;
             let mut block = parallel::OpenBlock::new(position.block, view.format);
-            // A change of a chain's members can release writes.
-            block.rules = BlockRules::of(ground, position, state);
+            block.is_decree = true;
             parallel::execute(state, &mut block, trx, sender, item)?
         }
         _ => return Err(invalid("this is no act of the owners")),

@@ -22,6 +22,7 @@ use quorate_ledger::trx::Sender;
 
 use super::{Denied, Scene};
 use crate::executor::committee::Roster;
+use crate::executor::parallel::terms::note_member;
 use crate::executor::{authority, committee, gate, layout};
 use crate::limits::MAX_USERS;
 
@@ -66,6 +67,7 @@ pub(super) fn admit(
         state.put(USERS, key, user.encode_to_vec())?;
     }
     state.put(NAMES, new.name.skeleton(), address)?;
+    note_member(state, scene.place(), &address)?;
     Ok(state.put(MEMBERS, address, new.to_bare_bytes())?)
 }
 
@@ -136,6 +138,7 @@ pub(super) fn register(
         removed: None,
     };
     state.put(NAMES, skeleton, address)?;
+    note_member(state, scene.place(), &address)?;
     Ok(state.put(MEMBERS, address, application.to_bare_bytes())?)
 }
 

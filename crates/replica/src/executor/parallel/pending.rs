@@ -28,6 +28,7 @@ use quorate_ledger::state::usage::{PENDING, reserve};
 use quorate_ledger::state::{StateView, Value, WriteError, WriteSet};
 use quorate_ledger::trx::{MAX_MAP_WRITES, Sender};
 
+use super::terms::ruled_chain;
 use crate::executor::access::{Target, may_write};
 use crate::executor::execute::{evaluate, maps_if, set};
 use crate::executor::values::{BlockRules, waiting_budget};
@@ -81,13 +82,15 @@ pub struct OpenBlock {
     chains: BTreeMap<String, (u32, Size)>,
     /// `None` in a group without rules for values.
     pub(in crate::executor) rules: Option<BlockRules>,
+    /// PAR-11: whether the item is the act of a proposal.
+    pub(in crate::executor) is_decree: bool,
 }
 
 impl OpenBlock {
     /// A block before its first trx.
     #[must_use]
     pub const fn new(id: BlockId, format: Format) -> Self {
-        Self { id, format, chains: BTreeMap::new(), rules: None }
+        Self { id, format, chains: BTreeMap::new(), rules: None, is_decree: false }
     }
 
     /// Counts a trx that a chain will take, and that is no transfer.
@@ -170,7 +173,8 @@ pub(super) fn write(
     parts: &[ParallelPart],
 ) -> Result<TrxResult, WriteError> {
     let own = parts.iter().find(|part| part.title.is_empty());
-    let decider = deciding_chain(parts).filter(|_| block.format >= Format::WITH_REFUSALS);
+    let decider = deciding_chain(parts).or_else(|| own.and_then(|_| ruled_chain(state, parts)));
+    let decider = decider.filter(|_| block.format >= Format::WITH_REFUSALS);
     let result = match (own.and_then(|part| part.writes.as_ref()), decider) {
         (None, _) => TrxResult::Done,
         (Some(batch), None) => write_now(state, block, &Sender::Key(*trx.1), batch)?,
@@ -263,18 +267,23 @@ impl Pending {
         Some(Self { row: row.to_vec(), place, trx: *trx, sender, writes, size })
     }
 
-    /// ACC-3: whether the sender may still write all keys.
-    fn is_allowed(&self, state: &StateView<'_>) -> bool {
+    /// ACC-3: why the sender may no longer write all keys.
+    fn denial(&self, state: &StateView<'_>) -> Option<TrxResult> {
         let targets = self
             .writes
             .iter()
             .filter_map(|(map, key, put)| Target::new("", map, key, put.is_some()));
-        may_write(state, &Sender::Key(self.sender), targets).is_ok()
+        let denial = may_write(state, &Sender::Key(self.sender), targets).err()?;
+        Some(TrxResult::Refused { reason: denial.reason() })
     }
 
-    /// VAL-3: whether the rules accept the writes that are not superseded.
-    fn is_accepted(&self, state: &StateView<'_>, block: &OpenBlock) -> Result<bool, WriteError> {
-        let Some(rules) = &block.rules else { return Ok(true) };
+    /// VAL-3: why the rules refuse the writes that are not superseded.
+    fn breach(
+        &self,
+        state: &StateView<'_>,
+        block: &OpenBlock,
+    ) -> Result<Option<TrxResult>, WriteError> {
+        let Some(rules) = &block.rules else { return Ok(None) };
         let mut left = WriteSet::new();
         for (map, key, value) in self.writes.iter() {
             match value {
@@ -284,20 +293,33 @@ impl Pending {
             }
         }
         let units = waiting_budget(self.writes.len());
-        Ok(rules.objection(state, &Sender::Key(self.sender), &left, units).is_none())
+        let objection = rules.objection(state, &Sender::Key(self.sender), &left, units);
+        Ok(objection.map(|objection| {
+            let named = |(map, key, _): (&str, &[u8], _)| MapWrite {
+                map: map.to_owned(),
+                key: key.to_vec(),
+                ..MapWrite::default()
+            };
+            let keys: Vec<_> = self.writes.iter().map(named).collect();
+            TrxResult::RefusedByRule(objection.breach(&keys))
+        }))
     }
 
     /// Applies or discards the writes. `results` are the final ones of the chain's block after its
-    /// transfers.
+    /// transfers. Returns the trx with the reason if only the group refuses them.
     pub(super) fn complete(
         self,
         state: &mut StateView<'_>,
         block: &OpenBlock,
         results: &[bool],
-    ) -> Result<(), WriteError> {
+    ) -> Result<Option<(TrxId, TrxResult)>, WriteError> {
         let done = results.get(self.place) == Some(&true) || mutated(Mutant::ParHalfWriteStays);
-        let done = done && (!block.format.has_history() || self.is_allowed(state));
-        let done = done && self.is_accepted(state, block)?;
+        let refusal = if done && block.format.has_history() {
+            self.denial(state).map_or_else(|| self.breach(state, block), |why| Ok(Some(why)))?
+        } else {
+            None
+        };
+        let done = done && refusal.is_none();
         for (map, key, value) in self.writes.iter() {
             let mut writers = Writers::of(state, map, key);
             // If the id is missing, a later write has superseded this one.
@@ -316,7 +338,8 @@ impl Pending {
             }
             writers.save(state)?;
         }
-        state.delete(PENDING, self.row)
+        state.delete(PENDING, self.row)?;
+        Ok(refusal.map(|why| (TrxId(uuid::Uuid::from_bytes(self.trx)), why)))
     }
 }
 

@@ -4,9 +4,11 @@ use quorate_cel::{Error, Rule};
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::govern::maps::RULES;
 use quorate_ledger::govern::{self, Coverage, quoted, rule_value};
+use quorate_ledger::parallel::TitleError;
 use quorate_ledger::sealed::is_encrypted;
 use quorate_ledger::state::{MAX_MAP_NAME, SYSTEM, StateView};
 
+use crate::executor::parallel::terms::{Place, note_rule};
 use crate::limits::{MAX_RULE_BYTES, MAX_RULE_PREFIX, MAX_RULES};
 
 /// A mistake in an expression with its place, in printable ASCII.
@@ -24,19 +26,21 @@ pub fn located(source: &str, error: &Error) -> String {
 ///
 /// # Errors
 /// Why it cannot, for people.
-pub fn check(Coverage { map, prefix }: &Coverage, private: bool) -> Result<(), String> {
-    Err(if map.is_empty() || map.len() > MAX_MAP_NAME {
-        format!("the name of a map has 1 to {MAX_MAP_NAME} bytes")
+pub fn check(coverage: &Coverage, private: bool) -> Result<(), String> {
+    let within = coverage.chain().map(|(_, within)| within);
+    let (Coverage { map, prefix }, is_own) =
+        (within.as_ref().unwrap_or(coverage), within.is_none());
+    Err(if map.is_empty() || coverage.map.len() > MAX_MAP_NAME {
+        format!("the name of a map has 1 to {MAX_MAP_NAME} bytes, with the title of its chain")
     } else if prefix.len() > MAX_RULE_PREFIX {
         format!("a prefix has at most {MAX_RULE_PREFIX} bytes")
     } else if map == Coverage::ALL_MAPS && !prefix.is_empty() {
         "the rule for all maps has no prefix".to_owned()
     } else if map.starts_with(SYSTEM) || is_reserved(map) {
         "no rule covers a map of the system".to_owned()
-    } else if map.contains('/') {
-        "a name with `/` stands for the map of a parallel chain, and rules do not cover these"
-            .to_owned()
-    } else if private && is_encrypted(map) {
+    } else if is_own && map.contains('/') {
+        format!("a name with `/` stands for TITLE/MAP of a parallel chain, and {TitleError}")
+    } else if is_own && private && is_encrypted(map) {
         "the producers of a private group read only maps whose names begin with `public:`, so a rule must name one of these"
             .to_owned()
     } else {
@@ -44,14 +48,16 @@ pub fn check(Coverage { map, prefix }: &Coverage, private: bool) -> Result<(), S
     })
 }
 
-/// Carries out act 9. After an error `state` may have its write.
+/// Carries out act 9 at `place`. After an error `state` may have its write.
 pub(crate) fn set(
     state: &mut StateView<'_>,
+    place: Place,
     private: bool,
     coverage: &Coverage,
     expression: Option<&str>,
 ) -> Result<(), String> {
     check(coverage, private)?;
+    note_rule(state, place, coverage).map_err(|error| error.to_string())?;
     let row = coverage.row();
     let Some(expression) = expression else {
         state.get(RULES, &row).ok_or_else(|| format!("there is no rule for {coverage}"))?;

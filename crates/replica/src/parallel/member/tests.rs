@@ -44,6 +44,7 @@ impl MainGroup for Busy {
                 timestamp: 0,
                 busy: true,
                 trxs: vec![MainTrx { id, done: true, parts, moved: None }],
+                terms: Vec::new(),
             }
         };
         Ok((first..=self.last).take(most).map(block).collect())

@@ -108,7 +108,14 @@ impl Group {
         self.written = if records { recorder.record(&self.state, log, &ends).0 } else { written };
         self.state.apply(&self.written);
         let point = Point { block: self.head, hash: Digest::default() };
-        let block = MainBlock { point, previous: point.hash, timestamp: 0, busy: true, trxs };
+        let block = MainBlock {
+            point,
+            previous: point.hash,
+            timestamp: 0,
+            busy: true,
+            trxs,
+            terms: vec![],
+        };
         self.chains.values_mut().for_each(|chain| chain.add(block.clone()));
         results
     }

@@ -12,14 +12,14 @@ use crate::limits::{MAX_BLOCK_UNITS, MAX_RULE_BYTES, MAX_TRX_UNITS};
 
 const ALL: u16 = Breach::ALL_MAPS;
 
-fn rule(map: &str, prefix: &str, expression: Option<&str>) -> Act {
+pub(super) fn rule(map: &str, prefix: &str, expression: Option<&str>) -> Act {
     Act::Rule {
         coverage: Coverage { map: map.into(), prefix: prefix.into() },
         expression: expression.map(Into::into),
     }
 }
 
-fn write(map: &str, key: &str, value: Option<&str>) -> MapWrite {
+pub(super) fn write(map: &str, key: &str, value: Option<&str>) -> MapWrite {
     let op = value.map_or(MapWriteOp::Delete, |_| MapWriteOp::Put) as i32;
     MapWrite {
         map: map.into(),
@@ -56,7 +56,7 @@ impl Firms {
         self.block(0, &[batch(entries)]).remove(0)
     }
 
-    fn about_chain(&self, action: ParallelAction) -> ParallelItem {
+    pub(super) fn about_chain(&self, action: ParallelAction) -> ParallelItem {
         let (group_id, title) = (self.group().to_string(), "store".to_owned());
         ParallelItem { group_id, title, action: action as i32, ..ParallelItem::default() }
     }

@@ -1,0 +1,188 @@
+//! What parallel chains judge their writes by (DER-6).
+//!
+//! The members of a chain execute a main block at any later time, when the group may have other rules and members. So
+//! the group notes what each change has replaced. Its present state then tells the rows at every earlier place, and a
+//! member needs neither an old state nor a copy of its own.
+//!
+//! | map | key | value |
+//! |---|---|---|
+//! | `quorate.parallel.past` | block id (8), place of the trx (4), 0 for a rule or 1 for a member, the row's key | the row's value before; empty if it had none |
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::govern::maps::{MEMBERS, RULES, rule_key};
+use quorate_ledger::govern::{self, Address, Coverage};
+use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::parallel::Title;
+use quorate_ledger::parallel::derive::Terms;
+use quorate_ledger::proto::ParallelPart;
+use quorate_ledger::state::{Maps, State, StateView, Value, WriteError, WriteSet};
+
+const PAST: &str = "quorate.parallel.past";
+/// The maps that have a past, by their numbers in its keys.
+const NOTED: [&str; 2] = [RULES, MEMBERS];
+const RULE: u8 = 0;
+const MEMBER: u8 = 1;
+
+/// A block of the main group, and the place of a trx in it.
+pub type Place = (BlockId, u32);
+
+fn note(
+    state: &mut StateView<'_>,
+    (block, place): Place,
+    (kind, row): (u8, &[u8]),
+) -> Result<(), WriteError> {
+    let key = [&block.0.to_be_bytes()[..], &place.to_be_bytes(), &[kind], row].concat();
+    if state.get(PAST, &key).is_some() {
+        return Ok(());
+    }
+    let before = state.get(NOTED[usize::from(kind)], row).cloned();
+    state.put(PAST, key, before.unwrap_or_default())
+}
+
+/// Call it before the trx at `place` sets or deletes a rule.
+pub(in crate::executor) fn note_rule(
+    state: &mut StateView<'_>,
+    place: Place,
+    coverage: &Coverage,
+) -> Result<(), WriteError> {
+    coverage.chain().map_or(Ok(()), |_| note(state, place, (RULE, &coverage.row())))
+}
+
+/// Call it before the trx at `place` gives a key a name or a role. Until a chain has had a rule, nobody asks for these.
+pub(in crate::executor) fn note_member(
+    state: &mut StateView<'_>,
+    place: Place,
+    address: &Address,
+) -> Result<(), WriteError> {
+    if is_used(state) { note(state, place, (MEMBER, address)) } else { Ok(()) }
+}
+
+/// Whether any chain has ever had a rule.
+#[must_use]
+pub fn is_used(state: &dyn Maps) -> bool {
+    state.range(PAST, &[]).next().is_some()
+}
+
+/// PAR-10: the first chain that has a rule for all its maps, or for one that its part writes.
+#[must_use]
+pub fn ruled_chain(state: &dyn Maps, parts: &[ParallelPart]) -> Option<Title> {
+    let is_ruled = |part: &&ParallelPart| {
+        let entries = part.writes.iter().flat_map(|writes| &writes.entries);
+        let maps: BTreeSet<_> = entries.map(|write| write.map.as_str()).collect();
+        maps.into_iter().chain([Coverage::ALL_MAPS]).any(|map| {
+            let name = rule_key(&format!("{}/{map}", part.title), &[]);
+            state.range(RULES, &name).next().is_some_and(|(row, _)| row.starts_with(&name))
+        })
+    };
+    let chains = parts.iter().filter(|part| !part.title.is_empty() && is_used(state));
+    chains.filter(is_ruled).find_map(|part| part.title.parse().ok())
+}
+
+/// The rules of one chain and the group's members, at the places from some block on.
+pub struct Past<'a> {
+    state: &'a dyn Maps,
+    title: &'a Title,
+    /// The places of all changes, ascending.
+    changes: Vec<Place>,
+    /// For each row what these have replaced, in their order.
+    replaced: BTreeMap<(u8, Vec<u8>), Vec<(Place, &'a Value)>>,
+    /// The rules that were read last, with the number of changes before their place.
+    rules: Option<(usize, State)>,
+}
+
+impl<'a> Past<'a> {
+    /// `state` is that after any block, and answers for the places from `first` up to that block.
+    #[must_use]
+    pub fn since(state: &'a dyn Maps, title: &'a Title, first: BlockId) -> Self {
+        let (mut changes, mut replaced) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+        for (key, before) in state.range(PAST, &first.0.to_be_bytes()) {
+            let (place, kind, row) = read_key(key).expect("the executor writes what it can read");
+            changes.push(place);
+            replaced.entry((kind, row.to_vec())).or_default().push((place, before));
+        }
+        Self { state, title, changes, replaced, rules: None }
+    }
+
+    /// [`Terms::rows`] for a trx of this sender that the group would order next.
+    #[must_use]
+    pub fn present(state: &dyn Maps, title: &Title, sender: &MemberPublicKey) -> State {
+        let end = BlockId(u64::MAX);
+        Past::since(state, title, end).rows((end, 0), [sender])
+    }
+
+    /// The terms for those trxs of a block that the chain takes, each given with its place and its sender.
+    pub fn terms(&mut self, block: BlockId, trxs: &[(u32, TrxId, MemberPublicKey)]) -> Vec<Terms> {
+        let changed = |place| self.changes_before((block, place));
+        let runs: Vec<_> = trxs.chunk_by(|one, next| changed(one.0) == changed(next.0)).collect();
+        let of_run = |run: &[(u32, TrxId, MemberPublicKey)]| {
+            let rows = self.rows((block, run[0].0), run.iter().map(|(.., sender)| sender));
+            let senders = run.iter().map(|(_, id, sender)| (*id, *sender));
+            (!rows.is_empty()).then(|| Terms { rows, senders: senders.collect() })
+        };
+        runs.into_iter().filter_map(of_run).collect()
+    }
+
+    fn changes_before(&self, place: Place) -> usize {
+        self.changes.partition_point(|change| *change < place)
+    }
+
+    fn value(&self, place: Place, kind: u8, row: &[u8]) -> Option<&'a Value> {
+        let replaced = self.replaced.get(&(kind, row.to_vec())).map_or(&[][..], Vec::as_slice);
+        match replaced.get(replaced.partition_point(|(change, _)| *change < place)) {
+            Some((_, before)) => Some(*before).filter(|before| !before.is_empty()),
+            None => self.state.get(NOTED[usize::from(kind)], row),
+        }
+    }
+
+    /// Empty if the chain has no rule at this place.
+    fn rows<'k>(
+        &mut self,
+        place: Place,
+        senders: impl IntoIterator<Item = &'k MemberPublicKey>,
+    ) -> State {
+        let changes = self.changes_before(place);
+        let known = self.rules.take().filter(|(known, _)| *known == changes);
+        let mut rows = known.map_or_else(|| self.read_rules(place), |(_, rules)| rules);
+        self.rules = Some((changes, rows.clone()));
+        if rows.is_empty() {
+            return rows;
+        }
+        let mut members = WriteSet::new();
+        for sender in BTreeSet::from_iter(senders) {
+            let address = sender.address();
+            let sponsor = govern::standing(self.state, &address).and_then(|it| it.sponsor);
+            for address in sponsor.into_iter().chain([address]) {
+                if let Some(member) = self.value(place, MEMBER, &address) {
+                    members.put(MEMBERS, address, member.clone()).expect("the state has had it");
+                }
+            }
+        }
+        rows.apply(&members);
+        rows
+    }
+
+    fn read_rules(&self, place: Place) -> State {
+        let changed = self.replaced.keys().filter(|(kind, _)| *kind == RULE);
+        let present = self.state.range(RULES, &[]).map(|(row, _)| row);
+        let (mut writes, mut rules) = (WriteSet::new(), State::new());
+        for row in changed.map(|(_, row)| row.as_slice()).chain(present) {
+            if let Some((title, within)) = Coverage::of_row(row).and_then(|keys| keys.chain())
+                && title == *self.title
+                && let Some(rule) = self.value(place, RULE, row)
+            {
+                writes.put(RULES, within.row(), rule.clone()).expect("the state has had it");
+            }
+        }
+        rules.apply(&writes);
+        rules
+    }
+}
+
+fn read_key(key: &[u8]) -> Option<(Place, u8, &[u8])> {
+    let (block, rest) = key.split_first_chunk()?;
+    let (place, rest) = rest.split_first_chunk()?;
+    let (kind, row) = rest.split_first()?;
+    Some(((BlockId(u64::from_be_bytes(*block)), u32::from_be_bytes(*place)), *kind, row))
+}
