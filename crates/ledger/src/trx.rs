@@ -320,6 +320,27 @@ impl MapWrite {
         !matches!(self.op(), MapWriteOp::Delete | MapWriteOp::Add)
     }
 
+    /// The value that a COMPARE_AND_SET expects.
+    #[must_use]
+    pub fn expected_value(&self) -> Option<&[u8]> {
+        self.expected.as_deref().filter(|_| self.op() == MapWriteOp::CompareAndSet)
+    }
+
+    /// Replaces the values that it expects and writes, to encrypt or decrypt them. An amount and a version stay.
+    /// `convert` gets map, key and value.
+    pub fn convert_values<E>(
+        mut self,
+        mut convert: impl FnMut(&str, &[u8], &[u8]) -> Result<Vec<u8>, E>,
+    ) -> Result<Self, E> {
+        if let Some(expected) = self.expected_value() {
+            self.expected = Some(convert(&self.map, &self.key, expected)?);
+        }
+        if self.has_value() {
+            self.value = convert(&self.map, &self.key, &self.value)?;
+        }
+        Ok(self)
+    }
+
     /// Whether the write reads its key, and so can make its batch fail.
     #[must_use]
     pub fn is_condition(&self) -> bool {

@@ -61,7 +61,7 @@ pub use quorate_replica::kv::{Code, Consistency, Op, Wait};
 pub use self::blocks::match_conditions;
 pub use self::call::{Answer, Call, Content, Found, Position, Terms, only_gets};
 use self::call::{Mode, status_of};
-pub use self::error::Error;
+pub use self::error::{Current, Error};
 pub use self::idempotency::IdempotencyKey;
 pub use self::pipeline::{Decided, Pipeline};
 pub use self::proof::{Known, Proof, Proved};
@@ -177,7 +177,7 @@ impl<C: Caller> Store<C> {
         match (reply, compared) {
             (Err(error), Some((map, key))) if error.code == Code::PreconditionFailed => {
                 let found = cft.read(move |ledger| ledger.local_value(&map, &key)).await;
-                let current = Some(found.ok().flatten().into());
+                let current = Some(Current::Value(found.ok().flatten().into()));
                 Err(Error::ConditionFailed { message: error.message, ordered: None, current })
             }
             (reply, _) => Answer::of_reply(reply?, wait),

@@ -27,6 +27,7 @@ pub mod routes;
 pub mod stream;
 pub mod target;
 pub mod terms;
+mod version;
 
 use std::fmt::Write as _;
 

@@ -102,7 +102,12 @@ pub async fn value(
     })?;
     let value =
         if let Opened::Value(value) = &opened { Some(STANDARD.encode(value)) } else { None };
-    Ok(ProvedValue { value, unreadable: matches!(opened, Opened::Closed), proof: served.json })
+    Ok(ProvedValue {
+        value,
+        unreadable: matches!(opened, Opened::Closed),
+        version: None,
+        proof: served.json,
+    })
 }
 
 /// A key with its value, unless the proof leaves that closed.

@@ -48,6 +48,9 @@ pub struct TransactionStatus {
     /// The block that has the transaction, in a `poa` or `bft` group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub block: Option<u64>,
+    /// Only in the answer to a `PUT` in such a group: the version of the value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     /// Why the transaction of such a group is invalid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
@@ -58,7 +61,7 @@ pub struct TransactionStatus {
 
 impl TransactionStatus {
     pub const fn new(transaction_id: String, status: TxStatus) -> Self {
-        Self { transaction_id, status, block: None, reason: None, missing: None }
+        Self { transaction_id, status, block: None, version: None, reason: None, missing: None }
     }
 }
 
@@ -97,6 +100,8 @@ pub struct Written {
     pub status: TxStatus,
     /// The block that has the transaction, in a `poa` or `bft` group.
     pub block: Option<u64>,
+    /// The version of the values that it has put, from block format 5 on.
+    pub version: Option<String>,
     #[serde(default)]
     pub results: Vec<OperationResult>,
     /// From a header: whether the answer is that of an earlier request with the same idempotency key.
@@ -104,7 +109,7 @@ pub struct Written {
     pub replayed: bool,
 }
 
-/// The result of an operation. Only that of a get has a value.
+/// The result of an operation. Only that of a get has a value, and only that of an add a sum.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct OperationResult {
     /// Null if the key has no value, or an unreadable one.
@@ -140,6 +145,8 @@ pub struct StreamAnswer<Position = String> {
     pub status: Option<TxStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub block: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     pub results: Vec<OperationResult>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replayed: bool,
@@ -180,6 +187,8 @@ pub struct ProvedValue {
     pub value: Option<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unreadable: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     /// A `ProofFile`, `ValueFile` or `WriteFile` of `quorate_ledger::proofs`, which a client stores as it is.
     #[serde(default)]
     #[schema(required, value_type = ValueProof)]
@@ -238,6 +247,8 @@ pub struct LeafComponents {
 pub struct Listed {
     /// Keys and values; `None` for a value that the node cannot decrypt.
     pub entries: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    /// The version of each entry, if the node names one.
+    pub versions: Vec<Option<String>>,
     /// The key at which the next page begins; `None` on the last page.
     pub next: Option<Vec<u8>>,
     /// `next` in base64, which is printable even if the key is binary.
@@ -270,7 +281,8 @@ impl Entries {
             .map(|e| Ok((bytes(&e.key)?, e.value.as_deref().map(bytes).transpose()?)));
         let entries = entries.collect::<Result<_, ApiError>>()?;
         let next = self.next.as_deref().map(bytes).transpose()?;
-        Ok(Listed { entries, next, token: self.next })
+        let versions = self.entries.into_iter().map(|entry| entry.version).collect();
+        Ok(Listed { entries, versions, next, token: self.next })
     }
 }
 
@@ -280,6 +292,9 @@ pub struct Entry {
     pub key: String,
     #[schema(required)]
     pub value: Option<String>,
+    /// The version of the value, if the group has versions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     /// Bytes of the whole value, if the request has `value_bytes`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub size: Option<usize>,

@@ -2,6 +2,7 @@
 //! write is a MAP_WRITE trx of its member, and counts as done only in a certified block.
 
 mod outcome;
+mod results;
 mod values;
 
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use quorate_ledger::state::SYSTEM;
 use quorate_ledger::trx::MARKERS;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::progress::Progress;
-use quorate_replica::cft::{check_ops, read_state};
+use quorate_replica::cft::check_ops;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
@@ -151,8 +152,9 @@ async fn barrier(group: &Group, deadline: Instant) -> Result<(), Error> {
 }
 
 async fn read(group: &Arc<Group>, ops: Vec<Op>) -> Result<Answer, Error> {
-    let found =
-        group.read(|ledger| Ok((ledger.head()?, read_state(ledger.readable_state()?, &ops), ops)));
+    let found = group.read(|ledger| {
+        Ok((ledger.head()?, values::stored_in(ledger.readable_state()?, &ops), ops))
+    });
     let (head, results, ops) = found.await?;
     Ok(Answer::read(Position::Block(head), values::open_all(group, ops, results?).await?))
 }
@@ -165,6 +167,7 @@ async fn write(
     (wait, deadline): (Wait, Instant),
     permit: &mut ResultPermit,
 ) -> Result<Answer, Error> {
+    values::check_supported(group, ops)?;
     let plain = Arc::new(values::entries(ops)?);
     let permitted = caller.may_send(group, TrxType::MapWrite, &plain);
     let mut sealed = values::seal(group, &plain).await?;
@@ -236,6 +239,7 @@ impl Submission<'_> {
             undecided: true,
             status: Some(TxStatus::Pending),
             block: None,
+            version: None,
             results: Vec::new(),
             replayed: self.replayed,
         }
@@ -258,13 +262,15 @@ impl Submission<'_> {
         let replayed =
             self.replayed || trx.sender_pubkey != group.keys().member.public().to_string();
         let id = block.header.id;
-        let results = if replayed {
+        let version = results::version(block, place).filter(|_| results::puts_a_value(&self.plain));
+        let results = if replayed && !results::are_repeated(ops) {
             Vec::new()
         } else {
             // The answer must tell the caller that the write is final, also without results.
-            outcome::results(group, ops, id, &trx.trx_id).await.unwrap_or_default()
+            results::of(group, ops, block, place).await.unwrap_or_default()
         };
+        let version = version.map(|version| version.to_string());
         let (at, status) = (Position::Trx(self.id), Some(TxStatus::Committed));
-        Ok(Answer { at, undecided: false, status, block: Some(id), results, replayed })
+        Ok(Answer { at, undecided: false, status, block: Some(id), version, results, replayed })
     }
 }

@@ -183,10 +183,10 @@ impl From<Option<Value>> for Content {
 pub enum Found {
     /// Of a write.
     Done,
-    /// Of a get.
-    Value(Content),
-    /// Of a range: entries, and whether more follow.
-    Range(Vec<(Vec<u8>, Content)>, bool),
+    /// Of a get: the value, and its version if it has one.
+    Value(Content, Option<String>),
+    /// Of a range: keys with their values and versions, and whether more follow.
+    Range(Vec<(Vec<u8>, Content, Option<String>)>, bool),
     /// Of an add: what the key has after it.
     Sum(i64),
 }
@@ -196,9 +196,10 @@ impl From<OpResult> for Found {
         match result {
             OpResult::Done => Self::Done,
             OpResult::Sum(sum) => Self::Sum(sum),
-            OpResult::Value(value) => Self::Value(value.into()),
+            OpResult::Value(value) => Self::Value(value.into(), None),
             OpResult::Range(entries, more) => {
-                let plain = entries.into_iter().map(|(key, value)| (key, Content::Plain(value)));
+                let plain =
+                    entries.into_iter().map(|(key, value)| (key, Content::Plain(value), None));
                 Self::Range(plain.collect(), more)
             }
         }
@@ -217,7 +218,9 @@ pub struct Answer {
     pub status: Option<TxStatus>,
     /// The block that has a write's trx.
     pub block: Option<BlockId>,
-    /// The result of each operation. Empty if the call is replayed, or if this node does not know them.
+    /// The version of all values that a write has put, if they share one.
+    pub version: Option<String>,
+    /// The result of each operation. Empty if this node does not know them, and for most calls that are replayed.
     pub results: Vec<Found>,
     /// Whether the transaction is that of an earlier call with the same idempotency key.
     pub replayed: bool,
@@ -227,17 +230,31 @@ impl Answer {
     /// The result of a call that is one get.
     #[inline]
     pub fn value(self) -> Result<Option<Value>, Error> {
+        Ok(self.versioned()?.map(|(value, _)| value))
+    }
+
+    /// As [`Self::value`], with the value's version if the group has versions.
+    #[inline]
+    pub fn versioned(self) -> Result<Option<(Value, Option<String>)>, Error> {
         match self.results.into_iter().next() {
-            Some(Found::Value(Content::Plain(value))) => Ok(Some(value)),
-            Some(Found::Value(Content::Absent)) => Ok(None),
-            Some(Found::Value(Content::Unreadable)) => Err(Error::Unreadable(self.at)),
+            Some(Found::Value(Content::Plain(value), version)) => Ok(Some((value, version))),
+            Some(Found::Value(Content::Absent, _)) => Ok(None),
+            Some(Found::Value(Content::Unreadable, _)) => Err(Error::Unreadable(self.at)),
             other => Err(unexpected(&other).into()),
         }
     }
 
     /// The answer to a read.
     pub(super) const fn read(at: Position, results: Vec<Found>) -> Self {
-        Self { at, undecided: false, status: None, block: None, results, replayed: false }
+        Self {
+            at,
+            undecided: false,
+            status: None,
+            block: None,
+            version: None,
+            results,
+            replayed: false,
+        }
     }
 
     /// Converts the reply of a `cft` group.
@@ -256,7 +273,7 @@ impl Answer {
             Some(TxStatus::Committed) | None => false,
         };
         let results = results.into_iter().map(Found::from).collect();
-        Ok(Self { at: tx.into(), undecided, status, block: None, results, replayed })
+        Ok(Self { at: tx.into(), undecided, status, block: None, version: None, results, replayed })
     }
 }
 

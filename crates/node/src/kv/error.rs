@@ -12,6 +12,15 @@ use super::prover::Unproved;
 use super::{Content, Position};
 use crate::groups::AskError;
 
+/// What a key has after a condition has failed, in the terms of that condition.
+#[derive(Debug)]
+pub enum Current {
+    /// Its value.
+    Value(Content),
+    /// The version of its value; `None` if it has no value.
+    Version(Option<String>),
+}
+
 /// Why a call has failed. A write may still take effect after [`Self::Undecided`], [`Self::Unconfirmed`], and a
 /// [`Self::Request`] whose code says so.
 #[derive(Debug, thiserror::Error)]
@@ -38,9 +47,12 @@ pub enum Error {
     )]
     TooLarge { limit_kib: usize, conditions: bool },
     /// A condition has failed, so nothing was written. `ordered` is the trx and its block, in a `poa` or `bft`
-    /// group. `current` is the value of the key, if the call has only this operation.
+    /// group. `current` is what the key has, if the call has only this operation.
     #[error("{message}")]
-    ConditionFailed { message: String, ordered: Option<(TrxId, BlockId)>, current: Option<Content> },
+    ConditionFailed { message: String, ordered: Option<(TrxId, BlockId)>, current: Option<Current> },
+    /// The group's block format has neither `add` nor versions.
+    #[error("`add` and versions need block format 5")]
+    NoEntries,
     /// A rule that is newer than the trx has refused it in its block.
     #[error("a new rule has kept this member from writing; {authority} can allow it")]
     NotAWriter { id: TrxId, block: BlockId, authority: String },

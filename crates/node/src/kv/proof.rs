@@ -9,6 +9,7 @@ use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::entry::PUBLIC;
 use quorate_ledger::proofs::proof::ProofFile;
 use quorate_ledger::proofs::{Encoded, ValueFile, ViewsFile, WriteFile};
+use quorate_ledger::state::Maps as _;
 use quorate_replica::cft::check_ops;
 use serde::Serialize;
 
@@ -30,6 +31,8 @@ pub struct Proved {
     pub at: Position,
     /// The value.
     pub value: Content,
+    /// Its version, if it has one.
+    pub version: Option<String>,
     /// The proof.
     pub proof: Proof,
 }
@@ -87,9 +90,11 @@ impl<C: Caller> Store<C> {
         }
         let proven = proven?;
         let stored = proven.state.as_ref().and_then(|state| state.get(map, &key));
+        let version = proven.state.as_ref().and_then(|state| state.version(map, &key));
         Ok(Proved {
             at: Position::Block(proven.proof.basis.block().id),
             value: blocks::open(group, map, &key, stored),
+            version: version.map(|version| version.to_string()),
             proof: Proof::Anchored(ProofFile::new(group.id(), &proven.proof)),
         })
     }
@@ -127,6 +132,7 @@ impl<C: Caller> Store<C> {
         Ok(Some(Proved {
             at: Position::Block(proof.header.id),
             value: blocks::open(group, &proof.map, &proof.key, proof.value()),
+            version: None,
             proof: Proof::Value(ValueFile { chain, proof: Encoded::new(&proof) }),
         }))
     }
@@ -160,6 +166,7 @@ async fn prove_write(
     Ok(Proved {
         at: seen.into(),
         value: transaction.writes.get(map, &query.key).flatten().cloned().into(),
+        version: None,
         proof: Proof::Write(WriteFile {
             group_id: Some(cft.id().to_string()),
             key: STANDARD.encode(&query.key),

@@ -76,8 +76,11 @@ fn parameters(endpoint: &Endpoint, shared: &mut Shared) -> Vec<Parameter> {
         }
         all.push(parameter);
     }
-    for (term, name) in [(Term::Idempotency, "Idempotency-Key"), (Term::Condition, "If-None-Match")]
-    {
+    for (term, name) in [
+        (Term::Idempotency, "Idempotency-Key"),
+        (Term::Condition, "If-None-Match"),
+        (Term::Condition, "If-Match"),
+    ] {
         if Policy::of(endpoint).obeys(term) {
             all.push(parameter(name, ParameterIn::Header, false, &text));
         }

@@ -112,10 +112,15 @@ struct Form {
 }
 
 impl Form {
-    fn entry(self, key: &[u8], content: &Content) -> Result<Entry, Refusal> {
+    fn entry(
+        self,
+        key: &[u8],
+        content: &Content,
+        version: Option<String>,
+    ) -> Result<Entry, Refusal> {
         let key = self.encoding.write(key)?;
         let Content::Plain(value) = content else {
-            return Ok(Entry { key, value: None, size: None, unreadable: true });
+            return Ok(Entry { key, value: None, version, size: None, unreadable: true });
         };
         let mut end = value.len();
         if let Some(most) = self.value_bytes.filter(|most| *most < end) {
@@ -125,7 +130,13 @@ impl Form {
             }
         }
         let size = self.value_bytes.map(|_| value.len());
-        Ok(Entry { key, value: Some(self.encoding.write(&value[..end])?), size, unreadable: false })
+        Ok(Entry {
+            key,
+            value: Some(self.encoding.write(&value[..end])?),
+            version,
+            size,
+            unreadable: false,
+        })
     }
 }
 
@@ -156,8 +167,9 @@ fn range_of(map: &str, params: &Params, query: &str) -> Result<(Op, Form), Refus
 /// The result of a range as `entries` and `next`.
 fn page(results: &[Found], form: Form) -> Result<Entries, Refusal> {
     let [Found::Range(entries, more)] = results else { return Err(unexpected(&results).into()) };
-    let next = entries.last().filter(|_| *more).and_then(|(key, _)| next(key));
-    let entries = entries.iter().map(|(key, content)| form.entry(key, content));
+    let next = entries.last().filter(|_| *more).and_then(|(key, ..)| next(key));
+    let entries =
+        entries.iter().map(|(key, content, version)| form.entry(key, content, version.clone()));
     Ok(Entries { entries: entries.collect::<Result<_, _>>()?, next, height: None })
 }
 

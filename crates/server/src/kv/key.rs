@@ -24,9 +24,9 @@ use serde_json::json;
 
 use super::names::{bytes_of, map_of};
 use super::target::hosted;
-use super::terms::{condition_of, parameter, terms_of, write_op};
+use super::terms::{condition_of, parameter, terms_of, write_op, wrong_header};
 use super::{
-    Policy, REPLAYED, Refusal, Served, Store, TRANSACTION, app, ops, refusal_of, tx_header,
+    Policy, REPLAYED, Refusal, Served, Store, TRANSACTION, app, ops, refusal_of, tx_header, version,
 };
 use crate::Context;
 use crate::http::access::{Access, allowed, wait_for_start};
@@ -116,7 +116,14 @@ async fn answer(
                 let hint = "the parameter `expected` makes it conditional";
                 return Err(Refusal::input("a DELETE takes no body").hint(hint));
             }
-            let op = write_op(Arc::from(&*map), key, condition_of(parts)?, value);
+            let map = Arc::from(&*map);
+            let op = match (condition_of(parts)?, version::expected_version(parts)?) {
+                (condition, None) => write_op(map, key, condition, value),
+                (None, Some(version)) => Op::SetIfVersion { map, key, version, value },
+                (Some(_), Some(_)) => {
+                    return Err(wrong_header("a write with `if-match` takes no other condition"));
+                }
+            };
             let call = terms_of(&store, parts)?.transaction(&store, vec![op])?;
             Ok(written(&store.call(call).await?, None))
         }
@@ -162,6 +169,9 @@ pub fn written(answer: &Answer, results: Option<&str>) -> Response {
     if let Some(block) = block {
         write!(body, r#","block":{block}"#).expect("a text takes all");
     }
+    if let Some(version) = &answer.version {
+        body.extend([r#","version":""#, version, "\""]);
+    }
     if let Some(results) = results {
         body.extend([r#","results":"#, results]);
     }
@@ -171,6 +181,7 @@ pub fn written(answer: &Answer, results: Option<&str>) -> Response {
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
     headers.insert(TRANSACTION, tx_header(at));
+    version::tag(headers, answer.version.as_deref().filter(|_| results.is_none()));
     if replayed {
         headers.insert(REPLAYED, HeaderValue::from_static("true"));
     }
@@ -191,12 +202,12 @@ async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
         None | Some("false") => {}
         Some("true") => {
             let proved = store.prove(map, key, terms, known_of(query)?);
-            let Proved { at, value, proof } = Box::pin(proved).await?;
+            let Proved { at, value, version, proof } = Box::pin(proved).await?;
             let (unreadable, mut proof) = (value == Content::Unreadable, json!(proof));
             if let Some(fields) = proof.as_object_mut() {
                 fields.retain(|_, field| !field.is_null());
             }
-            let proved = ProvedValue { value: ops::base64(&value), unreadable, proof };
+            let proved = ProvedValue { value: ops::base64(&value), unreadable, version, proof };
             return Ok(app::answer(proved, at).into_response());
         }
         Some(_) => return Err(Refusal::parameter("prove must be `true` or `false`")),
@@ -204,14 +215,20 @@ async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
     let call = terms.read(vec![Op::Get { map: Arc::from(map), key }]);
     let answer = store.call(call).await?;
     let at = answer.at;
-    let Some(value) = answer.value()? else {
+    let Some((value, version)) = answer.versioned()? else {
         let refusal =
             Refusal::not_found("the map has no such key").cause(Cause::NoSuchKey).seen(at);
         return Err(refusal.hint("GET /app/kv/{map} lists the keys of a map"));
     };
-    let mut response = Response::new(Body::from(Bytes::from_owner(value)));
+    let is_cached = version.as_ref().is_some_and(|it| version::is_cached(&parts.headers, it));
+    let mut response = if is_cached {
+        StatusCode::NOT_MODIFIED.into_response()
+    } else {
+        Response::new(Body::from(Bytes::from_owner(value)))
+    };
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+    version::tag(headers, version.as_deref());
     headers.insert(TRANSACTION, tx_header(at));
     Ok(response)
 }
@@ -227,8 +244,15 @@ mod tests {
     #[tokio::test]
     async fn the_answer_to_a_write_has_its_type() {
         let (at, block) = (Position::Block(BlockId(7)), Some(BlockId(7)));
-        let answer =
-            Answer { at, undecided: false, status: None, block, results: vec![], replayed: false };
+        let answer = Answer {
+            at,
+            undecided: false,
+            status: None,
+            block,
+            version: None,
+            results: vec![],
+            replayed: false,
+        };
         let body = body_of(written(&answer, Some("[{}]")).into_body()).await.expect("a body");
         let Written { transaction_id, status, block, results, .. } =
             serde_json::from_slice(&body).expect("its type");

@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::answers::kv::{OperationResult, given};
 use quorate_ledger::ccf::maps::is_reserved;
+use quorate_ledger::number;
 use quorate_node::groups::cft::unexpected;
 use quorate_node::kv::{Answer, Content, Found, Op};
 use serde::Deserialize;
@@ -14,6 +15,7 @@ use utoipa::ToSchema;
 
 use super::Refusal;
 use super::terms::{Condition, condition, write_op};
+use super::version::good_version;
 
 /// How JSON holds keys and values.
 #[derive(Clone, Copy, Default, Deserialize, ToSchema)]
@@ -75,6 +77,17 @@ enum Name {
     Delete,
     Cas,
     Get,
+    Add,
+    #[serde(rename = "set_if_version")]
+    SetIfVersion,
+}
+
+/// A whole number of 64 bits, in JSON as a number or as its decimal text.
+pub fn amount_of(json: &serde_json::Value) -> Result<i64, &'static str> {
+    let of_text = || number::parse(json.as_str()?.as_bytes());
+    json.as_i64()
+        .or_else(of_text)
+        .ok_or("an amount is a whole number of 64 bits, such as -12, or its text")
 }
 
 /// One operation of a batch.
@@ -98,6 +111,23 @@ pub struct Operation<'a> {
     expected: Condition<Text<'a>>,
     /// The key must have no value.
     absent: Option<bool>,
+    /// What `add` adds: a whole number of 64 bits, or its decimal text.
+    #[serde(default, deserialize_with = "given")]
+    #[schema(value_type = Option<Amount>, inline)]
+    amount: Option<serde_json::Value>,
+    /// The version that the key's value must have for `set_if_version`.
+    #[serde(borrow, default, deserialize_with = "given")]
+    #[schema(value_type = Option<String>)]
+    version: Option<Option<Text<'a>>>,
+}
+
+/// Describes `amount`.
+#[derive(Deserialize, ToSchema)]
+#[serde(untagged)]
+#[allow(dead_code, reason = "only its schema is used")]
+enum Amount {
+    Number(i64),
+    Text(String),
 }
 
 impl Operation<'_> {
@@ -112,6 +142,34 @@ impl Operation<'_> {
         };
         let expected = self.expected.map(&mut value).transpose()?;
         let value = value(self.value)?;
+        let is_plain = expected.is_none() && self.absent.is_none();
+        match (self.op, self.amount, self.version) {
+            (Name::Add, Some(amount), None) if is_plain && value.is_none() => {
+                return Ok(Op::Add {
+                    map,
+                    key,
+                    amount: amount_of(&amount).map_err(Refusal::input)?,
+                });
+            }
+            (Name::Add, ..) => {
+                return Err(Refusal::input("add needs `amount`, and takes no `value` and no condition")
+                    .hint("a rule can bound the sum, and another operation of the batch can have a condition"));
+            }
+            (Name::SetIfVersion, None, Some(Some(version))) if is_plain => {
+                let version = good_version(&version.0).map_err(Refusal::input)?;
+                return Ok(Op::SetIfVersion { map, key, version, value });
+            }
+            (Name::SetIfVersion, ..) => {
+                return Err(Refusal::input("set_if_version needs a text `version`, and takes no other condition and no `amount`")
+                    .hint("a key without a value has no version: a `put` with `absent` asks for that"));
+            }
+            (_, None, None) => {}
+            _ => {
+                return Err(Refusal::input(
+                    "only add takes `amount`, and only set_if_version takes `version`",
+                ));
+            }
+        }
         // A `cas` without `expected` asks for an absent key, and one without `value` deletes.
         let expected = if self.op == Name::Cas { expected.or(Some(None)) } else { expected };
         let has_condition = matches!(expected, Some(Some(_))) || self.absent.is_some();
@@ -162,13 +220,17 @@ pub fn results(
     let shown = answer.results.iter().map(|found| {
         let mut result = OperationResult::default();
         match found {
-            Found::Value(Content::Plain(value)) => match encoding.write(value) {
-                // The answer must tell the outcome of a write.
-                Err(_) if writes => result.value_base64 = Some(STANDARD.encode(value)),
-                text => result.value = Some(Some(text?)),
-            },
-            Found::Value(other) => {
-                (result.value, result.unreadable) = (Some(None), *other == Content::Unreadable)
+            Found::Value(Content::Plain(value), version) => {
+                match encoding.write(value) {
+                    // The answer must tell the outcome of a write.
+                    Err(_) if writes => result.value_base64 = Some(STANDARD.encode(value)),
+                    text => result.value = Some(Some(text?)),
+                }
+                result.version.clone_from(version);
+            }
+            Found::Value(other, version) => {
+                (result.value, result.unreadable) = (Some(None), *other == Content::Unreadable);
+                result.version.clone_from(version);
             }
             Found::Done => {}
             Found::Sum(sum) => result.sum = Some(sum.to_string()),
@@ -220,5 +282,38 @@ mod tests {
             assert_eq!(refusal.code(), code, "{bad}");
         }
         assert!(Encoding::named("hex").is_none());
+    }
+
+    #[test]
+    fn an_amount_or_a_version_is_obeyed_or_refused() {
+        let op = |fields: &str| {
+            read(&format!(r#"[{{"map":"m","key":"aw==",{fields}}}]"#), Encoding::Base64)
+        };
+        for amount in ["-9223372036854775808", r#""-9223372036854775808""#] {
+            let ops = op(&format!(r#""op":"add","amount":{amount}"#)).expect("good");
+            assert!(matches!(ops[..], [Op::Add { amount: i64::MIN, .. }]));
+        }
+        let ops = op(r#""op":"set_if_version","version":"1.0""#).expect("good");
+        assert!(
+            matches!(&ops[..], [Op::SetIfVersion { version, value: None, .. }] if &**version == "1.0")
+        );
+        for bad in [
+            r#""op":"add""#,
+            r#""op":"add","value":"MQ==""#,
+            r#""op":"add","amount":1.0"#,
+            r#""op":"add","amount":"1e3""#,
+            r#""op":"add","amount":9223372036854775808"#,
+            r#""op":"add","amount":1,"expected":null"#,
+            r#""op":"add","amount":1,"version":"1.0""#,
+            r#""op":"put","value":"","amount":1"#,
+            r#""op":"put","value":"","version":"1.0""#,
+            r#""op":"put","value":"","version":null"#,
+            r#""op":"set_if_version","value":"""#,
+            r#""op":"set_if_version","version":null"#,
+            r#""op":"set_if_version","version":"""#,
+            r#""op":"set_if_version","version":"1.0","absent":true"#,
+        ] {
+            assert_eq!(op(bad).err().map(|refusal| refusal.code()), Some("InvalidInput"), "{bad}");
+        }
     }
 }

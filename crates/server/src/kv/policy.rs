@@ -53,8 +53,8 @@ impl Term {
     const fn hint(self) -> &'static str {
         match self {
             Condition | Version => {
-                "conditions are `expected`, `absent` and `If-None-Match: *` on PUT and DELETE /app/kv, and \
-                 the fields `expected` and `absent` of an operation or entry in a body"
+                "conditions are `expected`, `absent`, `If-Match` and `If-None-Match: *` on PUT and DELETE /app/kv; in \
+                 a body the fields `expected` and `absent`, and the operation `set_if_version`"
             }
             Session | Consistency => {
                 "sessions and `consistency` are for the maps and the ledger of a group, and not for its \
@@ -99,7 +99,7 @@ impl Policy {
     };
     /// Of `PUT` and `DELETE /app/kv`.
     pub const WRITE: Self = Self {
-        obeyed: &[Condition, Session, Consistency, Idempotency, Wait],
+        obeyed: &[Condition, Version, Session, Consistency, Idempotency, Wait],
         reads: false,
         by_handler: true,
         is_batch: false,
@@ -132,7 +132,7 @@ impl Policy {
 
     /// Whether the path takes a term: it obeys it, or the term cannot change what the path does.
     fn takes(&self, term: Term, value: &[u8]) -> bool {
-        // A cache names the tags of its copies. None matches, so the whole answer is the right one.
+        // A cache names the tags of its copies. A path without tags matches none, and gives the whole answer.
         let is_of_cache = term == Condition && value.ends_with(b"\"");
         let is_void = matches!(term, Idempotency | Encoding) || is_of_cache;
         self.obeys(term) || (self.reads && (is_void || self.fields.is_none()))

@@ -8,7 +8,7 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::result::Reason;
 use quorate_node::groups::AskError;
 use quorate_node::kv::prover::Unproved;
-use quorate_node::kv::{Code, Content, Error, Position};
+use quorate_node::kv::{Code, Content, Current, Error, Position};
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::kv;
 use serde_json::{Value, json};
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::ops::base64;
 use super::{TRANSACTION, tx_header};
 use crate::ApiError;
-use crate::http::error::{OPEN, challenge};
+use crate::http::error::{OPEN, UPGRADE, challenge};
 use crate::own::missing::PRUNED_TRX;
 
 /// An error answer, with a [`NestedError`].
@@ -204,8 +204,8 @@ impl From<Error> for Refusal {
             }
             Error::TooLarge { conditions: false, .. } => Self::of(Code::RequestBodyTooLarge, message),
             Error::TooLarge { .. } => Self::of(Code::RequestBodyTooLarge, message).cause(Cause::ConditionTooLarge).hint(
-                "the transaction holds each expected value, too: keep a version of a large value under \
-                 a second key, and compare that in a batch",
+                "the transaction holds each expected value, too: compare the version of a large value, with \
+                 If-Match or `--if-version`; before block format 5 keep one of your own under a second key",
             ),
             Error::ConditionFailed { ordered, current, .. } => {
                 let mut refusal = Self::of(Code::PreconditionFailed, message);
@@ -214,13 +214,17 @@ impl From<Error> for Refusal {
                 }
                 if let Some(current) = current {
                     let details = refusal.details.get_or_insert_default();
-                    details["current"] = json!(base64(&current));
-                    if current == Content::Unreadable {
+                    match &current {
+                        Current::Value(value) => details["current"] = json!(base64(value)),
+                        Current::Version(version) => details["current_version"] = json!(version),
+                    }
+                    if matches!(current, Current::Value(Content::Unreadable)) {
                         details["unreadable"] = true.into();
                     }
                 }
                 refusal
             }
+            Error::NoEntries => Self::new(StatusCode::CONFLICT, "old_format", message, UPGRADE).cause(Cause::OldBlockFormat),
             Error::NotAWriter { id, block, .. } => {
                 in_block(AskError::from(CommandError::NotAWriter(message)).into(), id, block)
             }

@@ -276,6 +276,7 @@ fn answer_to(
         transaction_id: at,
         status,
         block: block.map(|id| id.0),
+        version: answer.version.clone(),
         results,
         replayed,
     })

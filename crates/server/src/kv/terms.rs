@@ -93,12 +93,14 @@ pub fn parameter<'a>(query: &'a str, name: &str) -> Result<Option<&'a str>, Refu
         .map_err(|()| Refusal::parameter(format!("the parameter `{name}` has two values")))
 }
 
-fn header<'a>(headers: &'a HeaderMap, name: &'static str) -> Result<Option<&'a [u8]>, Refusal> {
+/// The value of a header.
+pub fn header<'a>(headers: &'a HeaderMap, name: &'static str) -> Result<Option<&'a [u8]>, Refusal> {
     single(headers.get_all(name).iter().map(|value| value.as_bytes()))
         .map_err(|()| wrong_header(format!("the header `{name}` has two values")))
 }
 
-fn wrong_header(message: impl Into<String>) -> Refusal {
+/// A header is invalid.
+pub fn wrong_header(message: impl Into<String>) -> Refusal {
     Refusal::of(Code::InvalidHeaderValue, message)
 }
 
@@ -167,8 +169,8 @@ pub fn condition_of(parts: &Parts) -> Result<Condition, Refusal> {
             return Err(wrong_header("`if-none-match` and `absent` contradict each other"));
         }
         (Some(_), _) => {
-            return Err(wrong_header("`if-none-match` must be `*`: values have no entity tags")
-                .hint("the parameter `expected` compares a value"));
+            return Err(wrong_header("`if-none-match` of a write must be `*`")
+                .hint("`If-Match` compares a version, and the parameter `expected` a value"));
         }
     };
     let expected = parameter(query, "expected")?.map(|text| {

@@ -164,7 +164,10 @@ async fn a_program_gets_values_and_typed_errors_from_groups_of_both_kinds() {
         let failed = kv.call(Terms::committed().transaction(&kv, vec![op]).expect("a call")).await;
         assert!(matches!(
             failed,
-            Err(Error::ConditionFailed { current: Some(Content::Plain(_)), .. })
+            Err(Error::ConditionFailed {
+                current: Some(quorate_node::kv::Current::Value(Content::Plain(_))),
+                ..
+            })
         ));
         kv.delete("m", "k").await.expect("committed");
         assert_eq!(kv.get("m", "k").await.expect("read"), None);

@@ -45,6 +45,7 @@ use crate::http::access::{Authorization, members};
 use crate::http::input::{ExactInput, JsonInput, Params, texts};
 use crate::http::openapi::answers::schema;
 use crate::kv::condition;
+use crate::kv::ops::amount_of;
 use crate::routes::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context};
 
@@ -423,7 +424,7 @@ fn check_key(text: &str) -> Result<(), ApiError> {
 }
 
 /// Reads `entries` of a write: `{map, key, value}`. Without a value the key is deleted. `expected`
-/// is the value that the key must have (`null`, or `absent`: the key must not exist).
+/// is the value that the key must have (`null`, or `absent`: the key must not exist). The value `{"add": N}` adds.
 fn entries(input: &JsonInput, name: &str) -> Result<Option<MapWriteBatch>, ApiError> {
     let wrong = |why: &str| ApiError::invalid(format!("{name}: {why}"));
     let Some(list) = input.value(name) else { return Ok(None) };
@@ -442,6 +443,16 @@ fn entries(input: &JsonInput, name: &str) -> Result<Option<MapWriteBatch>, ApiEr
         };
         let map = text("map")?.ok_or_else(|| wrong("an entry names no map"))?;
         let key = text("key")?.ok_or_else(|| wrong("an entry names no key"))?;
+        // Release 0.3.0 would ignore a new field and delete the key. It refuses this form.
+        if let Some(fields) = entry["value"].as_object() {
+            let is_alone = fields.len() == 1
+                && ["expected", "absent"].iter().all(|it| entry.get(it).is_none());
+            let amount = fields.get("add").filter(|_| is_alone);
+            let amount = amount.ok_or_else(|| {
+                wrong(r#"value must be a text, or {"add": NUMBER} without a condition"#)
+            })?;
+            return Ok(MapWrite::add(&map, key.as_bytes(), amount_of(amount).map_err(wrong)?));
+        }
         let (value, expected) = (text("value")?, text("expected")?);
         let absent = match &entry["absent"] {
             Value::Null => None,

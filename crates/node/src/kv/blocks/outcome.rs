@@ -1,26 +1,21 @@
-//! What an ordered trx has done: whether it has taken effect, and what its gets have seen.
+//! Whether an ordered trx has taken effect.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_client::answers::kv::{BlockRange, TransactionStatus};
 use quorate_ledger::block::Block;
-use quorate_ledger::changes::{Before, BlockWrites};
-use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::MapWriteOp;
 use quorate_ledger::result::{Breach, Reason, TrxResult};
-use quorate_ledger::state::Value;
 use quorate_ledger::trx::read_map_writes;
 use quorate_replica::blocks::query::progress::Progress;
-use quorate_replica::cft::limits::MAX_RESULTS;
 use quorate_replica::executor::writers::authority;
-use quorate_replica::kv::{Op, OpResult, Wait};
+use quorate_replica::kv::{Op, Wait};
 
 use super::{read, values};
-use crate::groups::AskError;
 use crate::groups::blocks::Group;
 use crate::kv::rules::{self, Refused};
-use crate::kv::{Content, Error, Found, TxStatus, deadline};
+use crate::kv::{Current, Error, Found, TxStatus, deadline};
 
 /// The result of an ordered trx.
 enum Effect {
@@ -78,15 +73,25 @@ pub async fn require_effect(
         }
         Effect::ConditionFailed(entry) => {
             let mut current = None;
-            if let [Op::CompareAndSet { map, key, .. }] = ops {
+            if let [op @ (Op::CompareAndSet { map, key, .. } | Op::SetIfVersion { map, key, .. })] =
+                ops
+            {
                 let get = vec![Op::Get { map: Arc::clone(map), key: key.clone() }];
                 if let Ok(mut answer) = read(group, get).await
-                    && let Some(Found::Value(value)) = answer.results.pop()
+                    && let Some(Found::Value(value, version)) = answer.results.pop()
                 {
-                    current = Some(value);
+                    current = Some(match op {
+                        Op::SetIfVersion { .. } => Current::Version(version),
+                        _ => Current::Value(value),
+                    });
                 }
             }
             let message = match entry.and_then(|entry| operation_of(ops, entry)) {
+                Some(at) if matches!(ops[at], Op::Add { .. }) => {
+                    format!(
+                        "operation {at} adds to a key whose last write waits for a parallel chain"
+                    )
+                }
                 Some(at) => format!("the comparison of operation {at} failed"),
                 None => "a comparison failed".to_owned(),
             };
@@ -135,96 +140,4 @@ pub async fn status(group: &Group, id: TrxId, wait: Wait) -> Result<TransactionS
         }
     }
     Ok(found)
-}
-
-/// Values by map and key; `None` for an absent key.
-type Values = BTreeMap<(Arc<str>, Vec<u8>), Option<Value>>;
-
-/// The results of the operations of a trx that has taken effect. Producers execute no gets, so this
-/// node finds what they would have seen at the trx's place in the ledger.
-pub async fn results(
-    group: &Arc<Group>,
-    ops: &[Op],
-    block: BlockId,
-    trx: &str,
-) -> Result<Vec<Found>, Error> {
-    if !ops.iter().any(|op| matches!(op, Op::Get { .. })) {
-        return Ok(ops.iter().map(|_| Found::Done).collect());
-    }
-    let Some(seen) = stored_before(group, ops, block, trx).await? else { return Ok(Vec::new()) };
-    let mut results = values::open_all(group, ops.to_vec(), seen).await?;
-    let mut own = BTreeMap::new();
-    for (op, result) in ops.iter().zip(&mut results) {
-        let (at, value) = match op {
-            Op::Put { map, key, value } => ((map, key), Some(value)),
-            Op::CompareAndSet { map, key, value, .. }
-            | Op::SetIfVersion { map, key, value, .. } => ((map, key), value.as_ref()),
-            Op::Delete { map, key } => ((map, key), None),
-            Op::Get { map, key } => {
-                if let Some(value) = own.get(&(map, key)) {
-                    *result = Found::Value(Option::<&Value>::cloned(*value).into());
-                }
-                continue;
-            }
-            Op::Range { .. } | Op::Signed(_) | Op::Add { .. } => continue,
-        };
-        own.insert(at, value);
-    }
-    let size = |found: &Found| {
-        if let Found::Value(Content::Plain(value)) = found { value.len() } else { 0 }
-    };
-    Ok(if results.iter().map(size).sum::<usize>() > MAX_RESULTS { Vec::new() } else { results })
-}
-
-/// For each get, the stored value just before a trx; `None` if this node does not know them, or they
-/// are too large for an answer.
-async fn stored_before(
-    group: &Group,
-    ops: &[Op],
-    block: BlockId,
-    trx: &str,
-) -> Result<Option<Vec<OpResult>>, AskError> {
-    let (state, head) = group.read(|ledger| Ok((ledger.state()?.clone(), ledger.head()?))).await?;
-    let place = |op: &Op| {
-        if let Op::Get { map, key } = op { Some((Arc::clone(map), key.clone())) } else { None }
-    };
-    let mut values = Values::new();
-    for (map, key) in ops.iter().filter_map(place) {
-        let value = state.get(&map, &key).cloned();
-        values.insert((map, key), value);
-    }
-    for id in (block.0..=head.0).rev() {
-        let writes = group.writes_of(BlockId(id)).await?;
-        if writes.and_then(|writes| undo(&mut values, &writes, trx)).is_none() {
-            return Ok(None);
-        }
-    }
-    let size: usize = ops.iter().filter_map(|op| Some(values[&place(op)?].as_ref()?.len())).sum();
-    let result = |op| place(op).map_or(OpResult::Done, |at| OpResult::Value(values[&at].clone()));
-    Ok((size <= MAX_RESULTS).then(|| ops.iter().map(result).collect()))
-}
-
-/// Takes back the writes of a block to these values, but for those that come before `trx` in it.
-fn undo(values: &mut Values, block: &BlockWrites, trx: &str) -> Option<()> {
-    let place = block.authors.iter().position(|author| author.trx == trx).unwrap_or(0);
-    let is_earlier = |author: Option<usize>| author.is_some_and(|author| author < place);
-    // Both are sorted by map and key.
-    let mut changes = block.writes.iter().zip(&block.keys);
-    for ((map, key), value) in values {
-        if block.writes.get(map, key).is_none() {
-            continue;
-        }
-        let (_, change) = changes.find(|((m, k, _), _)| (*m, *k) == (&**map, key.as_slice()))?;
-        if is_earlier(change.author) {
-            continue;
-        }
-        let earlier = change.overwritten.iter().rfind(|version| is_earlier(version.author));
-        *value = match (earlier, &change.before) {
-            (Some(version), _) => version.value.clone(),
-            (None, Before::Value(before)) => Some(Arc::clone(before)),
-            (None, Before::Absent) => None,
-            (None, Before::Unknown) => return None,
-        };
-    }
-    Some(())
 }

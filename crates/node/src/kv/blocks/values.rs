@@ -12,10 +12,12 @@ use quorate_crypto::recipient::{EncryptKey, EncryptPublicKey};
 use quorate_ledger::group::Encryption;
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use quorate_ledger::sealed::{self, is_encrypted};
-use quorate_ledger::state::{State, Value};
+use quorate_ledger::state::entry::Version;
+use quorate_ledger::state::{Maps as _, State, Value};
 use quorate_ledger::trx::{MAX_MAP_WRITES, MAX_TRX_DATA, read_map_writes};
 use quorate_replica::blocks::api::CommandError;
-use quorate_replica::kv::{Code, Op, OpResult};
+use quorate_replica::cft::read_state;
+use quorate_replica::kv::{Code, Op};
 
 use super::is_system;
 use crate::groups::AskError;
@@ -57,29 +59,66 @@ pub fn open(group: &Group, map: &str, key: &[u8], stored: Option<&Value>) -> Con
     }
 }
 
-/// Decrypts the results of reading operations.
+/// The results of reading operations in a state, with the values as it stores them.
+pub fn stored_in(state: &State, ops: &[Op]) -> Result<Vec<Found>, Error> {
+    let mut results = Vec::from_iter(read_state(state, ops)?.into_iter().map(Found::from));
+    let version_of = |map: &str, key: &[u8]| state.version(map, key).map(|it| it.to_string());
+    for pair in ops.iter().zip(&mut results) {
+        match pair {
+            (Op::Get { map, key }, Found::Value(_, version)) => *version = version_of(map, key),
+            (Op::Range { map, .. }, Found::Range(entries, _)) => {
+                entries.iter_mut().for_each(|(key, _, version)| *version = version_of(map, key));
+            }
+            _ => {}
+        }
+    }
+    Ok(results)
+}
+
+/// Decrypts the stored values in the results of operations.
 pub async fn open_all(
     group: &Arc<Group>,
     ops: Vec<Op>,
-    results: Vec<OpResult>,
+    mut results: Vec<Found>,
 ) -> Result<Vec<Found>, AskError> {
     compute(group, move |group| {
-        let opened = ops.into_iter().zip(results).map(|pair| match pair {
-            (Op::Get { map, key }, OpResult::Value(stored)) => {
-                Found::Value(open(group, &map, &key, stored.as_ref()))
+        let open = |map: &str, key: &[u8], content: &mut Content| {
+            if let Content::Plain(stored) = content {
+                *content = open(group, map, key, Some(stored));
             }
-            (Op::Range { map, .. }, OpResult::Range(entries, more)) => {
-                let entries = entries.into_iter().map(|(key, stored)| {
-                    let content = open(group, &map, &key, Some(&stored));
-                    (key, content)
-                });
-                Found::Range(entries.collect(), more)
+        };
+        for pair in ops.iter().zip(&mut results) {
+            match pair {
+                (Op::Get { map, key } | Op::Add { map, key, .. }, Found::Value(content, _)) => {
+                    open(map, key, content);
+                }
+                (Op::Range { map, .. }, Found::Range(entries, _)) => {
+                    entries.iter_mut().for_each(|(key, content, _)| open(map, key, content));
+                }
+                _ => {}
             }
-            (_, other) => other.into(),
-        });
-        opened.collect()
+        }
+        results
     })
     .await
+}
+
+/// Refuses the operations that the group's block format lacks, and a text that is no version of its values.
+pub fn check_supported(group: &Group, ops: &[Op]) -> Result<(), Error> {
+    for op in ops.iter().filter(|op| matches!(op, Op::Add { .. } | Op::SetIfVersion { .. })) {
+        if !group.seals_in_execution() {
+            return Err(Error::NoEntries);
+        }
+        if let Op::SetIfVersion { version, .. } = op
+            && !version.parse().is_ok_and(|parsed: Version| parsed.to_string() == **version)
+        {
+            let message = format!(
+                "{version:?} is no version of this group: send one that a read has answered"
+            );
+            return Err(Error::new(Code::InvalidInput, message));
+        }
+    }
+    Ok(())
 }
 
 /// The entries for one operation, with plain values.
@@ -187,8 +226,12 @@ fn seal_in(
     let mut written: BTreeMap<(&str, &[u8]), Vec<u8>> = BTreeMap::new();
     for write in plain {
         let (mut entry, at) = (write.clone(), (write.map.as_str(), write.key.as_slice()));
-        if is_encrypted(&write.map) && write.op() != MapWriteOp::Delete {
-            if let Some(expected) = &write.expected {
+        if is_encrypted(&write.map) && is_private(group) && write.op() == MapWriteOp::Add {
+            let message = "the producers of a private group cannot read this map, so they cannot add to it: use a `public:` map, or write the sum with a condition";
+            return Err(Error::new(Code::InvalidInput, message));
+        }
+        if is_encrypted(&write.map) && write.has_value() {
+            if let Some(expected) = write.expected_value() {
                 let stored = written.get(&at).map(Vec::as_slice);
                 let stored = stored.or_else(|| state.get(at.0, at.1).map(|value| &**value));
                 if stays_plain || !expect_stored(group, state, &mut entry, stored) {
@@ -202,7 +245,7 @@ fn seal_in(
         // Protobuf encodes a list as its elements in a row, so the work can stop at the limit.
         out.payload.extend(MapWriteBatch { entries: vec![entry] }.encode_to_vec());
         if out.payload.len() + OVERHEAD > MAX_TRX_DATA {
-            let conditions = plain.iter().any(|write| write.expected.is_some());
+            let conditions = plain.iter().any(|write| write.expected_value().is_some());
             return Err(Error::TooLarge { limit_kib: MAX_TRX_DATA / 1024, conditions });
         }
     }
@@ -273,12 +316,12 @@ pub async fn opens_to(
 ) -> Result<bool, AskError> {
     let plain = Arc::clone(plain);
     compute(group, move |group| {
-        let opened = |mut entry: MapWrite| {
-            for value in entry.expected.iter_mut().chain([&mut entry.value]) {
-                let (cipher, own) = (&group.descriptor().cipher_key, own_key(group));
-                *value = sealed::open(cipher, own, &entry.map, &entry.key, value)?.into_owned();
-            }
-            Some(entry)
+        let opened = |entry: MapWrite| {
+            let (cipher, own) = (&group.descriptor().cipher_key, own_key(group));
+            let open = |map: &str, key: &[u8], value: &[u8]| {
+                sealed::open(cipher, own, map, key, value).map(Cow::into_owned).ok_or(())
+            };
+            entry.convert_values(open).ok()
         };
         let entries = read_map_writes(&payload).unwrap_or_default().entries;
         entries.into_iter().map(opened).eq(plain.iter().cloned().map(Some))
