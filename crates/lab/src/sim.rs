@@ -37,6 +37,7 @@ pub fn run(args: &SimArgs) -> Result<Report> {
         chains: args.chains,
         audit: args.audit,
         consortium: args.consortium,
+        rules: args.rules,
         trace: args.trace,
     };
     if options.faulty > options.nodes {

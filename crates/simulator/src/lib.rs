@@ -12,6 +12,7 @@
 //! | [`keyed`] | threshold cryptography and signatures by keyed hashes, for speed |
 //! | [`shrink`] | minimises a failing seed |
 //! | [`cft`] | the properties of `cft` groups and their checkers |
+//! | [`trade`] | a bank and an order book under rules, with members that cheat |
 //! | [`store`] | the real store on the simulated disk |
 //! | [`whatif`] | capacity planning: predicts the performance of a committee |
 //! | [`scenario`] | scenarios of signed Raft: text, run step by step in memory |
@@ -25,6 +26,7 @@ pub mod properties;
 pub mod scenario;
 pub mod shrink;
 pub mod store;
+pub mod trade;
 pub mod traitor;
 pub mod whatif;
 pub mod world;
@@ -117,6 +119,8 @@ pub struct Options {
     pub audit: bool,
     /// Whether the group is a consortium. Not for `cft`, and not with `chains` or `audit`.
     pub consortium: bool,
+    /// Whether members trade and cheat under rules. With blocks they are a consortium, which only `consortium` troubles.
+    pub rules: bool,
     /// Whether to print what happens to standard error.
     pub trace: bool,
 }
@@ -137,6 +141,7 @@ impl Options {
             chains,
             audit: false,
             consortium: false,
+            rules: false,
             trace,
         }
     }
@@ -191,8 +196,12 @@ pub fn plan(options: &Options, seed: u64) -> Plan {
         Protocol::Bft => plan_bft(options, seed),
         Protocol::Cft => return plan_cft(options, seed),
     };
-    if options.consortium {
-        return plan_consortium(seed, plan);
+    if options.consortium || options.rules {
+        return Plan {
+            intrigues: options.consortium,
+            rules: options.rules,
+            ..plan_consortium(seed, plan)
+        };
     }
     if options.audit { plan_audit(options, seed, &plan).of(plan) } else { plan }
 }
@@ -258,6 +267,7 @@ fn plan_cft(options: &Options, seed: u64) -> Plan {
         },
         interval_ms: 0,
         protocol: quorate_ledger::view::Protocol::Cft,
+        rules: options.rules,
         trace: options.trace,
         ..Plan::quiet(options.nodes)
     }
@@ -381,8 +391,9 @@ fn replay(options: &Options, seed: u64) -> String {
     let late = if options.late { " --late" } else { "" };
     let audit = if options.audit { " --audit" } else { "" };
     let consortium = if options.consortium { " --consortium" } else { "" };
+    let rules = if options.rules { " --rules" } else { "" };
     format!(
-        "quorate sim --protocol {} --nodes {} --faulty {} --seeds 1 --seed {seed}{real}{late}{chains}{audit}{consortium} --trace",
+        "quorate sim --protocol {} --nodes {} --faulty {} --seeds 1 --seed {seed}{real}{late}{chains}{audit}{consortium}{rules} --trace",
         options.protocol.name(),
         options.nodes,
         options.faulty

@@ -90,6 +90,10 @@ pub struct Plan {
     pub audit: Option<AuditPlan>,
     /// Whether the group is a consortium, whose partners are the producers. Such a plan has one group.
     pub consortium: bool,
+    /// Whether the members of a consortium leave, have quotas and propose anything, and an owner schemes.
+    pub intrigues: bool,
+    /// Whether members [trade](crate::trade) under rules. Such a plan has a consortium, or is of `cft`.
+    pub rules: bool,
     /// Whether joiners download a state instead of all blocks. `cft` ignores it.
     pub late: bool,
     /// Number of random consensus changes and committee votes during the fault phase.
@@ -146,6 +150,8 @@ impl Plan {
             format: None,
             audit: None,
             consortium: false,
+            intrigues: false,
+            rules: false,
             late: false,
             changes: 0,
             conflicts: false,

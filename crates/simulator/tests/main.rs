@@ -12,6 +12,7 @@ mod raft_play;
 mod raft_random;
 mod raft_scenarios;
 mod removal;
+mod rules;
 mod seeds;
 mod set_back;
 mod treasons;

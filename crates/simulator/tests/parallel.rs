@@ -30,6 +30,7 @@ pub fn options(protocol: Protocol, seeds: u64) -> Options {
         chains: true,
         audit: false,
         consortium: false,
+        rules: false,
         trace,
     }
 }

@@ -68,6 +68,9 @@ pub struct SimArgs {
     /// Make each group a consortium whose members come and go, and one of whose owners schemes.
     #[arg(long, conflicts_with_all = ["chains", "audit"])]
     pub consortium: bool,
+    /// Run a bank and an order book under rules, with members that cheat.
+    #[arg(long, conflicts_with_all = ["chains", "audit"])]
+    pub rules: bool,
     /// Write a trace of events to standard error.
     #[arg(long)]
     pub trace: bool,

@@ -47,7 +47,8 @@ pub struct Property {
     pub checker: &'static str,
 }
 
-/// All properties but those of `cft` groups ([`crate::cft`]), of [`crate::world::chains`] and of a [`consortium`].
+/// All properties but those of `cft` groups ([`crate::cft`]), of [`crate::world::chains`], of a [`consortium`] and
+/// of [`crate::trade`].
 pub const PROPERTIES: &[Property] = &[
     Property {
         name: "agreement",
@@ -293,6 +294,7 @@ impl Property {
             .chain(crate::cft::PROPERTIES)
             .chain(crate::world::chains::PROPERTIES)
             .chain(consortium::PROPERTIES)
+            .chain(crate::trade::PROPERTIES)
     }
 
     /// The property of a name.

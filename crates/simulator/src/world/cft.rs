@@ -12,6 +12,7 @@
 //! | `operator` | adds, removes and replaces members |
 //! | `second_life` | recovers the group from one disk and runs all phases again |
 //! | `story` | the phases of a seed |
+//! | `trading` | callers that trade and cheat under rules |
 
 mod clients;
 mod disaster;
@@ -22,6 +23,7 @@ mod members;
 mod operator;
 mod second_life;
 mod story;
+mod trading;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -70,7 +72,7 @@ pub struct Cft {
     /// How many ms after the growth of the group the leader is lost; `None` if this seed does not lose it.
     leader_lost_after: Option<u64>,
     from_snapshot: bool,
-    /// Whether the ledger names an owner, which only parallel chains need.
+    /// Whether the ledger names an owner, which only parallel chains and rules need.
     has_owner: bool,
     checker: Checker,
     history: History,
@@ -82,6 +84,7 @@ pub struct Cft {
     begun: usize,
     /// Number of operations that began before the group was recovered.
     former_begun: usize,
+    trading: Option<trading::Trading>,
     recording: Recording,
 }
 
@@ -94,6 +97,8 @@ enum Asker {
     Operator,
     /// A client or member of a parallel chain.
     Chain,
+    /// A caller that trades.
+    Trader,
 }
 
 /// The events specific to `cft` groups.
@@ -110,6 +115,8 @@ pub enum CftEvent {
     },
     /// The operator checks the membership and may change it.
     Operate,
+    /// Callers trade and cheat.
+    Trade,
 }
 
 /// The simulator's own data about a member.
@@ -214,7 +221,7 @@ impl Cft {
             second_life,
             leader_lost_after: None,
             from_snapshot: keys.random_bool(0.5),
-            has_owner: false,
+            has_owner: plan.rules,
             checker,
             history: History::default(),
             clients,
@@ -222,6 +229,7 @@ impl Cft {
             asked: BTreeMap::new(),
             begun: 0,
             former_begun: 0,
+            trading: plan.rules.then(trading::Trading::new),
             recording,
         }
     }
@@ -328,6 +336,7 @@ impl SimulatedProtocol for Cft {
             CftEvent::Client { client } => world.client_acts(client),
             CftEvent::Patience { ticket } => world.loses_patience(ticket),
             CftEvent::Operate => world.operator_acts(),
+            CftEvent::Trade => world.trade_round(),
         }
     }
 

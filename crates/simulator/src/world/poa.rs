@@ -167,7 +167,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 let GroupState { descriptor, checks, .. } = &mut groups[0];
                 let members = consortium::recipients(descriptor, machines);
                 checks.states.trust_with(members.clone());
-                consortium::Consortium::new(descriptor, &members, keys)
+                consortium::Consortium::new(plan, descriptor, &members, keys)
             });
             Poa {
                 groups,

@@ -7,6 +7,7 @@ mod parallel;
 mod poa;
 mod raft;
 mod replica;
+mod rules;
 mod verifier;
 
 use std::time::Instant;

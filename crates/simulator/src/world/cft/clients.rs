@@ -170,6 +170,7 @@ impl CftWorld {
         let (client, operation) = match asker {
             Asker::Operator => return self.operator_hears(result),
             Asker::Chain => return self.answer_chain(ticket, result),
+            Asker::Trader => return self.answer_trader(ticket, result),
             Asker::Client(client, operation) => (client, operation),
         };
         let checker = &self.play.checker;
@@ -240,6 +241,7 @@ impl CftWorld {
                 Asker::Operator => self.operator_hears_nothing(),
                 // The members of a chain lose power with their machine.
                 Asker::Chain => {}
+                Asker::Trader => {}
                 Asker::Client(..) => self.loses_patience(ticket),
             }
         }

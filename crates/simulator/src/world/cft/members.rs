@@ -187,6 +187,9 @@ impl CftWorld {
             result = self.play.history.settle(checker);
         }
         self.check(result);
+        if self.play.checker.member(node).commit > before {
+            self.follow_trade(node);
+        }
     }
 
     /// Records the durable writes of a machine that is about to stop, and fails its pending

@@ -20,7 +20,9 @@ impl CftWorld {
     #[must_use]
     pub fn run(mut self) -> SeedResult {
         let recovery_ms = self.phases();
-        if self.violation.is_none() && self.play.second_life.is_wanted() {
+        if self.plan.rules && recovery_ms.is_some() {
+            self.close_trade();
+        } else if self.violation.is_none() && self.play.second_life.is_wanted() {
             self.examine();
             self.live_again();
         }
@@ -42,6 +44,9 @@ impl CftWorld {
 
     pub(super) fn phases(&mut self) -> Option<u64> {
         self.set_up();
+        if self.plan.rules && self.violation.is_none() {
+            self.open_trade()?;
+        }
         if self.violation.is_some() {
             return None;
         }
@@ -107,7 +112,7 @@ impl CftWorld {
     }
 
     /// Whether all surviving members have reached the group's commit index.
-    fn members_agree(&self) -> bool {
+    pub(super) fn members_agree(&self) -> bool {
         let committed = self.play.checker.committed().len() as u64;
         let members = self.play.checker.newest();
         let machines = members.keys().filter_map(|id| self.play.checker.machine(id));

@@ -8,9 +8,11 @@
 //! |---|---|
 //! | `operators` | the people who propose and vote, and the clients that write |
 //! | `schemes` | what a faulty owner tries |
+//! | `trading` | members that trade and cheat under rules |
 
 mod operators;
 mod schemes;
+mod trading;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,12 +33,14 @@ use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha20Rng;
 
 use self::operators::{Goal, Stance};
+use self::trading::Trading;
 use super::conflicts::{GROUP, OWNER};
 use super::story::SETUP_MS;
 use super::{MemberId, Poa, PoaEvent, PoaWorld};
 use crate::properties::consortium::{ConsortiumModel, Secrecy};
+use crate::trade::Market as _;
 use crate::traitor::ObservedCore;
-use crate::world::{MS, Machine, SeedResult, WorldEvent};
+use crate::world::{MS, Machine, Plan, SeedResult, WorldEvent};
 
 /// Pause between two rounds of operators, clients and the schemer, in virtual ms.
 const ROUND_MS: u64 = 250;
@@ -71,6 +75,7 @@ pub(super) struct Consortium {
     schemer: Option<usize>,
     /// The last final block, with its certificate.
     last: Option<(Block, Certificate)>,
+    trading: Option<Trading>,
 }
 
 fn at(node: usize) -> MemberId {
@@ -92,6 +97,7 @@ pub(super) fn recipients<C: ObservedCore>(
 
 impl Consortium {
     pub(super) fn new(
+        plan: &Plan,
         group: &GroupDescriptor,
         members: &[Recipient],
         keys: &mut ChaCha20Rng,
@@ -116,6 +122,7 @@ impl Consortium {
             gone: None,
             schemer: None,
             last: None,
+            trading: plan.rules.then(|| Trading::new(plan.producers)),
         }
     }
 }
@@ -178,6 +185,10 @@ impl<C: ObservedCore> PoaWorld<C> {
         let recovery_ms = self.found().and_then(|()| self.govern_under_faults());
         let closed = self.consortium().model.secrecy.closed_blocks;
         self.counts.add_many("block_closed_to_a_removed_member", closed);
+        if self.plan.rules {
+            let tally = self.trading().model.tally;
+            tally.report(&mut self.counts);
+        }
         self.outcome(recovery_ms)
     }
 
@@ -206,7 +217,10 @@ impl<C: ObservedCore> PoaWorld<C> {
         if !self.plan.protocol.elects_committees() {
             self.reach(Goal::Protocol)?;
         }
-        self.reach(Goal::Quota)
+        if self.plan.rules {
+            self.open_trade()?;
+        }
+        if self.plan.intrigues { self.reach(Goal::Quota) } else { Some(()) }
     }
 
     fn any_role(&mut self, partner: f64) -> Role {
@@ -263,6 +277,9 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.consortium_mut().goals.push((0, Goal::Setting));
         self.settle(self.plan.heal_ms)?;
         self.await_ends();
+        if self.plan.rules {
+            self.close_trade();
+        }
         self.check_outsiders();
         self.violation.is_none().then_some(recovery_ms)
     }
@@ -280,6 +297,9 @@ impl<C: ObservedCore> PoaWorld<C> {
         for node in self.plan.founders()..self.plan.nodes() {
             let (from, role) = (now + self.clients.random_range(0..span), self.any_role(0.5));
             self.want_member(from, node, role);
+        }
+        if !self.plan.intrigues {
+            return;
         }
         let kept =
             if traitors.is_empty() { producers.clamp(2, 3) - 1 } else { 3 * traitors.len() + 1 };
@@ -322,7 +342,10 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.pursue_goals();
         self.vote_on_proposals();
         self.sign_takeovers();
-        if self.faulty {
+        if self.faulty && self.plan.rules {
+            self.trade_anything();
+        }
+        if self.faulty && self.plan.intrigues {
             self.propose_anything();
             self.write_anything();
             self.scheme();
@@ -350,6 +373,9 @@ impl<C: ObservedCore> PoaWorld<C> {
         block: &Block,
         certificate: &Certificate,
     ) {
+        if new.is_some() && self.violation.is_none() {
+            self.follow_trade(block);
+        }
         let (Some(consortium), None) = (&mut self.play.consortium, &self.violation) else { return };
         let mut result = consortium.model.certified(certificate);
         let Some(view) = new else { return self.check(result) };

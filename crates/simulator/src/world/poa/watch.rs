@@ -259,6 +259,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         let states = &self.play.groups[place.group].checks.states;
         let result = states.same(&place.to_string(), head, state);
         self.check(result);
+        self.check_books(place.node);
     }
 
     /// Tells the checkers of a command before the node receives it.

@@ -4,7 +4,7 @@ use prost::Message as _;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::change::Contract;
-use quorate_ledger::govern::{self, Application, Message, Name, Record, Role, Verdict, Vote};
+use quorate_ledger::govern::{self, Act, Application, Message, Name, Record, Role, Verdict, Vote};
 use quorate_ledger::proto::{
     AppConfigItem, AppConfigType, CommitteeAction, CommitteeItem, MapWrite, MapWriteBatch,
     MapWriteOp, TrxType,
@@ -14,10 +14,11 @@ use quorate_replica::api::Ticket;
 use quorate_replica::blocks::api::Command;
 use quorate_replica::blocks::change::Wish;
 use quorate_replica::blocks::govern::{Intent, Request, Terms};
-use quorate_replica::executor::sign_app_config;
+use quorate_replica::executor::{parallel, sign_app_config};
 use rand::RngExt;
 use rand::seq::IndexedRandom as _;
 
+use super::trading::CHAIN;
 use super::{GROUP, OWNER, PoaWorld, at};
 use crate::faults::{DiskDamage, Outage};
 use crate::traitor::ObservedCore;
@@ -55,6 +56,10 @@ pub(super) enum Goal {
     Quota,
     /// One more setting, which shows that the owners can still act.
     Setting,
+    /// The group has this one of the trade's rules.
+    Rule(usize),
+    /// The group has the chain [`CHAIN`].
+    Chain,
 }
 
 /// What the operators think of a proposal.
@@ -70,7 +75,7 @@ pub(super) enum Stance {
     Regretted,
 }
 
-fn name(prefix: &str, node: usize) -> Name {
+pub(super) fn name(prefix: &str, node: usize) -> Name {
     format!("{prefix} {}", char::from(b'a' + (node % 8) as u8).to_string().repeat(1 + node / 8))
         .parse()
         .expect("a name")
@@ -146,6 +151,11 @@ impl<C: ObservedCore> PoaWorld<C> {
             Goal::Producers => self.needs_repair().is_none(),
             Goal::Quota => govern::quota(state, &[0; 20]) == Some(QUOTA),
             Goal::Setting => state.get(govern::maps::APP, b"last").is_some(),
+            Goal::Rule(place) => {
+                let model = &self.trading().model;
+                model.has_rule(&model.parties.rules()[place].1)
+            }
+            Goal::Chain => parallel::chains(state).any(|(title, _)| title.as_str() == CHAIN),
         }
     }
 
@@ -256,6 +266,11 @@ impl<C: ObservedCore> PoaWorld<C> {
                 payload: self.setting(&self.nodes[node].member, "last"),
             },
             Goal::Protocol | Goal::Producers => Intent::Change(self.wish(goal)),
+            Goal::Rule(place) => {
+                let (coverage, rule) = self.trading().model.parties.rules().swap_remove(place);
+                Intent::Rule { map: coverage.map, prefix: coverage.prefix, expression: Some(rule) }
+            }
+            Goal::Chain => self.chain_founding(),
         };
         self.tell(|| format!("n{node} proposes {goal:?}"));
         self.propose(node, intent, Terms::default(), Stance::Wanted(goal));
@@ -363,6 +378,11 @@ impl<C: ObservedCore> PoaWorld<C> {
 
     fn cast_votes(&mut self, id: Digest, stance: Stance) {
         let motion = self.consortium().model.motions.get(&id);
+        // Nobody helps the founder to get rid of a rule.
+        let mut acts = motion.iter().flat_map(|motion| &motion.proposal.acts);
+        if stance == Stance::Contested && acts.any(|act| matches!(act, Act::Rule { .. })) {
+            return;
+        }
         let voted: Vec<_> =
             motion.iter().flat_map(|motion| &motion.votes).map(|vote| vote.key).collect();
         let eagerness = if self.faulty { 0.4 } else { 1.0 };

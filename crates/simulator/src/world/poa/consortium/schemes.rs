@@ -35,7 +35,7 @@ use crate::world::network::Packet;
 use crate::world::{BEGIN, MS};
 
 /// A trx's sender, type and payload.
-type Sent = (MemberKey, TrxType, Vec<u8>);
+pub(super) type Sent = (MemberKey, TrxType, Vec<u8>);
 
 fn handed_in(sender: MemberKey, proposal: Proposal, votes: Vec<Vote>) -> Sent {
     (sender, TrxType::Govern, Message::Propose { proposal: Box::new(proposal), votes }.to_bytes())
@@ -90,7 +90,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         let (own, group) = (self.nodes[node].member.clone(), self.play.groups[GROUP].descriptor.id);
         let (name, sent) = match self.clients.random_range(0..14) {
             0 => ("scheme_direct_act", Some(self.direct_act(own))),
-            1 => ("scheme_forged_votes", self.forged_votes(own)),
+            1 => ("scheme_forged_votes", self.forged_votes(own, None)),
             2 => ("scheme_replayed_proposal", self.replayed_proposal(own)),
             3 => ("scheme_former_owners", self.former_owners(own)),
             4 => ("scheme_bad_wrap", self.bad_wrap(own)),
@@ -110,9 +110,15 @@ impl<C: ObservedCore> PoaWorld<C> {
             }
             _ => return,
         };
-        let Some((sender, kind, payload)) = sent else { return };
+        let Some(sent) = sent else { return };
         self.tell(|| format!("n{node} tries {name}"));
         self.counts.add(name);
+        self.gossip(via, sent);
+    }
+
+    /// Sends a trx from a machine to all nodes, its own included.
+    pub(super) fn gossip(&mut self, via: usize, (sender, kind, payload): Sent) {
+        let group = self.play.groups[GROUP].descriptor.id;
         self.play.groups[GROUP].checks.origins.expect(sender.public(), &[kind]);
         let packet = wire::encode_trxs(
             &group,
@@ -169,9 +175,9 @@ impl<C: ObservedCore> PoaWorld<C> {
 
     /// Its own proposal with the others' approvals of earlier ones, with its own signature under their keys, or with
     /// its own approval many times.
-    fn forged_votes(&mut self, own: MemberKey) -> Option<Sent> {
+    pub(super) fn forged_votes(&mut self, own: MemberKey, act: Option<Act>) -> Option<Sent> {
         let owners = govern::owners(self.last_state())?;
-        let (proposal, id) = self.draft(&own, owners.clone(), None)?;
+        let (proposal, id) = self.draft(&own, owners.clone(), act)?;
         let (approval, manner) =
             (Vote::sign(&own, &id, Verdict::Approve), self.clients.random_range(0..3));
         let motions = self.consortium().model.motions.values();

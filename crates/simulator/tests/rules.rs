@@ -1,0 +1,37 @@
+//! A bank and an order book under rules, with members that cheat.
+
+use quorate_simulator::{Options, Protocol, run};
+
+use crate::share;
+
+fn options(protocol: Protocol, nodes: usize, faulty: usize, seeds: u64) -> Options {
+    Options { faulty, seeds: share(seeds), rules: true, ..Options::new(protocol, nodes, 1) }
+}
+
+fn holds(options: &Options, happened: &[&str]) {
+    let report = run(options, |_, _| {});
+    assert!(report.failures.is_empty(), "{:#?}", report.failures);
+    for kind in
+        ["deal_done", "deal_condition_failed", "deal_refused_by_rule"].iter().chain(happened)
+    {
+        assert!(report.faults.contains_key(kind), "no {kind} in {:?}", report.faults);
+    }
+}
+
+#[test]
+fn no_member_and_no_faulty_producer_breaks_a_rule() {
+    let happened = ["deal_over_budget", "deal_beside_a_chain", "rule_attacked"];
+    holds(&options(Protocol::Bft, 4, 1, 32), &happened);
+    holds(&options(Protocol::Poa, 4, 1, 16), &happened);
+}
+
+#[test]
+fn rules_hold_while_members_and_keys_change() {
+    let options = Options { consortium: true, late: true, ..options(Protocol::Bft, 3, 0, 32) };
+    holds(&options, &["state_taken_over", "block_closed_to_a_removed_member"]);
+}
+
+#[test]
+fn no_caller_breaks_a_rule_of_a_cft_group() {
+    holds(&options(Protocol::Cft, 3, 0, 32), &["rule_attacked"]);
+}
