@@ -23,7 +23,7 @@ await build({
 // This also checks the types of all sources, tests and examples.
 const options = "--noEmit false --declaration --emitDeclarationOnly --rootDir ../.. --outDir dist/all";
 execFileSync("tsc", options.split(" "), { stdio: "inherit" });
-for (const name of ["index", "client", "governance", "group", "errors", "offline", "signer", "types"]) {
+for (const name of ["index", "client", "governance", "group", "errors", "offline", "rules", "signer", "types"]) {
   renameSync(`dist/all/clients/typescript/src/${name}.d.ts`, `dist/${name}.d.ts`);
 }
 rmSync("dist/all", { recursive: true });

@@ -57,6 +57,12 @@ export class Answer {
     return value;
   }
 
+  oneOf<T extends string>(known: readonly T[], name: string): T {
+    const found = known.find((one) => one === this.text(name));
+    ensure(found, `the answer has no valid "${name}"`);
+    return found;
+  }
+
   number(name: string): number {
     const value = this.json[name];
     ensure(typeof value === "number" && Number.isSafeInteger(value), `the answer has no valid "${name}"`);

@@ -16,7 +16,7 @@ export interface Verified {
   basis: Basis;
 }
 
-const dateOf = (nanoseconds: bigint): Date => new Date(Number(nanoseconds / 1_000_000n));
+export const dateOf = (nanoseconds: bigint): Date => new Date(Number(nanoseconds / 1_000_000n));
 
 /** `anchor` is the one from which the check has begun. */
 export const basisOf = (standing: Standing, anchor: Anchor | undefined): Basis => ({

@@ -5,7 +5,7 @@ import { fromBase64Url, same, toHex, toUuid, utf8ToBytes } from "#verify/bytes";
 import { certifies, readWholeCertificate } from "#verify/certificate";
 import { itemOf, type Item } from "#verify/claim";
 import { Reader, VERSION } from "#verify/codec";
-import { POST, type Value as Opened } from "#verify/content";
+import { MAP_WRITE, POST, refusalIn, type Value as Opened } from "#verify/content";
 import { hashFields } from "#verify/hash";
 import { Keyring } from "#verify/keyring";
 import { PROOF_KIND } from "#verify/proof";
@@ -16,6 +16,7 @@ import { isEncrypted, openValue } from "#verify/sealed";
 import type { Trust } from "#verify/trust";
 import { checkTrx, openPayload } from "#verify/trx";
 import { checkValueProof, readValueProof } from "#verify/value";
+import { versionText } from "#verify/version";
 import { endsView } from "#verify/view";
 import { readWriteSet } from "#verify/written";
 
@@ -27,7 +28,16 @@ import { changesOfSet } from "./changes.js";
 import { InvalidInput, NotFinal, StaleAnswer, Unverifiable } from "./errors.js";
 import type { Headers, Http, Query } from "./http.js";
 import { GroupKeys, type SystemReader } from "./keys.js";
-import { Ledger, nameOf, UPGRADE, type AskedWrite, type Frame, type Step, type Verifier } from "./ledger.js";
+import {
+  Ledger,
+  nameOf,
+  UPGRADE,
+  type AskedWrite,
+  type Confirmed,
+  type Frame,
+  type Step,
+  type Verifier,
+} from "./ledger.js";
 import { Members, systemValue } from "./members.js";
 import { placed, positionAt, textOf, type Position } from "./position.js";
 import { Prover, type Proved } from "./prover.js";
@@ -55,22 +65,34 @@ const isSameValue = (one: Opened | undefined, other: Opened | undefined): boolea
 const headerIn = (frame: Answer): Header =>
   verifying(() => readHeader(Reader.versioned(frame.bytes("block"), "the block", VERSION.history)));
 
-export const receiptOf = ({ trx, result }: Item, { at, time, basis }: Verified, proof: Receipt["proof"]): Receipt => ({
-  ...{ trxId: trx.trxId, ...placed(at), time, sender: trx.senderPubkey },
-  status: result?.status === "refused_by_rule" ? "refused" : (result?.status ?? null),
-  ...(result?.status === "refused_by_rule" && {
-    breach: { write: result.write, cause: result.cause, scope: result.scope },
-  }),
-  ...{ proof, basis, verified: true },
-  ...(result?.status === "refused" && { reason: result.reason }),
-});
+export function receiptOf(
+  { trx, place, result, content }: Item,
+  { at, time, basis }: Verified,
+  proof: Receipt["proof"],
+  hasVersions: boolean,
+): Receipt {
+  const refusal = refusalIn(result, content);
+  return {
+    ...{ trxId: trx.trxId, ...placed(at), time, sender: trx.senderPubkey },
+    status: result?.status === "refused_by_rule" ? "refused" : (result?.status ?? null),
+    ...(result?.status === "refused_by_rule" && {
+      breach: { write: result.write, cause: result.cause, scope: result.scope },
+    }),
+    ...(refusal && { refusal }),
+    ...(hasVersions &&
+      trx.type === MAP_WRITE &&
+      result?.status === "done" && { version: versionText({ block: at.block, place }) }),
+    ...{ proof, basis, verified: true },
+    ...(result?.status === "refused" && { reason: result.reason }),
+  };
+}
 
 export const postOf = ({ trx, plaintext }: Pick<Item, "trx" | "plaintext">, block: Verified, event?: number): Post => ({
   ...{ kind: "post", trxId: trx.trxId, sender: trx.senderPubkey, data: plaintext ?? null },
   ...{ ...placed(block.at, event), time: block.time, basis: block.basis, verified: true },
 });
 
-export const valueIn = (fact: KeyValue, { at, time, basis, file }: Proved): Value => ({
+export const valueIn = (fact: KeyValue, { at, time, basis, file }: Verified & Pick<Proved, "file">): Value => ({
   ...{ ...fact, ...placed(at) },
   ...{ time, basis, proof: file },
 });
@@ -308,11 +330,12 @@ export class BlockLedger extends Ledger {
     const answer = this.hasHistory ? undefined : await call.get(`${this.path}/receipt/${trxId}`);
     if (!answer || answer.bytes("encoded")[0] === VERSION.history) {
       const proved = await provedItem(this.prover, call, trxId);
+      const discloses = proved.block.commitments !== undefined;
       return {
-        receipt: receiptOf(proved.claim, proved, proved.file),
+        receipt: receiptOf(proved.claim, proved, proved.file, discloses),
         item: proved.claim,
         block: proved,
-        discloses: proved.block.commitments !== undefined,
+        discloses,
       };
     }
     const found = verifying(() => readWholeReceipt(answer.bytes("encoded")));
@@ -326,7 +349,7 @@ export class BlockLedger extends Ledger {
     });
     const item = itemOf(trx, index, result, this.cipher);
     const file = this.#file("quorate.receipt.v1", { trx_id: trxId, receipt: answer.text("encoded") });
-    return { receipt: receiptOf(item, block, file), item, block, discloses: false };
+    return { receipt: receiptOf(item, block, file, false), item, block, discloses: false };
   }
 
   /** Refuses a transaction in which another key has signed what the application has sent. */
@@ -341,8 +364,23 @@ export class BlockLedger extends Ledger {
     writes: AskedWrite[],
     _key: string,
     meanwhile?: Meanwhile,
-  ): Promise<Receipt> {
+  ): Promise<Confirmed> {
     const { receipt, item } = await this.final(call, trxId, meanwhile);
+    const left: Confirmed["left"] = async ({ map, key }) => {
+      const proved = await this.prover.ask(call, { map, key, version: receipt.version ?? "" });
+      const [{ claim }, { value }] = [proved, factIn(proved, map, key)];
+      ensure(
+        claim.kind === "write" && claim.trxId === trxId && proved.at.block === receipt.block,
+        "the proof is of another write",
+      );
+      ensure(value !== "unreadable", "the node withholds the sum");
+      return value;
+    };
+    return { receipt: await this.#ownWrite(call, receipt, item, writes), left };
+  }
+
+  /** Checks that a final transaction is the request with these writes. */
+  async #ownWrite(call: Call, receipt: Receipt, item: Item, writes: AskedWrite[]): Promise<Receipt> {
     this.requireOwn(item.trx);
     const [asked, found] = [spelledOut(writes), item.content.kind === "writes" ? item.content.writes : []];
     const fits = (write: AskedWrite, at: number): boolean => {
@@ -350,7 +388,8 @@ export class BlockLedger extends Ledger {
       const isClosed = (part: "value" | "expected"): boolean =>
         Boolean(write[part]) && other?.[part] === "unreadable" && this.isPrivate;
       const has = (part: "value" | "expected"): boolean => isClosed(part) || isSameValue(write[part], other?.[part]);
-      return other !== undefined && nameOf(write) === nameOf(other) && has("value") && has("expected");
+      const isSameKind = write.amount === other?.amount && write.expectedVersion === other?.expectedVersion;
+      return other !== undefined && nameOf(write) === nameOf(other) && isSameKind && has("value") && has("expected");
     };
     ensure(
       asked.length === found.length && asked.every(fits),
@@ -362,7 +401,7 @@ export class BlockLedger extends Ledger {
     }
     if (receipt.status || writes.every((write) => write.expected === undefined)) return receipt;
     this.noResults();
-    const status = (await this.claimedStatus(call, trxId)) === "Committed" ? "done" : "condition_failed";
+    const status = (await this.claimedStatus(call, receipt.trxId)) === "Committed" ? "done" : "condition_failed";
     return { ...receipt, status, verified: false, basis: null };
   }
 

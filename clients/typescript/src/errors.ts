@@ -1,4 +1,5 @@
 /** The errors of this package. */
+import type { Coverage, Refusal } from "./types.js";
 
 /** Base of all errors. `hint` says what to do, and is also the end of the message. */
 export class QuorateError extends Error {
@@ -14,6 +15,11 @@ export class QuorateError extends Error {
   ) {
     super(`${message} (hint: ${hint})`, options);
     this.name = new.target.name;
+  }
+
+  /** @internal The message without the hint. */
+  get bare(): string {
+    return this.message.slice(0, -` (hint: ${this.hint})`.length);
   }
 }
 
@@ -118,6 +124,28 @@ export class Rejected extends QuorateError {
 export class ConditionFailed extends Rejected {
   constructor(verified: boolean) {
     super("a key had another value than expected", "read the key again, and decide with its present value", verified);
+  }
+}
+
+/** An add has met a value that is no whole number of 64 bits, or the sum would be none. */
+export class NotANumber extends Rejected {
+  constructor(message: string, verified: boolean) {
+    super(message, "put a whole number such as -12 there, or delete the key", verified);
+  }
+}
+
+/** A rule has refused a write. Unless that is `verified`, it is the word of a node that could still send the write. */
+export class RefusedByRule extends Rejected implements Refusal {
+  readonly map: string;
+  readonly key: Uint8Array;
+  readonly rule: Coverage | null;
+  override readonly cause: Refusal["cause"];
+  /** @internal Whether the node says that a block has the write. */
+  isOrdered = false;
+
+  constructor(message: string, { map, key, rule, cause }: Refusal, verified: boolean) {
+    super(message, "rules.list() shows the rules, and rules.test() tries a write", verified);
+    [this.map, this.key, this.rule, this.cause] = [map, key, rule, cause];
   }
 }
 

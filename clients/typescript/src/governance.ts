@@ -1,71 +1,32 @@
 /** The owners of a group, their proposals, and its members. */
-import { fromHex, fromUuid, toHex, utf8ToBytes } from "#verify/bytes";
+import { fromUuid, toHex, utf8ToBytes } from "#verify/bytes";
 import { hashIn } from "#verify/hash";
 
-import { ensure, type Answer } from "./answer.js";
+import { ensure } from "./answer.js";
 import { BlockLedger } from "./blocks.js";
 import { Call } from "./call.js";
 import { InvalidInput, VerificationFailed } from "./errors.js";
 import type { Ledger } from "./ledger.js";
-import { addressBytes, systemValue } from "./members.js";
+import { addressBytes, LISTINGS } from "./members.js";
+import { act, fieldsOf, named, proposalIn, proposalOf, PROPOSALS, statusIn } from "./proposals.js";
 import type { Signer } from "./signer.js";
 import type {
   Change,
   FollowOptions,
   Invitation,
   Member,
-  NamedKey,
   Owners,
   Proposal,
   ProposalChange,
   ProposalOptions,
-  ProposalStatus,
   Role,
   Verdict,
 } from "./types.js";
-import { accepted, answeredId, naming, requireEffect } from "./writes.js";
-
-const PROPOSALS = "quorate.proposals";
-/** By the first byte of a stored proposal. It has three ways to fail. */
-const STORED = ["open", "done", "rejected", "withdrawn", "failed", "failed", "failed"] as const;
-const VERDICTS = ["approve", "reject", "withdraw", "accept"] as const;
-/** How often the client lists the members again, if one has joined between the list and its proofs. */
-const LISTINGS = 3;
-
-function statusIn(stored: Uint8Array): (typeof STORED)[number] {
-  const status = STORED[stored[0] ?? STORED.length];
-  ensure(status, "a proposal has an unknown status");
-  return status;
-}
-
-function oneOf<T extends string>(known: readonly T[], answer: Answer, name: string): T {
-  const found = known.find((one) => one === answer.text(name));
-  ensure(found, `the answer has no valid "${name}"`);
-  return found;
-}
-
-const named = (one: Answer): NamedKey => ({ key: one.text("key"), name: one.has("name") ? one.text("name") : null });
-
-function proposalIn(answer: Answer): Proposal {
-  const words = answer.json["words"];
-  ensure(Array.isArray(words) && words.every((one) => typeof one === "string"), 'the answer has no valid "words"');
-  return {
-    id: answer.text("proposal_id"),
-    status: oneOf<ProposalStatus>([...STORED, "expired"], answer, "status"),
-    reason: answer.has("reason") ? answer.text("reason") : null,
-    ...{ words, memo: answer.text("memo"), proposer: named(answer.object("proposer")) },
-    expiresAt: new Date(answer.text("expires_at")),
-    votes: answer.list("votes").map((vote) => ({ ...named(vote), verdict: oneOf(VERDICTS, vote, "verdict") })),
-    ...{ threshold: answer.number("threshold"), missing: answer.list("missing").map(named), verified: false },
-  };
-}
 
 function givenId(id: string): string {
   if (typeof id === "string" && /^[0-9a-f]{64}$/.test(id)) return id;
   throw new InvalidInput(`"${id}" is not the id of a proposal`, "pass all 64 hexadecimal digits");
 }
-
-const fieldsOf = ({ memo, expiresIn }: ProposalOptions): object => ({ memo, expires_in: expiresIn });
 
 /** `Group.governance`. The node's member proposes and votes, so these calls need the rights of the node's operator. */
 export class Governance {
@@ -111,7 +72,7 @@ export class Governance {
 
   /** One proposal as the node describes it. If it is `verified`, a proof shows its `status`. */
   async proposal(id: string): Promise<Proposal> {
-    return this.#proposal(new Call(this.#ledger.http), givenId(id));
+    return proposalOf(this.#ledger, new Call(this.#ledger.http), givenId(id));
   }
 
   /** Casts the vote of the node's member, and returns the proposal once that vote is final. */
@@ -140,15 +101,18 @@ export class Governance {
     options: ProposalOptions & { key?: string | undefined } = {},
   ): Promise<Invitation> {
     const call = new Call(this.#ledger.http);
-    const answer = await this.#act(call, "invitations", { name, role, key: options.key, ...fieldsOf(options) });
-    return { text: answer.text("invitation"), proposal: await this.#proposal(call, answer.text("proposal_id")) };
+    const answer = await act(this.#ledger, call, "invitations", { name, role, key: options.key, ...fieldsOf(options) });
+    return {
+      text: answer.text("invitation"),
+      proposal: await proposalOf(this.#ledger, call, answer.text("proposal_id")),
+    };
   }
 
   /** Proposes to remove the member with this name or key, and to give the others a new key. */
   async remove(member: string, options: ProposalOptions = {}): Promise<Proposal> {
     const call = new Call(this.#ledger.http);
-    const answer = await this.#act(call, "members", { action: "remove", member, ...fieldsOf(options) });
-    return this.#proposal(call, answer.text("proposal_id"));
+    const answer = await act(this.#ledger, call, "members", { action: "remove", member, ...fieldsOf(options) });
+    return proposalOf(this.#ledger, call, answer.text("proposal_id"));
   }
 
   /** Lets a signer write in a closed group, on the quota of the node's member. Returns its name, `SPONSOR/NAME`. */
@@ -168,7 +132,7 @@ export class Governance {
     const before = await isRegistered();
     if (before !== undefined) return before;
     const signature = toHex(signer.sign(consent));
-    await this.#act(call, "applications", { action: "register", name, key: signer.key, signature });
+    await act(this.#ledger, call, "applications", { action: "register", name, key: signer.key, signature });
     const after = await isRegistered();
     ensure(after !== undefined, "the ledger lacks the application that the node has registered");
     return after;
@@ -176,7 +140,7 @@ export class Governance {
 
   /** Removes an application of the node's member. Its key writes nothing any more. */
   async unregister(name: string): Promise<void> {
-    await this.#act(new Call(this.#ledger.http), "applications", { action: "remove", name });
+    await act(this.#ledger, new Call(this.#ledger.http), "applications", { action: "remove", name });
   }
 
   /** As `Group.follow`: an event for each block that stores a proposal, a vote on it or its end, or deletes it. */
@@ -195,34 +159,9 @@ export class Governance {
     throw new InvalidInput("owners and members need block format 5", "run `quorate group upgrade GROUP`");
   }
 
-  /** Sends a request once, and waits until its transaction has taken effect. */
-  async #act(call: Call, path: string, body: object): Promise<Answer> {
-    const ledger = this.#ledger;
-    const answer = await call.post(`${ledger.path}/${path}`, body);
-    // A node of a `cft` group answers after the commit.
-    if (!(ledger instanceof BlockLedger)) return answer;
-    const trxId = answeredId(ledger, answer, "trx_id");
-    await naming({ trxId }, async () => requireEffect((await accepted(trxId, ledger.final(call, trxId))).receipt));
-    return answer;
-  }
-
   async #vote(id: string, action: Verdict): Promise<Proposal> {
     const call = new Call(this.#ledger.http);
-    await this.#act(call, `proposals/${givenId(id)}`, { action });
-    return this.#proposal(call, id);
-  }
-
-  async #proposal(call: Call, id: string): Promise<Proposal> {
-    const ledger = this.#ledger;
-    ensure(/^[0-9a-f]{64}$/.test(id), "the answer has no valid id of a proposal");
-    const said = proposalIn(await call.get(`${ledger.path}/proposals/${id}`));
-    ensure(said.id === id, "the node shows another proposal");
-    if (!(ledger instanceof BlockLedger)) return said;
-    const { value } = await systemValue(ledger.prover, call, PROPOSALS, fromHex(id, "the id"));
-    const status = value && statusIn(value);
-    // The node sees before the ledger says so that a proposal has expired or must fail. The proof is the later answer.
-    if (status && (status !== "open" || said.status === "open")) return { ...said, status, verified: true };
-    ensure(!status || said.status !== "done", "the node calls a proposal approved that the ledger has as open");
-    return said;
+    await act(this.#ledger, call, `proposals/${givenId(id)}`, { action });
+    return proposalOf(this.#ledger, call, id);
   }
 }

@@ -1,17 +1,20 @@
 /** The operations on one group. */
-import { utf8ToBytes } from "#verify/bytes";
 import { POST } from "#verify/content";
 
 import { ensure } from "./answer.js";
 import { BlockLedger } from "./blocks.js";
 import { Call } from "./call.js";
-import { InvalidInput, StaleAnswer } from "./errors.js";
+import { InvalidInput, MissingHistory, StaleAnswer } from "./errors.js";
 import { requireWrites, steps } from "./follow.js";
 import { Governance } from "./governance.js";
-import type { AskedWrite, Ledger, Step } from "./ledger.js";
+import { askedWrite, bytesOf, conditionIn, keyIn } from "./input.js";
+import type { Ledger, Step } from "./ledger.js";
+import { momentIn, valueAt } from "./past.js";
 import { placed, textOf } from "./position.js";
 import { entriesOf, exportedProof, historyOf, startsWith } from "./reads.js";
+import { Rules } from "./rules.js";
 import type {
+  Add,
   Bytes,
   Change,
   Condition,
@@ -20,6 +23,7 @@ import type {
   HistoryOptions,
   PendingPost,
   Post,
+  PastOption,
   Progress,
   ProgressOptions,
   Receipt,
@@ -33,35 +37,6 @@ import { naming, submit, write } from "./writes.js";
 /** The shortest wait for a receipt, in milliseconds. Verifying one takes requests of its own. */
 const MIN_WAIT_MS = 1000;
 const SYSTEM_MAP = /^(quorate|public:quorate|public:ccf)\./;
-
-/** A copy, so that the caller cannot change what the client compares an answer with. */
-function bytesOf(data: unknown): Uint8Array {
-  if (typeof data === "string") return utf8ToBytes(data);
-  if (data instanceof Uint8Array) return new Uint8Array(data);
-  throw new InvalidInput(`a key or value is of type ${typeof data}`, "pass a string or a Uint8Array");
-}
-
-/** Refuses a member that looks like a condition or an idempotency key and is none here: the write would go out without it. */
-function understood<T extends object>(given: T, ...known: (keyof T)[]): T {
-  for (const [name, value] of Object.entries(given)) {
-    if (value !== undefined && /^(expect|absent|if|idempot)/i.test(name) && !known.includes(name as keyof T)) {
-      throw new InvalidInput(`"${name}" means nothing here`, `use ${known.join(" or ")}`);
-    }
-  }
-  return given;
-}
-
-function plain(write: Write): AskedWrite {
-  const { map, key, value, expected } = understood(write, "expected");
-  return {
-    map,
-    key: bytesOf(key),
-    value: value === null ? null : bytesOf(value),
-    expected: expected === null || expected === undefined ? expected : bytesOf(expected),
-  };
-}
-
-const keyIn = (options: WriteOptions): string | undefined => understood(options, "idempotencyKey").idempotencyKey;
 
 function jsonOf(content: object): string {
   let cause: unknown;
@@ -86,6 +61,8 @@ export class Group {
   readonly seed: string;
   /** Its owners, their proposals, and its members. */
   readonly governance: Governance;
+  /** The rules that the writes to its maps must satisfy. */
+  readonly rules: Rules;
   readonly #ledger: Ledger;
 
   /** @internal */
@@ -95,6 +72,7 @@ export class Group {
     // An invitation is a seed with a further secret.
     this.seed = ledger.seed ? seed.replace(/&\s*invitation=[^&]*/, "") : "";
     this.governance = new Governance(ledger, (map, options) => this.watch(map, options));
+    this.rules = new Rules(ledger);
     this.#ledger = ledger;
   }
 
@@ -141,9 +119,10 @@ export class Group {
     return (await naming({ trxId: this.#givenId(trxId) }, () => this.#ledger.final(call, trxId))).receipt;
   }
 
-  /** Reads a key. */
-  async get(map: string, key: Bytes): Promise<Value> {
-    return this.#ledger.value(new Call(this.#ledger.http), map, bytesOf(key));
+  /** Reads a key, now or `at` an earlier block or time. */
+  async get(map: string, key: Bytes, options: PastOption = {}): Promise<Value> {
+    const [ledger, call, moment] = [this.#ledger, new Call(this.#ledger.http), momentIn(options)];
+    return moment ? valueAt(ledger, call, map, bytesOf(key), moment) : ledger.value(call, map, bytesOf(key));
   }
 
   /**
@@ -169,32 +148,47 @@ export class Group {
    * anchor up to its own view. It needs block format 5, and contains no secret but the subject.
    */
   async exportProof(subject: Subject, options: { anchor?: string | undefined } = {}): Promise<Record<string, unknown>> {
-    const claim =
-      "trxId" in subject
-        ? { trx_id: this.#givenId(subject.trxId) }
-        : { map: subject.map, ...(subject.key !== undefined && { key: bytesOf(subject.key) }) };
-    return exportedProof(this.#ledger, claim, options.anchor);
+    if ("trxId" in subject) this.#givenId(subject.trxId);
+    return exportedProof(this.#ledger, subject, options.anchor);
   }
 
   /** Writes one key, as `write` does. */
   async put(map: string, key: Bytes, value: Bytes, options: Condition & WriteOptions = {}): Promise<Receipt> {
-    const { expected, idempotencyKey } = understood(options, "expected", "idempotencyKey");
-    return this.write([{ map, key, value: bytesOf(value), expected }], { idempotencyKey });
+    const [condition, rest] = conditionIn(options);
+    return this.write([{ map, key, value: bytesOf(value), ...condition }], rest);
   }
 
   /** Deletes one key, as `write` does. */
   async delete(map: string, key: Bytes, options: Condition & WriteOptions = {}): Promise<Receipt> {
-    const { expected, idempotencyKey } = understood(options, "expected", "idempotencyKey");
-    return this.write([{ map, key, value: null, expected }], { idempotencyKey });
+    const [condition, rest] = conditionIn(options);
+    return this.write([{ map, key, value: null, ...condition }], rest);
+  }
+
+  /** Adds to the number that a key has, or to 0, as `write` does. `sum` is what the key has after it. */
+  async add(
+    map: string,
+    key: Bytes,
+    amount: number | bigint,
+    options: WriteOptions = {},
+  ): Promise<Receipt & { readonly sum: bigint }> {
+    const receipt = await this.write([{ map, key, add: amount }], options);
+    const [sum] = receipt.sums ?? [];
+    if (typeof sum === "bigint")
+      return Object.defineProperty(receipt, "sum", { value: sum }) as Receipt & { sum: bigint };
+    const { trxId, idempotencyKey } = receipt;
+    throw Object.assign(
+      new MissingHistory(`transaction ${trxId} has taken effect, but the node does not tell its sum`),
+      { trxId, idempotencyKey },
+    );
   }
 
   /**
-   * Does all writes or none, and waits until that is final. Throws `ConditionFailed` or `Rejected` if nothing was
+   * Does all writes or none, and waits until that is final. Throws `Rejected` or a subclass if nothing was
    * written, and `NotFinal` after the client's timeout.
    */
-  async write(writes: readonly Write[], options: WriteOptions = {}): Promise<Receipt> {
+  async write(writes: readonly (Write | Add)[], options: WriteOptions = {}): Promise<Receipt> {
     if (writes.length === 0) throw new InvalidInput("the list of writes is empty", "pass at least one write");
-    return write(this.#ledger, writes.map(plain), keyIn(options));
+    return write(this.#ledger, writes.map(askedWrite), keyIn(options));
   }
 
   /**

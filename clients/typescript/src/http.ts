@@ -1,5 +1,6 @@
 /** Single requests to a node. This is the only file that calls `fetch`; docs/use/typescript.md lists its decisions. */
 import { toHex, utf8ToBytes } from "#verify/bytes";
+import { ALL_MAPS, CAUSES } from "#verify/rules";
 
 import { Answer, ensure } from "./answer.js";
 import {
@@ -8,7 +9,7 @@ import {
   NodeError,
   QuotaExceeded,
   QuorateError,
-  Rejected,
+  RefusedByRule,
   Unreachable,
 } from "./errors.js";
 import type { Bytes, ClientOptions } from "./types.js";
@@ -30,6 +31,8 @@ export interface Request {
   headers?: Headers;
   /** Makes it a POST. */
   body?: string;
+  /** Gets the headers of the answer, also of a refusal. */
+  heard?: (headers: Response["headers"]) => void;
 }
 
 /** The call that waits for a request. */
@@ -86,6 +89,15 @@ async function bodyOf(call: Waiter, response: Response): Promise<Uint8Array> {
 const TOKEN_HINT =
   "pass a valid token as new Client(url, { token }); `quorate token create` makes one on the node's machine";
 
+function refusedByRule(message: string, details: Answer): RefusedByRule {
+  const [cause, named] = [details.oneOf(CAUSES, "cause"), details.object("rule")];
+  const rule = { map: named.text("map"), prefix: named.text("prefix") };
+  const [map, key] = [details.text("map"), utf8ToBytes(details.text("key"))];
+  const isKnown = cause !== "budget" || rule.map !== ALL_MAPS;
+  const error = new RefusedByRule(message, { map, key, cause, rule: isKnown ? rule : null }, false);
+  return Object.assign(error, { isOrdered: details.has("block") });
+}
+
 function refusal({ status, headers, type }: Response, body: Uint8Array): QuorateError {
   const location = type === "opaqueredirect" ? "another node" : headers.get("location");
   if (location) return new NodeError(`the node redirects to ${location}`, "connect to that node", status);
@@ -97,7 +109,7 @@ function refusal({ status, headers, type }: Response, body: Uint8Array): Quorate
     if (cause === "pruned") return new MissingHistory(message);
     if (cause === "over_quota") return new QuotaExceeded(message, false);
     const hint = status === 401 ? TOKEN_HINT : error.text("hint");
-    if (cause === "refused_by_rule") return new Rejected(message, hint, false);
+    if (cause === "refused_by_rule") return refusedByRule(message, error.object("details"));
     refused = new NodeError(message, hint, status, error.text("code"), cause ? { cause } : {});
   } catch {
     const hint = "check the URL, and any proxy before the node";
@@ -134,7 +146,7 @@ export class Http {
     for (const closer of this.closers) closer();
   }
 
-  async #open(call: Waiter, { path, query, headers, body }: Request, signal: AbortSignal): Promise<Response> {
+  async #open(call: Waiter, { path, query, headers, body, heard }: Request, signal: AbortSignal): Promise<Response> {
     const pairs = Object.entries(query).map(([name, value]) => `${name}=${escaped(value)}`);
     const url = this.#url + path + (pairs.length > 0 ? `?${pairs.join("&")}` : "");
     const init: RequestInit = {
@@ -145,6 +157,7 @@ export class Http {
       signal,
     };
     const response = await call.race(() => fetch(url, init));
+    heard?.(response.headers);
     if (!response.ok) throw refusal(response, await bodyOf(call, response));
     return response;
   }

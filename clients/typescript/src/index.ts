@@ -4,6 +4,7 @@ export * from "./errors.js";
 export type { Governance } from "./governance.js";
 export type { Group } from "./group.js";
 export { checkProof } from "./offline.js";
+export { APPEND_ONLY, WRITE_ONCE, type Rules } from "./rules.js";
 export { Signer } from "./signer.js";
 export type * from "./types.js";
 

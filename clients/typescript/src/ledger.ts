@@ -61,6 +61,15 @@ export interface Claim extends Row {
 
 export interface AskedWrite extends Row {
   expected?: Uint8Array | null | undefined;
+  expectedVersion?: string;
+  /** Of an add, whose value is empty. */
+  amount?: bigint;
+}
+
+/** A final write, and how to learn what it has left under a key. `undefined`: no proof shows that. */
+export interface Confirmed {
+  receipt: Receipt;
+  left: (write: AskedWrite) => Promise<Uint8Array | null | undefined>;
 }
 
 /** A text that stands for a key of a map. */
@@ -68,6 +77,15 @@ export const nameOf = ({ map, key }: Pick<Row, "map" | "key">): string => `${toH
 
 const anotherHistory = (found: number, seen: number): string =>
   `block ${found} is of another history than block ${seen}, which was verified before`;
+
+/** The block that a plain answer about the past names. A node before 0.4.0 names none, and answers with the present. */
+export function namedBlock(said: unknown, at: string): number {
+  if (said === undefined || said === null)
+    throw new InvalidInput("this node ignores `at`, and would answer with the present", "upgrade the node");
+  const block = Number(said);
+  ensure(Number.isSafeInteger(block) && (at.includes("T") || block === Number(at)), "the answer is of another block");
+  return block;
+}
 
 export abstract class Ledger {
   abstract readonly idPattern: RegExp;
@@ -168,7 +186,7 @@ export abstract class Ledger {
   /** Waits until a transaction is final. */
   abstract final(call: Call, trxId: string): Promise<{ receipt: Receipt }>;
   /** Waits until a transaction is final, and checks that it is the request with these writes and this key. */
-  abstract confirm(call: Call, trxId: string, writes: AskedWrite[], idempotencyKey: string): Promise<Receipt>;
+  abstract confirm(call: Call, trxId: string, writes: AskedWrite[], idempotencyKey: string): Promise<Confirmed>;
   /** The verified end of the node's ledger. */
   abstract head(call: Call): Promise<Position>;
   /** A function that verifies the frames of one stream in order. */
@@ -270,11 +288,25 @@ export abstract class Ledger {
     await call.get(`${this.path}/app/commit`);
   }
 
-  protected async claimedValue(call: Call, map: string, key: Uint8Array): Promise<Value> {
-    const read = call.raw(`${this.path}/app/kv`, { map, key }, this.session()).catch(except("ResourceNotFound"));
+  /** A value by the node's word. With `at` it is that after the block which the result names. */
+  async claimedValue(call: Call, map: string, key: Uint8Array, at?: string): Promise<Value> {
+    let said: Response["headers"] | undefined;
+    const query = { map, key, ...(at !== undefined && { at }) };
+    const request = {
+      path: `${this.path}/app/kv`,
+      query,
+      headers: this.session(),
+      heard: (headers: Response["headers"]) => (said = headers),
+    };
+    const read = call.read(() => this.http.send(call, request)).catch(except("ResourceNotFound"));
     const found = await read.then((value) => ({ value }), except("Unreadable"));
     if (found && !found.value) await this.requireGroup(call);
-    return { map, key, value: found?.value ?? null, unreadable: !found, verified: false, basis: null };
+    const [, version] = /"(.+)"/.exec(said?.get("etag") ?? "") ?? [];
+    return {
+      ...{ map, key, value: found?.value ?? null, unreadable: !found, verified: false, basis: null },
+      ...(found && !found.value ? { version: null } : version !== undefined && { version }),
+      ...(at !== undefined && { block: namedBlock(said?.get("x-quorate-at"), at) }),
+    };
   }
 
   async #first(call: Call, options: FrameOptions): Promise<Frame | null> {

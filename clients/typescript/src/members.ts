@@ -14,6 +14,8 @@ const MEMBERS = "quorate.members";
 const ROLES: readonly Role[] = ["partner", "writer", "reader", "application"];
 /** Senders without a name that the client remembers. An open group has any number. */
 const MAX_NAMELESS = 4096;
+/** How often the client asks for a list, if its rows change between the list and their proofs. */
+export const LISTINGS = 3;
 
 export type Admitted = Pick<Member, "key" | "name" | "role" | "sponsor" | "removed">;
 
@@ -25,17 +27,23 @@ export function addressBytes(sender: string): Uint8Array {
   return fromHex(address.slice(2), "an address");
 }
 
-/** The value of a key in a system map, and the block after which the key has it. */
+/** The value of a key in a system map, the `block` after which the key has it, and the one that has `written` it. */
 export async function systemValue(
   prover: Prover,
   call: Call,
   map: string,
   key: Uint8Array,
-): Promise<{ value: Uint8Array | null; block: number }> {
+): Promise<{ value: Uint8Array | null; block: number; written: number }> {
   const proved = await prover.present(call, { map, key });
-  const { value } = factIn(proved, map, key);
+  const { value, version } = factIn(proved, map, key);
   ensure(proved.claim.kind === "values" && value !== "unreadable", "the proof is of another key");
-  return { value, block: proved.at.block };
+  return { value, block: proved.at.block, written: version?.block ?? 0 };
+}
+
+/** How many keys a map has after a block. */
+export async function countOf(prover: Prover, call: Call, map: string): Promise<{ count: number; block: number }> {
+  const { value, block } = await systemValue(prover, call, "quorate.maps", utf8ToBytes(map));
+  return { count: value ? Number(verifying(() => Reader.plain(value, "a count").u64())) : 0, block };
 }
 
 export class Members {
@@ -46,9 +54,8 @@ export class Members {
 
   constructor(private readonly prover: Prover) {}
 
-  async count(call: Call): Promise<{ count: number; block: number }> {
-    const { value, block } = await systemValue(this.prover, call, "quorate.maps", utf8ToBytes(MEMBERS));
-    return { count: value ? Number(verifying(() => Reader.plain(value, "a count").u64())) : 0, block };
+  count(call: Call): Promise<{ count: number; block: number }> {
+    return countOf(this.prover, call, MEMBERS);
   }
 
   async get(call: Call, address: Uint8Array, isSponsor = false): Promise<Admitted | undefined> {

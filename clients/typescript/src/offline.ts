@@ -3,18 +3,26 @@ import { toHex } from "#verify/bytes";
 import { POST } from "#verify/content";
 import { ONE_NODE, prove, proveInService } from "#verify/file";
 import { isObject, readJson } from "#verify/json";
+import type { History } from "#verify/past";
 import { isServiceReceipt } from "#verify/service";
 import { standingAt, type Trust } from "#verify/trust";
+import { versionText } from "#verify/version";
 import { isServiceWrite } from "#verify/write";
 
 import { ensure, verifying } from "./answer.js";
-import { basisOf, earliest, givenTrust, verified } from "./basis.js";
+import { basisOf, dateOf, earliest, givenTrust, verified } from "./basis.js";
 import { postOf, receiptOf } from "./blocks.js";
 import { placed, textOf } from "./position.js";
 import { changeIn, keyValueOf } from "./records.js";
-import type { CheckOptions, Proved } from "./types.js";
+import { versionOf } from "./service.js";
+import type { CheckOptions, Proved, ProvedHistory } from "./types.js";
 
 type Json = Record<string, unknown>;
+
+const historyIn = ({ map, key, latest, next }: History): ProvedHistory => ({
+  ...{ map, key, isLatest: latest },
+  earlier: next.block > 0 || next.place > 0 ? versionText(next) : null,
+});
 
 function ofService(proof: Json, trust: Trust, groupId: string): Proved {
   const { transaction, node, stamp, write, leaf } = verifying(() => proveInService(proof, trust));
@@ -24,14 +32,28 @@ function ofService(proof: Json, trust: Trust, groupId: string): Proved {
   const common = { ...placed({ view, block, hash: blockHash }), time, basis };
   const origin = { trxId: transaction, sender: null };
   return {
-    ...{ groupId, block, blockHash, time, basis, anchor: null, values: [], wholeMap: null, post: null },
+    ...{
+      groupId,
+      block,
+      blockHash,
+      time,
+      basis,
+      anchor: null,
+      values: [],
+      wholeMap: null,
+      post: null,
+      until: null,
+      history: null,
+    },
     receipt: { ...origin, ...common, status: "done", proof, verified: true },
-    changes: write ? [{ kind: "change", ...keyValueOf(write), ...origin, ...common }] : [],
+    changes: write
+      ? [{ kind: "change", ...keyValueOf(write), version: versionOf(write.value), ...origin, ...common }]
+      : [],
   };
 }
 
 /**
- * Checks the proof of a value, a map, a write, a transaction or a block against an anchor or a seed. `file` is its JSON,
+ * Checks the proof of a value, a map, a write, a history, a transaction or a block against an anchor or a seed. `file` is its JSON,
  * parsed or not. Compare the result with what you have asked for: a genuine file can be about something else.
  */
 export function checkProof(file: object | string, seedOrAnchor: string, options: CheckOptions = {}): Proved {
@@ -42,24 +64,25 @@ export function checkProof(file: object | string, seedOrAnchor: string, options:
   const groupId = trust.seed?.genesis.group ?? trust.anchor?.group ?? "";
   if (isServiceWrite(proof) || isServiceReceipt(proof)) return ofService(proof, trust, groupId);
   const proven = verifying(() => prove(proof, trust));
-  const { block: header, claim, anchor } = proven;
+  const { claim, anchor } = proven;
+  const header = claim.kind === "past" ? claim.at : proven.block;
   const [block, blockHash] = [Number(header.id), toHex(header.hash)];
   const at = { view: Number(header.view), block, hash: blockHash, anchor: anchor ?? trust.anchor };
   const found = verified(header, at, basisOf(proven.standing, trust.anchor));
   const common = { ...placed(at), time: found.time, basis: found.basis };
-  const change = changeIn({ ...proven, ...found });
+  const writes = claim.kind === "history" ? claim.writes : claim.kind === "write" ? [claim] : [];
   const facts = "entries" in claim ? claim.entries.map(keyValueOf) : [];
   const isWritten = claim.kind === "written";
   return {
     ...{ groupId, block, blockHash, time: found.time, basis: found.basis, anchor: anchor ? textOf(anchor) : null },
     values: isWritten ? [] : facts.map((fact) => ({ ...fact, ...common, proof })),
-    wholeMap: claim.kind === "map" ? claim.map : null,
-    receipt: claim.kind === "item" ? receiptOf(claim, found, proof) : null,
+    wholeMap: claim.kind === "map" || (claim.kind === "past" && claim.whole) ? claim.map : null,
+    until: claim.kind === "past" && claim.until !== undefined ? dateOf(claim.until) : null,
+    history: claim.kind === "history" ? historyIn(claim) : null,
+    receipt: claim.kind === "item" ? receiptOf(claim, found, proof, header.commitments !== undefined) : null,
     post: claim.kind === "item" && claim.trx.type === POST ? postOf(claim, found) : null,
-    changes: change
-      ? [change]
-      : isWritten
-        ? facts.map((fact) => ({ kind: "change", ...fact, trxId: null, sender: null, ...common }))
-        : [],
+    changes: isWritten
+      ? facts.map((fact) => ({ kind: "change", ...fact, trxId: null, sender: null, ...common }))
+      : writes.map((write) => changeIn(found, write)),
   };
 }

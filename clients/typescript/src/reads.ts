@@ -1,6 +1,9 @@
 /** Reads of more than one value: maps, histories, and proofs for others. */
 import { readAnchor } from "#verify/anchor";
+import type { Header } from "#verify/block";
 import { compare, same } from "#verify/bytes";
+import type { Claim } from "#verify/claim";
+import { isSystemMap } from "#verify/part";
 import { checkProof } from "#verify/proof";
 
 import { ensure, understanding } from "./answer.js";
@@ -9,20 +12,20 @@ import { Call } from "./call.js";
 import { InvalidInput, MissingHistory, NodeError, Unverifiable } from "./errors.js";
 import { changesOf } from "./follow.js";
 import type { Query } from "./http.js";
-import type { Ledger } from "./ledger.js";
-import { factIn, firstBlock, keyValueOf, writesBefore } from "./records.js";
-import type { Change, EntriesOptions, HistoryOptions, Value } from "./types.js";
+import { bytesOf } from "./input.js";
+import { namedBlock, type Ledger } from "./ledger.js";
+import { atBlock, momentIn, provedAt, requireAsked, valueAt, type Moment } from "./past.js";
+import { firstBlock, keyValueOf, pageOf, writesFrom } from "./records.js";
+import type { Change, EntriesOptions, HistoryOptions, PastOption, Subject, Value } from "./types.js";
 
 export const startsWith = (key: Uint8Array, prefix: Uint8Array): boolean =>
   same(key.subarray(0, prefix.length), prefix);
 
 /** All values of a map by one proof; `undefined` if the group or the map has no such proof. */
-async function wholeMap(ledger: Ledger, call: Call, map: string): Promise<Value[] | undefined> {
-  if (!(ledger instanceof BlockLedger) || map.startsWith("quorate.")) return undefined;
-  const proved = await ledger.latest(call, { map }).catch((error: unknown) => {
-    if (!(error instanceof NodeError && error.code === "proof_too_large")) throw error;
-    throw new Unverifiable("the map is too large for one proof", "pass complete: false to read it key by key");
-  });
+async function wholeMap(ledger: Ledger, call: Call, map: string, moment?: Moment): Promise<Value[] | undefined> {
+  if (moment) return provedAt(ledger, call, { map, moment });
+  if (!(ledger instanceof BlockLedger) || isSystemMap(map)) return undefined;
+  const proved = await ledger.latest(call, { map });
   if (!proved) {
     if (ledger.hasHistory) ledger.unverifiable("the node has no block that proves values", "write something first");
     return undefined;
@@ -32,33 +35,44 @@ async function wholeMap(ledger: Ledger, call: Call, map: string): Promise<Value[
   return claim.entries.map((fact) => valueIn(keyValueOf(fact), proved));
 }
 
+function tooLarge(error: unknown): never {
+  if (!(error instanceof NodeError && error.code === "proof_too_large")) throw error;
+  throw new Unverifiable("the map is too large for one proof", "pass complete: false to read it key by key");
+}
+
 export async function* entriesOf(
   ledger: Ledger,
   map: string,
   prefix: Uint8Array,
-  { complete }: EntriesOptions,
+  options: EntriesOptions,
 ): AsyncGenerator<Value, void> {
-  const call = new Call(ledger.http);
-  const whole = complete === false ? undefined : await wholeMap(ledger, call, map);
+  const [call, { complete }] = [new Call(ledger.http), options];
+  let moment = momentIn(options);
+  const whole = complete === false ? undefined : await wholeMap(ledger, call, map, moment).catch(tooLarge);
   if (whole) {
     yield* whole.filter(({ key }) => startsWith(key, prefix));
     return;
   }
   if (complete) throw new Unverifiable("nothing proves that this list has all keys of the map", UPGRADE_TO_HISTORY);
-  const query: Query = { map, prefix, value_bytes: "1" };
+  // Any key tells the block of a time, with a proof where one exists.
+  if (moment) moment = atBlock((await valueAt(ledger, call, map, prefix, moment)).block ?? 0);
+  const query: Query = { map, prefix, value_bytes: "1", ...(moment && { at: moment.text }) };
   let last: Uint8Array | undefined;
   for (;;) {
     const page = await call.get(`${ledger.path}/app/kv`, query, ledger.session());
+    if (moment) namedBlock(page.json["at"], moment.text);
     const keys = page.list("entries").map((entry) => entry.bytes("key"));
     for (const key of keys) {
       ensure(startsWith(key, prefix) && (!last || compare(last, key) < 0), "the list has a key out of place");
       last = key;
-      const found = await ledger.value(call, map, new Uint8Array(key));
+      const own = new Uint8Array(key);
+      const found = await (moment ? valueAt(ledger, call, map, own, moment) : ledger.value(call, map, own));
       if (!found.value && !found.unreadable) continue;
       yield found;
       call.renew();
     }
-    if (!page.has("next") || keys.length === 0) return;
+    // A page of the past can be empty before others. The deadline ends a node that sends only such.
+    if (!page.has("next") || (keys.length === 0 && !moment)) return;
     query["from"] = page.text("next");
   }
 }
@@ -70,9 +84,8 @@ export async function* historyOf(
   options: HistoryOptions,
 ): AsyncGenerator<Change, void> {
   const call = new Call(ledger.http, { signal: options.signal });
-  // System maps keep no tombstones, so a deletion cuts their chain of versions.
-  const isChained = ledger instanceof BlockLedger && !map.startsWith("quorate.");
-  const proved = isChained ? await ledger.latest(call, { map, key }) : undefined;
+  const isChained = ledger instanceof BlockLedger && !isSystemMap(map);
+  const proved = isChained ? await ledger.latest(call, pageOf(map, key)) : undefined;
   if (!proved || !isChained) {
     // The node's own list could lack writes.
     if (isChained && ledger.hasHistory)
@@ -81,8 +94,7 @@ export async function* historyOf(
     yield* changesOf(ledger, map, key, options);
     return;
   }
-  ensure(proved.claim.kind === "values", "the proof is of another key");
-  const writes = writesBefore(ledger.prover, call, factIn(proved, map, key), ledger.keys.ring.first);
+  const writes = writesFrom(ledger.prover, call, { map, key, first: proved }, ledger.keys.ring.first);
   const kept: Change[] = [];
   let next = await writes.next();
   for (; !next.done; next = await writes.next()) {
@@ -92,33 +104,59 @@ export async function* historyOf(
   // Blocks before the upgrade have no records, and only a member can read them.
   const first = ledger.keys.ring.first ? await firstBlock(ledger.prover, call) : 1;
   if (first > 1) yield* changesOf(ledger, map, key, options, first);
-  else if (next.value?.place === 1) {
+  else if (next.value.place === 1) {
     throw new MissingHistory("the key was written before block format 5, and only the seed proves those writes");
   }
   yield* kept.reverse();
 }
 
-export async function exportedProof(ledger: Ledger, claim: Query, given?: string): Promise<Record<string, unknown>> {
+/** The most writes in one proof of a history. */
+const HISTORY_PAGE = "1000";
+
+/** The query for a subject, and the test of a proof's claim and block. */
+function questionOf(subject: Subject): [Query, (claim: Claim, block: Header) => boolean] {
+  if ("trxId" in subject)
+    return [{ trx_id: subject.trxId }, (claim) => claim.kind === "item" && claim.trx.trxId === subject.trxId];
+  const [{ map }, key] = [subject, subject.key === undefined ? undefined : bytesOf(subject.key)];
+  const isKey = (one: { map: string; key: Uint8Array }): boolean =>
+    key !== undefined && one.map === map && same(one.key, key);
+  const [query, moment] = [{ map, ...(key && { key }) }, momentIn(subject as PastOption)];
+  if ((subject as { history?: unknown }).history) {
+    if (!key || moment)
+      throw new InvalidInput("a history is that of one key, up to the present", "pass map and key, and no `at`");
+    return [
+      { ...pageOf(map, key), limit: HISTORY_PAGE },
+      (claim) => claim.kind === "history" && claim.latest && isKey(claim),
+    ];
+  }
+  if (moment) {
+    const isAsked = (claim: Claim, block: Header): boolean => {
+      requireAsked(claim, { map, key, moment });
+      return "block" in moment || claim.until !== undefined || claim.at.id === block.id;
+    };
+    return [{ ...query, at: moment.text }, isAsked];
+  }
+  if (!key) return [query, (claim) => claim.kind === "map" && claim.map === map];
+  return [query, (claim) => claim.kind === "values" && claim.entries.length === 1 && claim.entries.every(isKey)];
+}
+
+export async function exportedProof(
+  ledger: Ledger,
+  subject: Subject,
+  given?: string,
+): Promise<Record<string, unknown>> {
   const hint = "pass the text that `quorate group anchor GROUP` has printed";
   const anchor = given === undefined ? undefined : understanding(() => readAnchor(given), hint);
   if (anchor && anchor.group !== ledger.id) throw new InvalidInput("the anchor is of another group", hint);
   if (!(ledger instanceof BlockLedger))
     throw new InvalidInput("a cft group has no such proofs", "take `proof` of a result");
   const { prover, trust, keys } = ledger;
-  const call = new Call(ledger.http);
+  const [call, [claim, isAsked]] = [new Call(ledger.http), questionOf(subject)];
   const { json } = await prover.fetch(call, anchor, { ...claim, ...(trust.witnesses && { checkpoint: "true" }) });
   const { block, claim: found } = await keys.opening(call, () =>
     checkProof(json, { ...trust, anchor: anchor ?? trust.anchor, keys: keys.ring }),
   );
-  const { map, key, trx_id: trxId } = claim;
-  const [only, other] = found.kind === "values" ? found.entries : [];
-  const isAsked =
-    trxId !== undefined
-      ? found.kind === "item" && found.trx.trxId === trxId
-      : key instanceof Uint8Array
-        ? only !== undefined && !other && only.map === map && same(only.key, key)
-        : found.kind === "map" && found.map === map;
-  ensure(isAsked, "the proof is of something else");
+  ensure(isAsked(found, block), "the proof is of something else");
   const own = await prover.ask(call, { block_id: String(block.id) });
   ensure(same(own.block.hash, block.hash), "the proof is of another history than the client's anchor");
   return json;

@@ -1,26 +1,31 @@
 /** The changes of block format 5, whose blocks record each write with the version that it replaces. */
 import type { Block } from "#verify/block";
-import { same, utf8ToBytes } from "#verify/bytes";
+import { same, toHex, utf8ToBytes } from "#verify/bytes";
 import type { Item } from "#verify/claim";
 import { writesIn, type StoredWrite } from "#verify/content";
 import type { Keyring } from "#verify/keyring";
 import { factOf, type KeyFact } from "#verify/part";
-import type { Recorded, Version } from "#verify/records";
+import type { ProvedWrite } from "#verify/past";
+import type { Recorded } from "#verify/records";
 import { isEncrypted, isForMembers, openValue } from "#verify/sealed";
+import { compareVersions, versionText, type Version } from "#verify/version";
 
 import { ensure, equal, verifying } from "./answer.js";
-import type { Verified } from "./basis.js";
+import { verified, type Verified } from "./basis.js";
 import type { Call } from "./call.js";
+import type { Query } from "./http.js";
 import { nameOf } from "./ledger.js";
 import { placed } from "./position.js";
 import type { Proved, Prover } from "./prover.js";
+import { numberIn } from "./sums.js";
 import type { Change, KeyValue } from "./types.js";
 
 type Cipher = Uint8Array | undefined;
 
-export const keyValueOf = ({ map, key, value }: KeyFact): KeyValue => ({
+export const keyValueOf = ({ map, key, value, version }: KeyFact): KeyValue => ({
   ...{ map, key, value: value === "unreadable" ? null : value },
   ...{ unreadable: value === "unreadable", verified: true },
+  ...(value === null ? { version: null } : version && { version: versionText(version) }),
 });
 
 /** The last write to each key of a transaction that has taken effect, by `nameOf`. */
@@ -32,6 +37,7 @@ function writesOf({ trx, result, plaintext }: Pick<Item, "trx" | "result" | "pla
 /** Producers write the records, so a record alone would let them name any sender. The signed transaction must agree. */
 function isWrittenBy(write: StoredWrite | undefined, { map, key, value, stored }: KeyFact, cipher: Cipher): boolean {
   if (!write?.value) return write !== undefined && value === null;
+  if (write.amount !== undefined) return value !== "unreadable" && numberIn(value) !== undefined;
   if (isEncrypted(map) && isForMembers(write.value) && stored && same(write.value, stored)) return true;
   return value !== "unreadable" && equal(openValue(cipher, map, key, write.value) ?? write.value, value);
 }
@@ -65,11 +71,22 @@ export function changesIn(
   });
 }
 
-/** The change that the proof of a write shows. Only the proof of its transaction can name the sender. */
-export function changeIn({ claim, block, at, time, basis }: Omit<Proved, "file">): Change | undefined {
-  if (claim.kind !== "write") return undefined;
-  const position = placed(at, eventOf(block, claim.index));
-  return { kind: "change", ...keyValueOf(claim.entry), trxId: claim.trxId, sender: null, ...position, time, basis };
+/** A block that the history of a verified one has. */
+export const earlierThan = ({ at, basis }: Verified, block: Block["header"]): Verified =>
+  verified(block, { ...at, view: Number(block.view), block: Number(block.id), hash: toHex(block.hash) }, basis);
+
+/** The change of a write in a verified proof. Only the proof of its transaction can name the sender. */
+export function changeIn(proved: Verified, { entry, block, index, trxId }: ProvedWrite): Change {
+  const { at, time, basis } = earlierThan(proved, block);
+  return {
+    kind: "change",
+    ...keyValueOf(entry),
+    trxId,
+    sender: null,
+    ...placed(at, eventOf(block, index)),
+    time,
+    basis,
+  };
 }
 
 /** What a proof says of the one key that the client has asked for. */
@@ -93,26 +110,38 @@ export async function firstBlock(prover: Prover, call: Call): Promise<number> {
   return version.block;
 }
 
-/** The writes to a key from one version back, newest first. Each names the one before, so none can be missing. */
-export async function* writesBefore(
+/** The claim of a history's first page, or of the page that begins with a version. */
+export const pageOf = (map: string, key: Uint8Array, from?: Version): Query => ({
+  ...{ map, key, history: "true" },
+  ...(from && { version: versionText(from) }),
+});
+
+/**
+ * The writes to a key from the first page of its history back, newest first. Each names the one before, so none can be
+ * missing. Returns the version before the oldest.
+ */
+export async function* writesFrom(
   prover: Prover,
   call: Call,
-  { map, key, version: newest }: KeyFact,
+  { map, key, first }: { map: string; key: Uint8Array; first: Proved },
   cipher: Cipher,
-): AsyncGenerator<Change, Version | undefined> {
-  let version = newest;
-  while (version && version.block > 0) {
-    const { block, place }: Version = version;
-    const proved = await prover.ask(call, { map, key, version: `${block}.${place}` });
-    const [{ claim }, fact, change] = [proved, factIn(proved, map, key), changeIn(proved)];
-    const isAsked = proved.at.block === block && fact.version?.block === block && fact.version.place === place;
-    ensure(claim.kind === "write" && change && isAsked, "the proof is of another write");
-    version = claim.replaced;
-    ensure(version.block < block || (version.block === block && version.place < place), "a write replaces a later one");
-    const item = change.trxId === null ? undefined : (await itemOf(prover, call, change.trxId)).claim;
-    const isSigned = item && isWrittenBy(writesOf(item).get(nameOf(fact)), fact, cipher);
-    yield { ...change, sender: isSigned ? item.trx.senderPubkey : null };
-    call.renew();
+): AsyncGenerator<Change, Version> {
+  let from: Version | undefined;
+  for (let page = first; ; page = await prover.ask(call, pageOf(map, key, from))) {
+    const { claim } = page;
+    ensure(claim.kind === "history" && claim.map === map && same(claim.key, key), "the proof is of another key");
+    const begins = claim.writes[0]?.entry.version;
+    ensure(
+      from ? begins && compareVersions(begins, from) === 0 : claim.latest,
+      "the history begins with another write",
+    );
+    for (const write of claim.writes) {
+      const item = write.trxId === null ? undefined : (await itemOf(prover, call, write.trxId)).claim;
+      const isSigned = item && isWrittenBy(writesOf(item).get(nameOf(write.entry)), write.entry, cipher);
+      yield { ...changeIn(page, write), sender: isSigned ? item.trx.senderPubkey : null };
+      call.renew();
+    }
+    from = claim.next;
+    if (from.block === 0) return from;
   }
-  return version;
 }

@@ -1,7 +1,7 @@
 /** Verified answers of `cft` groups. */
 import { KIND, type Anchor } from "#verify/anchor";
 import { concatBytes, same, toHex, utf8ToBytes } from "#verify/bytes";
-import { string, u32 } from "#verify/codec";
+import { string, u32, u64 } from "#verify/codec";
 import { Frontier, readEntry, rootThrough, type Entry } from "#verify/entry";
 import { ONE_NODE } from "#verify/file";
 import { sha256 } from "#verify/hash";
@@ -23,7 +23,7 @@ import { basisOf } from "./basis.js";
 import { except, Shared, type Call } from "./call.js";
 import { NodeError, NotFinal, Rejected, StaleAnswer, Unreachable, VerificationFailed } from "./errors.js";
 import type { Headers, Query } from "./http.js";
-import { Ledger, nameOf, type AskedWrite, type Verifier } from "./ledger.js";
+import { Ledger, nameOf, type AskedWrite, type Confirmed, type Verifier } from "./ledger.js";
 import { isSameBlock, placed, type Position } from "./position.js";
 import type { Basis, Change, Receipt, Value } from "./types.js";
 
@@ -37,6 +37,9 @@ const RESERVED = /^public:(ccf|quorate)\./;
 /** Entries before the `seen` of an earlier run in which the client looks for a later write of a key. */
 const LOOK_BACK = 1000;
 
+/** In a `cft` group a version is the digest of the value. */
+export const versionOf = (value: Uint8Array | null): string | null => value && toHex(sha256(value));
+
 function origin({ transaction = "", claims }: ServiceReceipt): Pick<Receipt, "trxId" | "sender" | "time"> {
   const stamp = readStamp(claims);
   return { trxId: transaction, sender: null, time: stamp ? new Date(stamp.time) : null };
@@ -47,9 +50,13 @@ function digestOf(writes: AskedWrite[]): Uint8Array {
   const option = (value: Uint8Array | null): Uint8Array =>
     value ? concatBytes(Uint8Array.of(1), string(value)) : Uint8Array.of(0);
   const hash = sha256.create().update(u32(writes.length));
-  for (const { map, key, value, expected } of writes) {
-    const [kind, rest] =
-      expected !== undefined ? [4, [option(expected), option(value)]] : value ? [2, [string(value)]] : [3, []];
+  const fieldsOf = ({ value, expected, expectedVersion, amount }: AskedWrite): [number, ...Uint8Array[]] => {
+    if (amount !== undefined) return [6, u64(amount)];
+    if (expectedVersion !== undefined) return [7, string(utf8ToBytes(expectedVersion)), option(value)];
+    return expected !== undefined ? [4, option(expected), option(value)] : value ? [2, string(value)] : [3];
+  };
+  for (const write of writes) {
+    const [{ map, key }, [kind, ...rest]] = [write, fieldsOf(write)];
     hash.update(concatBytes(Uint8Array.of(kind), string(utf8ToBytes(map)), string(key), ...rest));
   }
   return hash.digest();
@@ -279,7 +286,16 @@ export class ServiceLedger extends Ledger {
     const proof = { ...file.json, kind: "quorate.write.v1" };
     const { time } = origin(receipt);
     this.requireRecent(time);
-    return { ...row, ...placed(at), time, basis: this.#basis(receipt), proof, unreadable: false, verified: true };
+    return {
+      ...row,
+      version: versionOf(row.value),
+      ...placed(at),
+      time,
+      basis: this.#basis(receipt),
+      proof,
+      unreadable: false,
+      verified: true,
+    };
   }
 
   async final(call: Call, trxId: string): Promise<{ receipt: Receipt; entry: Entry }> {
@@ -299,14 +315,15 @@ export class ServiceLedger extends Ledger {
     return { receipt: { ...found, status: "done", proof: json, verified: true }, entry };
   }
 
-  async confirm(call: Call, trxId: string, writes: AskedWrite[], idempotencyKey: string): Promise<Receipt> {
+  async confirm(call: Call, trxId: string, writes: AskedWrite[], idempotencyKey: string): Promise<Confirmed> {
     const { receipt, entry } = await this.final(call, trxId);
     const visible = writes.filter(({ map }) => !this.isHidden(map));
-    const asked = new Map(visible.map((write) => [nameOf(write), write.value]));
+    const asked = new Map(visible.map((write) => [nameOf(write), write]));
+    // The digest below covers what an add has asked for.
+    const isLeft = (write: AskedWrite | undefined, value: Uint8Array | null): boolean =>
+      write !== undefined && (write.amount !== undefined || equal(write.value, value));
     const found = entry.rows.filter(({ map }) => !RESERVED.test(map));
-    const isSame =
-      found.length === asked.size &&
-      found.every((row) => asked.has(nameOf(row)) && equal(asked.get(nameOf(row)) ?? null, row.value));
+    const isSame = found.length === asked.size && found.every((row) => isLeft(asked.get(nameOf(row)), row.value));
     const hides = visible.length < writes.length;
     ensure(isSame && hides === entry.hasPrivatePart, "the transaction has other writes than the client has sent");
     const row = entry.rows.find(({ map, key }) => map === IDEMPOTENCY && same(key, utf8ToBytes(idempotencyKey)));
@@ -316,7 +333,7 @@ export class ServiceLedger extends Ledger {
       same(row.value.subarray(-digest.length), digest),
       "the transaction has other writes or conditions than the client has sent",
     );
-    return receipt;
+    return { receipt, left: (write) => Promise.resolve(found.find((row) => nameOf(row) === nameOf(write))?.value) };
   }
 
   async head(call: Call): Promise<Position> {
@@ -344,7 +361,7 @@ export class ServiceLedger extends Ledger {
       const hidden = claims.filter(({ map }) => entry.hasPrivatePart && this.isHidden(map));
       const events = [...entry.rows, ...hidden].map(({ map, key, value }, index): Change => ({
         kind: "change",
-        ...{ map, key, value },
+        ...{ map, key, value, version: versionOf(value) },
         ...origin(receipt),
         ...placed(at, index + 1),
         unreadable: false,

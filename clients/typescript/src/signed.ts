@@ -2,12 +2,15 @@
 import { gcm } from "@noble/ciphers/aes.js";
 
 import { concatBytes, toBase64 } from "#verify/bytes";
-import { COMPARE_AND_SET, DELETE } from "#verify/content";
+import { u64 } from "#verify/codec";
+import { ADD, canFail, COMPARE_AND_SET, DELETE, SET_IF_VERSION } from "#verify/content";
 import { sha256 } from "#verify/hash";
 import { encode, MAP_WRITES } from "#verify/proto";
 import { FOR_MEMBERS, isEncrypted, looksEncrypted, placeOf, sealValue } from "#verify/sealed";
 import { encodeTrx, TRX_TYPES } from "#verify/trx";
+import { versionBytes } from "#verify/version";
 
+import { InvalidInput } from "./errors.js";
 import type { AskedWrite } from "./ledger.js";
 import { randomBytes } from "./random.js";
 import { sealFile } from "./readers.js";
@@ -19,11 +22,11 @@ const PUT = 0;
 /** The writes as the ledger has them. It has no conditional delete: it compares and empties the key, and then deletes it. */
 export const spelledOut = (writes: readonly AskedWrite[]): AskedWrite[] =>
   writes.flatMap((write) =>
-    write.expected === undefined || write.value
+    !canFail(write) || write.value
       ? [write]
       : [
           { ...write, value: EMPTY },
-          { ...write, expected: undefined },
+          { map: write.map, key: write.key, value: null },
         ],
   );
 
@@ -35,7 +38,8 @@ export async function payloadOf(
   writes: readonly AskedWrite[],
   { cipher, nodesSeal, readers }: { cipher: Uint8Array; nodesSeal: boolean; readers: Uint8Array[] | undefined },
 ): Promise<Uint8Array> {
-  const entries = spelledOut(writes).map(async ({ map, key, value, expected }) => {
+  const entries = spelledOut(writes).map(async ({ map, key, value, expected, expectedVersion, amount }) => {
+    if (amount !== undefined) return { map, key, op: ADD, value: u64(amount), expected: undefined };
     const stored = async (bytes: Uint8Array): Promise<Uint8Array> => {
       if (!isEncrypted(map)) return bytes;
       if (readers) return concatBytes(FOR_MEMBERS, await sealFile(readers, concatBytes(placeOf(map, key), bytes)));
@@ -46,7 +50,10 @@ export async function payloadOf(
       value: value ? await stored(value) : EMPTY,
       expected: expected ? await stored(expected) : undefined,
     };
-    return { map, key, op, ...sent };
+    if (expectedVersion === undefined) return { map, key, op, ...sent };
+    const version = versionBytes(expectedVersion);
+    if (!version) throw new InvalidInput("expectedVersion is no version of this group", "pass the `version` of a read");
+    return { map, key, op: SET_IF_VERSION, value: sent.value, expected: version };
   });
   return encode(MAP_WRITES, { entries: await Promise.all(entries) });
 }

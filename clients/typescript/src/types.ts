@@ -61,7 +61,12 @@ export interface CreateOptions extends NewGroupOptions {
 
 export type ConsortiumOptions = Omit<CreateOptions, "protocol" | "private" | "blockFormat">;
 
-export interface EntriesOptions {
+export interface PastOption {
+  /** A block, or a time: the last block up to that millisecond. The result's `block` names it. */
+  at?: number | Date | undefined;
+}
+
+export interface EntriesOptions extends PastOption {
   /**
    * `true`: one proof must show that no key is missing. `false`: read key by key. Default: `true` in block format 5, and
    * `false` elsewhere.
@@ -69,8 +74,9 @@ export interface EntriesOptions {
   complete?: boolean | undefined;
 }
 
-/** A value, a whole map, or a transaction. */
-export type Subject = { map: string; key?: Bytes } | { trxId: string };
+/** A value or a whole map, now or in the past; the latest 1,000 writes to a key; or a transaction. */
+export type Subject =
+  ({ map: string; key?: Bytes } & PastOption) | { map: string; key: Bytes; history: true } | { trxId: string };
 
 /** What a verified result rests on. */
 export interface Basis {
@@ -98,6 +104,7 @@ export interface Basis {
 /** What a proof file shows. Only the members of its kind of claim are filled. */
 export interface Proved {
   groupId: string;
+  /** Of a claim about the past: the block after which the keys had their `values`. */
   block: number;
   /** In hexadecimal. */
   blockHash: string;
@@ -110,12 +117,28 @@ export interface Proved {
   wholeMap: string | null;
   receipt: Receipt | null;
   post: Post | null;
+  /** Those of a history are consecutive, and the newest is first. */
   changes: Change[];
+  /** Of a claim about the past: the time of the next block, if the file shows it. */
+  until: Date | null;
+  history: ProvedHistory | null;
+}
+
+/** Says that the `changes` of a file are consecutive writes to this key. */
+export interface ProvedHistory {
+  map: string;
+  key: Uint8Array;
+  /** The key has no later write up to the file's block. */
+  isLatest: boolean;
+  /** The version before the oldest of them; `null` if the key has had no earlier one in block format 5. */
+  earlier: string | null;
 }
 
 export interface Condition {
   /** The value that the key must have. `null`: it must have none. */
   expected?: Bytes | null | undefined;
+  /** The `version` of a read, in place of the value. `undefined` is refused, because groups without versions give that. */
+  expectedVersion?: string | null | undefined;
 }
 
 /** One write of a transaction. */
@@ -124,6 +147,13 @@ export interface Write extends Condition {
   key: Bytes;
   /** `null` deletes the key. */
   value: Bytes | null;
+}
+
+/** Adds to the number that a key has, or to 0. The value is its decimal text, and has 64 bits at most. */
+export interface Add {
+  map: string;
+  key: Bytes;
+  add: number | bigint;
 }
 
 export interface WriteOptions {
@@ -168,6 +198,8 @@ export interface Receipt {
   reason?: string;
   /** The rule for values that has refused it, in place of a reason: the write's place and the prefix's length. */
   breach?: { write: number; cause: "false" | "error" | "budget"; scope: number };
+  /** The same with rule and key, if the client can read the transaction. */
+  refusal?: Refusal;
   /** As JSON, a file for `checkProof`. In block formats 1 to 4 it contains the group's cipher key. */
   proof: Record<string, unknown>;
   /** `null` if the result is not verified. */
@@ -175,6 +207,13 @@ export interface Receipt {
   verified: boolean;
   /** The key of the request; absent in the result of `wait`. Not enumerable: it is no part of the transaction. */
   readonly idempotencyKey?: string | undefined;
+  /**
+   * What its key has after each add of the request; `null` if a later write of it replaces that. Absent in the result of
+   * `wait`. Not enumerable, because JSON has no bigint.
+   */
+  readonly sums?: (bigint | null)[];
+  /** In block format 5: the version of the values that it has written. */
+  version?: string;
 }
 
 /** A post that the node says it has accepted. Nothing about it is verified before `wait` returns. */
@@ -193,6 +232,8 @@ export interface KeyValue {
   value: Uint8Array | null;
   /** The value is encrypted to other keys. */
   unreadable: boolean;
+  /** An opaque text for `expectedVersion`; `null` without a value. Absent if the group has no versions. */
+  version?: string | null;
   verified: boolean;
 }
 
@@ -323,4 +364,53 @@ export interface ProposalChange {
   time: Date | null;
   position: string;
   basis: Basis | null;
+}
+
+/** The keys that a rule judges. */
+export interface Coverage {
+  /** A map, or `*` for all. Those of a parallel chain are `TITLE/MAP` and `TITLE/*`. */
+  map: string;
+  prefix: string;
+}
+
+export interface Rule extends Coverage {
+  /** What each write must satisfy, in CEL. */
+  expression: string;
+  /** Whether proofs show the rule, and that the list lacks none. */
+  verified: boolean;
+}
+
+/** Which rule has refused which key. */
+export interface Refusal {
+  map: string;
+  key: Uint8Array;
+  /** `null`: the budget has ended, and the result does not tell in which rule. */
+  rule: Coverage | null;
+  /** The expression is `false`, has an `error`, or has exhausted the `budget`. */
+  cause: "false" | "error" | "budget";
+}
+
+export interface PrefixOption {
+  /** The rule covers only the keys that begin with it. */
+  prefix?: string | undefined;
+}
+
+export interface RuleTestOptions extends PrefixOption {
+  /** A draft, which takes the place of the rule for the map and `prefix`. */
+  expression?: string | undefined;
+  /** A member's name or key. Default: the application's signer, or else the node's member. */
+  sender?: string | undefined;
+}
+
+/** What the rules would say to a write, by the node's word. */
+export interface RuleTest {
+  accepted: boolean;
+  /** Otherwise the rule, the key, and the part of the expression that has decided. */
+  message: string | null;
+}
+
+/** An entry that a draft would refuse, by the node's word. */
+export interface RefusedEntry {
+  key: string;
+  message: string;
 }

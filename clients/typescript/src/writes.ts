@@ -1,30 +1,34 @@
 /** Sends writes and posts, each exactly once, and accepts only the receipt of the caller's own request. */
-import { describeBreach, describeReason } from "#verify/block";
+import { describeReason } from "#verify/block";
 import { toBase64, toHex, utf8ToBytes } from "#verify/bytes";
 import { MAP_WRITE, POST } from "#verify/content";
+import { describeRefusal } from "#verify/rules";
 import { isEncrypted } from "#verify/sealed";
 
 import { Answer, ensure, equal } from "./answer.js";
-import { BlockLedger, type Meanwhile } from "./blocks.js";
+import { BlockLedger, UPGRADE_TO_HISTORY, type Meanwhile } from "./blocks.js";
 import { Call, mayPass, Shared } from "./call.js";
 import {
   ConditionFailed,
   InvalidInput,
   NodeError,
+  NotANumber,
   NotFinal,
   QuorateError,
   QuotaExceeded,
+  RefusedByRule,
   Rejected,
   StaleAnswer,
   Unreachable,
   VerificationFailed,
 } from "./errors.js";
 import { wasNotSent, type Http } from "./http.js";
-import type { AskedWrite, Ledger } from "./ledger.js";
+import type { AskedWrite, Confirmed, Ledger } from "./ledger.js";
 import { randomBytes } from "./random.js";
 import { readersOf } from "./readers.js";
-import { payloadOf, signedTrx, spelledOut, type Unsigned } from "./signed.js";
+import { payloadOf, signedTrx, type Unsigned } from "./signed.js";
 import type { Signer } from "./signer.js";
+import { sumsOf } from "./sums.js";
 import type { Receipt } from "./types.js";
 
 /** The longest time for which a request lets the node wait for the block, in milliseconds. Proxies allow that. */
@@ -81,13 +85,14 @@ export async function accepted<T>(trxId: string, final: Promise<T>): Promise<T> 
   }
 }
 
-const operation = ({ map, key, value, expected }: AskedWrite): object => ({
-  op: expected !== undefined ? "cas" : value ? "put" : "delete",
-  map,
-  key: toBase64(key),
-  value: value ? toBase64(value) : expected === undefined ? undefined : null,
-  expected: expected && toBase64(expected),
-});
+function operation({ map, key, value, expected, expectedVersion: version, amount }: AskedWrite): object {
+  const [name, sent] = [{ map, key: toBase64(key) }, value && toBase64(value)];
+  if (amount !== undefined) return { op: "add", ...name, amount: String(amount) };
+  // Nodes of earlier releases ignore an unknown field, but refuse an unknown operation.
+  if (version !== undefined) return { op: "set_if_version", ...name, version, value: sent };
+  if (expected !== undefined) return { op: "cas", ...name, value: sent, expected: expected && toBase64(expected) };
+  return sent === null ? { op: "delete", ...name } : { op: "put", ...name, value: sent };
+}
 
 /** Whether the group has lost the transaction, so that the same request can go out again. */
 const isUndone = (error: unknown): boolean =>
@@ -126,21 +131,39 @@ async function sendSigned(ledger: BlockLedger, call: Call, signer: Signer, conte
   };
 }
 
-/** Throws unless a transaction has taken effect. With its writes the error of a rule names map and key. */
-export function requireEffect(receipt: Receipt, asked: readonly AskedWrite[] = []): void {
-  const { status, reason, breach, block, trxId, verified } = receipt;
+/** Throws unless a transaction has taken effect. `said` is the node's sentence about a rule, which may add a part of it. */
+export function requireEffect(receipt: Receipt, said = ""): void {
+  const { status, reason, refusal, block, trxId, verified } = receipt;
   if (status === "condition_failed") throw new ConditionFailed(verified);
   if (status !== "refused") return;
-  const write = breach && spelledOut(asked)[breach.write];
-  const byRule = breach && (write ? describeBreach(breach, write.map, write.key) : "a rule does not accept a write");
-  const message = `block ${block} refuses transaction ${trxId}: ${byRule ?? describeReason(reason ?? "")}`;
+  const refuses = `block ${block} refuses transaction ${trxId}`;
+  if (refusal) {
+    const words = describeRefusal(refusal);
+    const part = said.startsWith(words) ? said.slice(words.length) : "";
+    throw new RefusedByRule(`${refuses}: ${words}${part && `; the node adds:${part}`}`, refusal, true);
+  }
+  const message = `${refuses}: ${reason === undefined ? "a rule does not accept a write" : describeReason(reason)}`;
+  if (reason === "not_a_number") throw new NotANumber(message, true);
   if (reason === "quota") throw new QuotaExceeded(message, true);
   throw new Rejected(message, "the group's rules do not allow this: ask the group's owners", true);
 }
 
-function outcome(receipt: Receipt, key: string, asked: readonly AskedWrite[]): Receipt {
-  requireEffect(receipt, asked);
-  return keyed(receipt, key);
+/** No block of an earlier format takes an add or a version, so a signed transaction with one would only wait. */
+async function requireVersions(ledger: BlockLedger, call: Call, asked: readonly AskedWrite[]): Promise<void> {
+  if (asked.every(({ amount, expectedVersion }) => amount === undefined && expectedVersion === undefined)) return;
+  await ledger.learnFormat(call);
+  if (!ledger.hasHistory) throw new InvalidInput("add and expectedVersion need block format 5", UPGRADE_TO_HISTORY);
+}
+
+/** Whether a block has the transaction now. A node can refuse the repetition of a write early, though a block has taken it. */
+async function isFinal(ledger: Ledger, call: Call, trxId: string): Promise<boolean> {
+  try {
+    await ledger.final(new Call(ledger.http, { once: true, timeoutMs: call.left }), trxId);
+    return true;
+  } catch (error) {
+    if (error instanceof NotFinal) return false;
+    throw error;
+  }
 }
 
 /** Does all writes or none, and waits until that is final. */
@@ -160,43 +183,66 @@ export async function write(ledger: Ledger, asked: AskedWrite[], givenKey: strin
         "expect no value, use a map named public:..., or open the group without a signer",
       );
     }
+    if (closed.some(({ amount }) => amount !== undefined)) {
+      throw new InvalidInput(
+        "the producers of a private group cannot read an encrypted map, and so add to none",
+        "use a map named public:...",
+      );
+    }
     for (const { map } of asked) await ledger.requireOpenMap(call, map);
     const hides = asked.some(({ map }) => ledger.isHidden(map));
     if (comparesClosed) {
       ledger.unverifiable("no proof shows which value a node has compared in an encrypted map of a private group");
     }
     await ledger.beforeWrite(call);
+    if (ledger instanceof BlockLedger) await requireVersions(ledger, call, asked);
     const hasConditions = asked.some(({ expected }) => expected !== undefined);
     const byReceipt = !hides && closed.length === 0 && hasConditions && (await ledger.provesConditions(call));
+    // What the node has said of a rule, and its results.
+    let [said, results]: [string?, Answer[]?] = [];
+    const outcome = async ({ receipt, left }: Confirmed): Promise<Receipt> => {
+      requireEffect(receipt, said);
+      const shown = keyed(hides ? { ...receipt, verified: false, basis: null } : receipt, key);
+      const sums = await sumsOf(asked, left, results);
+      return sums.length > 0 ? Object.defineProperty(shown, "sums", { value: sums }) : shown;
+    };
     if (signer && ownId && ledger instanceof BlockLedger) {
       const readers = closed.length > 0 ? await readersOf(call, ledger.id) : undefined;
       const payload = await payloadOf(asked, { cipher: ledger.cipher, nodesSeal: ledger.hasHistory, readers });
       const meanwhile = await sendSigned(ledger, call, signer, { trxId: ownId, type: MAP_WRITE, payload });
-      return outcome(await accepted(ownId, ledger.confirm(call, ownId, asked, key, meanwhile)), key, asked);
+      return outcome(await accepted(ownId, ledger.confirm(call, ownId, asked, key, meanwhile)));
     }
     // After this time the group may have forgotten the key, and would execute a repetition again.
     const sending = call.lasting(Math.min(call.left, ledger.keepsKeysMs));
     const body = JSON.stringify({ ops: asked.map(operation), encoding: "base64" });
     const refused = async (error: unknown): Promise<undefined> => {
+      if (error instanceof RefusedByRule && ownId && (error.isOrdered || (await isFinal(ledger, sending, ownId)))) {
+        said = error.bare;
+        return;
+      }
       if (!(error instanceof NodeError)) throw error;
+      if (error.code === "NotANumber") {
+        if (ownId) return;
+        throw new NotANumber(error.bare, false);
+      }
       if (ownId && error.status === 409) await ledger.requireNotPruned(call, ownId);
       if (error.status !== 412) throw error;
     };
-    const attempt = async (): Promise<Receipt> => {
+    const attempt = async (): Promise<Confirmed> => {
       identity.trxId = ownId ?? "";
       const timeout = Math.max(0, Math.min(sending.left / 2, NODE_WAIT_MS)).toFixed();
       const wait = byReceipt ? { wait: "response" } : { wait: "committed", timeout_ms: timeout };
       const headers = { "Idempotency-Key": key };
       const answer = await sending.post(`${ledger.path}/app/batch`, body, wait, headers).catch(refused);
-      // A failed condition has a receipt where the id follows from the key, and then that receipt decides.
+      // A refusal in a block has a receipt where the id follows from the key, and then that receipt decides.
       const trxId = answer ? answeredId(ledger, answer, "transaction_id") : ownId;
       if (trxId === undefined) throw new ConditionFailed(false);
       ensure(trxId === (ownId ?? trxId), "the transaction has another idempotency key");
       identity.trxId = trxId;
+      results = hides ? answer?.list("results") : undefined;
       return accepted(trxId, ledger.confirm(call, trxId, asked, key));
     };
-    const receipt = await sending.repeat(attempt, (error) => mayPass(error) || (!ownId && isUndone(error)));
-    return outcome(hides ? { ...receipt, verified: false, basis: null } : receipt, key, asked);
+    return outcome(await sending.repeat(attempt, (error) => mayPass(error) || (!ownId && isUndone(error))));
   });
 }
 

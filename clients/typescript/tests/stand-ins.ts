@@ -43,7 +43,8 @@ export const proxy = (handler: Handler, node = setting("TEST_NODE")): Promise<st
         return fetch(node + path, { headers, signal: abort.signal, ...(body && { method: "POST", body }) });
       });
       if (!response) throw new Error("cut");
-      outgoing.writeHead(response.status, { "Retry-After": response.headers.get("retry-after") ?? "" }).flushHeaders();
+      const kept = [...response.headers].filter(([name]) => ["retry-after", "etag", "x-quorate-at"].includes(name));
+      outgoing.writeHead(response.status, Object.fromEntries(kept)).flushHeaders();
       const reader = response.body?.getReader();
       for (let read = await reader?.read(); read?.value; read = await reader?.read()) outgoing.write(read.value);
       outgoing.end();

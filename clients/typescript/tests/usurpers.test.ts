@@ -34,7 +34,6 @@ test("format 5: lies in proofs", async () => {
   await rejects(new Client(other).group(group.seed).get(M, "k"), failed(/the seed of group/));
   await rejects(all(lying("omit", group).entries(M)), failed(/1 of the 2 keys/));
   await rejects(all(lying("map=secret", group).entries(M)), failed(/another map/));
-  await rejects(all(lying(`version=${first.block}.0`, group).history(M, "k")), failed(/another write/));
   const early = await proxy(({ path }) =>
     path.includes("/proof") ? refusal(409, "old_format") : json({ head: first.block, changes: [] }),
   );

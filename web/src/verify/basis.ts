@@ -71,7 +71,7 @@ interface Certified {
   votes: Votes;
 }
 
-function readEarlier(outer: Reader): Earlier {
+export function readEarlier(outer: Reader): Earlier {
   const reader = Reader.versioned(
     outer.string("a header", UNBOUNDED),
     "a header of the proof",
@@ -85,6 +85,19 @@ function readEarlier(outer: Reader): Earlier {
 /** The history of a later block to which the path leads. */
 const historyOf = ({ header, path }: Earlier, later: bigint): Uint8Array | undefined =>
   rootFrom(header.hash, Number(header.id), Number(later), path);
+
+/** Checks that the history of a later block has an earlier one. */
+export function requireEarlier(earlier: Earlier, later: Header): void {
+  const history = historyOf(earlier, later.id);
+  if (
+    earlier.header.group !== later.group ||
+    !history ||
+    !later.commitments ||
+    !same(history, later.commitments.history)
+  ) {
+    refuse(`block ${earlier.header.id} is not in the history of block ${later.id}`);
+  }
+}
 
 const isHead = (anchor: Anchor | undefined, header: Header): boolean =>
   anchor?.kind === KIND.history && same(header.hash, anchor.headHash);
@@ -180,10 +193,7 @@ function checkCertified(reader: Reader, trust: Trust): Ground {
   const ground = certify({ start, links, header, votes }, trust);
   const [{ standing, view }, { anchor }] = [ground, trust];
   if (earlier) {
-    const history = historyOf(earlier, header.id);
-    if (earlier.header.group !== header.group || !history || !same(history, header.commitments.history)) {
-      refuse(`block ${earlier.header.id} is not in the history of block ${header.id}`);
-    }
+    requireEarlier(earlier, header);
     [ground.block, ground.votes] = [earlier.header, undefined];
     checkBeside(anchor, earlier.header);
   }

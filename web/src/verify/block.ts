@@ -6,6 +6,7 @@ import type { ContentHash } from "./keyring";
 import type { Trx } from "./proto";
 import REASONS from "./reasons.json";
 import { refuse } from "./refused";
+import { describeRefusal, readBreach, type Breach, type Refusal } from "./rules";
 import { MAX_TRX, readTrx } from "./trx";
 
 const MAX_TRXS = 8192;
@@ -129,37 +130,11 @@ export type TrxResult =
   | { status: "refused"; reason: string }
   | ({ status: "refused_by_rule" } & Breach);
 
-const CAUSES = ["false", "error", "budget"] as const;
-
-/** Which rule has refused which write of a trx. */
-export interface Breach {
-  /** The place of the write in the trx, from 0. */
-  write: number;
-  cause: (typeof CAUSES)[number];
-  /** The length of the rule's prefix; 65535 for the rule of all maps. */
-  scope: number;
-}
-
-/** A sentence that names rule and key, given the refused write. */
-export function describeBreach({ cause, scope }: Breach, map: string, key: Uint8Array): string {
-  const quoted = (bytes: Uint8Array): string => JSON.stringify(new TextDecoder().decode(bytes));
-  const named = `map ${JSON.stringify(map)}`;
-  const at = `key ${quoted(key)} of ${named}`;
-  if (cause === "budget") return `the rules exhaust the transaction's budget at ${at}`;
-  const prefix = scope ? ` and prefix ${quoted(key.subarray(0, scope))}` : "";
-  return `the rule for ${scope > key.length ? "all maps" : named + prefix} refuses ${at}`;
-}
-
 function readStatus(reader: Reader): TrxResult {
   const kind = reader.u8();
   if (kind === 0) return { status: "done" };
   if (kind === 1) return { status: "condition_failed", write: reader.u16() };
-  if (kind === 3) {
-    const [write, cause, scope] = [reader.u16(), CAUSES[reader.u8()], reader.u16()];
-    return cause
-      ? { status: "refused_by_rule", write, cause, scope }
-      : reader.wrong("unknown result of a trx");
-  }
+  if (kind === 3) return { status: "refused_by_rule", ...readBreach(reader) };
   const reason = kind === 2 ? REASONS[reader.u8()]?.[0] : undefined;
   return reason ? { status: "refused", reason } : reader.wrong("unknown result of a trx");
 }
@@ -171,10 +146,10 @@ export function readResult(reader: Reader): TrxResult & { leaf: Uint8Array } {
 }
 
 export const describeReason = (reason: string): string =>
-  REASONS.find((known) => known?.[0] === reason)?.[1] ?? reason;
+  REASONS.find((known) => known[0] === reason)?.[1] ?? reason;
 
 /** A result as a sentence whose subject is the trx. */
-export function describeResult(result: TrxResult): string {
+export function describeResult(result: TrxResult, refusal?: Refusal): string {
   switch (result.status) {
     case "done":
       return "it has taken effect";
@@ -183,7 +158,7 @@ export function describeResult(result: TrxResult): string {
     case "refused":
       return `it was refused: ${describeReason(result.reason)}`;
     case "refused_by_rule":
-      return `it was refused: a rule does not accept its write ${result.write}`;
+      return `it was refused: ${refusal ? describeRefusal(refusal) : `a rule does not accept its write ${result.write}`}`;
   }
 }
 

@@ -4,12 +4,13 @@ import { readResult, readSingleTag, type Header, type TrxResult } from "./block"
 import { same } from "./bytes";
 import { Reader, UNBOUNDED } from "./codec";
 import { contentOf, disclosedContent, POST, type Content } from "./content";
-import { inTree, readPath, ZEROS } from "./hash";
+import { readPath, ZEROS } from "./hash";
 import { contentHash, type Keyring } from "./keyring";
-import { factOf, StatePart, type KeyFact } from "./part";
+import { StatePart, type KeyFact } from "./part";
+import { checkHistory, checkPast, checkWrite, type History, type Past, type ProvedWrite } from "./past";
 import type { Trx } from "./proto";
 import { checkIncluded, readRun, readWholeReceipt } from "./receipt";
-import { readName, readRecord, readStateEntry, type Version } from "./records";
+import { readName } from "./records";
 import { refuse } from "./refused";
 import { openValue } from "./sealed";
 import { MAX_MAP_NAME } from "./tree";
@@ -32,7 +33,9 @@ export interface Item {
 export type Claim =
   | { kind: "values" | "written"; entries: KeyFact[] }
   | { kind: "map"; map: string; entries: KeyFact[] }
-  | { kind: "write"; entry: Required<KeyFact>; index: number; replaced: Version; trxId: string | null }
+  | ({ kind: "write" } & ProvedWrite)
+  | Past
+  | History
   | Item
   | { kind: "block" };
 
@@ -94,15 +97,6 @@ function checkItem(reader: Reader, header: Header, keys: Keyring): Item {
   return { kind: "item", trx, place, result, plaintext, content };
 }
 
-function checkWrite(reader: Reader, header: Header, keys: Keyring): Claim {
-  const [index, recorded, path] = [reader.u32(), readRecord(reader), readPath(reader)];
-  const write = recorded(readStateEntry(reader));
-  if (!inTree(header.writeSet, write.leaf, index, header.commitments?.writes ?? 0, path)) {
-    refuse(`block ${header.id} has written something else`);
-  }
-  return { kind: "write", entry: factOf(write, keys), index, replaced: write.replaced, trxId: write.trxId };
-}
-
 /** The claims about a block of formats 1 to 4. They have its header again, and a certificate that does not count. */
 function checkOld(tag: number, bytes: Uint8Array, block: Header, cipher: Cipher): Claim {
   const requireBlock = ({ header }: { header: Header }): void => {
@@ -132,12 +126,15 @@ function checkOld(tag: number, bytes: Uint8Array, block: Header, cipher: Cipher)
 export function checkClaim(reader: Reader, header: Header, keys: Keyring): Claim {
   const tag = reader.u8();
   if (tag === 7) return { kind: "block" };
-  if (tag > 7) reader.wrong("unknown kind of claim");
-  if (tag < 4 !== (header.commitments !== undefined))
+  if (tag > 9) reader.wrong("unknown kind of claim");
+  const isOld = tag >= 4 && tag <= 6;
+  if (isOld === (header.commitments !== undefined))
     refuse(`the claim is not one about a block of format ${header.format}`);
-  if (tag >= 4) return checkOld(tag, reader.string("the claim", UNBOUNDED), header, keys.first);
+  if (isOld) return checkOld(tag, reader.string("the claim", UNBOUNDED), header, keys.first);
   if (tag === 2) return checkItem(reader, header, keys);
-  if (tag === 3) return checkWrite(reader, header, keys);
+  if (tag === 3) return { kind: "write", ...checkWrite(reader, () => header, keys) };
+  if (tag === 8) return checkPast(reader, header, keys);
+  if (tag === 9) return checkHistory(reader, header, keys);
   const readPart = (): StatePart => new StatePart(reader, header.stateRoot ?? ZEROS, keys);
   if (tag === 1) {
     const map = reader.text("the name of the map", MAX_MAP_NAME);

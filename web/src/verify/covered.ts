@@ -27,6 +27,12 @@ export interface Covered {
   map?: string;
   /** In base64. */
   key?: string;
+  /** Of a claim about the past: its block, and whether it has all keys of the map. */
+  at?: number;
+  whole?: boolean;
+  /** Of a history: whether it begins at the present entry, and the version of its first write. */
+  latest?: boolean;
+  version?: string;
 }
 
 /** What a page shows. It leaves out what it does not know. */

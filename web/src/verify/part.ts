@@ -3,12 +3,13 @@ import { compare, same, utf8ToBytes } from "./bytes";
 import { Reader } from "./codec";
 import type { Value } from "./content";
 import type { Keyring } from "./keyring";
-import { openEntry, readStateEntry, type Entry, type Version } from "./records";
+import { openEntry, readStateEntry, type Entry } from "./records";
 import { refuse } from "./refused";
 import { EMPTY, hashOfKey, hashOfLeaf, hashOfNode, MAX_DEPTH, turnsRight } from "./tree";
+import type { Version } from "./version";
 
 /** The system map with the number of keys in each other map. */
-const COUNTS = "quorate.maps";
+export const COUNTS = "quorate.maps";
 
 /** What a proof says of one key. */
 export interface KeyFact {
@@ -35,6 +36,18 @@ export const factOf = (entry: Entry, keys: Keyring): Required<KeyFact> => ({
   ...{ map: entry.map, key: entry.key, version: entry.version, stored: entry.rest },
   value: openEntry(entry, keys),
 });
+
+/** These maps store no tombstones, so a deletion cuts the chain of a key's versions. */
+export const isSystemMap = (map: string): boolean => map.startsWith("quorate.");
+
+/** Checks that a map has as many keys as a proof shows, by its entry in `COUNTS`. */
+export function requireCount(map: string, { value }: KeyFact, shown: number): void {
+  const name = JSON.stringify(map);
+  if (isSystemMap(map) || value === "unreadable")
+    refuse(`the map ${name} has no count, so nothing proves it complete`);
+  const count = value ? Reader.plain(value, "the count of a map").u64() : 0n;
+  if (BigInt(shown) !== count) refuse(`the proof shows ${shown} of the ${count} keys of ${name}`);
+}
 
 export class StatePart {
   readonly #facts: KeyFact[] = [];
@@ -85,15 +98,8 @@ export class StatePart {
 
   /** All values of a map, in the order of their keys. */
   whole(map: string): KeyFact[] {
-    const name = JSON.stringify(map);
-    const { value: counted } = this.get(COUNTS, utf8ToBytes(map));
-    if (map.startsWith("quorate.") || counted === "unreadable") {
-      return refuse(`the map ${name} has no count, so nothing proves it complete`);
-    }
-    const count = counted ? Reader.plain(counted, "the count of a map").u64() : 0n;
     const facts = this.#facts.filter((fact) => fact.map === map && fact.value !== null);
-    if (BigInt(facts.length) !== count)
-      refuse(`the proof shows ${facts.length} of the ${count} keys of ${name}`);
+    requireCount(map, this.get(COUNTS, utf8ToBytes(map)), facts.length);
     return facts.sort((one, other) => compare(one.key, other.key));
   }
 }

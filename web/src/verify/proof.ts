@@ -52,6 +52,11 @@ function checkHeads(reader: Reader, { block, view }: Ground, nonce: Uint8Array):
   return heads.map(({ time }) => time).reduce((one, other) => (other < one ? other : one));
 }
 
+function requireAge({ id, timestamp }: Header, notBefore: bigint | undefined): void {
+  if (notBefore !== undefined && timestamp < notBefore)
+    throw new TooOld(`block ${id} is older than the age that you allow`);
+}
+
 /** Checks what a caller demands beside the proof itself: cosignatures and a recent time. */
 export function checkDemands(
   file: Json,
@@ -61,9 +66,7 @@ export function checkDemands(
 ): void {
   if (nonce && standing.freshAt === undefined) refuse('the file has no "heads"');
   if (witnesses) standing.cosigners = checkCosigned(file, block, witnesses);
-  if (standing.freshAt === undefined && notBefore !== undefined && block.timestamp < notBefore) {
-    throw new TooOld(`block ${block.id} is older than the age that you allow`);
-  }
+  if (standing.freshAt === undefined) requireAge(block, notBefore);
 }
 
 export function checkProof(file: Json, trust: Trust): Proven {
@@ -77,5 +80,13 @@ export function checkProof(file: Json, trust: Trust): Proven {
     refuse(`the file names another group than its block, which is of ${block.group}`);
   if (trust.nonce) standing.freshAt = checkHeads(readerOf(file, "heads"), ground, trust.nonce);
   checkDemands(file, block, standing, trust);
+  // A recent block proves old values, too.
+  const shown =
+    claim.kind === "past"
+      ? claim.at
+      : claim.kind === "history" && !claim.latest
+        ? claim.writes[0]?.block
+        : undefined;
+  if (shown && shown.id !== block.id) requireAge(shown, trust.notBefore);
   return { ...ground, claim };
 }

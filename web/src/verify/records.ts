@@ -3,21 +3,16 @@ import type { Header } from "./block";
 import { same, toUuid } from "./bytes";
 import { Reader, UNBOUNDED, VERSION } from "./codec";
 import type { Value } from "./content";
-import { leafHash, mac, merkleRoot, sha256 } from "./hash";
+import { inTree, leafHash, mac, merkleRoot, readPath, sha256 } from "./hash";
 import type { Keyring } from "./keyring";
 import { refuse } from "./refused";
 import { isForMembers, openCommitted, openForMembers } from "./sealed";
 import { hashOfKey, MAX_KEY, MAX_MAP_NAME } from "./tree";
+import { readVersion, type Version } from "./version";
 
 const [TOMBSTONE, PLAIN, SEALED, FOR_MEMBERS] = [0, 1, 2, 3];
 /** Bytes of the generation before a sealed value, and of commitment and tag. */
 const [GENERATION, SEALING] = [4, 48];
-
-/** Where in the ledger a key was written. Block 0: nowhere, or with place 1 before the first block of format 5. */
-export interface Version {
-  block: number;
-  place: number;
-}
 
 /** An entry with its map and key. */
 export interface Entry {
@@ -35,8 +30,6 @@ export interface Entry {
   /** The key that opens it; empty if it needs none, or stays closed. */
   disclosed: Uint8Array;
 }
-
-const readVersion = (reader: Reader): Version => ({ block: Number(reader.u64()), place: reader.u32() });
 
 export const readName = (reader: Reader): Pick<Entry, "map" | "key"> => ({
   map: reader.text("the name of a map", MAX_MAP_NAME),
@@ -89,8 +82,10 @@ export interface Recorded extends Entry {
   leaf: Uint8Array;
 }
 
-/** Reads a write record. The function joins it with its entry, which must be the one that it names. */
-export function readRecord(reader: Reader): (entry: Entry) => Recorded {
+/** A write record alone, which shows no value. */
+export type WriteRecord = Pick<Recorded, "keyHash" | "hash" | "replaced" | "trxId" | "leaf">;
+
+export function readRecord(reader: Reader): WriteRecord {
   const start = reader.position;
   const [keyHash, replaced, item, hash] = [
     reader.raw(32),
@@ -98,16 +93,38 @@ export function readRecord(reader: Reader): (entry: Entry) => Recorded {
     reader.raw(16),
     reader.raw(32),
   ];
-  const [leaf, trxId] = [reader.since(start), item.some((byte) => byte > 0) ? toUuid(item) : null];
-  return (entry) =>
-    same(entry.keyHash, keyHash) && same(entry.hash, hash)
-      ? { ...entry, replaced, trxId, leaf }
-      : refuse("the block has written something else: an entry is not that of its write record");
+  return {
+    keyHash,
+    hash,
+    replaced,
+    leaf: reader.since(start),
+    trxId: item.some((byte) => byte > 0) ? toUuid(item) : null,
+  };
+}
+
+/** Joins a record with its entry, which must be the one that it names. */
+export const recorded = (record: WriteRecord, entry: Entry): Recorded =>
+  same(entry.keyHash, record.keyHash) && same(entry.hash, record.hash)
+    ? { ...entry, ...record }
+    : refuse("the block has written something else: an entry is not that of its write record");
+
+/** Reads a record with its place and path. The function checks that a block has it. */
+export function readProvedRecord(
+  reader: Reader,
+): [record: WriteRecord, index: number, requireIn: (block: Header) => void] {
+  const [index, record, path] = [reader.u32(), readRecord(reader), readPath(reader)];
+  const requireIn = ({ id, writeSet, commitments }: Header): void => {
+    if (!inTree(writeSet, record.leaf, index, commitments?.writes ?? 0, path))
+      refuse(`block ${id} has written something else`);
+  };
+  return [record, index, requireIn];
 }
 
 /** Reads all write records of a block, and checks that they are those of its header. */
 export function readRecords(reader: Reader, header: Header): Recorded[] {
-  const records = reader.list("write records", UNBOUNDED, () => readRecord(reader)(readStateEntry(reader)));
+  const records = reader.list("write records", UNBOUNDED, () =>
+    recorded(readRecord(reader), readStateEntry(reader)),
+  );
   const root = merkleRoot(records.map(({ leaf }) => leafHash(leaf)));
   return same(root, header.writeSet) ? records : refuse(`block ${header.id} has written something else`);
 }

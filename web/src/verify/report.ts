@@ -7,8 +7,10 @@ import type { Claim } from "./claim";
 import { trxReport, type TrxReport } from "./content";
 import { ofBlock, ofTrx, type Covered } from "./covered";
 import type { KeyFact } from "./part";
+import type { History } from "./past";
 import { warningsOf, type Level, type Standing, type Trust } from "./trust";
 import { TRX_TYPES } from "./trx";
+import { versionText } from "./version";
 import { endOf, type Origin } from "./view";
 import { finalIn, type Final } from "./written";
 
@@ -31,8 +33,14 @@ export interface ViewReport {
   takenOverBy: string[];
 }
 
+/** A proved write. `time` is that of its block, in milliseconds since 1970. */
+export type ChangeReport = Pick<Required<KeyFact>, "value" | "version"> & {
+  trxId: string | null;
+  time: number;
+};
+
 export interface Report {
-  kind: "block" | "receipt" | "chain" | "proof" | "final" | "value" | "service receipt";
+  kind: "block" | "receipt" | "chain" | "proof" | "final" | "value" | "history" | "service receipt";
   /** One sentence. */
   says: string;
   /** Which single parties could have forged the file. A reader must see them first. */
@@ -45,6 +53,10 @@ export interface Report {
   trxs?: TrxReport[];
   /** The values that it proves. */
   values?: KeyFact[];
+  /** The earlier block after which the keys had them, with its time in milliseconds since 1970. */
+  at?: { block: number; time: number };
+  /** Consecutive writes to a key, newest first, and the version before them. */
+  history?: Pick<History, "map" | "key" | "next"> & { changes: ChangeReport[] };
   views: ViewReport[];
   /** Empty if the file does not prove it. */
   group: string;
@@ -54,7 +66,10 @@ export interface Report {
 }
 
 /** The part of a report that depends on the kind of file. */
-export type Finding = Pick<Report, "kind" | "says" | "facts" | "covered" | "trxs" | "values">;
+export type Finding = Pick<
+  Report,
+  "kind" | "says" | "facts" | "covered" | "trxs" | "values" | "at" | "history"
+>;
 
 export const trustedOf = ({ anchor, seed, certificate }: Trust): Report["trusted"] =>
   anchor ? "anchor" : seed ? "seed" : certificate === undefined ? "nothing" : "certificate";
@@ -89,6 +104,48 @@ function aboutValues(values: KeyFact[], says: string): Finding {
   return { kind: "value", says, values, covered, facts: [] };
 }
 
+const isoOf = (nanoseconds: bigint): string => new Date(Number(nanoseconds / 1_000_000n)).toISOString();
+
+const someKeys = ([only, other]: KeyFact[], has: string, have: string): string =>
+  other ? `keys ${have} these values` : `key ${has} ${only?.value ? "this" : "no"} value`;
+
+const allKeys = (count: number): string =>
+  count === 0 ? "no keys" : `${count === 1 ? "this key" : `these ${count} keys`} and no other`;
+
+function aboutHistory({ map, key, latest, writes, next }: History, id: bigint): Finding {
+  const these = writes.length === 1 ? "This is the" : `These are the ${writes.length}`;
+  const noun = writes.length === 1 ? "write" : "writes";
+  const says = !latest
+    ? `${writes.length === 1 ? "This is a write" : `These are ${writes.length} consecutive writes`} to the key. The proof does not show which have followed.`
+    : writes.length === 0
+      ? `No block of format 5 has written the key, up to block ${id}.`
+      : next.block > 0
+        ? `${these} last ${noun} to the key up to block ${id}, and none between them is missing.`
+        : `${these} only ${noun} to the key in blocks of format 5, up to block ${id}.`;
+  const before =
+    next.block > 0
+      ? ` An earlier write is in block ${next.block}.`
+      : next.place > 0
+        ? " The key had a value when the group was upgraded."
+        : "";
+  const changes = writes.map(({ entry: { value, version }, block, trxId }) => ({
+    value,
+    version,
+    trxId,
+    time: timeOf(block),
+  }));
+  return {
+    ...{ kind: "history", says: says + before, facts: [] },
+    covered: {
+      map,
+      key: toBase64(key),
+      latest,
+      ...(writes[0] && { version: versionText(writes[0].entry.version) }),
+    },
+    history: { map, key, changes, next },
+  };
+}
+
 export const aboutFinal = ({ title, height, hash, agreed, members }: Final): Finding => ({
   kind: "final",
   covered: {},
@@ -107,18 +164,33 @@ export function findingOf(claim: Claim, { id }: Header): Finding {
       const [only, other] = claim.entries;
       const final = only && !other ? finalIn(only) : undefined;
       if (final) return { ...aboutFinal(final), covered: aboutValues(claim.entries, "").covered };
-      const has = other ? "keys have these values" : `key has ${only?.value ? "this" : "no"} value`;
-      return aboutValues(claim.entries, `The ${has} after block ${id}. ${LATER}`);
-    }
-    case "map": {
-      const count = claim.entries.length;
-      const has =
-        count === 0 ? "no keys" : `${count === 1 ? "this key" : `these ${count} keys`} and no other`;
       return aboutValues(
         claim.entries,
-        `The map ${JSON.stringify(claim.map)} has ${has} after block ${id}. ${LATER}`,
+        `The ${someKeys(claim.entries, "has", "have")} after block ${id}. ${LATER}`,
       );
     }
+    case "map":
+      return aboutValues(
+        claim.entries,
+        `The map ${JSON.stringify(claim.map)} has ${allKeys(claim.entries.length)} after block ${id}. ${LATER}`,
+      );
+    case "past": {
+      const { map, whole, entries, at, until } = claim;
+      const says = whole
+        ? `The map ${JSON.stringify(map)} had ${allKeys(entries.length)}`
+        : `The ${someKeys(entries, "had", "had")}`;
+      const { covered, ...about } = aboutValues(entries, `${says} after block ${at.id}.`);
+      const facts: Finding["facts"] = [[`Time of block ${at.id}`, isoOf(at.timestamp)]];
+      if (until !== undefined) facts.push([`Time of block ${at.id + 1n}`, isoOf(until)]);
+      return {
+        ...about,
+        facts: [...facts, ["Proved by block", String(id)]],
+        at: { block: Number(at.id), time: timeOf(at) },
+        covered: { ...(whole ? { map, whole } : covered), at: Number(at.id) },
+      };
+    }
+    case "history":
+      return aboutHistory(claim, id);
     case "written":
       return aboutValues(claim.entries, `Block ${id} has written these values and no others. ${LATER}`);
     case "write": {
@@ -128,15 +200,21 @@ export function findingOf(claim: Claim, { id }: Header): Finding {
     }
     case "item": {
       const { trx, result, content } = claim;
+      const report = trxReport(trx, result, content);
       return {
         kind: "receipt",
         covered: ofTrx(trx, result),
-        trxs: [trxReport(trx, result, content)],
+        trxs: [report],
         says: `Transaction ${trx.trxId} is in block ${id}.`,
         facts: [
           ["Sender", trx.senderPubkey],
           ["Type", TRX_TYPES[trx.type] ?? String(trx.type)],
-          ["Result", result ? describeResult(result) : "blocks of format 1 do not say what became of it"],
+          [
+            "Result",
+            result
+              ? describeResult(result, report.refusal)
+              : "blocks of format 1 do not say what became of it",
+          ],
           ["Time of the sender", new Date(Number(trx.timeStamp / 1_000_000n)).toISOString()],
         ],
       };

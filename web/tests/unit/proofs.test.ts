@@ -9,9 +9,9 @@ import type { Claim } from "../../src/verify/claim";
 import { checkFile, prove, proveInService } from "../../src/verify/file";
 import { checkCosigned, readPolicy } from "../../src/verify/note";
 import type { KeyFact } from "../../src/verify/part";
-import type { Version } from "../../src/verify/records";
 import { Refused } from "../../src/verify/refused";
 import { readTrust, type Trust } from "../../src/verify/trust";
+import type { Version } from "../../src/verify/version";
 import { isServiceWrite } from "../../src/verify/write";
 import type { Json } from "./files";
 
@@ -55,11 +55,42 @@ const entryOf = ({ map, key, value, version }: KeyFact): Json => ({
   value: value instanceof Uint8Array ? toBase64(value) : null,
 });
 
+const NO_ITEM = "00000000-0000-0000-0000-000000000000";
+
 function claimed(claim: Claim): Json {
   if (claim.kind === "block") return {};
   if (claim.kind === "write") {
-    const item = claim.trxId ?? "00000000-0000-0000-0000-000000000000";
-    return { entries: [entryOf(claim.entry)], replaced: pair(claim.replaced), item_id: item };
+    return {
+      entries: [entryOf(claim.entry)],
+      replaced: pair(claim.replaced),
+      item_id: claim.trxId ?? NO_ITEM,
+    };
+  }
+  if (claim.kind === "past") {
+    const { map, whole, entries, at, until } = claim;
+    const times = { at_time: String(at.timestamp), until: until?.toString() ?? null };
+    return {
+      map,
+      whole,
+      entries: entries.map(entryOf),
+      at: Number(at.id),
+      at_hash: toHex(at.hash),
+      ...times,
+    };
+  }
+  if (claim.kind === "history") {
+    const entries = claim.writes.map(({ entry, trxId, block }) => ({
+      ...entryOf(entry),
+      item_id: trxId ?? NO_ITEM,
+      time: String(block.timestamp),
+    }));
+    return {
+      map: claim.map,
+      key: toBase64(claim.key),
+      latest: claim.latest,
+      entries,
+      next: pair(claim.next),
+    };
   }
   if (claim.kind !== "item")
     return { entries: claim.entries.map(entryOf), ...("map" in claim && { map: claim.map }) };

@@ -1,0 +1,130 @@
+/** The rules that the writes to a group's maps must satisfy. */
+import { concatBytes, toHex, utf8ToBytes } from "#verify/bytes";
+import { string } from "#verify/codec";
+import * as known from "#verify/rules";
+
+import { ensure, equal, type Answer } from "./answer.js";
+import { BlockLedger } from "./blocks.js";
+import { Call } from "./call.js";
+import { InvalidInput, VerificationFailed } from "./errors.js";
+import { utf8Of } from "./input.js";
+import type { Ledger } from "./ledger.js";
+import { countOf, LISTINGS, systemValue } from "./members.js";
+import { act, fieldsOf, proposalOf, requireOnly } from "./proposals.js";
+import type {
+  Bytes,
+  Coverage,
+  PrefixOption,
+  Proposal,
+  ProposalOptions,
+  RefusedEntry,
+  Rule,
+  RuleTest,
+  RuleTestOptions,
+} from "./types.js";
+
+/** The expression by which keys are created once, and never changed or deleted. */
+export const APPEND_ONLY: string = known.APPEND_ONLY;
+/** As `APPEND_ONLY`, but a writer may send the same value again. */
+export const WRITE_ONCE: string = known.WRITE_ONCE;
+
+const RULES = "quorate.rules";
+
+/** The number of the act that sets or removes a rule. */
+const RULE_ACT = 9;
+
+/** A stored rule begins with its flags, and has none. */
+const storedOf = (expression: string): Uint8Array => utf8ToBytes(`\0${expression}`);
+
+function rowOf({ map, prefix }: Coverage): Uint8Array {
+  const name = utf8ToBytes(map);
+  ensure(name.length < 256, "the node names a rule that the ledger lacks");
+  return concatBytes(Uint8Array.of(name.length), name, utf8ToBytes(prefix));
+}
+
+/** `Group.rules`. The node's member proposes, so `set` and `remove` need the rights of the node's operator. */
+export class Rules {
+  readonly #ledger: Ledger;
+
+  /** @internal */
+  constructor(ledger: Ledger) {
+    this.#ledger = ledger;
+  }
+
+  /** The rules in force. Proofs show each, and that none is missing. Without block format 5 they are the node's word. */
+  async list(): Promise<Rule[]> {
+    const [ledger, call] = [this.#ledger, new Call(this.#ledger.http)];
+    if (ledger instanceof BlockLedger) await ledger.learnFormat(call);
+    if (!(ledger instanceof BlockLedger && ledger.hasHistory)) return this.#claimed(call);
+    for (let left = LISTINGS; left > 0; left -= 1) {
+      const { count, block } = await countOf(ledger.prover, call, RULES);
+      const [rules, found] = [await this.#claimed(call), new Set<string>()];
+      for (const rule of rules) {
+        const { value, written } = await systemValue(ledger.prover, call, RULES, rowOf(rule));
+        // A row that no later block has written was there when the count was.
+        if (written > block || !equal(value, storedOf(rule.expression))) break;
+        found.add(toHex(rowOf(rule)));
+      }
+      if (found.size === count && rules.length === count) return rules.map((rule) => ({ ...rule, verified: true }));
+    }
+    throw new VerificationFailed("the node's list has other rules than the ledger");
+  }
+
+  /** Proposes a rule for a map, or with `*` for all. It is in force once the proposal is `done`. */
+  async set(map: string, expression: string, options: PrefixOption & ProposalOptions = {}): Promise<Proposal> {
+    return this.#propose(map, utf8Of(expression), options);
+  }
+
+  /** Proposes to remove the rule for exactly this map and prefix. */
+  async remove(map: string, options: PrefixOption & ProposalOptions = {}): Promise<Proposal> {
+    return this.#propose(map, undefined, options);
+  }
+
+  /** Asks what the rules, or a draft, would say to a write. The value `null` deletes. It writes nothing. */
+  async test(map: string, key: Bytes, value: Bytes | null, options: RuleTestOptions = {}): Promise<RuleTest> {
+    const { expression, prefix, sender = this.#ledger.options.signer?.key } = options;
+    const write = { map, key: utf8Of(key), value: value === null ? undefined : utf8Of(value) };
+    const answer = await this.#ask(new Call(this.#ledger.http), "test", { ...write, expression, prefix, sender });
+    return { accepted: answer.has("accepted"), message: answer.has("message") ? answer.text("message") : null };
+  }
+
+  /** The entries whose value a draft accepts neither for a new key nor in place of itself. */
+  async *check(map: string, expression: string, { prefix }: PrefixOption = {}): AsyncGenerator<RefusedEntry, void> {
+    for (let from = ""; ;) {
+      const page = await this.#ask(new Call(this.#ledger.http), "check", { map, expression, prefix, from });
+      for (const entry of page.list("refused")) yield { key: entry.text("key"), message: entry.text("message") };
+      if (!page.has("next")) return;
+      ensure(page.text("next") > from, "the list has a key out of place");
+      from = page.text("next");
+    }
+  }
+
+  #ask(call: Call, what: string, body: object): Promise<Answer> {
+    return call.read(() => call.post(`${this.#ledger.path}/rules/${what}`, body));
+  }
+
+  async #claimed(call: Call): Promise<Rule[]> {
+    const ledger = this.#ledger;
+    return (await call.get(`${ledger.path}/rules`, {}, ledger.session())).list("rules").map((rule) => ({
+      ...{ map: rule.text("map"), prefix: rule.text("prefix") },
+      ...{ expression: rule.text("expression"), verified: false },
+    }));
+  }
+
+  async #propose(
+    map: string,
+    expression: string | undefined,
+    options: PrefixOption & ProposalOptions,
+  ): Promise<Proposal> {
+    const [ledger, call] = [this.#ledger, new Call(this.#ledger.http)];
+    // A prefix in place of the options would make a rule for the whole map.
+    if (typeof options !== "object") throw new InvalidInput("the options are no object", "pass { prefix }");
+    const { prefix = "" } = options;
+    const body = { action: expression === undefined ? "remove" : "set", map, prefix, expression, ...fieldsOf(options) };
+    const answer = await act(ledger, call, "rules", body, (item, answer) => {
+      const value = expression === undefined ? [Uint8Array.of(0)] : [Uint8Array.of(1), string(storedOf(expression))];
+      requireOnly(concatBytes(Uint8Array.of(RULE_ACT), string(rowOf({ map, prefix })), ...value), item, answer);
+    });
+    return proposalOf(ledger, call, answer.text("proposal_id"));
+  }
+}
