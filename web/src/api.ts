@@ -13,6 +13,7 @@ export class Problem extends Error {
     readonly hint = "",
     /** Tells errors with one code apart. */
     override readonly cause = "",
+    readonly details: { transaction_id?: string; at?: number } = {},
   ) {
     super(message);
   }
@@ -67,13 +68,15 @@ async function problem(response: Response): Promise<Problem> {
   try {
     const body = JSON.parse(text) as { error?: unknown };
     // The key-value API puts its errors one level deeper.
-    const said = (body.error ?? body) as Partial<Record<"code" | "message" | "hint" | "cause", string>>;
+    const said = (body.error ?? body) as Partial<Record<"code" | "message" | "hint" | "cause", string>> &
+      Partial<Pick<Problem, "details">>;
     return new Problem(
       response.status,
       said.code ?? "",
       said.message ?? "the node refused",
       said.hint,
       said.cause,
+      said.details,
     );
   } catch {
     return new Problem(
@@ -115,6 +118,10 @@ export async function getText(path: string, signal?: AbortSignal): Promise<strin
 export async function getBytes(path: string, signal: AbortSignal): Promise<Uint8Array> {
   return new Uint8Array(await (await call(path, { signal })).arrayBuffer());
 }
+
+/** One header of what a path answers. */
+export const getHeader = async (path: string, name: string): Promise<string | null> =>
+  (await call(path, {})).headers.get(name);
 
 /** What a path answers, as JSON. */
 export async function get<T>(path: string, signal?: AbortSignal): Promise<T> {

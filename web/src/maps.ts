@@ -1,6 +1,6 @@
 /** Reads the maps of a group of any kind: names, keys as a tree, values and their history. */
-import type { MapInfo, WriterRule } from "./answers";
-import { get, getBytes, path, Problem } from "./api";
+import type { MapInfo, Status, WriterRule } from "./answers";
+import { get, getBytes, getHeader, path, Problem } from "./api";
 import { milliseconds } from "./format";
 import { concatBytes, fromBase64, same, utf8ToBytes } from "./verify/bytes";
 import type { Value } from "./verify/content";
@@ -8,7 +8,7 @@ import type { Value } from "./verify/content";
 /** Keys and folders on one page of a folder, maps on one page of the tree, and changes on one page of a history. */
 const FOLDER_PAGE = 50;
 const MAPS_PAGE = 100;
-const HISTORY_PAGE = 10;
+export const HISTORY_PAGE = 10;
 /** Bytes of each value that the tree asks for. */
 const PREVIEW = 96;
 const SLASH = 0x2f;
@@ -17,12 +17,30 @@ export interface Place {
   group: string;
   map: string;
   key: Uint8Array;
+  /** The block after which to read it. Default: the last. */
+  at?: number | undefined;
 }
 
+/** Changes whenever a map may have changed. */
+export const versionOf = (status: Status): string => status.committed_transaction_id ?? String(status.head);
+
 /** Reads ask no other node, so that they also work while the group stands still. */
-const mapPath = (group: string, map: string): string =>
-  path`api/v1/group/${group}/app/kv?consistency=committed&map=${map}`;
-export const keyPath = ({ group, map, key }: Place): string => mapPath(group, map) + path`&key=${key}`;
+const mapPath = ({ group, map, at }: Omit<Place, "key">): string =>
+  path`api/v1/group/${group}/app/kv?consistency=committed&map=${map}` +
+  (at === undefined ? "" : path`&at=${at}`);
+export const keyPath = (place: Place): string => mapPath(place) + path`&key=${place.key}`;
+
+/** The last block up to a time of RFC 3339. The read of any key names it, also of one without a value. */
+export async function blockAt(group: string, time: string): Promise<number> {
+  const from = keyPath({ group, map: "public:any", key: new Uint8Array() }) + path`&at=${time}`;
+  try {
+    return Number(await getHeader(from, "x-quorate-at"));
+  } catch (error) {
+    if (error instanceof Problem && error.code === "ResourceNotFound" && error.details.at !== undefined)
+      return error.details.at;
+    throw error;
+  }
+}
 
 export const startsWith = (key: Uint8Array, prefix: Uint8Array): boolean =>
   same(key.subarray(0, prefix.length), prefix);
@@ -71,11 +89,7 @@ export async function readEntries(
   const { entries, next } = await get<{
     entries: { key: string; value: string | null; size?: number }[];
     next: string | null;
-  }>(
-    mapPath(prefix.group, prefix.map) +
-      path`&prefix=${prefix.key}&from=${from}&limit=${limit}&value_bytes=${bytes}`,
-    signal,
-  );
+  }>(mapPath(prefix) + path`&prefix=${prefix.key}&from=${from}&limit=${limit}&value_bytes=${bytes}`, signal);
   return {
     entries: entries.map(({ key, value, size = 0 }) => ({
       key: fromBase64(key, "a key"),
@@ -110,7 +124,8 @@ export async function readFolder(
       if (children.length === FOLDER_PAGE) return { children, next: folder ?? entry.key };
       children.push(folder ? { key: folder } : entry);
     }
-    if (next === null || entries.length === 0) return { children, next: null };
+    // A page of the past can be empty before others.
+    if (next === null || (entries.length === 0 && prefix.at === undefined)) return { children, next: null };
     from = folder ? concatBytes(folder.subarray(0, -1), Uint8Array.of(SLASH + 1)) : next;
   }
 }
@@ -157,9 +172,10 @@ export async function readHistory(
   { group, map, key }: Place,
   from: string,
   signal: AbortSignal,
+  order: "newest" | "oldest" = "newest",
 ): Promise<History<Change>> {
   const page = await get<History<WriteEvent>>(
-    path`api/v1/group/${group}/app/history?map=${map}&key=${key}&limit=${HISTORY_PAGE}` +
+    path`api/v1/group/${group}/app/history?map=${map}&key=${key}&limit=${HISTORY_PAGE}&order=${order}` +
       (from && path`&from=${from}`),
     signal,
   );

@@ -21,6 +21,7 @@ import { ProposalsPage } from "./proposals";
 import { BftPage } from "./protocols/bft";
 import { CftPage, ServiceMembersPage } from "./protocols/cft";
 import { PoaPage } from "./protocols/poa";
+import { RulesPage } from "./rules/page";
 import { ServiceTrxPage, TrxPage } from "./trx";
 
 /** What all pages of a group are given. */
@@ -34,6 +35,7 @@ const TABS = {
     ["", "Overview"],
     ["posts", "Posts"],
     ["maps", "Maps"],
+    ["rules", "Rules"],
     ["members", "Members"],
     ["proposals", "Proposals"],
     ["changes", "Consensus history"],
@@ -43,6 +45,7 @@ const TABS = {
   service: [
     ["", "Overview"],
     ["maps", "Maps"],
+    ["rules", "Rules"],
     ["members", "Members"],
     ["proposals", "Proposals"],
     ["ordering", "Ordering"],
@@ -147,6 +150,14 @@ function Content({ route, ...props }: GroupProps & { route: string[] }): JSX.Ele
       return <PostsPage key={route.join("/")} {...props} route={route.slice(1)} />;
     case "maps":
       return <MapsPage {...props} route={route.slice(1)} />;
+    case "past":
+      return /^[1-9]\d{0,14}$/.test(second) ? (
+        <MapsPage {...props} route={route.slice(2)} at={Number(second)} />
+      ) : (
+        <p>The address names no block.</p>
+      );
+    case "rules":
+      return <RulesPage {...props} />;
     case "members":
       return props.group.consensus_type === "CFT" ? (
         <ServiceMembersPage {...props} />
@@ -213,7 +224,11 @@ function OpenGroup({ route, ...props }: GroupProps & { route: string[] }): JSX.E
           <>
             <nav class="tabs" aria-label="Pages of this group">
               {tabs.map(([to, title]) => (
-                <a key={to} href={`#/group/${id}/${to}`} aria-current={first === to ? "page" : undefined}>
+                <a
+                  key={to}
+                  href={`#/group/${id}/${to}`}
+                  aria-current={(first === "past" ? "maps" : first) === to ? "page" : undefined}
+                >
                   {title} {to === "proposals" && waiting > 0 && <State mood="warn">{waiting}</State>}
                 </a>
               ))}

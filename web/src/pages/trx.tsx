@@ -5,12 +5,16 @@ import { useContext, useEffect, useState } from "preact/hooks";
 import type { Trx, TxStatus } from "../answers";
 import { isDropped, path } from "../api";
 import { Names } from "../consortium";
-import { Asking, Facts, Key, Part, Prose, Said, Trouble, When, Whole } from "../parts/basics";
-import { Payload, typeName } from "../parts/payload";
+import { Asking, Facts, Foreign, Key, Part, Prose, Said, Trouble, When, Whole } from "../parts/basics";
+import { Payload, typeName, useContent } from "../parts/payload";
 import { Prove } from "../parts/prove";
+import { Scope } from "../parts/rule";
+import { KeyName, MapName } from "../parts/value";
+import { keyLink, rulesLink } from "../links";
 import { milliseconds } from "../format";
 import { useApi } from "../use";
 import { describeResult, type TrxResult } from "../verify/block";
+import { refusalIn } from "../verify/content";
 import type { GroupProps } from "./group";
 
 interface Receipt {
@@ -25,6 +29,12 @@ const STATUSES = {
   Pending: "not committed yet",
   Committed: "committed",
   Invalid: "not in the ledger, and it never will be",
+} as const;
+
+const CAUSES = {
+  false: "the expression was false",
+  error: "the expression had an error, such as a missing field",
+  budget: "the rules have exhausted their budget",
 } as const;
 
 /** A transaction of a `cft` group. */
@@ -56,6 +66,9 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
     trx ? path`api/v1/group/${group.group_id}/receipt/${id}` : undefined,
   );
   const { header, result } = proof?.receipt ?? {};
+  const block = header?.history === undefined ? undefined : header.id;
+  const { data: content, problem: closed } = useContent(proof || unproved ? trx : undefined, group, block);
+  const refusal = content && refusalIn(result, content);
   const names = useContext(Names);
   return (
     <>
@@ -79,7 +92,9 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
       )}
       {!trx && problem && !waiting && !isDropped(problem) && <Trouble problem={problem} />}
       {result && result.status !== "done" && (
-        <p class="banner bad strong">The transaction is in a block, but {describeResult(result)}.</p>
+        <p class="banner bad strong">
+          The transaction is in a block, but <Foreign>{describeResult(result, refusal)}</Foreign>.
+        </p>
       )}
       {trx && (
         <>
@@ -97,6 +112,19 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
                 </a>,
               ],
               result?.status === "done" && ["Result", describeResult(result)],
+              refusal && [
+                "Refused key",
+                <a href={keyLink(group.group_id, refusal.map, refusal.key)}>
+                  <MapName name={refusal.map} />/<KeyName name={refusal.key} />
+                </a>,
+              ],
+              refusal?.rule && [
+                "By the rule for",
+                <a href={rulesLink(group.group_id)}>
+                  <Scope rule={refusal.rule} />
+                </a>,
+              ],
+              refusal && ["Because", CAUSES[refusal.cause]],
             ]}
           />
           <Prove
@@ -112,15 +140,7 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
             }}
           />
           <Part title="Content">
-            {proof || unproved ? (
-              <Payload
-                trx={trx}
-                group={group}
-                block={header?.history === undefined ? undefined : header.id}
-              />
-            ) : (
-              <Asking problem={undefined} />
-            )}
+            {content ? <Payload trx={trx} group={group} content={content} /> : <Asking problem={closed} />}
           </Part>
         </>
       )}

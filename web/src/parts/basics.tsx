@@ -194,12 +194,19 @@ export function State({ mood, children }: { mood: Mood; children: ComponentChild
 }
 
 /** Why something cannot be shown. */
-export function Trouble({ problem }: { problem: Problem }): JSX.Element {
+export function Trouble({
+  problem,
+  children,
+}: {
+  problem: Problem;
+  children?: ComponentChildren;
+}): JSX.Element {
   return (
     <div class="trouble" role="alert">
       <p>
         <Said>{problem.message}</Said>
       </p>
+      {children}
       {problem.hint !== "" && (
         <p class="hint">
           <Prose text={problem.hint} />

@@ -13,12 +13,12 @@ const LEVELS = {
   owner: "the signers follow from the owner's key",
 } as const;
 
-export function Basis({ basis }: { basis: NonNullable<Report["basis"]> }): JSX.Element {
+export function Basis({ basis, at }: { basis: NonNullable<Report["basis"]>; at: Report["at"] }): JSX.Element {
   const { level, time, signers, producers, cosigners } = basis;
   return (
     <Facts
       rows={[
-        ["Time of the block", <When at={time} />],
+        at ? [`Time of block ${at.block}`, <When at={at.time} />] : ["Time of the block", <When at={time} />],
         [
           "Level",
           <>

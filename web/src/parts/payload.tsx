@@ -9,12 +9,12 @@ import { path } from "../api";
 import { bytes, plural, short } from "../format";
 import { readTrxs } from "../keys";
 import { keyLink, proposalLink, trxLink } from "../links";
-import { useApi, usePoll } from "../use";
+import { useApi, usePoll, type Polled } from "../use";
 import { describeResult } from "../verify/block";
 import { fromBase64, fromHex } from "../verify/bytes";
 import { contentOf, type Content, type TrxReport, type Write } from "../verify/content";
 import { GOVERN, TRX_TYPES } from "../verify/trx";
-import { Asking, Key, Short, State, Table, When } from "./basics";
+import { Asking, Foreign, Key, Short, State, Table, When } from "./basics";
 import { Pager, usePages } from "./pager";
 import { BriefPost, BriefValue, KeyName, MapName, WholeValue } from "./value";
 
@@ -42,6 +42,12 @@ interface Linked {
   group?: string | undefined;
 }
 
+const Added = ({ amount }: { amount: bigint }): JSX.Element => (
+  <span>
+    <em>its number {amount < 0n ? "minus" : "plus"}</em> {String(amount < 0n ? -amount : amount)}
+  </span>
+);
+
 function Writes({ writes, group }: { writes: Write[] } & Linked): JSX.Element {
   const [shown, pager] = usePage(writes, "writes");
   return (
@@ -49,7 +55,7 @@ function Writes({ writes, group }: { writes: Write[] } & Linked): JSX.Element {
       <Table
         caption={`The sender asked for ${plural(writes.length, "write")}`}
         columns={["Map", "Key", "New value", "Only if the key has"]}
-        rows={shown.map(({ map, key, value, expected }, place) => ({
+        rows={shown.map(({ map, key, value, amount, expected, expectedVersion }, place) => ({
           key: place,
           cells: [
             <MapName name={map} />,
@@ -60,8 +66,18 @@ function Writes({ writes, group }: { writes: Write[] } & Linked): JSX.Element {
             ) : (
               <KeyName name={key} />
             ),
-            <WholeValue value={value} raw />,
-            expected === undefined ? <em>no condition</em> : <WholeValue value={expected} raw />,
+            amount === undefined ? <WholeValue value={value} raw /> : <Added amount={amount} />,
+            amount !== undefined ? (
+              <em>a whole number, or no value</em>
+            ) : expectedVersion !== undefined ? (
+              <span>
+                <em>version</em> {expectedVersion}
+              </span>
+            ) : expected === undefined ? (
+              <em>no condition</em>
+            ) : (
+              <WholeValue value={expected} raw />
+            ),
           ],
         }))}
       />
@@ -69,6 +85,14 @@ function Writes({ writes, group }: { writes: Write[] } & Linked): JSX.Element {
     </>
   );
 }
+
+/** A chain's map is named as in rules: `TITLE/MAP`. */
+const allWrites = (content: Content & { kind: "writes" | "parts" }): Write[] =>
+  content.kind === "writes"
+    ? content.writes
+    : content.parts.flatMap(({ title, writes }) =>
+        writes.map((write) => (title ? { ...write, map: `${title}/${write.map}` } : write)),
+      );
 
 function BriefContent({ content }: { content: Content }): JSX.Element {
   switch (content.kind) {
@@ -80,12 +104,14 @@ function BriefContent({ content }: { content: Content }): JSX.Element {
       return <em>{bytes(content.size)} of encrypted data</em>;
     case "other":
       return <em>{bytes(content.size)} that this page does not decode</em>;
-    case "writes": {
-      const [first, ...others] = content.writes;
+    case "writes":
+    case "parts": {
+      const [first, ...others] = allWrites(content);
       if (!first) return <em>no writes</em>;
       return (
         <span>
-          <MapName name={first.map} />/<KeyName name={first.key} /> = <BriefValue value={first.value} />
+          <MapName name={first.map} />/<KeyName name={first.key} /> ={" "}
+          {first.amount === undefined ? <BriefValue value={first.value} /> : <Added amount={first.amount} />}
           {others.length > 0 && <em> and {plural(others.length, "more write")}</em>}
         </span>
       );
@@ -96,6 +122,8 @@ function BriefContent({ content }: { content: Content }): JSX.Element {
 export function WholeContent({ content, group }: { content: Content } & Linked): JSX.Element {
   if (content.kind === "post") return <WholeValue value={content.bytes} />;
   if (content.kind === "writes") return <Writes writes={content.writes} group={group} />;
+  // The maps of chains have no pages.
+  if (content.kind === "parts") return <Writes writes={allWrites(content)} />;
   if (content.kind !== "private")
     return (
       <p>
@@ -117,7 +145,7 @@ export function Trxs({ trxs, group }: { trxs: readonly TrxReport[] } & Linked): 
   return (
     <>
       <ul class="feed">
-        {shown.map(({ id, type, sender, at, result, content }) => (
+        {shown.map(({ id, type, sender, at, result, refusal, content }) => (
           <li key={id}>
             <p class="byline">
               <Key value={sender} />
@@ -134,7 +162,11 @@ export function Trxs({ trxs, group }: { trxs: readonly TrxReport[] } & Linked): 
             ) : (
               <WholeContent content={content} />
             )}
-            {result && result.status !== "done" && <p class="why">No effect: {describeResult(result)}.</p>}
+            {result && result.status !== "done" && (
+              <p class="why">
+                No effect: <Foreign>{describeResult(result, refusal)}</Foreign>.
+              </p>
+            )}
           </li>
         ))}
       </ul>
@@ -153,22 +185,24 @@ function PostFromNode({ trx }: { trx: Trx }): JSX.Element {
 }
 
 /** `block` is the one that has the transaction, if it has format 5: it tells which key was in force. */
-export function Payload({
-  trx,
-  group,
-  block,
-}: {
-  trx: Trx;
-  group: Group;
-  block: number | undefined;
-}): JSX.Element {
-  const type = trx.Type ?? 0;
-  const { data: content, problem } = usePoll(`${trx.TrxId} ${block}`, 0, async (signal) =>
+export function useContent(
+  trx: Trx | undefined,
+  group: Group,
+  block: number | undefined,
+): Polled<Content | undefined> {
+  return usePoll(trx && `${trx.TrxId} ${block}`, 0, async (signal) =>
     block === undefined
-      ? contentOf(type, fromBase64(trx.Data ?? "", "the data"), fromHex(group.cipher_key, "the cipher key"))
-      : (await readTrxs(group, block, signal)).trxs.find(({ id }) => id === trx.TrxId)?.content,
+      ? contentOf(
+          trx?.Type ?? 0,
+          fromBase64(trx?.Data ?? "", "the data"),
+          fromHex(group.cipher_key, "the cipher key"),
+        )
+      : (await readTrxs(group, block, signal)).trxs.find(({ id }) => id === trx?.TrxId)?.content,
   );
-  if (!content) return <Asking problem={problem} />;
+}
+
+export function Payload({ trx, group, content }: { trx: Trx; group: Group; content: Content }): JSX.Element {
+  const type = trx.Type ?? 0;
   if (type === GOVERN) {
     return (
       <p>

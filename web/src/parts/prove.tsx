@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 
 import type { Group, Status } from "../answers";
 import { get, path, problemOf, type Problem } from "../api";
+import { historyClaim } from "../history";
 import { keyPath, sameValue, type Place } from "../maps";
 import { useApi } from "../use";
 import { verify } from "../verify/ask";
@@ -12,14 +13,37 @@ import { fromHex, toBase64, toHex, utf8ToBytes } from "../verify/bytes";
 import type { Value } from "../verify/content";
 import { requireCovered, type Shown } from "../verify/covered";
 import type { Report } from "../verify/file";
+import { refuse } from "../verify/refused";
 import { Trouble } from "./basics";
 import { Proved, Says } from "./report";
 
+/** What only block format 5 proves: a whole map after a block, and the latest writes to a key. */
+type Past = { map: string; at: number } | { history: Place };
+
+/** The most writes in one proof of a history. */
+const HISTORY_FILE = 1000;
+
+export const provesPast = (status: Status | undefined): boolean =>
+  (status?.block_format ?? 0) >= FORMAT_WITH_HISTORY;
+
 /** `value` is the one that the page shows. */
-type What = { block: number } | { trx: string } | { place: Place; value: Value } | "views";
+type What = { block: number } | { trx: string } | { place: Place; value: Value } | Past | "views";
 
 interface Encoded {
   encoded: string;
+}
+
+function claimOf(what: Exclude<What, "views">): [name: string, query: string] {
+  if ("place" in what) {
+    const { map, key, at } = what.place;
+    const query = path`map=${map}&key_hex=${toHex(key)}`;
+    return at === undefined ? ["value", query] : [`value-at-${at}`, query + path`&at=${at}`];
+  }
+  if ("history" in what) return ["history", historyClaim(what.history, HISTORY_FILE)];
+  if ("map" in what) return [`map-at-${what.at}`, path`map=${what.map}&at=${what.at}`];
+  return "block" in what
+    ? [`block-${what.block}`, path`block_id=${what.block}`]
+    : [`receipt-${what.trx}`, path`trx_id=${what.trx}`];
 }
 
 /** The proof of block format 5 for somebody with this anchor. Without one it begins at the first view. */
@@ -28,12 +52,7 @@ async function anchored(
   what: Exclude<What, "views">,
   anchor: string,
 ): Promise<[name: string, file: object]> {
-  const [name, claim] =
-    "place" in what
-      ? ["value", path`map=${what.place.map}&key_hex=${toHex(what.place.key)}`]
-      : "block" in what
-        ? [`block-${what.block}`, path`block_id=${what.block}`]
-        : [`receipt-${what.trx}`, path`trx_id=${what.trx}`];
+  const [name, claim] = claimOf(what);
   return [
     `${name}.json`,
     await get(path`api/v1/group/${group}/proof?` + claim + (anchor && path`&anchor=${anchor}`)),
@@ -50,6 +69,7 @@ async function bundle(
     return { ...file, group_id: group, views };
   };
   if (what === "views") return ["views.json", await withViews({ kind: "quorate.views.v1" })];
+  if ("history" in what || "map" in what) return anchored(group, what, "");
   if ("place" in what)
     return ["value.json", (await get<{ proof: object }>(`${keyPath(what.place)}&prove=true`)).proof];
   if ("block" in what) {
@@ -84,7 +104,11 @@ export function save(name: string, file: object | string): void {
 function subjectOf({ group_id: group, owner_pubkey: owner, consensus_type: kind }: Group, what: What): Shown {
   const ofGroup = kind === "CFT" ? {} : { group, owner };
   if (what === "views") return ofGroup;
-  if ("place" in what) return { ...ofGroup, map: what.place.map, key: toBase64(what.place.key) };
+  if ("place" in what)
+    return { ...ofGroup, map: what.place.map, key: toBase64(what.place.key), at: what.place.at };
+  if ("history" in what)
+    return { ...ofGroup, map: what.history.map, key: toBase64(what.history.key), latest: true };
+  if ("map" in what) return { ...ofGroup, ...what, whole: true };
   return { ...ofGroup, ...("block" in what ? { block: what.block } : { transaction: what.trx }) };
 }
 
@@ -103,7 +127,7 @@ export function Prove({ group, what, fields }: Props): JSX.Element {
   const [typed, setTyped] = useState("");
   const anchor = typed.replace(/\s/g, "");
   const { data: status } = useApi<Status>(path`api/v1/group/${group.group_id}/status`, 5000);
-  const hasHistory = what !== "views" && (status?.block_format ?? 0) >= FORMAT_WITH_HISTORY;
+  const hasHistory = what !== "views" && provesPast(status);
   const fetched = (): Promise<[name: string, file: object]> =>
     hasHistory ? anchored(group.group_id, what, anchor) : bundle(group, what);
   const shown = what !== "views" && "place" in what ? what : undefined;
@@ -130,6 +154,8 @@ export function Prove({ group, what, fields }: Props): JSX.Element {
       ...(hasHistory && !found.covered.signers && { signers: undefined }),
     };
     requireCovered(found.covered, { ...subjectOf(group, what), ...fields, ...unproved });
+    if (shown && (found.kind === "history" || found.at?.block !== shown.place.at))
+      refuse("The node has sent a proof of the past in place of that of the value.");
     setReport(found);
   });
   const proved = report?.values?.[0]?.value;
@@ -196,7 +222,7 @@ export function Prove({ group, what, fields }: Props): JSX.Element {
       )}
       {report && (
         <Says report={report} fromNode>
-          {differs && <Proved report={report} />}
+          {(differs || (what !== "views" && "map" in what)) && <Proved report={report} />}
         </Says>
       )}
     </div>

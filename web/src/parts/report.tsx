@@ -2,10 +2,10 @@
 import type { ComponentChildren, JSX } from "preact";
 
 import type { Report, ViewReport } from "../verify/file";
-import { plural } from "../format";
+import { number, plural } from "../format";
 import { describeResult } from "../verify/block";
 import type { KeyFact } from "../verify/part";
-import { Facts, Foreign, Kind, Table, When, Whole } from "./basics";
+import { Facts, Foreign, Kind, Short, Table, When, Whole } from "./basics";
 import { Basis } from "./basis";
 import { Trxs, usePage, WholeContent } from "./payload";
 import { KeyName, MapName, WholeValue } from "./value";
@@ -41,7 +41,7 @@ export function Views({ views }: { views: readonly ViewReport[] }): JSX.Element 
 }
 
 /** What the check went back to, and so what the reader trusts. */
-function trustText({ trusted, basis }: Report, fromNode: boolean): string {
+export function trustText({ trusted, basis }: Report, fromNode: boolean): string {
   const root = {
     anchor: fromNode ? "the anchor that you gave" : "the anchor that you gave, alone or in a seed",
     seed: "the owner's key in the seed that you gave",
@@ -70,8 +70,45 @@ function Values({ values }: { values: readonly KeyFact[] }): JSX.Element {
   );
 }
 
-/** The post, writes, transactions or value in a checked file. */
-export function Proved({ report: { kind, trxs, values = [] } }: { report: Report }): JSX.Element | null {
+function Changes({
+  history: { map, key, changes },
+}: {
+  history: NonNullable<Report["history"]>;
+}): JSX.Element {
+  const [shown, pager] = usePage(changes, "writes");
+  return (
+    <div class="proved">
+      <Facts
+        rows={[
+          ["Map", <MapName name={map} />],
+          ["Key", <KeyName name={key} />],
+        ]}
+      />
+      <Table
+        caption={`${plural(changes.length, "write")}, newest first`}
+        columns={["Block", "Time", "Transaction", "Value"]}
+        rows={shown.map(({ version, time, trxId, value }, place) => ({
+          key: place,
+          cells: [
+            number(version.block),
+            <When at={time} />,
+            trxId && <Short value={trxId} />,
+            <WholeValue value={value} raw />,
+          ],
+        }))}
+      />
+      {pager}
+    </div>
+  );
+}
+
+/** The post, writes, transactions, history or value in a checked file. */
+export function Proved({
+  report: { kind, trxs, values = [], history },
+}: {
+  report: Report;
+}): JSX.Element | null {
+  if (history) return <Changes history={history} />;
   const [value, other] = values;
   if (other) return <Values values={values} />;
   if (value) {
@@ -104,14 +141,14 @@ interface SaysProps {
 }
 
 export function Says({ report, fromNode = false, children }: SaysProps): JSX.Element {
-  const result = report.kind === "receipt" ? report.trxs?.[0]?.result : undefined;
+  const { result, refusal } = (report.kind === "receipt" ? report.trxs?.[0] : undefined) ?? {};
   const { facts, warnings, basis } = report;
   const failed = result && result.status !== "done";
   return (
     <div class={failed || warnings.length > 0 ? "banner warn" : "banner good"}>
       <p class="strong" role="status">
         <Foreign>{report.says}</Foreign>
-        {failed && ` But ${describeResult(result)}.`}
+        {failed && <Foreign>{` But ${describeResult(result, refusal)}.`}</Foreign>}
       </p>
       {warnings.map((warning) => (
         <p key={warning} class="strong">
@@ -120,7 +157,7 @@ export function Says({ report, fromNode = false, children }: SaysProps): JSX.Ele
       ))}
       <p>{trustText(report, fromNode)}</p>
       {children}
-      {basis && <Basis basis={basis} />}
+      {basis && <Basis basis={basis} at={report.at} />}
       <details open={!fromNode}>
         <summary>Details</summary>
         <Facts

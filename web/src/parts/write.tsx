@@ -12,10 +12,16 @@ export function Writing({
   send,
   button,
   cancel,
+  other,
+  explain,
   children,
 }: {
   send: () => Promise<JSX.Element | undefined>;
   cancel?: () => void;
+  /** A second button for the same fields. */
+  other?: { button: string; send: () => Promise<JSX.Element> } | undefined;
+  /** Adds to an error of `send`. */
+  explain?: (problem: Problem) => ComponentChildren;
   button: string;
   children: ComponentChildren;
 }): JSX.Element {
@@ -31,12 +37,12 @@ export function Writing({
       </details>
     );
   }
-  const submit = (event: Event): void => {
+  const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     setBusy(true);
     setDone(undefined);
     setProblem(undefined);
-    send()
+    (other && event.submitter?.hasAttribute("data-other") ? other.send() : send())
       .then(setDone, (error: unknown) => setProblem(problemOf(error)))
       .finally(() => setBusy(false));
   };
@@ -47,6 +53,11 @@ export function Writing({
         <button type="submit" disabled={busy}>
           {button}
         </button>
+        {other && (
+          <button type="submit" class="quiet" disabled={busy} data-other>
+            {other.button}
+          </button>
+        )}
         {cancel && (
           <button type="button" class="quiet" disabled={busy} onClick={cancel}>
             Cancel
@@ -54,7 +65,7 @@ export function Writing({
         )}
       </div>
       <div role="status">{busy ? "Sending…" : done}</div>
-      {problem && <Trouble problem={problem} />}
+      {problem && <Trouble problem={problem}>{explain?.(problem)}</Trouble>}
     </form>
   );
 }

@@ -5,7 +5,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import type { TxStatus } from "../../answers";
 import { path, Problem, write } from "../../api";
 import { number, short } from "../../format";
-import { keyLink, trxLink } from "../../links";
+import { keyLink, rulesLink, trxLink } from "../../links";
 import { sameValue, type Place } from "../../maps";
 import { Foreign, Prose } from "../../parts/basics";
 import { Writing } from "../../parts/write";
@@ -58,9 +58,26 @@ function useSend(): Send {
 const REASONS: Readonly<Record<string, string>> = {
   condition_failed: "its condition did not hold",
   not_a_writer: "this node's member may not write the key",
+  refused_by_rule: "a rule has refused it",
+  not_a_number: "the value is no whole number, or the sum would overflow",
   trx_dropped: "the node has dropped it",
   trx_expired: "it has expired",
 };
+
+/** Where to look after a rule has refused a write. */
+const refusalLinks =
+  (group: string) =>
+  ({ cause, details: { transaction_id: transaction } }: Problem): JSX.Element | false =>
+    cause === "refused_by_rule" && (
+      <p class="row">
+        <a href={rulesLink(group)}>Show the rules</a>
+        {transaction ? (
+          <a href={trxLink(group, transaction)}>Show the receipt</a>
+        ) : (
+          "No block has this write, so it has no receipt."
+        )}
+      </p>
+    );
 
 /** Follows a write until it is final. */
 function Outcome({ group, sent, verb }: { group: string; sent: TxStatus; verb: string }): JSX.Element {
@@ -162,7 +179,7 @@ export function NewKeyForm({ group, suggested }: { group: string; suggested: str
     );
   };
   return (
-    <Writing send={submit} button="Write">
+    <Writing send={submit} button="Write" explain={refusalLinks(group)}>
       <label>
         Map
         <input required value={map} onInput={(event) => setMap(event.currentTarget.value)} />
@@ -210,7 +227,12 @@ function ChangeForm({ place, value, deletes, close }: ChangeProps): JSX.Element 
   };
   return (
     <>
-      <Writing send={submit} button={deletes ? "Delete the key" : "Write"} cancel={() => close()}>
+      <Writing
+        send={submit}
+        button={deletes ? "Delete the key" : "Write"}
+        cancel={() => close()}
+        explain={refusalLinks(place.group)}
+      >
         {deletes ? (
           <p>The key loses its value. Its history stays on the ledger.</p>
         ) : (

@@ -2,113 +2,28 @@
 import type { JSX } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 
-import type { Group } from "../../answers";
-import { bytes, number } from "../../format";
-import { blockLink, mapLink, trxLink } from "../../links";
-import { isSystem, readHistory, readValue, type Change, type Place } from "../../maps";
-import { Asking, Foreign, Key, Part, Prose, State, Trouble, When } from "../../parts/basics";
-import { Pager, usePages } from "../../parts/pager";
-import { Prove } from "../../parts/prove";
+import { bytes } from "../../format";
+import { mapLink } from "../../links";
+import { isSystem, readValue, versionOf, type Place } from "../../maps";
+import { Asking, Part, Prose, Trouble } from "../../parts/basics";
+import { Prove, provesPast } from "../../parts/prove";
 import { KeyName, MapName, WholeValue } from "../../parts/value";
 import { useLive } from "../../use";
+import type { GroupProps } from "../group";
+import { KeyRules } from "../rules/page";
 import { EditKey } from "./edit";
+import { History } from "./history";
+import { NO_PROOF } from "./past";
 import { KeyWriters } from "./writers";
 
-interface Props {
-  group: Group;
+interface Props extends GroupProps {
   place: Place;
   version: string;
 }
 
-function Sender({ change: { sender, caller }, group }: { change: Change; group: Group }): JSX.Element {
-  if (sender === null) return <span>sender not recorded</span>;
-  if (group.consensus_type !== "CFT") return <Key value={sender} own={sender === group.user_pubkey} />;
-  return (
-    <span>
-      {caller && (
-        <>
-          <Foreign>{caller === "local" ? "local caller" : caller.replace(":", " ")}</Foreign> at{" "}
-        </>
-      )}
-      node <Key value={sender} to={`#/group/${group.group_id}/members`} />
-    </span>
-  );
-}
-
-function Entry({ change, group }: { change: Change; group: Group }): JSX.Element {
-  const { before, after, at, block, trx_id: trx } = change;
-  const [id, service] = [group.group_id, group.consensus_type === "CFT"];
-  return (
-    <li>
-      <p class="byline">
-        {after === null ? (
-          <State mood="bad">deleted</State>
-        ) : before === null ? (
-          <State mood="good">created</State>
-        ) : (
-          <State mood="plain">written</State>
-        )}
-        <Sender change={change} group={group} />
-        {at === undefined ? <span>time not recorded</span> : <When at={at} />}
-        <span class="end">
-          {!service && <a href={blockLink(id, block)}>block {number(block)}</a>}
-          {trx && <a href={trxLink(id, trx)}>transaction{service && ` ${trx}`}</a>}
-        </span>
-      </p>
-      <dl class="change">
-        {before !== null && (
-          <div class="before">
-            <dt>Before</dt>
-            <dd>
-              {before === undefined ? <em>this node does not know</em> : <WholeValue value={before} raw />}
-            </dd>
-          </div>
-        )}
-        {after !== null && (
-          <div class="after">
-            <dt>After</dt>
-            <dd>
-              <WholeValue value={after} raw />
-            </dd>
-          </div>
-        )}
-      </dl>
-    </li>
-  );
-}
-
-function History({ group, place, version }: Props): JSX.Element {
-  const pages = usePages<string>();
-  const from = pages.from ?? "";
-  const { data, problem } = useLive(from, from || version, (signal) => readHistory(place, from, signal));
-  return (
-    <>
-      {data ? problem && <Trouble problem={problem} /> : <Asking problem={problem} />}
-      <ul class="feed" aria-label="History">
-        {data?.changes.map((change) => (
-          <Entry key={change.offset} change={change} group={group} />
-        ))}
-      </ul>
-      {data?.changes.length === 0 && (
-        <p class="empty">
-          {from || data.next
-            ? "No changes in this part of the ledger."
-            : "This node knows no write of this key."}
-        </p>
-      )}
-      {data?.missing && (
-        <p class="note">
-          This node does not know the writes of {group.consensus_type === "CFT" ? "transactions" : "blocks"}{" "}
-          {number(data.missing.first)} to {number(data.missing.last)}. Another node may know more changes.
-        </p>
-      )}
-      <Pager pages={pages} next={data?.next} labels={["Newer changes", "Older changes"]} />
-    </>
-  );
-}
-
 export function KeyPage(props: Props): JSX.Element {
-  const { group, place, version } = props;
+  const { group, status, place, version } = props;
+  const isPresent = place.at === undefined;
   const { data: value, problem, again } = useLive("value", version, (signal) => readValue(place, signal));
   const heading = useRef<HTMLHeadingElement>(null);
   useEffect(() => heading.current?.focus(), []);
@@ -117,7 +32,7 @@ export function KeyPage(props: Props): JSX.Element {
     <>
       <section class="part" aria-label="Value">
         <p class="byline">
-          <a href={mapLink(place.group, place.map)}>
+          <a href={mapLink(place.group, place.map, place.at)}>
             <span aria-hidden="true">‹ </span>
             <MapName name={place.map} />
           </a>
@@ -132,13 +47,15 @@ export function KeyPage(props: Props): JSX.Element {
           <>
             {problem && <Trouble problem={problem} />}
             <WholeValue value={value} />
-            {!isSystem(place.map) && <EditKey place={place} value={value} written={again} />}
+            {isPresent && !isSystem(place.map) && <EditKey place={place} value={value} written={again} />}
           </>
         )}
       </section>
       {value !== undefined && (
         <Part title="Proof">
-          {service && !place.map.startsWith("public:") ? (
+          {!isPresent && !provesPast(status) ? (
+            <p class="note">{NO_PROOF}</p>
+          ) : service && !place.map.startsWith("public:") ? (
             <p class="note">
               <Prose text="A `cft` group proves only values of maps whose names begin with `public:`. Its ledger has the others in encrypted form." />
             </p>
@@ -148,11 +65,14 @@ export function KeyPage(props: Props): JSX.Element {
         </Part>
       )}
       <Part title="History">
-        <History {...props} />
+        <History {...props} version={versionOf(status)} />
       </Part>
-      <Part title="Who may write">
-        <KeyWriters {...props} />
-      </Part>
+      {isPresent && !isSystem(place.map) && <KeyRules status={status} place={place} />}
+      {isPresent && (
+        <Part title="Who may write">
+          <KeyWriters {...props} />
+        </Part>
+      )}
     </>
   );
 }

@@ -1,23 +1,20 @@
 /** The maps of a group: the tree of keys, and beside it the chosen key, or a form for a new one. */
 import type { JSX } from "preact";
 
-import type { Status } from "../../answers";
-import { mapLink } from "../../links";
-import { isSystem, readMaps } from "../../maps";
+import { keyLink, mapLink } from "../../links";
+import { isSystem, readMaps, versionOf } from "../../maps";
 import { Asking, Part } from "../../parts/basics";
 import { keyOf } from "../../text";
 import { useLive } from "../../use";
 import type { GroupProps } from "../group";
 import { NewKeyForm } from "./edit";
 import { KeyPage } from "./key";
+import { Moment, PastMap } from "./past";
 import { MapLabel, Tree } from "./tree";
 import { AllWriters } from "./writers";
 
 /** Maps on the group's overview. */
 const LISTED = 8;
-
-/** Changes whenever a map may have changed. */
-const versionOf = (status: Status): string => status.committed_transaction_id ?? String(status.head);
 
 export function FirstMaps({ group: { group_id: id }, status }: GroupProps): JSX.Element {
   const { data, problem } = useLive(id, versionOf(status), (signal) => readMaps(id, "", signal));
@@ -37,34 +34,54 @@ export function FirstMaps({ group: { group_id: id }, status }: GroupProps): JSX.
   );
 }
 
-export function MapsPage({ group, status, route }: GroupProps & { route: string[] }): JSX.Element {
-  const [id, version] = [group.group_id, versionOf(status)];
+/** With `at` it shows the maps after that block. */
+export function MapsPage({
+  group,
+  status,
+  route,
+  at,
+}: GroupProps & { route: string[]; at?: number }): JSX.Element {
+  const [id, version] = [group.group_id, at === undefined ? versionOf(status) : ""];
   const [map, what, ...key] = route;
-  const place = map && what === "key" ? { group: id, map, key: keyOf(key.join("/")) } : undefined;
+  const place = map && what === "key" ? { group: id, map, key: keyOf(key.join("/")), at } : undefined;
+  const linkAt = (block?: number): string =>
+    place ? keyLink(id, place.map, place.key, block) : mapLink(id, map, block);
   return (
-    <div class={place ? "columns maps chosen" : "columns maps"}>
-      <Part title="Maps" action={place && <a href={mapLink(id, map)}>New key</a>}>
-        <Tree group={id} version={version} map={map} chosen={place?.key} />
-      </Part>
-      <div key={JSON.stringify(route)}>
-        {place ? (
-          <KeyPage group={group} place={place} version={version} />
-        ) : (
-          <>
-            <Part title="New key">
-              <NewKeyForm
-                group={id}
-                suggested={
-                  map && !isSystem(map) ? map : group.encryption_type === "PRIVATE" ? "notes" : "public:notes"
-                }
-              />
-            </Part>
-            <Part title="Who may write">
-              <AllWriters group={group} version={version} />
-            </Part>
-          </>
-        )}
+    <>
+      <Moment group={group} at={at} linkAt={linkAt} />
+      <div key={at} class={place ? "columns maps chosen" : "columns maps"}>
+        <Part
+          title="Maps"
+          action={place && <a href={mapLink(id, map, at)}>{at === undefined ? "New key" : "Whole map"}</a>}
+        >
+          <Tree group={id} version={version} map={map} chosen={place?.key} at={at} />
+        </Part>
+        <div key={JSON.stringify(route)}>
+          {place ? (
+            <KeyPage group={group} status={status} place={place} version={version} />
+          ) : at !== undefined ? (
+            <PastMap group={group} status={status} map={map} at={at} />
+          ) : (
+            <>
+              <Part title="New key">
+                <NewKeyForm
+                  group={id}
+                  suggested={
+                    map && !isSystem(map)
+                      ? map
+                      : group.encryption_type === "PRIVATE"
+                        ? "notes"
+                        : "public:notes"
+                  }
+                />
+              </Part>
+              <Part title="Who may write">
+                <AllWriters group={group} version={version} />
+              </Part>
+            </>
+          )}
+        </div>
       </div>
-    </div>
+    </>
   );
 }

@@ -70,7 +70,7 @@ function Folder({ prefix, level, version, chosen }: FolderProps): JSX.Element {
             <li key={spell(child.key)}>
               <a
                 class="leaf"
-                href={keyLink(prefix.group, prefix.map, child.key)}
+                href={keyLink(prefix.group, prefix.map, child.key, prefix.at)}
                 aria-current={chosen && same(chosen, child.key) ? "true" : undefined}
               >
                 {name(child.key)}{" "}
@@ -100,7 +100,7 @@ function Folder({ prefix, level, version, chosen }: FolderProps): JSX.Element {
   );
 }
 
-export function MapLabel({ map }: { map: MapInfo }): JSX.Element {
+export function MapLabel({ map }: { map: Pick<MapInfo, "name"> & Partial<MapInfo> }): JSX.Element {
   return (
     <>
       <span class="name strong">
@@ -108,7 +108,7 @@ export function MapLabel({ map }: { map: MapInfo }): JSX.Element {
       </span>{" "}
       <span class="count">
         {map.encrypted && "encrypted · "}
-        {plural(map.keys, "key")}
+        {map.keys !== undefined && plural(map.keys, "key")}
       </span>
     </>
   );
@@ -120,16 +120,29 @@ interface TreeProps {
   /** The map and the key that the address names. */
   map: string | undefined;
   chosen: Uint8Array | undefined;
+  at: number | undefined;
 }
 
-export function Tree({ group, version, map, chosen }: TreeProps): JSX.Element {
+/** A node lists only the maps that have keys now, with their present counts, and keeps no past of the system's. */
+function pastMaps(
+  present: MapInfo[],
+  named: string | undefined,
+): (Pick<MapInfo, "name"> & Partial<MapInfo>)[] {
+  const names = present.filter(({ system }) => !system).map(({ name }) => name);
+  return (named === undefined || names.includes(named) ? names : [named, ...names]).map((name) => ({ name }));
+}
+
+export function Tree({ group, version, map, chosen, at }: TreeProps): JSX.Element {
   const [typed, setTyped] = useState("");
   const prefix = useSettled(typed);
   const [system, setSystem] = useState(false);
   const pages = usePages<string>();
   const from = pages.from ?? "";
   const { data, problem } = useLive(from, version, (signal) => readMaps(group, from, signal));
-  const maps = data?.maps.filter((one) => system || !one.system || one.name === map);
+  const maps =
+    data && at !== undefined
+      ? pastMaps(data.maps, map)
+      : data?.maps.filter((one) => system || !one.system || one.name === map);
   return (
     <>
       <div class="toolbar">
@@ -151,7 +164,7 @@ export function Tree({ group, version, map, chosen }: TreeProps): JSX.Element {
           >
             <Folder
               key={prefix}
-              prefix={{ group, map: one.name, key: keyOf(prefix) }}
+              prefix={{ group, map: one.name, key: keyOf(prefix), at }}
               level={0}
               version={version}
               chosen={one.name === map ? chosen : undefined}
@@ -160,14 +173,16 @@ export function Tree({ group, version, map, chosen }: TreeProps): JSX.Element {
         ))}
       </ul>
       <Pager pages={pages} next={data?.next} labels={["Previous maps", "Next maps"]} />
-      <label class="check small">
-        <input
-          type="checkbox"
-          checked={system}
-          onChange={(event) => setSystem(event.currentTarget.checked)}
-        />
-        Show system maps
-      </label>
+      {at === undefined && (
+        <label class="check small">
+          <input
+            type="checkbox"
+            checked={system}
+            onChange={(event) => setSystem(event.currentTarget.checked)}
+          />
+          Show system maps
+        </label>
+      )}
     </>
   );
 }

@@ -7,7 +7,8 @@ import { get, path } from "../../api";
 import { GroupOwners } from "../../consortium";
 import { plural } from "../../format";
 import { isSystem, ruleFor, type Place } from "../../maps";
-import { Asking, Foreign, Keys, Prose, Table } from "../../parts/basics";
+import { Asking, Keys, Prose, Table } from "../../parts/basics";
+import { Scope } from "../../parts/rule";
 import { useLive, type Polled } from "../../use";
 
 interface Props {
@@ -29,28 +30,6 @@ function useWriters({ group, version }: Props): Polled<Writers> {
 function Allowed({ rule, own }: { rule: WriterRule; own: string }): JSX.Element {
   if (rule.everyone) return <>every member</>;
   return rule.writers.length > 0 ? <Keys values={rule.writers} own={own} /> : <>no member</>;
-}
-
-function Scope({ rule: { map, prefix } }: { rule: WriterRule }): JSX.Element {
-  return (
-    <span>
-      {map === "*" ? (
-        "all maps"
-      ) : (
-        <code>
-          <Foreign>{map}</Foreign>
-        </code>
-      )}
-      {prefix !== "" && (
-        <>
-          , keys that begin with{" "}
-          <code>
-            <Foreign>{prefix}</Foreign>
-          </code>
-        </>
-      )}
-    </span>
-  );
 }
 
 function WhoDecides({ writers: { votes_needed: votes } }: { writers: Writers }): JSX.Element {

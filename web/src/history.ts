@@ -1,0 +1,93 @@
+/** Reads the history of a key from its proofs, page by page. */
+import type { Group } from "./answers";
+import { get, path, Problem } from "./api";
+import { HISTORY_PAGE, type Change, type Place } from "./maps";
+import { verify } from "./verify/ask";
+import { fromHex, toBase64, toHex, utf8ToBytes } from "./verify/bytes";
+import { requireCovered } from "./verify/covered";
+import type { Report } from "./verify/file";
+import { Refused } from "./verify/refused";
+import { versionText } from "./verify/version";
+
+/** The code of a `Problem` with a proof that does not hold. */
+export const FALSE_PROOF = "false_proof";
+
+/** The version with which a page begins, and what the pages before it have proved. */
+export interface PageStart {
+  version: string;
+  /** Their writes. */
+  count: number;
+  /** The block up to which the key has no later write. */
+  upTo: number;
+}
+
+export interface ProvedPage extends Omit<PageStart, "version"> {
+  changes: Change[];
+  next: PageStart | null;
+  /** Whether the key had a value before the first block of format 5. */
+  isUpgraded: boolean;
+  report: Report;
+}
+
+export const historyClaim = ({ map, key }: Place, limit: number): string =>
+  path`map=${map}&key_hex=${toHex(key)}&history=true&limit=${limit}`;
+
+async function checked(
+  group: Group,
+  place: Place,
+  from: PageStart | undefined,
+  file: object,
+): Promise<Report> {
+  try {
+    const cipher = group.cipher_key ? fromHex(group.cipher_key, "the cipher key") : undefined;
+    const report = await verify(utf8ToBytes(JSON.stringify(file)), "", { cipher, allowTakeover: true });
+    const subject = {
+      group: place.group,
+      owner: group.owner_pubkey,
+      map: place.map,
+      key: toBase64(place.key),
+    };
+    requireCovered(report.covered, { ...subject, ...(from ? { version: from.version } : { latest: true }) });
+    return report;
+  } catch (error) {
+    throw error instanceof Refused ? new Problem(0, FALSE_PROOF, error.message) : error;
+  }
+}
+
+/** One page, newest first. It asks for one more write than it shows, whose value is the one before the last shown. */
+export async function readProvedHistory(
+  group: Group,
+  place: Place,
+  from: PageStart | undefined,
+  signal: AbortSignal,
+): Promise<ProvedPage> {
+  const claim = historyClaim(place, HISTORY_PAGE + 1) + (from ? path`&version=${from.version}` : "");
+  const report = await checked(
+    group,
+    place,
+    from,
+    await get(path`api/v1/group/${place.group}/proof?` + claim, signal),
+  );
+  if (!report.history) throw new Problem(0, FALSE_PROOF, "it is no proof of a history");
+  const { changes: writes, next: before } = report.history;
+  const isFirstEver = before.block === 0 && before.place === 0;
+  const shown = writes.slice(
+    0,
+    Math.min(HISTORY_PAGE, before.block === 0 ? Infinity : Math.max(1, writes.length - 1)),
+  );
+  const changes = shown.map(({ version, value, trxId, time }, at) => ({
+    ...{
+      offset: versionText(version),
+      block: version.block,
+      trx_id: trxId,
+      sender: null,
+      at: time,
+      after: value,
+    },
+    before: at + 1 < writes.length ? writes[at + 1]?.value : isFirstEver ? null : undefined,
+  }));
+  const proved = { count: (from?.count ?? 0) + shown.length, upTo: from?.upTo ?? report.covered.block ?? 0 };
+  const version = writes[shown.length]?.version ?? before;
+  const next = version.block > 0 ? { ...proved, version: versionText(version) } : null;
+  return { ...proved, changes, next, isUpgraded: before.block === 0 && !isFirstEver, report };
+}

@@ -1,0 +1,200 @@
+/** Forms by which an owner sets, tries and removes a rule. */
+import type { JSX } from "preact";
+import { useContext, useEffect, useRef, useState } from "preact/hooks";
+
+import { path, problemOf, write } from "../../api";
+import { GroupOwners, type Proposal } from "../../consortium";
+import { number, plural } from "../../format";
+import { proposalLink } from "../../links";
+import { Foreign, Prose, Table, Trouble } from "../../parts/basics";
+import { usePage } from "../../parts/payload";
+import { PRESETS } from "../../parts/rule";
+import { Writing } from "../../parts/write";
+import { aroundMistake, type Rule, type RuleCheck } from "../../rules";
+import { useApi } from "../../use";
+import { ALL_MAPS } from "../../verify/rules";
+
+/** Pages of a thousand entries that a trial reads. `quorate kv rules check` reads all. */
+const TRIED_PAGES = 10;
+
+async function propose(group: string, change: object): Promise<string> {
+  const to = path`api/v1/group/${group}/rules`;
+  return (await write<{ proposal_id: string }>(to, JSON.stringify(change))).proposal_id;
+}
+
+const useNeedsOthers = (): boolean => (useContext(GroupOwners)?.threshold ?? 1) > 1;
+
+/** Follows a proposal. One owner's act is one, too. */
+export function Proposed({ group, id, done }: { group: string; id: string; done: string }): JSX.Element {
+  const { data } = useApi<Proposal>(path`api/v1/group/${group}/proposals/${id}`, 1000);
+  const link = <a href={proposalLink(group, id)}>The proposal</a>;
+  if (!data?.stored)
+    return <p class="banner warn">Accepted, but not final yet. {link} waits to be ordered.</p>;
+  if (data.status === "done") return <p class="banner good">{done}</p>;
+  if (data.status === "open") {
+    return (
+      <p class="banner warn">
+        Nothing has changed yet. {link} has {data.approvals} of {plural(data.threshold, "approval")}.
+      </p>
+    );
+  }
+  return (
+    <p class="banner bad">
+      Nothing has changed. {link} has ended as{" "}
+      <Foreign>{data.status + (data.reason ? `: ${data.reason}` : "")}</Foreign>.
+    </p>
+  );
+}
+
+export function RemoveRule({
+  group,
+  rule: { map, prefix },
+  close,
+}: {
+  group: string;
+  rule: Rule;
+  close: (proposal?: string) => void;
+}): JSX.Element {
+  const send = async (): Promise<undefined> => {
+    close(await propose(group, { action: "remove", map, prefix }));
+  };
+  return (
+    <Writing
+      send={send}
+      button={useNeedsOthers() ? "Propose the removal" : "Remove the rule"}
+      cancel={() => close()}
+    >
+      <p>Later writes need not satisfy it. The ledger keeps that act.</p>
+    </Writing>
+  );
+}
+
+function Refused({ found: { checked, refused, next } }: { found: RuleCheck }): JSX.Element {
+  const [shown, pager] = usePage(refused, "entries");
+  return (
+    <>
+      <p class={refused.length > 0 ? "banner warn" : "banner good"}>
+        The draft refuses {number(refused.length)} of {next !== null && "the first "}
+        {plural(checked, "stored value")}.{refused.length > 0 && " A rule leaves stored values as they are."}
+        {next !== null && <Prose text=" `quorate kv rules check` reads all." />}
+      </p>
+      {refused.length > 0 && (
+        <Table
+          caption="Refused entries"
+          columns={["Key", "Why"]}
+          rows={shown.map(({ key, message }, place) => ({
+            key: place,
+            cells: [<Foreign>{key}</Foreign>, <Foreign>{message}</Foreign>],
+          }))}
+        />
+      )}
+      {pager}
+    </>
+  );
+}
+
+async function tryOnEntries(group: string, draft: Rule): Promise<JSX.Element> {
+  const found: RuleCheck = { checked: 0, refused: [], next: "" };
+  for (let left = TRIED_PAGES; left > 0 && found.next !== null; left -= 1) {
+    const body = JSON.stringify({ ...draft, from: found.next });
+    const page = await write<RuleCheck>(path`api/v1/group/${group}/rules/check`, body);
+    [found.checked, found.next] = [found.checked + page.checked, page.next];
+    found.refused.push(...page.refused);
+  }
+  return <Refused found={found} />;
+}
+
+/** Shows a mistake in the expression at its place, and throws any other error again. */
+function marked(expression: string, error: unknown): JSX.Element {
+  const problem = problemOf(error);
+  const [before, part, after] = aroundMistake(expression, problem) ?? [];
+  if (before === undefined) throw problem;
+  return (
+    <Trouble problem={problem}>
+      <pre class="expression">
+        <Foreign>{before}</Foreign>
+        <mark>{part?.trim() ? <Foreign>{part}</Foreign> : " "}</mark>
+        <Foreign>{after ?? ""}</Foreign>
+      </pre>
+    </Trouble>
+  );
+}
+
+/** `from` fills the form whenever it is another object. */
+export function RuleForm({ group, from }: { group: string; from: Rule | undefined }): JSX.Element {
+  const [typed, setTyped] = useState<Rule>({ map: "", prefix: "", expression: "" });
+  const [preset, setPreset] = useState("");
+  const first = useRef<HTMLInputElement>(null);
+  useEffect(() => {
+    if (!from) return;
+    setTyped(from);
+    setPreset(PRESETS.has(from.expression) ? from.expression : "");
+    first.current?.focus();
+  }, [from]);
+  const draft = { ...typed, expression: preset || typed.expression };
+  const field = (name: keyof Rule) => ({
+    value: typed[name],
+    spellcheck: false,
+    onInput: (event: { currentTarget: { value: string } }) =>
+      setTyped({ ...typed, [name]: event.currentTarget.value }),
+  });
+  const marking = (job: () => Promise<JSX.Element>) => () =>
+    job().catch((error: unknown) => marked(draft.expression, error));
+  const send = marking(async () => {
+    const id = await propose(group, { action: "set", ...draft });
+    return <Proposed key={id} group={group} id={id} done="The rule is in force." />;
+  });
+  const trial = { button: "Try it on the stored values", send: marking(() => tryOnEntries(group, draft)) };
+  return (
+    <Writing
+      send={send}
+      button={useNeedsOthers() ? "Propose the rule" : "Set the rule"}
+      other={typed.map === ALL_MAPS ? undefined : trial}
+    >
+      <label>
+        Map
+        <input required placeholder="orders" ref={first} {...field("map")} />
+      </label>
+      <p class="hint">
+        <Prose text="`*` stands for all maps, and `TITLE/MAP` or `TITLE/*` for those of a parallel chain. The rule replaces one with the same map and prefix." />
+      </p>
+      <label>
+        Only keys that begin with
+        <input {...field("prefix")} />
+      </label>
+      <fieldset>
+        <legend>Rule</legend>
+        {[...PRESETS, ["", ["Expression"]] as const].map(([expression, [name, meaning]]) => (
+          <label key={name} class="check">
+            <input
+              type="radio"
+              name="preset"
+              checked={preset === expression}
+              onChange={() => setPreset(expression)}
+            />
+            <span>
+              {name} {meaning && <span class="small">({meaning})</span>}
+            </span>
+          </label>
+        ))}
+      </fieldset>
+      {preset === "" && (
+        <>
+          <label>
+            Each write must satisfy
+            <textarea
+              required
+              class="code"
+              rows={4}
+              placeholder="type(new) == int && new >= 0"
+              {...field("expression")}
+            />
+          </label>
+          <p class="hint">
+            <Prose text="A subset of CEL. It sees `old` and `new` (`null`: no value), `key`, `sender`, `time`, `writes` and `get(map, key)`." />
+          </p>
+        </>
+      )}
+    </Writing>
+  );
+}

@@ -1,0 +1,59 @@
+/** The keys that a rule covers, and its expression. Others have written both. */
+import type { JSX } from "preact";
+
+import { utf8ToBytes } from "../verify/bytes";
+import { ALL_MAPS, APPEND_ONLY, WRITE_ONCE, type Coverage } from "../verify/rules";
+import { Foreign, State } from "./basics";
+import { KeyName, MapName } from "./value";
+
+/** The rules that need no expression: their names, and what they mean. */
+export const PRESETS = new Map([
+  [APPEND_ONLY, ["Append only", "keys are created, and never changed or deleted"]],
+  [WRITE_ONCE, ["Write once", "the same, but a writer may send the same value again"]],
+]);
+
+export function Scope({ rule: { map, prefix } }: { rule: Coverage }): JSX.Element {
+  return (
+    <span>
+      {map === ALL_MAPS ? (
+        "all maps"
+      ) : (
+        <code>
+          <MapName name={map} />
+        </code>
+      )}
+      {prefix !== "" && (
+        <>
+          , keys that begin with{" "}
+          <code>
+            <KeyName name={utf8ToBytes(prefix)} />
+          </code>
+        </>
+      )}
+    </span>
+  );
+}
+
+/** It is never cut off or scrolled, because line breaks could then hide its end. */
+export function Expression({
+  rule,
+  children,
+}: {
+  rule: Coverage & { expression: string };
+  children?: JSX.Element | false;
+}): JSX.Element {
+  const [preset] = PRESETS.get(rule.expression) ?? [];
+  return (
+    <>
+      <div class="heading">
+        <span class="strong">
+          <Scope rule={rule} /> {preset && <State mood="plain">{preset.toLowerCase()}</State>}
+        </span>
+        {children}
+      </div>
+      <pre class="expression">
+        <Foreign>{rule.expression}</Foreign>
+      </pre>
+    </>
+  );
+}

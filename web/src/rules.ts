@@ -1,0 +1,54 @@
+/** The rules for values, as the API answers them, and how pages get them. */
+import type { Status } from "./answers";
+import { get, path, type Problem } from "./api";
+import { startsWith, versionOf, type Place } from "./maps";
+import { useLive, type Polled } from "./use";
+import { FORMAT_WITH_HISTORY } from "./verify/block";
+import { utf8ToBytes } from "./verify/bytes";
+import { ALL_MAPS, type Coverage } from "./verify/rules";
+
+export interface Rule extends Coverage {
+  expression: string;
+}
+
+/** One page of the entries that a draft would refuse. */
+export interface RuleCheck {
+  checked: number;
+  refused: { key: string; message: string }[];
+  next: string | null;
+}
+
+/** A `cft` group has no block format. */
+export const canHaveRules = ({ block_format: format }: Status): boolean =>
+  (format ?? FORMAT_WITH_HISTORY) >= FORMAT_WITH_HISTORY;
+
+export function useRules(status: Status): Polled<Rule[]> {
+  const from = path`api/v1/group/${status.group_id}/rules`;
+  return useLive(
+    canHaveRules(status) ? from : undefined,
+    versionOf(status),
+    async (signal) => (await get<{ rules: Rule[] }>(from, signal)).rules,
+  );
+}
+
+/** A rule with a slash in its map's name is that of a parallel chain. */
+export const covers = ({ map, prefix }: Coverage, place: Place): boolean =>
+  (map === ALL_MAPS || (map === place.map && !map.includes("/"))) &&
+  startsWith(place.key, utf8ToBytes(prefix));
+
+/** How the node places a mistake: the part in quotes and with escapes, then line and column in characters. */
+const PLACE = /at "((?:[^"\\]|\\.)*)" \(line (\d+), column (\d+)\)/;
+
+/** An expression, cut before and after the mistake that the node has found in it. */
+export function aroundMistake(
+  expression: string,
+  { cause, message }: Problem,
+): [string, string, string] | undefined {
+  const [, part, line, column] = (cause === "invalid_rule" ? PLACE.exec(message) : null) ?? [];
+  if (part === undefined) return undefined;
+  const above = expression.split("\n", Number(line) - 1);
+  const start = above.reduce((sum, text) => sum + Array.from(text).length + 1, Number(column) - 1);
+  const end = start + (part.match(/\\u\{\w+\}|\\?./gu)?.length ?? 0);
+  const cut = (from: number, to?: number): string => Array.from(expression).slice(from, to).join("");
+  return [cut(0, start), cut(start, end), cut(end)];
+}
