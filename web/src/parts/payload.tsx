@@ -14,7 +14,7 @@ import { describeResult } from "../verify/block";
 import { fromBase64, fromHex } from "../verify/bytes";
 import { contentOf, type Content, type TrxReport, type Write } from "../verify/content";
 import { GOVERN, TRX_TYPES } from "../verify/trx";
-import { Asking, Foreign, Key, Short, State, Table, When } from "./basics";
+import { Asking, Foreign, Key, Prose, Short, State, Table, When } from "./basics";
 import { Pager, usePages } from "./pager";
 import { BriefPost, BriefValue, KeyName, MapName, WholeValue } from "./value";
 
@@ -122,8 +122,16 @@ function BriefContent({ content }: { content: Content }): JSX.Element {
 export function WholeContent({ content, group }: { content: Content } & Linked): JSX.Element {
   if (content.kind === "post") return <WholeValue value={content.bytes} />;
   if (content.kind === "writes") return <Writes writes={content.writes} group={group} />;
-  // The maps of chains have no pages.
-  if (content.kind === "parts") return <Writes writes={allWrites(content)} />;
+  if (content.kind === "parts") {
+    return (
+      <>
+        <Writes writes={allWrites(content)} />
+        <p class="note">
+          <Prose text="The block's result does not tell whether a chain has taken its part, or whether writes that have waited for it were done. `quorate para trx` does." />
+        </p>
+      </>
+    );
+  }
   if (content.kind !== "private")
     return (
       <p>

@@ -124,6 +124,21 @@ test("a partner rejects a proposal, and the members' page has roles, quotas and 
   await checkSizes(view);
 });
 
+test("a partner's rule is only a proposal until the other has approved it", async () => {
+  await view.open(`group/${group}/rules`);
+  await view.page.getByLabel("Map", { exact: true }).fill("audit");
+  await view.page.getByLabel("Write once").check();
+  await view.page.getByRole("button", { name: "Propose the rule" }).click();
+  await text("has 1 of 2 approvals");
+  await text("No rules.");
+  const id = (await view.page.getByRole("link", { name: "The proposal" }).getAttribute("href"))
+    ?.split("/")
+    .at(-1);
+  await quorate("proposal", "approve", group, id ?? "", "--api", alice.api);
+  await view.page.getByRole("list", { name: "Rules" }).getByText("write once").waitFor();
+  await checkSizes(view);
+});
+
 test("history and transactions have names and open under each key, and a removed node says so", async () => {
   const put = async (node: Alone, value: string): Promise<string> =>
     quorate("kv", "put", "orders", "1", value, "--group", group, "--api", node.api);

@@ -183,7 +183,10 @@ function Proved(props: Props & { showListed: () => void }): JSX.Element {
           </button>
         </p>
       )}
-      <p class="small">{trustText(report, true)} The senders are the node's word.</p>
+      <p class="small">
+        {trustText(report, true)} <Foreign>{report.warnings.join(" ")}</Foreign> The senders are the node's
+        word.
+      </p>
       <details>
         <summary>The proof of this history</summary>
         <Prove group={group} what={{ history: place }} />

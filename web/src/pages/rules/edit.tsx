@@ -149,14 +149,14 @@ export function RuleForm({ group, from }: { group: string; from: Rule | undefine
     <Writing
       send={send}
       button={useNeedsOthers() ? "Propose the rule" : "Set the rule"}
-      other={typed.map === ALL_MAPS ? undefined : trial}
+      other={typed.map.split("/").at(-1) === ALL_MAPS ? undefined : trial}
     >
       <label>
         Map
         <input required placeholder="orders" ref={first} {...field("map")} />
       </label>
       <p class="hint">
-        <Prose text="`*` stands for all maps, and `TITLE/MAP` or `TITLE/*` for those of a parallel chain. The rule replaces one with the same map and prefix." />
+        <Prose text="`*` stands for all of the group's own maps, and `TITLE/MAP` or `TITLE/*` for those of a parallel chain. The rule replaces one with the same map and prefix." />
       </p>
       <label>
         Only keys that begin with
