@@ -139,7 +139,9 @@ struct Judged<'a> {
 }
 
 impl Judge {
-    pub(crate) const fn spent(&self) -> u64 {
+    /// The units of all that it has judged and parsed.
+    #[must_use]
+    pub const fn spent(&self) -> u64 {
         self.spent
     }
 
