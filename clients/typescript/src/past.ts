@@ -21,8 +21,10 @@ export const atBlock = (block: number): Moment => ({ text: String(block), block 
 
 export function momentIn(options: PastOption): Moment | undefined {
   const hint = "pass { at } with a block from 1 on, or a Date";
-  // A block in place of the options must not read the present.
+  // A block in place of the options, or under another name, must not read the present.
   if (typeof options !== "object" || options instanceof Date) throw new InvalidInput("the options are no object", hint);
+  const other = Object.keys(options).find((name) => /^(block|time|date|height|as_?of|at.)/i.test(name));
+  if (other) throw new InvalidInput(`"${other}" means nothing here`, hint);
   const { at } = options;
   if (at === undefined) return undefined;
   if (typeof at === "number" && Number.isSafeInteger(at) && at > 0) return atBlock(at);

@@ -120,7 +120,7 @@ function questionOf(subject: Subject): [Query, (claim: Claim, block: Header) => 
   const [{ map }, key] = [subject, subject.key === undefined ? undefined : bytesOf(subject.key)];
   const isKey = (one: { map: string; key: Uint8Array }): boolean =>
     key !== undefined && one.map === map && same(one.key, key);
-  const [query, moment] = [{ map, ...(key && { key }) }, momentIn(subject as PastOption)];
+  const [query, moment] = [{ map, ...(key && { key }) }, momentIn({ at: (subject as PastOption).at })];
   if ((subject as { history?: unknown }).history) {
     if (!key || moment)
       throw new InvalidInput("a history is that of one key, up to the present", "pass map and key, and no `at`");

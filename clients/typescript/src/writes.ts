@@ -239,7 +239,7 @@ export async function write(ledger: Ledger, asked: AskedWrite[], givenKey: strin
       if (trxId === undefined) throw new ConditionFailed(false);
       ensure(trxId === (ownId ?? trxId), "the transaction has another idempotency key");
       identity.trxId = trxId;
-      results = hides ? answer?.list("results") : undefined;
+      results = hides && answer?.has("results") ? answer.list("results") : undefined;
       return accepted(trxId, ledger.confirm(call, trxId, asked, key));
     };
     return outcome(await sending.repeat(attempt, (error) => mayPass(error) || (!ownId && isUndone(error))));

@@ -60,7 +60,7 @@ test("an anchor proves a key and a map at each block and time", async () => {
   equal((await auditor.get("secret", "k", { at: new Date() })).block, last.block);
   for (const at of [last.block + 9, new Date(0), new Date(Date.now() + 60_000)])
     await rejects(auditor.get("secret", "k", { at }), { code: "no_such_block" });
-  for (const options of [{ at: 0 }, { at: "2" }, { at: new Date(NaN) }, 2])
+  for (const options of [{ at: 0 }, { at: "2" }, { block: 2 }, { at: new Date(NaN) }, 2])
     await rejects(auditor.get("secret", "k", options as object), InvalidInput);
 
   const file = await group.exportProof({ map: "secret", at: second.block }, { anchor });
