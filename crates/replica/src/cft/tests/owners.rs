@@ -14,7 +14,7 @@ use quorate_ledger::trx;
 use super::world::{GROUP, World, committed, owner, quiet, write};
 use crate::cft::api::{Command, MemberChange, NodeStatus};
 use crate::executor::parallel::founded;
-use crate::kv::{Code, Op};
+use crate::kv::{Code, Op, Wait};
 use crate::parallel::{MainGroup as _, MainLedger as _};
 use crate::testing::member;
 
@@ -24,9 +24,19 @@ fn keys() -> [MemberKey; 3] {
     [owner(), member(101), member(102)]
 }
 
+/// The message with a proposal and the approvals of these [`keys`].
+pub(super) fn proposing(proposal: &Proposal, voters: &[usize]) -> Vec<u8> {
+    let (id, keys) = (proposal.digest(), keys());
+    let vote = |at: &usize| {
+        Vote::sign(&keys[*at], &id, proposal.consent(&keys[*at].public()).expect("a voter"))
+    };
+    let votes = voters.iter().map(vote).collect();
+    Message::Propose { proposal: Box::new(proposal.clone()), votes }.to_bytes()
+}
+
 impl World {
     /// Three nodes, whose group a majority of three keys owns.
-    fn owned(seed: u64) -> Self {
+    pub(super) fn owned(seed: u64) -> Self {
         let mut world = Self::three(seed, quiet);
         let mut owners = Vec::from(keys().map(|key| key.public()));
         owners.sort();
@@ -35,12 +45,13 @@ impl World {
         world
     }
 
-    fn governance(&self) -> State {
-        let rows = self.driver("b").ledger().governance(&State::new());
+    pub(super) fn governance(&self) -> State {
+        let node = if self.hosts.contains_key("b") { "b" } else { "a" };
+        let rows = self.driver(node).ledger().governance(&State::new());
         rows.expect("it runs").unwrap_or_default()
     }
 
-    fn draft(&self, act: Act) -> Proposal {
+    pub(super) fn draft(&self, act: Act) -> Proposal {
         let (state, now, proposer) = (self.governance(), self.env.now.0, owner().public());
         let (nonce, expiry) = (u128::from(now).to_be_bytes(), (now as i64 + 60_000) * 1_000_000);
         let draft =
@@ -53,22 +64,26 @@ impl World {
         self.draft(Act::Nodes { trust: ids(trust), retire: ids(retire) })
     }
 
-    /// Sends a trx of the founder through a follower.
-    fn send_signed(&mut self, kind: TrxType, payload: Vec<u8>) -> Result<(), Code> {
+    /// The command for a trx of the founder.
+    pub(super) fn signed(&self, kind: TrxType, payload: Vec<u8>, wait: Wait) -> Command {
         let id = TrxId::from_random(u128::from(self.env.now.0).to_be_bytes());
         let trx = trx::build(&owner(), ID, kind, payload, id, 0, 0).encode_to_vec();
-        let command = write(vec![Op::Signed(trx.into())], committed(1_000));
+        write(vec![Op::Signed(trx.into())], wait)
+    }
+
+    /// Sends one through a follower.
+    pub(super) fn send_signed(&mut self, kind: TrxType, payload: Vec<u8>) -> Result<(), Code> {
+        let command = self.signed(kind, payload, committed(1_000));
         self.answer_after(300, "b", command).map(drop).map_err(|error| error.code)
     }
 
-    fn hand_in(&mut self, proposal: &Proposal, voters: &[usize]) -> Result<Status, Code> {
-        let (id, keys) = (proposal.digest(), keys());
-        let vote = |at: &usize| {
-            Vote::sign(&keys[*at], &id, proposal.consent(&keys[*at].public()).expect("a voter"))
-        };
-        let votes = voters.iter().map(vote).collect();
-        let message = Message::Propose { proposal: Box::new(proposal.clone()), votes };
-        self.send_signed(TrxType::Govern, message.to_bytes())?;
+    pub(super) fn hand_in(
+        &mut self,
+        proposal: &Proposal,
+        voters: &[usize],
+    ) -> Result<Status, Code> {
+        self.send_signed(TrxType::Govern, proposing(proposal, voters))?;
+        let id = proposal.digest();
         Ok(govern::proposal(&self.governance(), &id).expect("it is committed").status)
     }
 }

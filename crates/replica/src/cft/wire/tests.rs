@@ -1,6 +1,9 @@
+use quorate_consensus::image::{Loader, Saver};
+use quorate_ledger::result::{Breach, BreachCause};
+
 use super::*;
 use crate::cft::api::{Caller, MemberChange};
-use crate::kv::{Code, Consistency, Op, OpResult, Wait};
+use crate::kv::{BrokenRule, Code, Consistency, Op, OpResult, Wait};
 
 fn group() -> GroupId {
     GroupId::from_random([7; 16])
@@ -23,6 +26,13 @@ fn samples() -> Vec<Packet> {
         Op::Range { map: map.clone(), from: vec![], to: Some(vec![9]), limit: 3 },
         Op::Put { map: map.clone(), key: key.clone(), value: value("v") },
         Op::Delete { map: map.clone(), key: key.clone() },
+        Op::Add { map: map.clone(), key: key.clone(), amount: -2 },
+        Op::SetIfVersion {
+            map: map.clone(),
+            key: key.clone(),
+            version: "1".into(),
+            value: Some(value("x")),
+        },
         Op::CompareAndSet { map, key, expected: None, value: Some(value("w")) },
     ];
     let write = Command::Write {
@@ -38,6 +48,7 @@ fn samples() -> Vec<Packet> {
         OpResult::Value(Some(value("v"))),
         OpResult::Range(vec![(vec![1], value("x"))], true),
         OpResult::Done,
+        OpResult::Sum(-2),
     ];
     let status = TxStatus::Pending;
     let written = Reply::Written { tx, status, results: results.clone(), repeated: true };
@@ -57,6 +68,8 @@ fn samples() -> Vec<Packet> {
         snapshot: 8,
     };
     let refused = JoinAnswer::Refused(Error::new(Code::NodeRemoved, "no"));
+    let breach = Breach { write: 0, cause: BreachCause::False, scope: 1 };
+    let broken = Some(Box::new(BrokenRule { map: "m".into(), key: b"k".to_vec(), breach }));
     vec![
         Packet::Raft {
             from: node("a"),
@@ -76,6 +89,7 @@ fn samples() -> Vec<Packet> {
             (2, Ok(Reply::Read { tx, results })),
             (3, Ok(Reply::Status { tx, status: TxStatus::Invalid })),
             (4, Err(Error::new(Code::QuorumLost, "no"))),
+            (5, Err(Error { broken, ..Error::new(Code::RefusedByRule, "no") })),
             (6, Ok(Reply::Nominated)),
         ]),
         Packet::Decided(vec![(1, tx, TxStatus::Committed)]),
@@ -99,6 +113,8 @@ fn samples() -> Vec<Packet> {
 fn packets_survive_the_wire() {
     for packet in samples() {
         let bytes = packet.encode(group());
+        let image = Saver::of(&packet).to_bytes();
+        assert_eq!(Loader::whole(&image).as_ref(), Ok(&packet));
         assert_eq!(Packet::decode(&bytes), Ok((group(), packet)));
     }
 }
@@ -135,4 +151,13 @@ fn each_forwarded_write_keeps_its_caller() {
     let packet = Packet::Forward((1..).zip(callers.map(write)).collect());
     let group = GroupId(uuid::Uuid::nil());
     assert_eq!(Packet::decode(&packet.encode(group)), Ok((group, packet)));
+}
+
+/// All releases check a forwarded request as this one checks a caller's.
+#[test]
+fn a_leader_that_knows_no_add_refuses_it_and_the_caller_learns_why() {
+    let wrapped = later::wrap(&Op::Add { map: "m".into(), key: vec![], amount: 1 });
+    let Some(known @ Op::CompareAndSet { .. }) = wrapped else { panic!("{wrapped:?}") };
+    let refusal = crate::cft::check_ops(&[known], false, None).expect_err("the map is reserved");
+    assert!(later::explained(refusal).message.starts_with("the leader runs release 0.3"));
 }
