@@ -163,7 +163,8 @@ impl<C: Caller> Store<C> {
             Hosted::Cft(cft) => cft,
         };
         let compared = match call.ops.as_slice() {
-            [Op::CompareAndSet { map, key, .. }] => Some((Arc::clone(map), key.clone())),
+            [Op::CompareAndSet { map, key, .. }] => Some((Arc::clone(map), key.clone(), false)),
+            [Op::SetIfVersion { map, key, .. }] => Some((Arc::clone(map), key.clone(), true)),
             _ => None,
         };
         let (wait, limit) = (call.wait(), call.read_limit());
@@ -175,9 +176,17 @@ impl<C: Caller> Store<C> {
             None => reply.await,
         };
         match (reply, compared) {
-            (Err(error), Some((map, key))) if error.code == Code::PreconditionFailed => {
+            (Err(error), Some((map, key, by_version)))
+                if error.code == Code::PreconditionFailed =>
+            {
                 let found = cft.read(move |ledger| ledger.local_value(&map, &key)).await;
-                let current = Some(Current::Value(found.ok().flatten().into()));
+                let current = found.ok().map(Content::from).map(|found| {
+                    if by_version {
+                        Current::Version(found.digest())
+                    } else {
+                        Current::Value(found)
+                    }
+                });
                 Err(Error::ConditionFailed { message: error.message, ordered: None, current })
             }
             (reply, _) => Answer::of_reply(reply?, wait),

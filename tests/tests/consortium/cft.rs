@@ -61,3 +61,41 @@ async fn two_of_three_owners_replace_a_node_and_the_ledger_has_their_approvals()
         json_of(&quorate(&["verify", "ledger", dir, "--seed", &group.seed, "--output", "json"]));
     assert_eq!(checked["ok"], true, "{checked}");
 }
+
+#[tokio::test]
+async fn the_leader_judges_what_a_follower_is_asked_and_the_past_stays_readable() {
+    let net = peers(2).await;
+    let mut group = CftGroup::create(net.node("p1"), "trade").await.expect("a service");
+    group.join(net.node("p2")).await.expect("it asks to join");
+    let firms = Consortium { net, id: group.id.clone(), partners: Vec::new() };
+    firms.at("p1", &format!("member add {} --yes", group.node("p2").node_id));
+    group.level(&["p1", "p2"]).await.expect("it catches up");
+    firms.at("p1", "kv put stock nuts -1");
+
+    let rule = "kv rules set stock 'type(new) == int && new >= 0'";
+    firms.refused("p2", rule);
+    assert_eq!(firms.at("p1", rule)["status"], "done");
+    let first = firms.at("p2", "kv add stock bolts 100");
+    let words = r#"refuses key "bolts" of map "stock" at "new >= 0""#;
+    for line in ["kv add stock bolts -500", "kv put stock bolts -1", "kv rules test stock bolts -1"]
+    {
+        assert!(firms.refused("p2", line).contains(words), "{line}");
+    }
+    assert_eq!(firms.at("p2", "kv rules list")["rules"][0]["map"], "stock");
+    assert_eq!(firms.at("p2", "kv rules check stock 'new >= 0'")["refused"][0]["key"], "nuts");
+
+    let read = firms.at("p2", "kv get stock bolts");
+    let replaces = format!("kv put stock bolts 7 --if-version {}", field(&read, "version"));
+    firms.at("p2", &replaces);
+    firms.refused("p2", &replaces);
+
+    let (_, seqno) = field(&first, "transaction_id").split_once('.').expect("view and seqno");
+    assert_eq!(
+        firms.read("p2", &format!("kv get stock bolts --at {seqno}")).lines().next(),
+        Some("100")
+    );
+    firms.refused("p2", "kv get stock bolts --at 2001-01-01T00:00:00Z");
+
+    assert_eq!(firms.at("p1", "kv rules remove stock")["status"], "done");
+    assert_eq!(firms.at("p2", "kv add stock bolts -500")["sum"], "-493");
+}

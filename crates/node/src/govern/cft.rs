@@ -115,7 +115,7 @@ async fn send(group: &CftGroup, voice: &Voice<'_>, message: &Message) -> Result<
         _ => None,
     };
     if proposal.is_some_and(|proposal| proposal.acts.iter().any(needs_this_release)) {
-        group.check_releases().await?;
+        group.check_releases("owners and rules need").await?;
     }
     let id = TrxId(Uuid::new_v4());
     let tx = group.order_signed(TrxType::Govern, id, message.to_bytes()).await?;

@@ -7,6 +7,7 @@ use quorate_ledger::ccf::TxId;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::state::Value;
 use quorate_replica::cft::api::{self, Reply};
+use quorate_replica::cft::version_of;
 use quorate_replica::kv::{Code, Consistency, Op, OpResult, Wait};
 
 use super::{COMMIT_WAIT_MS, Caller, Error, IdempotencyKey, Store, TxStatus};
@@ -172,6 +173,13 @@ pub enum Content {
     Unreadable,
 }
 
+impl Content {
+    /// Its version in a `cft` group.
+    pub(super) fn digest(&self) -> Option<String> {
+        if let Self::Plain(value) = self { Some(version_of(value)) } else { None }
+    }
+}
+
 impl From<Option<Value>> for Content {
     fn from(value: Option<Value>) -> Self {
         value.map_or(Self::Absent, Self::Plain)
@@ -203,6 +211,20 @@ impl From<OpResult> for Found {
                 Self::Range(plain.collect(), more)
             }
         }
+    }
+}
+
+impl Found {
+    /// With the versions that values have in a `cft` group.
+    fn with_digests(mut self) -> Self {
+        match &mut self {
+            Self::Value(content, version) => *version = content.digest(),
+            Self::Range(rows, _) => {
+                rows.iter_mut().for_each(|(_, content, version)| *version = content.digest())
+            }
+            Self::Done | Self::Sum(_) => {}
+        }
+        self
     }
 }
 
@@ -272,7 +294,8 @@ impl Answer {
             Some(TxStatus::Pending | TxStatus::Unknown) => wait != Wait::Response,
             Some(TxStatus::Committed) | None => false,
         };
-        let results = results.into_iter().map(Found::from).collect();
+        let results =
+            results.into_iter().map(|result| Found::from(result).with_digests()).collect();
         Ok(Self { at: tx.into(), undecided, status, block: None, version: None, results, replayed })
     }
 }

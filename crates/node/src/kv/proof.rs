@@ -163,10 +163,11 @@ async fn prove_write(
     };
     let tx = transaction.id;
     let receipt = cft.read(move |ledger| ledger.receipt(tx)).await?;
+    let value = Content::from(transaction.writes.get(map, &query.key).flatten().cloned());
     Ok(Proved {
         at: seen.into(),
-        value: transaction.writes.get(map, &query.key).flatten().cloned().into(),
-        version: None,
+        version: value.digest(),
+        value,
         proof: Proof::Write(WriteFile {
             group_id: Some(cft.id().to_string()),
             key: STANDARD.encode(&query.key),

@@ -10,7 +10,7 @@ use quorate_ledger::trx::MAX_TRX;
 
 use super::kv::{Store, merge};
 use super::limits::{MAX_IDEMPOTENCY_KEY, MAX_OPS, MAX_RANGE, MAX_REQUEST, MAX_RESULTS};
-use crate::kv::{Code, Error, MAX_VERSION, Op, OpResult};
+use crate::kv::{Code, Error, Op, OpResult};
 
 /// The state that operations read.
 #[derive(Clone, Copy, Debug)]
@@ -81,8 +81,10 @@ pub fn check(ops: &[Op], reads_only: bool, idempotency: Option<&[u8]>) -> Result
             Op::Get { map, key } | Op::Delete { map, key } | Op::Add { map, key, .. } => {
                 (map, key, [None, None])
             }
-            Op::SetIfVersion { version, .. } if version.len() > MAX_VERSION => {
-                return Err(invalid(format!("a version has at most {MAX_VERSION} characters")));
+            Op::SetIfVersion { version, .. } if !is_version(version) => {
+                return Err(invalid(
+                    "a version in a cft group has 64 hexadecimal digits: send the one that a read has answered",
+                ));
             }
             Op::SetIfVersion { map, key, value, .. } => (map, key, [value.as_deref(), None]),
             Op::Range { map, from, to, .. } => (map, from, [to.as_deref(), None]),
@@ -191,6 +193,10 @@ pub fn read_state(state: &State, ops: &[Op]) -> Result<Vec<OpResult>, Error> {
 #[must_use]
 pub fn version_of(value: &[u8]) -> String {
     hex::encode(sha256(value).0)
+}
+
+fn is_version(text: &str) -> bool {
+    text.len() == 64 && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
 }
 
 fn require(at: usize, holds: bool) -> Result<(), Error> {

@@ -6,14 +6,14 @@
 //! | OWN-2 | A proposal has one act: other owners, other nodes, a rule for values, or an owner's item about parallel chains. The transaction with the last approval also has the act's writes. |
 //! | OWN-3 | While the nodes cannot be changed for a passing reason, the leader refuses that last approval, and its owner can repeat it. For any other reason the proposal fails. |
 //! | OWN-4 | The time by which proposals expire never goes back, whichever node leads. So none that has been deleted returns. |
-//! | OWN-5 | The transaction that first sets owners or a rule also writes the row of [`RELEASE`]. Earlier releases, which would ignore both, cannot execute it. So they never have it in their logs, and once it is committed none of them is elected or becomes a member. |
+//! | OWN-5 | The transaction that first sets owners or a rule shuts out the earlier releases, which would ignore both. |
 //!
 //! The rows are those of [`maps`], with `public:` before the names of the maps. No request writes to these.
 
 use quorate_consensus::core::Time;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::maps::{NODES_INFO, RELEASE, SINGLE, put_release};
+use quorate_ledger::ccf::maps::SINGLE;
 use quorate_ledger::codec::Canonical as _;
 pub use quorate_ledger::govern::maps::MEMBER_CHANGE;
 use quorate_ledger::govern::maps::{self, GROUP, PROPOSALS, RULES};
@@ -147,11 +147,8 @@ pub(super) fn execute(
             Err(error) => record.status = Status::Failed(Failure::Act(0, lasting(error)?)),
         }
     }
-    if record.status == Status::Done
-        && record.proposal.acts.iter().any(needs_this_release)
-        && store.head(NODES_INFO, RELEASE).is_none()
-    {
-        put_release(&mut done.writes).map_err(too_large)?;
+    if record.status == Status::Done && record.proposal.acts.iter().any(needs_this_release) {
+        nodes::shut_out_earlier_releases(store, &mut done.writes).map_err(too_large)?;
     }
     state.put(PROPOSALS, id.0, record.to_bare_bytes()).map_err(too_large)?;
     state.put(GROUP, TIME, now.to_be_bytes()).map_err(too_large)?;

@@ -23,13 +23,14 @@ use quorate_ledger::govern::{self, Proposal};
 use quorate_ledger::ids::{BlockId, GroupId, TrxId};
 use quorate_ledger::parallel::derive::{MainBlock, MainTrx};
 use quorate_ledger::parallel::{Item, Point, Title, read_item};
-use quorate_ledger::proto::{ParallelItem, Trx, TrxType};
+use quorate_ledger::proto::{MapWriteOp, ParallelItem, Trx, TrxType};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{Maps, SYSTEM, StateView, Value, WriteError, WriteSet};
 use quorate_ledger::trx::{self, MAX_TRX, Sender};
 
 use super::execute::ReadState;
 use super::kv::Store;
+use super::nodes;
 use super::signed::{SignedTrx, nanoseconds};
 use crate::api::QueryError;
 use crate::executor::gate::Need;
@@ -219,7 +220,11 @@ pub(super) fn execute(
         .and_then(|()| parallel::check_main_blocks(&item, |id| hash_of(&maps, id)))
         .map_err(refused)?;
     let appended = append(&maps, (nanoseconds(now), at), (id, sender, &item), bytes);
-    appended.map(|(writes, _)| writes).map_err(too_large)
+    let (mut writes, _) = appended.map_err(too_large)?;
+    if has(&item, MapWriteOp::Add) {
+        nodes::shut_out_earlier_releases(store, &mut writes).map_err(too_large)?;
+    }
+    Ok(writes)
 }
 
 /// Executes the item of an approved proposal. Its row has an unsigned trx in the proposer's name, because the members
@@ -250,11 +255,21 @@ pub(super) fn decree(
 fn read(payload: &[u8], group: GroupId) -> Result<Item, Error> {
     let item = read_item(payload, &group.to_string());
     let item = item.map_err(|error| Error::new(Code::InvalidInput, error.to_string()))?;
-    if item.batches().flat_map(|(batch, _)| &batch.entries).any(|write| write.needs_entries()) {
-        let message = "in a cft group a write to chains takes neither `add` nor a version";
+    if has(&item, MapWriteOp::SetIfVersion) {
+        let message = "in a cft group a write to chains takes no version: compare the value";
         return Err(Error::new(Code::InvalidInput, message));
     }
     Ok(item)
+}
+
+fn has(item: &Item, op: MapWriteOp) -> bool {
+    item.batches().flat_map(|(batch, _)| &batch.entries).any(|write| write.op() == op)
+}
+
+/// Whether this payload of a PARALLEL trx shuts earlier releases out, because their chains cannot add.
+#[must_use]
+pub fn adds(payload: &[u8], group: GroupId) -> bool {
+    read(payload, group).is_ok_and(|item| has(&item, MapWriteOp::Add))
 }
 
 fn refused(refusal: Refusal) -> Error {

@@ -9,7 +9,7 @@
 //! | [`log`] | its log on the disk |
 //! | [`recover`] | restores a service from one ledger |
 //! | [`signed`] | sends the trxs of this node's member |
-//! | [`releases`] | finds nodes that owners or rules would shut out |
+//! | [`releases`] | finds nodes of earlier releases before they are shut out |
 //! | [`known`] | the last known nodes of the group |
 //! | [`files`] | the places and names of its files |
 //! | [`cleanup`] | removes old files |

@@ -1,4 +1,4 @@
-//! Finds the nodes that would stop when the group gets its first owners or rule, because their release knows neither.
+//! Finds the nodes that would stop when the group first uses what their release does not know.
 //!
 //! The ledger keeps such nodes out whatever this finds. This only keeps the group from losing them by surprise.
 
@@ -36,8 +36,8 @@ impl CftGroup {
         (earlier, unknown)
     }
 
-    /// Checks that no node would be shut out, unless earlier releases already are.
-    pub(crate) async fn check_releases(&self) -> Result<(), Error> {
+    /// Checks that no node would be shut out, unless earlier releases already are. `what_needs` begins the error.
+    pub(crate) async fn check_releases(&self, what_needs: &str) -> Result<(), Error> {
         if self.read(|ledger| ledger.committed_value(NODES_INFO, RELEASE)).await?.is_some() {
             return Ok(());
         }
@@ -57,8 +57,7 @@ impl CftGroup {
                 (None, Some(_)) => sleep(PAUSE).await,
             }
         };
-        let message =
-            format!("owners and rules need release 0.4 on all nodes of a cft group, and {why}");
+        let message = format!("{what_needs} release 0.4 on all nodes of a cft group, and {why}");
         Err(Error::new(Code::PreconditionFailed, message))
     }
 }

@@ -45,7 +45,12 @@ pub async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, (TrxId,
 async fn order(group: &Hosted, id: TrxId, payload: Vec<u8>) -> Result<(), AskError> {
     match group {
         Hosted::Group(group) => group.order_parallel(id, &payload).await,
-        Hosted::Cft(cft) => Ok(cft.order_signed(TrxType::Parallel, id, payload).await.map(drop)?),
+        Hosted::Cft(cft) => {
+            if quorate_replica::cft::adds(&payload, cft.id()) {
+                cft.check_releases("`add` in a write to chains needs").await?;
+            }
+            Ok(cft.order_signed(TrxType::Parallel, id, payload).await.map(drop)?)
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use quorate_ledger::cft::stamp::Caller;
 use quorate_ledger::govern::{self, Act, Coverage, Status};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::{
-    MapWrite, MapWriteBatch, MapWriteOp, ParallelAction, ParallelItem, ParallelPart, TrxType,
+    MapWrite, MapWriteBatch, ParallelAction, ParallelItem, ParallelPart, TrxType,
 };
 use quorate_ledger::result::BreachCause;
 
@@ -45,6 +45,36 @@ impl World {
         self.refusal(node, vec![op])
             .inspect(|it| assert_eq!(it.code, Code::RefusedByRule, "{it}"))
             .is_some()
+    }
+
+    fn send_item(&mut self, action: ParallelAction, item: ParallelItem) -> Result<(), Code> {
+        let (group_id, action) = (GroupId::from_random(GROUP).to_string(), action as i32);
+        self.send_signed(
+            TrxType::Parallel,
+            ParallelItem { group_id, action, ..item }.encode_to_vec(),
+        )
+    }
+
+    fn found_chain(&mut self) {
+        let item = ParallelItem {
+            title: "side".into(),
+            empty_block_interval: 1,
+            ..ParallelItem::default()
+        };
+        assert_eq!(self.send_item(ParallelAction::Create, item), Ok(()));
+    }
+
+    /// Adds to the bolts in these ledgers, by one trx.
+    fn add_in(&mut self, titles: &[&str], amount: i64) -> Result<(), Code> {
+        let entries = vec![MapWrite::add("records", "bolts", amount)];
+        let writes = Some(MapWriteBatch { entries });
+        let parts = titles
+            .iter()
+            .map(|title| ParallelPart { title: (*title).into(), writes: writes.clone() });
+        self.send_item(
+            ParallelAction::Write,
+            ParallelItem { parts: parts.collect(), ..ParallelItem::default() },
+        )
     }
 
     /// Whether a node's log has a row at which releases up to 0.3 stop: one of a node, with a key that is no id.
@@ -86,28 +116,9 @@ fn every_way_to_write_is_judged_and_a_follower_names_rule_key_and_part() {
     assert_eq!(world.driver("a").ledger().last(), last, "a refusal appends nothing");
     assert_eq!(world.refusal("c", vec![add("bolts", -9), add("bolts", 4)]), None);
 
-    let item = |action: ParallelAction| ParallelItem {
-        group_id: GroupId::from_random(GROUP).to_string(),
-        action: action as i32,
-        ..ParallelItem::default()
-    };
-    let create = ParallelItem {
-        title: "side".into(),
-        empty_block_interval: 1,
-        ..item(ParallelAction::Create)
-    };
-    assert_eq!(world.send_signed(TrxType::Parallel, create.encode_to_vec()), Ok(()));
-    for (value, outcome) in [("-1", Err(Code::RefusedByRule)), ("7", Ok(()))] {
-        let (map, op) = ("records".to_owned(), MapWriteOp::Put as i32);
-        let entries =
-            vec![MapWrite { map, key: key(), value: value.into(), op, ..MapWrite::default() }];
-        let part = |title: &str| ParallelPart {
-            title: title.into(),
-            writes: Some(MapWriteBatch { entries: entries.clone() }),
-        };
-        let both =
-            ParallelItem { parts: vec![part(""), part("side")], ..item(ParallelAction::Write) };
-        assert_eq!(world.send_signed(TrxType::Parallel, both.encode_to_vec()), outcome);
+    world.found_chain();
+    for (amount, outcome) in [(-1, Err(Code::RefusedByRule)), (7, Ok(()))] {
+        assert_eq!(world.add_in(&["", "side"], amount), outcome);
     }
     assert_eq!(world.value("c", "bolts").as_deref(), Some("7"));
 
@@ -160,8 +171,7 @@ fn a_rule_that_is_rolled_back_has_refused_nobody_for_good() {
     let mut world = World::three(93, quiet);
     let proposal = world.draft(act("records", Some("false")));
     world.isolate("a");
-    let sets =
-        world.signed(TrxType::Govern, proposing(&proposal, &[0]), Wait::Response);
+    let sets = world.signed(TrxType::Govern, proposing(&proposal, &[0]), Wait::Response);
     assert!(world.answer_after(10, "a", sets).is_ok());
     let early = world.answer_after(10, "a", write(vec![put("k", "1")], Wait::Response));
     assert_eq!(early.map_err(|error| error.code), Err(Code::RefusedByRule));
@@ -233,4 +243,14 @@ fn costly_writes_take_turns_and_a_full_request_fits_its_budget() {
     }
     let full = (0..MAX_OPS).map(|key| put(&key.to_string(), "1")).collect();
     assert_eq!(world.refusal("a", full), None);
+}
+
+#[test]
+fn only_what_earlier_releases_would_get_wrong_shuts_them_out() {
+    let mut world = World::three(97, quiet);
+    world.found_chain();
+    assert_eq!(world.refusal("b", vec![add("bolts", 1)]), None);
+    assert!(!world.stops_earlier_releases("c"));
+    assert_eq!(world.add_in(&["side"], 1), Ok(()));
+    assert!(world.stops_earlier_releases("c"));
 }
