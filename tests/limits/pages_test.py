@@ -28,6 +28,7 @@ NOT_TRIED = [
     ("rules.md", "at most 4,096 bytes", OF_RULES),
     ("api-consortium.md", "a quota of 256 MiB", OF_OWNERS),
     ("api-consortium.md", "(at most 25,000)", OF_OWNERS),
+    ("api-kv.md", "of more than 4 MiB of values", "crates/replica/src/cft/tests/versions.rs tests it"),
     ("api-kv.md", "The latest 16 votes", CACHE),
     ("api-kv.md", "| 1 to 3 | 409", NO_INPUT),
     ("api-quorum.md", "the newest format up to 4", NO_INPUT),

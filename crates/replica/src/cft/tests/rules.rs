@@ -66,7 +66,7 @@ impl World {
 
     /// Adds to the bolts in these ledgers, by one trx.
     fn add_in(&mut self, titles: &[&str], amount: i64) -> Result<(), Code> {
-        let entries = vec![MapWrite::add("records", "bolts", amount)];
+        let entries = vec![MapWrite::add("records", b"bolts", amount)];
         let writes = Some(MapWriteBatch { entries });
         let parts = titles
             .iter()
