@@ -66,7 +66,11 @@ pub enum ParaCommand {
         /// Key.
         key: String,
         /// Value.
+        #[arg(allow_negative_numbers = true)]
         value: String,
+        /// Whether to wait.
+        #[command(flatten)]
+        end: ParaEnd,
     },
     /// Read a value on this node, which must follow the chain.
     Get {
@@ -107,12 +111,9 @@ pub enum ParaCommand {
         chain: String,
         /// Trx id.
         trx: String,
-        /// Wait until the result is final, and fail unless the trx has taken effect.
-        #[arg(long)]
-        wait: bool,
-        /// How long to wait, in seconds.
-        #[arg(long, default_value_t = 60)]
-        timeout: u64,
+        /// Whether to wait.
+        #[command(flatten)]
+        end: ParaEnd,
     },
     /// Write a proof that a height is final, for `quorate verify final`.
     Proof {
@@ -283,4 +284,22 @@ pub struct ParaProposed {
     pub chain: String,
     /// Name or key of the member; without it: this node's.
     pub member: Option<String>,
+}
+
+/// Whether a command waits for the end of a trx in a chain.
+#[derive(Debug, Args)]
+pub struct ParaEnd {
+    /// Wait until the result is final, and fail unless all parts of the trx have taken effect.
+    #[arg(long)]
+    pub wait: bool,
+    /// How long to wait, in seconds.
+    #[arg(long, default_value_t = 60)]
+    timeout: u64,
+}
+
+impl ParaEnd {
+    /// `None` without `--wait`.
+    pub fn limit(&self) -> Option<std::time::Duration> {
+        self.wait.then(|| std::time::Duration::from_secs(self.timeout))
+    }
 }

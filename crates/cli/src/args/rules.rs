@@ -7,7 +7,7 @@ use super::OwnerFlags;
 /// The keys that a rule judges.
 #[derive(Args, Clone, Debug)]
 pub struct CoveredArgs {
-    /// The map, or `*` for all of the group's own maps. No rule covers the maps of parallel chains.
+    /// The map, or `*` for all of the group's own maps. In a parallel chain: `TITLE/MAP` or `TITLE/*`.
     pub map: String,
     /// Only the keys that begin with this text. All rules that cover a key must hold.
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
@@ -65,7 +65,7 @@ pub struct EvalArgs {
 /// `quorate kv rules test`.
 #[derive(Args, Clone, Debug)]
 pub struct RuleTestArgs {
-    /// Map.
+    /// Map. That of a parallel chain is `TITLE/MAP`.
     pub map: String,
     /// Key.
     pub key: String,

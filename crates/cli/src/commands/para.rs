@@ -6,20 +6,21 @@ use quorate_client::answers::Received;
 use quorate_client::answers::kv::Entries;
 use quorate_client::answers::own::{
     AssetMovement, Balance, ChainBlock, ChainChange, ChainDetails, ChainProgress, ChainProposal,
-    ChainTrxResult, ChainValue, FinalHeight, ParallelChains,
+    ChainTrxResult, ChainValue, FinalHeight, MainPart, ParallelChains,
 };
 use quorate_client::answers::quorum::AcceptedTrx;
 use quorate_client::calls::ledger::Claimed;
 use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::parallel::{FINAL_MAP, key};
 use quorate_ledger::proofs::{CftFinalFile, FinalFile};
+use quorate_replica::kv::Code;
 use serde_json::{Value, json};
 
 use super::block::views_file;
 use super::{names, proof_file, proposal};
 use crate::args::{Format, OwnerFlags, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember};
 use crate::error::{CliError, Result};
-use crate::output::{Report, or_blank, table};
+use crate::output::{Report, inline, or_blank, table};
 use crate::wait::{Polled, until};
 
 /// Runs the command; `None` if it has printed everything already.
@@ -52,11 +53,21 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
         }
         ParaCommand::Member(command) => member(api, command).await,
         ParaCommand::Asset(command) => asset(api, command).await,
-        ParaCommand::Put { group, chain, map, key, value } => {
+        ParaCommand::Put { group, chain, map, key, value, end } => {
+            if end.wait && api.chain(&group, &chain).await?.chain.here.is_none() {
+                return Err(CliError::failed("only a node that follows the chain can wait for it")
+                    .hint(
+                        "nothing was sent; `quorate para follow GROUP CHAIN`, or leave out --wait",
+                    ));
+            }
             let body = json!({ "entries": [{ "map": map, "key": key, "value": value }] });
             let answer: AcceptedTrx =
                 api.post(&format!("{}/{chain}/write", path(&group)), &body).await?;
-            Ok(Report::new(json!(answer), format!("accepted as trx {}", answer.trx_id)))
+            if end.wait {
+                result(api, &group, &chain, &answer.trx_id, end.limit()).await
+            } else {
+                Ok(Report::new(json!(answer), format!("accepted as trx {}", answer.trx_id)))
+            }
         }
         ParaCommand::Get { group, chain, map, key } => {
             let query = format!("map={}&key={}", escaped(&map), escaped(&key));
@@ -71,8 +82,8 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
             let page: Entries = api.get(&path).await?;
             Ok(super::kv::list(&map, &page.decode(&path)?))
         }
-        ParaCommand::Trx { group, chain, trx, wait, timeout } => {
-            result(api, &group, &chain, &trx, wait.then(|| Duration::from_secs(timeout))).await
+        ParaCommand::Trx { group, chain, trx, end } => {
+            result(api, &group, &chain, &trx, end.limit()).await
         }
         ParaCommand::Proof { group, chain, height, out } => {
             let (file, settled) = proof(api, &group, &chain, height).await?;
@@ -128,10 +139,20 @@ async fn result(
         (Some(height), false) => format!("trx {trx} has no effect in block {height}, {standing}"),
         (None, _) => format!("trx {trx} has failed in the main group, and has no effect"),
     };
-    if wait.is_some() && !found.done {
-        return Err(CliError::failed(human)
-            .with(json!(found))
-            .hint("a condition did not hold, or the balance was too low"));
+    let main = match found.main {
+        Some(MainPart::Discarded) => ", but the main group has discarded its own part",
+        Some(MainPart::Unknown) => "; the main group no longer knows what became of its own part",
+        None => "",
+    };
+    let why = found.message.as_deref().map(|message| format!(": {}", inline(message)));
+    let human = human + main + &why.unwrap_or_default();
+    if wait.is_some() && (!found.done || found.main == Some(MainPart::Discarded)) {
+        let hint = match (&found.refused, found.main) {
+            (_, Some(_)) => "the chain keeps its part: send only that of the group again",
+            (Some(_), _) => Code::RefusedByRule.hint(),
+            _ => "a condition did not hold, a value was no number, or the balance was too low",
+        };
+        return Err(CliError::failed(human).with(json!(found)).hint(hint));
     }
     Ok(Report::new(json!(found), human))
 }

@@ -28,11 +28,7 @@ pub async fn run(api: &Api, command: RulesCommand) -> Result<Report> {
         }
         RulesCommand::Set { keys, draft, flags } => {
             let report = change(api, &keys, Some(checked(draft.source())?), &flags).await?;
-            if keys.map == Coverage::ALL_MAPS {
-                print_note(
-                    "note: rules cover the group's own maps, and not those of its parallel chains",
-                );
-            }
+            note_chains(api, keys).await;
             Ok(report)
         }
         RulesCommand::Remove { keys, flags } => change(api, &keys, None, &flags).await,
@@ -42,6 +38,19 @@ pub async fn run(api: &Api, command: RulesCommand) -> Result<Report> {
             let expression = checked(draft.source())?.to_owned();
             check(api, &group, &ValueRule { map, prefix, expression }).await
         }
+    }
+}
+
+/// Says so if a rule covers less than its author may think.
+async fn note_chains(api: &Api, CoveredArgs { map, prefix, group }: CoveredArgs) {
+    if map == Coverage::ALL_MAPS {
+        print_note(
+            "note: `*` covers the group's own maps, and `TITLE/*` those of a parallel chain",
+        );
+    } else if let Some((title, _)) = (Coverage { map, prefix }).chain()
+        && api.chain(&group, title.as_str()).await.is_err_and(|error| error.status() == Some(404))
+    {
+        print_note(&format!("note: the group has no parallel chain {title} yet"));
     }
 }
 

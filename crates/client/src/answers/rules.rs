@@ -1,17 +1,48 @@
 //! Answers about the rules for the values of maps.
 
+use quorate_ledger::result::{BreachCause, RuleRefusal};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// A rule in force.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ValueRule {
-    /// Its map, or `*` for all of the group's own maps.
+    /// Its map, or `*` for all of the group's own maps. In a parallel chain: `TITLE/MAP` or `TITLE/*`.
     pub map: String,
     /// How its keys begin.
     pub prefix: String,
     /// What each write must satisfy, in CEL.
     pub expression: String,
+}
+
+/// The keys that a rule covers.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RuleKeys {
+    /// As in a rule.
+    pub map: String,
+    /// How the keys begin.
+    pub prefix: String,
+}
+
+/// Which rule has refused which key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RefusedWrite {
+    /// The key's map. That of a parallel chain is `TITLE/MAP`.
+    pub map: String,
+    /// The key as text.
+    pub key: String,
+    /// Null if the budget has ended outside the rules for this map.
+    pub rule: Option<RuleKeys>,
+    /// `false`, `error` or `budget`.
+    #[schema(value_type = String)]
+    pub cause: BreachCause,
+}
+
+impl From<RuleRefusal> for RefusedWrite {
+    fn from(RuleRefusal { map, key, rule, cause }: RuleRefusal) -> Self {
+        let rule = rule.map(|rule| RuleKeys { map: rule.map, prefix: rule.prefix });
+        Self { map, key: String::from_utf8_lossy(&key).into_owned(), rule, cause }
+    }
 }
 
 /// The rules of a group.

@@ -1,5 +1,7 @@
 //! Applies the rules for values to this node's state: for drafts, for early refusals, and to explain a refusal.
 
+pub mod chains;
+
 use std::cell::RefCell;
 
 use quorate_cel::{Budget, Rule, Write};
@@ -12,15 +14,19 @@ use quorate_ledger::govern::{self, Act, Coverage, Status, rule_value};
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::keyring::KeyRing;
-use quorate_ledger::proto::{MapWrite, MapWriteOp};
-use quorate_ledger::result::Breach;
-use quorate_ledger::state::{State, StateView, WriteSet};
+use quorate_ledger::number;
+use quorate_ledger::parallel::Title;
+use quorate_ledger::proto::MapWrite;
+use quorate_ledger::result::{Breach, RuleRefusal};
+use quorate_ledger::state::{Maps, State, StateView, WriteSet};
 use quorate_ledger::trx::Sender;
 use quorate_replica::cft::rules::{self as cft, Stated};
 use quorate_replica::executor::values::{self, Asker, Case, Judge, Objection, located};
 use quorate_replica::kv::BrokenRule;
 use quorate_replica::limits::{MAX_BLOCK_UNITS, MAX_TRX_UNITS};
+use quorate_replica::parallel::rules::{Ruled, budget};
 
+use self::chains::Chain;
 use crate::clock::{now_ms, now_ns};
 use crate::groups::blocks::Group;
 use crate::groups::{AskError, Hosted};
@@ -38,6 +44,8 @@ pub struct Refused {
     pub breach: Breach,
     /// The map and the key.
     pub write: (String, Vec<u8>),
+    /// The parallel chain that has this map.
+    pub chain: Option<Title>,
     /// The trx and its block; `None` if this node has not sent it.
     pub ordered: Option<(TrxId, BlockId)>,
 }
@@ -45,24 +53,36 @@ pub struct Refused {
 impl Refused {
     /// What the leader of a `cft` group has answered.
     pub(super) fn by_leader(message: String, BrokenRule { map, key, breach }: BrokenRule) -> Self {
-        Self { message, breach, write: (map, key), ordered: None }
+        Self { message, breach, write: (map, key), chain: None, ordered: None }
     }
 
-    fn new(breach: Breach, entries: &[MapWrite], objection: Option<&Objection>) -> Self {
+    /// The rule and the key, with the names that the group has for their maps.
+    #[must_use]
+    pub fn names(&self) -> RuleRefusal {
+        let (map, key) = &self.write;
+        let names = RuleRefusal::new(map, key, self.breach.coverage(map, key), self.breach.cause);
+        self.chain.iter().fold(names, RuleRefusal::in_chain)
+    }
+
+    fn new(
+        chain: Option<&Title>,
+        breach: Breach,
+        entries: &[MapWrite],
+        objection: Option<&Objection>,
+    ) -> Self {
         let part = objection.and_then(Objection::part).map(|part| format!(" {part}"));
         let write = entries.get(usize::from(breach.write));
-        Self {
-            message: breach.words(entries) + &part.unwrap_or_default(),
-            breach,
-            write: write.map(|write| (write.map.clone(), write.key.clone())).unwrap_or_default(),
-            ordered: None,
-        }
+        let write = write.map(|write| (write.map.clone(), write.key.clone())).unwrap_or_default();
+        let (message, chain) = (String::new(), chain.cloned());
+        let refused = Self { message, breach, write, chain, ordered: None };
+        Self { message: refused.names().to_string() + &part.unwrap_or_default(), ..refused }
     }
 }
 
 /// A rule that is not set.
 #[derive(Debug)]
 pub struct Draft {
+    /// As the ledger that has the keys names them.
     coverage: Coverage,
     rule: Rule,
 }
@@ -78,7 +98,7 @@ impl Draft {
         let rule = rule.map_err(|error| {
             format!("the expression has a mistake {}", located(expression, &error))
         })?;
-        Ok(Self { coverage, rule })
+        Ok(Self { coverage: coverage.chain().map_or(coverage, |(_, within)| within), rule })
     }
 }
 
@@ -86,14 +106,24 @@ fn is_private(group: &Group) -> bool {
     group.descriptor().encryption == Encryption::Private
 }
 
-/// What a batch does if its conditions hold; `None` if it breaks a limit.
-fn net_effect(entries: &[MapWrite]) -> Option<WriteSet> {
+/// What a batch does in `state` if its conditions hold; `None` if it breaks a limit, or has no sum.
+fn net_effect(state: &StateView<'_>, entries: &[MapWrite]) -> Option<WriteSet> {
     let mut writes = WriteSet::new();
-    let done = entries.iter().try_for_each(|entry| match entry.op() {
-        MapWriteOp::Delete => writes.delete(&entry.map, &entry.key),
-        _ => writes.put(&entry.map, &entry.key, &entry.value[..]),
-    });
-    done.ok().map(|()| writes)
+    for entry @ MapWrite { map, key, value, .. } in entries {
+        let done = if let Some(amount) = entry.amount() {
+            let sum = match writes.get(map, key) {
+                Some(written) => number::sum(written.map(|value| &**value), amount),
+                None => number::sum(state.compared(map, key).as_deref(), amount),
+            };
+            writes.put(map, key, number::value(sum?))
+        } else if entry.has_value() {
+            writes.put(map, key, &value[..])
+        } else {
+            writes.delete(map, key)
+        };
+        done.ok()?;
+    }
+    Some(writes)
 }
 
 /// Whose write is tried.
@@ -110,10 +140,12 @@ enum Resolved {
     Stated(Stated),
 }
 
-/// The last state of a group on this node, and a sender.
+/// The last state of a group or of a parallel chain on this node, and a sender.
 struct Present {
     state: State,
-    /// `None` in a `cft` group, whose state has plain values.
+    /// The title of a chain, and the rows of its main group by which it judges.
+    chain: Option<(Title, State)>,
+    /// `None` in a chain and in a `cft` group, whose states have plain values.
     keys: Option<KeyRing>,
     private: bool,
     time_ns: i64,
@@ -137,7 +169,7 @@ impl Present {
         };
         let (state, _) = service.read(|ledger| ledger.contents()).await?;
         let time_ns = cft::time_ns(&state, Time(now_ms()));
-        Ok(Self { state, keys: None, private: false, time_ns, sender })
+        Ok(Self { state, chain: None, keys: None, private: false, time_ns, sender })
     }
 
     async fn of_blocks(group: &Group, sender: Option<MemberPublicKey>) -> Result<Self, AskError> {
@@ -145,7 +177,39 @@ impl Present {
             group.read(|ledger| Ok((ledger.state()?.clone(), ledger.key_ring()?.clone()))).await?;
         let sender =
             Resolved::Signer(Sender::Key(sender.unwrap_or_else(|| group.keys().member.public())));
-        Ok(Self { state, keys: Some(keys), private: is_private(group), time_ns: now_ns(), sender })
+        let private = is_private(group);
+        Ok(Self { state, chain: None, keys: Some(keys), private, time_ns: now_ns(), sender })
+    }
+
+    async fn of_ledger(
+        group: &Hosted,
+        chain: Option<Chain>,
+        writer: Writer,
+    ) -> Result<Self, AskError> {
+        match chain {
+            Some(chain) => chain.present(group, writer).await,
+            None => Self::of(group, writer).await,
+        }
+    }
+
+    fn title(&self) -> Option<&Title> {
+        self.chain.as_ref().map(|(title, _)| title)
+    }
+
+    /// The budget of a trx that writes values of these lengths.
+    fn units(&self, lengths: impl IntoIterator<Item = usize>) -> u64 {
+        if self.chain.is_some() { budget(lengths) } else { MAX_TRX_UNITS }
+    }
+
+    /// Adds the part of the expression that refuses these writes now, if it does so as `breach` says.
+    async fn explain(self, entries: Vec<MapWrite>, breach: Breach) -> Refused {
+        let plain = Refused::new(self.title(), breach, &entries, None);
+        let explained = self.run(move |present| {
+            let objection = present.objection(&entries, None);
+            let objection = objection.filter(|it| it.breach(&entries) == breach);
+            Refused::new(present.title(), breach, &entries, objection.as_ref())
+        });
+        explained.await.unwrap_or(plain)
     }
 
     /// Runs `work` on a thread that may block, because rules can take milliseconds.
@@ -158,9 +222,10 @@ impl Present {
 
     /// Calls `with` with the state as the rules read it.
     fn view<T>(&self, with: impl FnOnce(StateView<'_>) -> T) -> T {
-        match &self.keys {
-            Some(keys) => with(StateView::opening(&self.state, keys)),
-            None => with(StateView::new(&cft::named(&self.state))),
+        match (&self.chain, &self.keys) {
+            (Some((_, rows)), _) => with(StateView::new(&Ruled { chain: &self.state, rows })),
+            (None, Some(keys)) => with(StateView::opening(&self.state, keys)),
+            (None, None) => with(StateView::new(&cft::named(&self.state))),
         }
     }
 
@@ -179,7 +244,8 @@ impl Present {
                     .put(RULES, coverage.row(), rule_value(rule.source()))
                     .expect("a draft is small");
             }
-            Judge::default().objection(&self.case(&state), &net_effect(entries)?, MAX_TRX_UNITS)
+            let units = self.units(entries.iter().map(|entry| entry.value.len()));
+            Judge::default().objection(&self.case(&state), &net_effect(&state, entries)?, units)
         })
     }
 
@@ -200,12 +266,13 @@ impl Present {
             let value = state.compared(map, key);
             let new = value.as_deref();
             spent += new.map_or(0, |value| value.len() as u64 / 64);
+            let units = self.units(new.map(<[u8]>::len));
             let mut judge = |old| {
-                let mut budget = Budget::new(MAX_TRX_UNITS);
+                let mut budget = Budget::new(units);
                 let verdict = case.in_scope(&[Write { map, key, old, new }], |scope| {
                     rule.judge(scope, 0, &mut budget)
                 });
-                spent += MAX_TRX_UNITS - budget.left();
+                spent += units - budget.left();
                 verdict
             };
             if let Err(error) = judge(None).or_else(|error| judge(new).map_err(|_| error)) {
@@ -232,34 +299,34 @@ pub async fn list(group: &Hosted) -> Result<Vec<ValueRule>, AskError> {
 }
 
 /// What the rules would say to a write that is within the limits of the state. A draft takes the place of the rule
-/// for the same keys.
+/// for the same keys. A write to a `chain` names its map as the chain does.
 pub async fn test(
-    group: &Hosted,
+    (group, chain): (&Hosted, Option<Chain>),
     writer: Writer,
     write: MapWrite,
     draft: Option<Draft>,
 ) -> Result<RuleTest, AskError> {
-    Present::of(group, writer)
-        .await?
-        .run(move |present| {
-            let entries = [write];
-            let objection = present.objection(&entries, draft.as_ref());
-            let message =
-                objection.map(|it| Refused::new(it.breach(&entries), &entries, Some(&it)).message);
-            RuleTest { accepted: message.is_none(), message }
-        })
-        .await
+    let present = Present::of_ledger(group, chain, writer).await?;
+    let tested = present.run(move |present| {
+        let entries = [write];
+        let refused = |it: Objection| {
+            Refused::new(present.title(), it.breach(&entries), &entries, Some(&it)).message
+        };
+        let message = present.objection(&entries, draft.as_ref()).map(refused);
+        RuleTest { accepted: message.is_none(), message }
+    });
+    tested.await
 }
 
 /// One page of the entries from the key `from` on whose value a draft accepts neither for a new key nor in place of
 /// itself, if `writer` writes it.
 pub async fn check(
-    group: &Hosted,
+    (group, chain): (&Hosted, Option<Chain>),
     writer: Writer,
     draft: Draft,
     from: Vec<u8>,
 ) -> Result<RuleCheck, AskError> {
-    let present = Present::of(group, writer).await?;
+    let present = Present::of_ledger(group, chain, writer).await?;
     present.run(move |present| present.view(|state| present.check(&state, &draft, &from))).await
 }
 
@@ -270,35 +337,42 @@ pub(super) async fn explain(
     entries: Vec<MapWrite>,
     breach: Breach,
 ) -> Refused {
-    let plain = Refused::new(breach, &entries, None);
-    let Ok(present) = Present::of_blocks(group, sender).await else { return plain };
-    let explained = present.run(move |present| {
-        let objection = present.objection(&entries, None);
-        Refused::new(
-            breach,
-            &entries,
-            objection.as_ref().filter(|it| it.breach(&entries) == breach),
-        )
-    });
-    explained.await.unwrap_or(plain)
+    match Present::of_blocks(group, sender).await {
+        Ok(present) => present.explain(entries, breach).await,
+        Err(_) => Refused::new(None, breach, &entries, None),
+    }
 }
 
 /// The refusal of writes that the rules accept in no state, unless an open proposal may change the rules first.
 pub(super) fn foresee(group: &Group, entries: &[MapWrite]) -> Option<Refused> {
+    let known = group.permissions().filter(|known| known.state().len(RULES) > 0)?;
+    let sender = group.keys().member.public();
+    let objection = certain_objection(known.state(), is_private(group), sender, entries)?;
+    let refused = || Refused::new(None, objection.breach(entries), entries, Some(&objection));
+    (!may_change(known.state())).then(refused)
+}
+
+fn certain_objection(
+    rules: &dyn Maps,
+    private: bool,
+    sender: MemberPublicKey,
+    entries: &[MapWrite],
+) -> Option<Objection> {
     thread_local! {
         static JUDGE: RefCell<Judge> = RefCell::default();
     }
-    let known = group.permissions().filter(|known| known.state().len(RULES) > 0)?;
-    let (state, sender) =
-        (&StateView::new(known.state()), &Sender::Key(group.keys().member.public()));
-    let (case, writes) = (
-        Case { state, private: is_private(group), time_ns: 0, sender: sender.into() },
-        net_effect(entries)?,
-    );
-    let objection = JUDGE.with_borrow_mut(|judge| judge.certain_objection(&case, &writes))?;
+    // A sum depends on what is ordered first.
+    if entries.iter().any(|entry| entry.amount().is_some()) {
+        return None;
+    }
+    let (state, sender) = (&StateView::new(rules), &Sender::Key(sender));
+    let case = Case { state, private, time_ns: 0, sender: sender.into() };
+    let writes = net_effect(state, entries)?;
+    JUDGE.with_borrow_mut(|judge| judge.certain_objection(&case, &writes))
+}
+
+/// Whether an open proposal sets or deletes a rule.
+fn may_change(state: &dyn Maps) -> bool {
     let open = govern::proposals(state).filter(|(_, record)| record.status == Status::Open);
-    let may_change = open
-        .flat_map(|(_, record)| record.proposal.acts)
-        .any(|act| matches!(act, Act::Rule { .. }));
-    (!may_change).then(|| Refused::new(objection.breach(entries), entries, Some(&objection)))
+    open.flat_map(|(_, record)| record.proposal.acts).any(|act| matches!(act, Act::Rule { .. }))
 }

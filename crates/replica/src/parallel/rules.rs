@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::parallel::derive::{ChainTrx, Terms};
-use quorate_ledger::proto::MapWrite;
 use quorate_ledger::result::Breach;
 use quorate_ledger::state::{Maps, SYSTEM, State, StateView, Value, WriteSet};
 use quorate_ledger::trx::Sender;
@@ -18,10 +17,10 @@ use quorate_ledger::trx::Sender;
 use crate::executor::values::{Case, Judge};
 use crate::limits::MAX_TRX_UNITS;
 
-/// CHR-2: the units for a trx with these writes to a chain.
+/// CHR-2: the units for a trx whose writes to a chain have values of these lengths.
 #[must_use]
-pub fn budget(writes: &[MapWrite]) -> u64 {
-    let units = writes.iter().map(|write| 128 + 4 * write.value.len() as u64);
+pub fn budget(lengths: impl IntoIterator<Item = usize>) -> u64 {
+    let units = lengths.into_iter().map(|length| 128 + 4 * length as u64);
     MAX_TRX_UNITS.min(4096 + units.sum::<u64>())
 }
 
@@ -81,6 +80,7 @@ impl<'a> ChainRules<'a> {
         let (state, sender) = (&StateView::new(&ruled), &Sender::Key(sender));
         // Also in a private group the members of a chain read all its maps.
         let case = Case { state, private: false, time_ns: self.time_ns, sender: sender.into() };
-        Some(self.judge.objection(&case, writes, budget(entries))?.breach(entries))
+        let units = budget(entries.iter().map(|write| write.value.len()));
+        Some(self.judge.objection(&case, writes, units)?.breach(entries))
     }
 }

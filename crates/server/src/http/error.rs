@@ -4,10 +4,13 @@ use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use quorate_client::answers::error::{Cause, ErrorBody, see};
+use quorate_client::answers::rules::RefusedWrite;
 use quorate_ledger::ids::TrxId;
+use quorate_ledger::result::RuleRefusal;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::dropped::Dropped;
+use quorate_replica::kv::{self, BrokenRule, Code};
 use serde_json::json;
 
 use quorate_node::groups::AskError;
@@ -38,8 +41,8 @@ pub struct ApiError {
     retry_seconds: Option<u64>,
     /// The trx that the request has made, or may have made.
     trx_id: Option<String>,
-    /// The first block of this node, if the answer depends on earlier ones.
-    first: Option<u64>,
+    /// As in [`ErrorBody`].
+    details: Option<Box<serde_json::Value>>,
 }
 
 /// What to do about an error of this code, if the place that reports it does not know more.
@@ -70,7 +73,7 @@ impl ApiError {
             cause: None,
             retry_seconds: None,
             trx_id: None,
-            first: None,
+            details: None,
         }
     }
 
@@ -91,7 +94,14 @@ impl ApiError {
 
     /// The same error with the first block of this node.
     pub fn since(self, first: u64) -> Self {
-        Self { first: Some(first), ..self }
+        Self { details: Some(Box::new(json!({ "first": first }))), ..self }
+    }
+
+    /// A rule for values refuses a write.
+    pub fn refused_by_rule(message: String, names: RuleRefusal) -> Self {
+        let details = Some(Box::new(json!(RefusedWrite::from(names))));
+        let error = Self { details, ..Self::forbidden(message) };
+        error.cause(Cause::RefusedByRule).hint(Code::RefusedByRule.hint())
     }
 
     /// The error of the submission of a trx. It has the id if the trx may still take effect.
@@ -292,7 +302,7 @@ impl IntoResponse for ApiError {
             hint: self.hint.to_owned(),
             cause: self.cause,
             trx_id: self.trx_id,
-            details: self.first.map(|first| json!({ "first": first })),
+            details: self.details.map(|details| *details),
         };
         let mut response = (self.status, Json(body)).into_response();
         if let Some(seconds) = self.retry_seconds {
@@ -389,8 +399,10 @@ impl From<AskError> for ApiError {
         match error {
             AskError::Command(error) => error.into(),
             AskError::Query(error) => error.into(),
-            AskError::Cft(error) if error.broken.is_some() => {
-                Self::forbidden(error.message).cause(Cause::RefusedByRule).hint(error.code.hint())
+            AskError::Cft(kv::Error { message, broken: Some(broken), .. }) => {
+                let BrokenRule { map, key, breach } = *broken;
+                let rule = breach.coverage(&map, &key);
+                Self::refused_by_rule(message, RuleRefusal::new(&map, &key, rule, breach.cause))
             }
             AskError::Cft(error) if is_invalid => {
                 Self::invalid(error.message).hint(error.code.hint())

@@ -29,6 +29,7 @@ use quorate_ledger::proto::{
 use quorate_ledger::state::Value as Bytes;
 use quorate_node::groups::parallel::{self, FollowError, Follower, chains_of, read_main};
 use quorate_node::groups::{AskError, Hosted};
+use quorate_node::kv::rules::chains::{self as rules, Chain, Ending};
 use quorate_node::node::NodeError;
 use quorate_node::stream::{StreamedLedger, final_height};
 use quorate_replica::blocks::api::CommandError;
@@ -127,6 +128,16 @@ fn follower(ctx: &Context, group: &Hosted, title: &Title) -> Result<Arc<Follower
     })
 }
 
+/// A chain that the group has, and that this node follows.
+pub(super) async fn followed(
+    ctx: &Context,
+    group: &Hosted,
+    title: Title,
+) -> Result<Chain, ApiError> {
+    founded(group, &title).await?;
+    Ok(Chain { follower: follower(ctx, group, &title)?, title })
+}
+
 /// The value of a key after the last block of a chain on this node, and the height of that block.
 async fn value_of(
     chain: &Follower,
@@ -216,6 +227,9 @@ async fn carry_out(
         return ordered.await.map_err(|error| refusal(group, error, None, false));
     }
     govern::refuse_draft(input)?;
+    if let Some(refused) = rules::foresee(group, &item.parts).await {
+        return Err(ApiError::refused_by_rule(refused.message.clone(), refused.names()));
+    }
     let reserved =
         main_writes(&item).flat_map(|own| &own.entries).any(|write| is_reserved(&write.map));
     match parallel::submit(group, item).await {
@@ -686,10 +700,15 @@ pub async fn trx(
         return Err(dropped.unwrap_or_else(|| ApiError::missing("trx not found")));
     };
     let r#final = found.height.is_none_or(|height| height <= follower.finality().height());
+    let Ending { message, refused, main } =
+        Chain { title, follower }.ending(&group, id, (found.height, r#final)).await?;
     Ok(Json(ChainTrxResult {
         trx_id: id.to_string(),
         height: found.height,
         done: found.done,
         r#final,
+        main,
+        message,
+        refused: refused.map(|refused| refused.names().into()),
     }))
 }

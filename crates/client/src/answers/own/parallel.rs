@@ -6,6 +6,8 @@ use quorate_ledger::parallel::Point;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::answers::rules::RefusedWrite;
+
 use super::Health;
 use crate::answers::consortium::Proposed;
 use crate::answers::schemas::Nanoseconds;
@@ -148,8 +150,28 @@ pub struct ChainTrxResult {
     pub trx_id: String,
     /// Null if the trx has failed in the main group.
     pub height: Option<u64>,
+    /// Whether its part has taken effect in the chain.
     pub done: bool,
     pub r#final: bool,
+    /// Set if the chain has taken its part, and the main group may not have taken its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub main: Option<MainPart>,
+    /// Why the trx, or its part for the main group, has no effect, if the node can tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// The rule and the key, if a rule has refused it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused: Option<RefusedWrite>,
+}
+
+/// What became of the main group's part of a write that has waited for a chain.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum MainPart {
+    /// The sender had lost the right to write it, or a rule has refused it, when the chain's block became final.
+    Discarded,
+    /// The group no longer has the record of this height.
+    Unknown,
 }
 
 /// The main group's record of a final height.

@@ -12,6 +12,7 @@ use quorate_ledger::proto::{MapWrite, MapWriteOp};
 use quorate_ledger::state::{SYSTEM, check_write};
 use quorate_node::groups::Hosted;
 use quorate_node::kv::Caller as _;
+use quorate_node::kv::rules::chains::Chain;
 use quorate_node::kv::rules::{self, Draft, Writer};
 use quorate_replica::blocks::govern::Intent;
 
@@ -19,6 +20,7 @@ use super::members::unused;
 use super::{DRAFT, Directory, EXPIRES_IN, MEMO, propose, terms};
 use crate::http::access::Authorization;
 use crate::http::input::{ExactInput, JsonInput};
+use crate::own::parallel::followed;
 use crate::routes::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context};
 
@@ -65,6 +67,17 @@ fn coverage(input: &JsonInput) -> Result<Coverage, ApiError> {
     Ok(Coverage { map: input.required_text("map")?, prefix: input.text("prefix")? })
 }
 
+/// The parallel chain that a request names, if any, and its keys as their ledger names them.
+async fn ledger(
+    ctx: &Context,
+    group: &Hosted,
+    input: &JsonInput,
+) -> Result<(Option<Chain>, Coverage), ApiError> {
+    let coverage = coverage(input)?;
+    let Some((title, within)) = coverage.chain() else { return Ok((None, coverage)) };
+    Ok((Some(followed(ctx, group, title).await?), within))
+}
+
 fn draft(group: &Hosted, input: &JsonInput) -> Result<Draft, ApiError> {
     Draft::new(group, coverage(input)?, &input.required_text("expression")?).map_err(invalid)
 }
@@ -103,12 +116,12 @@ async fn test(
     Path(gid): Path<String>,
     ExactInput(input): ExactInput,
 ) -> Result<Json<RuleTest>, ApiError> {
-    let (hosted, Coverage { map, prefix }) = (ctx.hosted(&gid)?, coverage(&input)?);
-    let (group, key, value) = (&hosted, input.text("key")?, input.text("value")?);
+    let (group, key, value) = (&ctx.hosted(&gid)?, input.text("key")?, input.text("value")?);
+    let (chain, Coverage { map, prefix }) = ledger(&ctx, group, &input).await?;
     check_write(&map, key.as_bytes(), value.as_bytes())
         .map_err(|error| ApiError::invalid(error.to_string()))?;
     let draft = input.value("expression").map(|_| draft(group, &input)).transpose()?;
-    if map.starts_with(SYSTEM) || (group.cft().is_some() && is_reserved(&map)) {
+    if map.starts_with(SYSTEM) || (chain.is_none() && group.cft().is_some() && is_reserved(&map)) {
         return Err(invalid("only the group itself writes this map"));
     }
     if !key.starts_with(&prefix) || (draft.is_none() && !prefix.is_empty()) {
@@ -116,7 +129,11 @@ async fn test(
     }
     let op = input.value("value").map_or(MapWriteOp::Delete, |_| MapWriteOp::Put) as i32;
     let write = MapWrite { map, key: key.into(), value: value.into(), op, ..MapWrite::default() };
-    Ok(Json(rules::test(group, writer(group, &pass, &input)?, write, draft).await?))
+    let writer = writer(group, &pass, &input)?;
+    if chain.is_some() && input.value("sender").is_some() && matches!(writer, Writer::Own(_)) {
+        return Err(invalid("a chain knows its sender only by the key that has signed the write"));
+    }
+    Ok(Json(rules::test((group, chain), writer, write, draft).await?))
 }
 
 /// `POST /api/v1/group/:gid/rules/check`
@@ -127,10 +144,12 @@ async fn check(
     ExactInput(input): ExactInput,
 ) -> Result<Json<RuleCheck>, ApiError> {
     let group = &ctx.hosted(&gid)?;
-    if coverage(&input)?.map == Coverage::ALL_MAPS {
+    let (chain, coverage) = ledger(&ctx, group, &input).await?;
+    if coverage.map == Coverage::ALL_MAPS {
         return Err(invalid("a check reads one map: name each in turn"));
     }
     let from = hex::decode(input.text("from")?)
         .map_err(|_| ApiError::invalid("from must be `next` of an answer"))?;
-    Ok(Json(rules::check(group, Writer::Own(pass.stamp()), draft(group, &input)?, from).await?))
+    let (writer, draft) = (Writer::Own(pass.stamp()), draft(group, &input)?);
+    Ok(Json(rules::check((group, chain), writer, draft, from).await?))
 }

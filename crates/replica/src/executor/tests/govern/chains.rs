@@ -97,7 +97,7 @@ impl Main {
     fn chain(&self) -> Chain {
         let title = store();
         let mut past = Past::since(self.firms.state(), &title, BlockId(0));
-        let mut chain = Chain::new(Rules { title: store(), interval: 99 }, Point::default());
+        let mut chain = Chain::new(Rules { title: store(), interval: u32::MAX }, Point::default());
         for (block, taken) in &self.blocks {
             let terms = past.terms(BlockId(block.point.block), taken);
             let block = MainBlock { terms, ..block.clone() };

@@ -1,0 +1,217 @@
+//! The rules for the maps of parallel chains on this node: early refusals, and why a write has not taken effect.
+
+use std::sync::Arc;
+
+use quorate_client::answers::own::MainPart;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::govern::maps::RULES;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::parallel::Title;
+use quorate_ledger::parallel::derive::{MainBlock, Terms};
+use quorate_ledger::proto::{MapWrite, ParallelPart};
+use quorate_ledger::result::{Breach, TrxResult};
+use quorate_ledger::state::State;
+use quorate_ledger::trx::Sender;
+use quorate_replica::executor::parallel::terms::Past;
+use quorate_replica::executor::parallel::{discarded, final_height};
+
+use super::{Present, Refused, Resolved, Writer, certain_objection, may_change};
+use crate::clock::now_ns;
+use crate::groups::parallel::{Follower, read_main};
+use crate::groups::{AskError, Hosted};
+
+/// A parallel chain that this node follows.
+pub struct Chain {
+    /// Its title.
+    pub title: Title,
+    /// Its state on this node.
+    pub follower: Arc<Follower>,
+}
+
+/// Why a trx, or its part for the main group, has not taken effect.
+#[derive(Debug, Default)]
+pub struct Ending {
+    /// For people; `None` if the node knows no more than that.
+    pub message: Option<String>,
+    /// The rule, if one has refused it.
+    pub refused: Option<Refused>,
+    /// Set only if the chain has taken its part.
+    pub main: Option<MainPart>,
+}
+
+impl From<Refused> for Ending {
+    fn from(refused: Refused) -> Self {
+        Self { message: Some(refused.message.clone()), refused: Some(refused), main: None }
+    }
+}
+
+/// The rows by which a chain would judge the next write of a sender.
+async fn rows(group: &Hosted, title: &Title, sender: MemberPublicKey) -> Result<State, AskError> {
+    let title = title.clone();
+    read_main(group, move |main| Ok(Past::present(main.state(), &title, &sender))).await
+}
+
+/// The refusal of a trx of this node's member with these parts, if the rules accept it in no state and no open proposal
+/// may change them first. The leader of a `cft` group refuses the group's own part itself.
+pub async fn foresee(group: &Hosted, parts: &[ParallelPart]) -> Option<Refused> {
+    if let Hosted::Group(group) = group {
+        group.permissions().filter(|known| known.state().len(RULES) > 0)?;
+    }
+    let sender = group.keys().member.public();
+    for ParallelPart { title, writes } in parts {
+        let entries = &writes.as_ref()?.entries;
+        let refused = match (title.parse(), group) {
+            (Ok(title), _) => {
+                let rows = rows(group, &title, sender).await.ok()?;
+                let Some(objection) = certain_objection(&rows, false, sender, entries) else {
+                    continue;
+                };
+                let is_open = read_main(group, |main| Ok(may_change(main.state()))).await.ok()?;
+                let breach = objection.breach(entries);
+                (!is_open).then(|| Refused::new(Some(&title), breach, entries, Some(&objection)))
+            }
+            (Err(_), Hosted::Group(group)) => super::foresee(group, entries),
+            (Err(_), Hosted::Cft(_)) => None,
+        };
+        if refused.is_some() {
+            return refused;
+        }
+    }
+    None
+}
+
+/// What a trx of a main block writes to the group's own maps.
+fn own_writes(block: &MainBlock, id: TrxId) -> Option<Vec<MapWrite>> {
+    let trx = block.trxs.iter().find(|trx| trx.id == id)?;
+    let own = trx.parts.iter().find(|part| part.title.is_empty())?;
+    Some(own.writes.as_ref()?.entries.clone())
+}
+
+impl Chain {
+    /// The chain's last state, with the present rules. A node signs its callers' writes to a chain with its own key.
+    pub(super) async fn present(
+        &self,
+        group: &Hosted,
+        writer: Writer,
+    ) -> Result<Present, AskError> {
+        let sender = match writer {
+            Writer::Key(key) => key,
+            Writer::Own(_) => group.keys().member.public(),
+        };
+        self.with_terms(rows(group, &self.title, sender).await?, sender, now_ns()).await
+    }
+
+    async fn with_terms(
+        &self,
+        rows: State,
+        sender: MemberPublicKey,
+        time_ns: i64,
+    ) -> Result<Present, AskError> {
+        let state = self.follower.read(|ledger| Ok(ledger.state().cloned().unwrap_or_default()));
+        let (chain, sender) =
+            (Some((self.title.clone(), rows)), Resolved::Signer(Sender::Key(sender)));
+        Ok(Present { state: state.await?, chain, keys: None, private: false, time_ns, sender })
+    }
+
+    /// `None` if this node has pruned the block.
+    async fn main_block(&self, group: &Hosted, id: u64) -> Option<MainBlock> {
+        let title = self.title.clone();
+        read_main(group, move |main| main.blocks(&title, id, 1)).await.ok()?.pop()
+    }
+
+    /// Explains how a trx has ended. `height` is its block in the chain, and `is_final` says that this node had seen that
+    /// block final before the call.
+    ///
+    /// # Errors
+    /// If the chain or the group does not answer.
+    pub async fn ending(
+        &self,
+        group: &Hosted,
+        id: TrxId,
+        (height, is_final): (Option<u64>, bool),
+    ) -> Result<Ending, AskError> {
+        let Some(height) = height else {
+            return Ok(self.failure_in_main(group, id).await.unwrap_or_default());
+        };
+        let found = self.follower.read(move |ledger| {
+            Ok(ledger.block(height)?.and_then(|block| {
+                let mut trxs = block.trxs.into_iter().zip(block.results.0);
+                Some((block.main.block, trxs.find(|(trx, _)| trx.id == id)?))
+            }))
+        });
+        let Some((main, (trx, done))) = found.await? else { return Ok(Ending::default()) };
+        match trx.breach {
+            Some(breach) => {
+                Ok(self.explain(group, (main, id), trx.writes.entries, breach).await.into())
+            }
+            None if done && is_final => self.main_part(group, (main, id), height).await,
+            None => Ok(Ending::default()),
+        }
+    }
+
+    /// The part of the expression is found by the terms of the trx's place, and the chain's present values.
+    async fn explain(
+        &self,
+        group: &Hosted,
+        (main, id): (u64, TrxId),
+        entries: Vec<MapWrite>,
+        breach: Breach,
+    ) -> Refused {
+        let terms = self.main_block(group, main).await.and_then(|block| {
+            block.terms.into_iter().find_map(|Terms { rows, senders }| {
+                let (_, sender) = senders.into_iter().find(|(trx, _)| *trx == id)?;
+                Some((rows, sender, block.timestamp))
+            })
+        });
+        if let Some((rows, sender, time_ns)) = terms
+            && let Ok(present) = self.with_terms(rows, sender, time_ns).await
+        {
+            return present.explain(entries, breach).await;
+        }
+        Refused::new(Some(&self.title), breach, &entries, None)
+    }
+
+    async fn failure_in_main(&self, hosted: &Hosted, id: TrxId) -> Option<Ending> {
+        let Hosted::Group(group) = hosted else { return None };
+        let found = group.read(move |ledger| Ok((ledger.trx(id)?, ledger.trx_with_result(id)?.1)));
+        let ((trx, block), result) = found.await.ok()?;
+        let (TrxResult::RefusedByRule(breach), Some(Sender::Key(sender))) = (result?, trx.sender())
+        else {
+            return Some(Ending { message: Some(result?.to_string()), ..Ending::default() });
+        };
+        let entries = own_writes(&self.main_block(hosted, block.0).await?, id)?;
+        Some(super::explain(group, Some(sender), entries, breach).await.into())
+    }
+
+    /// Whether the group has discarded its part of a trx that has taken effect at a final height of the chain.
+    async fn main_part(
+        &self,
+        hosted: &Hosted,
+        (main, id): (u64, TrxId),
+        height: u64,
+    ) -> Result<Ending, AskError> {
+        // Only blocks of format 5 discard such a part.
+        if !matches!(hosted, Hosted::Group(group) if group.seals_in_execution()) {
+            return Ok(Ending::default());
+        }
+        let title = self.title.clone();
+        let found = read_main(hosted, move |main| {
+            let is_kept = final_height(main.state(), &title, height).is_some();
+            Ok((discarded::result(main.state(), &title, height, id), is_kept))
+        });
+        let result = match found.await? {
+            (None, true) => return Ok(Ending::default()),
+            (result, _) => result,
+        };
+        let own = self.main_block(hosted, main).await.map(|block| own_writes(&block, id));
+        let ending = match (result, own) {
+            (None, Some(None)) => return Ok(Ending::default()),
+            (None, _) => return Ok(Ending { main: Some(MainPart::Unknown), ..Ending::default() }),
+            (Some(TrxResult::RefusedByRule(breach)), Some(Some(own))) => {
+                Refused::new(None, breach, &discarded::by_key(own), None).into()
+            }
+            (Some(result), _) => Ending { message: Some(result.to_string()), ..Ending::default() },
+        };
+        Ok(Ending { main: Some(MainPart::Discarded), ..ending })
+    }
+}
