@@ -4,6 +4,7 @@
 //! [wrapped](crate::govern::WrappedKey) for the members that remain. The state says which there are, and from which block on each is
 //! in force. A [`KeyRing`] has those that one party holds.
 
+mod holders;
 mod ring;
 mod wrapped;
 
@@ -12,6 +13,7 @@ use std::fmt;
 use quorate_crypto::cipher::SymmetricKey;
 use serde::{Deserialize, Serialize};
 
+pub use self::holders::{HOLDERS, awaited, holders, waiting_generation};
 pub use self::ring::{KeyRing, KeysAt};
 pub use self::wrapped::{Recipient, Wrap, WrapError, next_key, wrap};
 use crate::codec::{Canonical, CodecError, Reader, Writer};

@@ -14,6 +14,7 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::govern::{self, Owners, Record};
 use quorate_ledger::ids::GroupId;
+use quorate_ledger::keyring;
 use quorate_ledger::state::State;
 use quorate_replica::blocks::api::Reply;
 use quorate_replica::blocks::govern::Request;
@@ -104,6 +105,13 @@ impl Governance {
     /// The producers of the view in force that were removed, or are no partners of a closed group.
     pub fn barred_producers(&self) -> impl Iterator<Item = &MemberPublicKey> {
         self.producers.iter().filter(|key| !govern::may_order(&self.state, key))
+    }
+
+    /// The generation of the group's key that is not in force yet, and the producers for which it waits.
+    #[must_use]
+    pub fn waiting_key(&self) -> Option<(u32, Vec<MemberPublicKey>)> {
+        let generation = keyring::waiting_generation(&self.state)?;
+        Some((generation, keyring::awaited(&self.state, &self.producers)))
     }
 
     /// The key for answers that have room for one owner: the founder as long as it is an owner.

@@ -397,7 +397,8 @@ impl Node {
         };
         let store = crate::kv::Store { group: group.clone(), caller: crate::kv::Local };
         // A node that has just joined has none yet.
-        let own = store.anchor().await.ok().map(|found| found.anchor);
+        let holds_back = group.blocks().is_some_and(|group| group.holds_back());
+        let own = if holds_back { None } else { store.anchor().await.ok().map(|it| it.anchor) };
         let anchor = seed.anchor.into_iter().chain(own).max_by_key(|anchor| anchor.head);
         // Nodes refuse a seed with an anchor and without the signature.
         Ok(Seed { anchor: seed.owner_sign.and(anchor), ..seed }.to_url()?)

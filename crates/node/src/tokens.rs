@@ -90,6 +90,9 @@ pub enum TokenError {
         "this token belongs to a member of a group whose present members this node does not know"
     )]
     MemberUnknown,
+    /// The caller's token belongs to a member, and the new one would belong to another.
+    #[error("this token belongs to a member, so it makes no token for another one")]
+    OtherMember,
     /// The key that signs tokens cannot be read or stored.
     #[error(transparent)]
     Key(Arc<KeystoreError>),
@@ -264,13 +267,20 @@ impl Tokens {
     pub fn create(&self, new: NewToken, by: Option<&Grant>) -> Result<CreatedToken, TokenError> {
         check_new(&new, now())?;
         let NewToken { name, role, groups, expires_at, holder } = new;
+        let own = by.and_then(|by| by.holder.as_ref());
+        if own
+            .zip(holder.as_ref())
+            .is_some_and(|(own, new)| (own.group, &own.member) != (new.group, &new.member))
+        {
+            return Err(TokenError::OtherMember);
+        }
         let exp = by.map_or(expires_at, |by| by.end.min(expires_at));
         let id = hex::encode(rand::random::<[u8; 8]>());
         let claims = Claims { jti: id.clone(), ..Claims::new(name, role, groups, exp) };
         let entry = TokenEntry {
             created_at: now(),
             made_by: by.map(|by| by.id.clone()),
-            holder: holder.or_else(|| by?.holder.clone()),
+            holder: own.cloned().or(holder),
             ..TokenEntry::of(&claims)
         };
         self.register.change(now(), |content| {

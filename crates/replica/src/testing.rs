@@ -93,6 +93,7 @@ pub fn config(index: u64) -> GroupConfig {
         create: index == 0,
         genesis_format: None,
         from_checkpoint: false,
+        anchor_head: Default::default(),
         snapshot_blocks: SNAPSHOT_BLOCKS,
     }
 }

@@ -51,6 +51,19 @@ async fn a_denied_member_gains_nothing_by_its_token_its_seed_or_a_new_key() {
     let seed = seed_token(&cluster, &group.id);
     let own = token(&cluster, "mallory", &["--for-group", &group.id, "--member", &mallory]);
     assert_eq!((send(&own, &bad[0]).await, send(&own, &new[0]).await), (200, 403));
+    let admin = token(
+        &cluster,
+        "admin",
+        &["--role", "chain", "--member", &mallory, "--member-of", &group.id],
+    );
+    for (member, status) in [(&known[0]["sender_pubkey"], 403), (&json!(mallory), 200)] {
+        let asked = json!({ "name": "made", "role": "node", "group_id": group.id, "member": member,
+            "expires_at": "2999-01-01T00:00:00Z" });
+        assert_eq!(
+            remote(&cluster, &admin, "/app/api/v1/token", Some(asked)).await.status(),
+            status
+        );
+    }
     assert_eq!(send(&seed, &known[0]).await, 200);
     ordered(&group, &known[0]).await;
 

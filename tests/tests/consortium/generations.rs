@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use futures::StreamExt as _;
 use quorate_tests::prelude::*;
 
 use super::firms::{Consortium, PATIENT, field};
@@ -9,11 +10,13 @@ use super::firms::{Consortium, PATIENT, field};
 /// One text for each generation from 1 on.
 const TEXTS: [&str; 3] = ["first-round", "second-round", "third-round"];
 
-fn publish(firms: &Consortium, text: &str) {
-    firms.at("p1", &format!("trx post trade {{\"text\":\"{text}\"}} --wait {PATIENT}"));
+/// Returns the answer to the post.
+fn publish(firms: &Consortium, text: &str) -> Value {
+    let post = firms.at("p1", &format!("trx post trade {{\"text\":\"{text}\"}} --wait {PATIENT}"));
     firms.at("p1", &format!("para put trade store stock {text} {text}"));
     firms.at("p1", &format!("kv put plans {text} {text}"));
     firms.at("p1", &format!("kv put plans latest {text}"));
+    post
 }
 
 /// Reads posts, values, the history of a key, the stream and a parallel chain.
@@ -60,7 +63,7 @@ async fn a_newcomer_reads_all_generations_also_alone_and_from_its_backup() {
     assert_eq!((keys_for(&firms, &reads).await, keys_for(&firms, &posts).await), (403, 200));
     let url = format!("{}/api/v1/group/{}/stream", firms.net.url("p1"), firms.id);
     let mut stream = reqwest::get(url).await.expect("a stream");
-    publish(&firms, TEXTS[0]);
+    let first = publish(&firms, TEXTS[0]);
     for (name, text) in ["Bob Ltd", "Carol SA"].into_iter().zip(&TEXTS[1..]) {
         firms.agree(&format!("group remove trade '{name}'"));
         publish(&firms, text);
@@ -75,7 +78,13 @@ async fn a_newcomer_reads_all_generations_also_alone_and_from_its_backup() {
     assert!(!heard.contains("\"unreadable\":true"), "{heard}");
     drop(stream);
 
+    // The newcomer holds the blocks before its invitation's anchor back, and its websocket gets them afterwards.
+    let url = firms.net.url("p4").replace("http", "ws") + "/api/v1/ws/trx";
+    let (socket, _) = tokio_tungstenite::connect_async(url).await.expect("a websocket");
     firms.admit("p4", "writer").await;
+    let first = field(&first, "trx_id");
+    let told = socket.any(async |message| message.expect("a message").to_string().contains(first));
+    assert!(tokio::time::timeout(LIMIT, told).await.expect("the first post"));
     firms.at("p4", "para follow trade store");
     reads_everything(&firms, "p4").await;
     firms.at("p4", "kv cas plans first-round first-round --expected first-round");

@@ -1,5 +1,6 @@
 //! What the owner, and whoever passes a seed on, cannot do alone.
 
+use futures::StreamExt as _;
 use quorate_ledger::proofs::MaxAge;
 
 use super::*;
@@ -52,6 +53,27 @@ async fn the_owners_old_backup_passes_no_later_anchor() {
     std::fs::rename(net.file("first-day"), net.data_dir("p1")).expect("renamed");
     net.restart("p1").await;
     assert_eq!(proof(&owner, id, &format!("anchor={anchor}")).await.1["code"], "behind");
+
+    // A newcomer with the partner's seed finds only the owner's node, and shows nothing of its shorter ledger.
+    let newcomer = net.api("p3");
+    let url = newcomer.url().replace("http", "ws") + "/api/v1/ws/trx";
+    let (mut socket, _) = tokio_tungstenite::connect_async(url).await.expect("a websocket");
+    newcomer.join_group(seed, false).await.expect("joined");
+    let status = status_when(&newcomer, id, "a block", |it| it["head"].as_u64() > Some(0)).await;
+    assert_eq!(status["health"]["ready"], false, "{status}");
+    let paths = "app/kv/accounts/alice app/kv/accounts proof?map=accounts&key=alice anchor owners members names \
+                 proposals views keys stream?from=genesis&follow=false";
+    let paths = paths.split(' ').map(|path| format!("/api/v1/group/{id}/{path}"));
+    let paths =
+        paths.chain([format!("/api/v1/block/{id}/1"), format!("/app/api/v1/group/{id}/content")]);
+    let ask = async |path: String| (get(&newcomer, &path).await, path);
+    for ((code, body), path) in futures::future::join_all(paths.map(ask)).await {
+        assert!(code == 503 && body.contains("which its seed names"), "{path}: {code} {body}");
+    }
+    let passed_on = shown(&newcomer, &format!("group seed {id} --no-chain-url"));
+    let anchor_of = |seed: &str| Seed::parse(seed.trim_end()).expect("a seed").anchor;
+    assert_eq!(anchor_of(&passed_on), anchor_of(seed));
+
     shown(&owner, &format!("consensus renew {id}"));
     for _ in 0..head {
         put(&owner, 1_000_000);
@@ -65,9 +87,6 @@ async fn the_owners_old_backup_passes_no_later_anchor() {
     assert!(!verifies(&file, &format!("--anchor {anchor}")));
     assert!(!verifies(&file, &format!("--seed {seed}")));
 
-    // A newcomer with the partner's seed finds only the owner's node.
-    let newcomer = net.api("p3");
-    newcomer.join_group(seed, false).await.expect("joined");
     status_when(&newcomer, id, "it notices", |status| status["health"]["state"] == "other_history")
         .await;
     for line in ["kv get accounts alice", "kv put accounts bob 1"] {
@@ -75,6 +94,9 @@ async fn the_owners_old_backup_passes_no_later_anchor() {
         assert!(refused.printed().contains("another history"), "{refused:?}");
     }
     net.stop().await;
+    while let Some(Ok(message)) = socket.next().await {
+        assert!(!message.is_text(), "{message}");
+    }
 }
 
 #[tokio::test]

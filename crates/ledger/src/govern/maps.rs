@@ -102,7 +102,7 @@ pub fn generation(state: &dyn Maps) -> u32 {
     last.and_then(|(key, _)| key.first_chunk().copied()).map_or(0, u32::from_be_bytes)
 }
 
-/// The last generation that a proposal has made. It is not in force while a removed member orders.
+/// The last generation that a proposal has made. It is not in force while producers are [awaited](crate::keyring::awaited).
 #[must_use]
 pub fn newest_generation(state: &dyn Maps) -> u32 {
     let last = state.range(KEYS, &generation(state).to_be_bytes()).last();

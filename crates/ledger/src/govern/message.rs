@@ -130,6 +130,8 @@ pub enum Message {
     Register(Box<Application>),
     /// `04`: the sender removes its application.
     Unregister(Address),
+    /// `05`: the sender holds this generation of the group's key.
+    Holds(u32),
 }
 
 impl Message {
@@ -146,7 +148,7 @@ impl Message {
         match self {
             Self::Propose { proposal, .. } => Some(proposal.digest()),
             Self::Vote { proposal, .. } => Some(*proposal),
-            Self::Join(_) | Self::Register(_) | Self::Unregister(_) => None,
+            Self::Join(_) | Self::Register(_) | Self::Unregister(_) | Self::Holds(_) => None,
         }
     }
 
@@ -168,7 +170,7 @@ impl Message {
             Self::Vote { proposal, vote } => vote.verify(proposal),
             Self::Join(join) => join.verify(group),
             Self::Register(application) => application.verify(group, sender),
-            Self::Unregister(_) => true,
+            Self::Unregister(_) | Self::Holds(_) => true,
         };
         let is_signed = is_signed || mutated(Mutant::GovernUnsigned);
         if is_signed { Ok(()) } else { Err("a signature in it does not verify") }
@@ -204,6 +206,10 @@ impl Canonical for Message {
                 writer.u8(4);
                 writer.raw(address);
             }
+            Self::Holds(generation) => {
+                writer.u8(5);
+                writer.u32(*generation);
+            }
         }
     }
 
@@ -221,6 +227,7 @@ impl Canonical for Message {
                 signature: MemberSignature::read(reader)?,
             })),
             4 => Self::Unregister(reader.array()?),
+            5 => Self::Holds(reader.u32()?),
             _ => return Err(CodecError::Invalid("kind of GOVERN payload")),
         })
     }

@@ -127,6 +127,12 @@ impl KeyRing {
         self.key(generation).filter(|_| generation <= self.0.newest)
     }
 
+    /// The newest generation of the state, if it is not in force.
+    #[must_use]
+    pub fn waiting(&self) -> Option<Generation> {
+        Some(self.0.newest).filter(|newest| *newest > self.in_force())
+    }
+
     /// Whether it holds a generation that the state does not have yet.
     #[must_use]
     pub fn is_ahead(&self) -> bool {

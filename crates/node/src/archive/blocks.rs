@@ -40,7 +40,7 @@ pub async fn send(place: &ArchiveStore, group: &Group) -> Result<u64, ArchiveErr
     let failed = |why: String| ArchiveError::Group { group: id, why };
     let mut parts = Parts::read(place, id).await?;
     let status = group.live().status.clone();
-    if parts.last() >= status.head.0 {
+    if parts.last() >= status.head.0 || group.holds_back() {
         return Ok(parts.last());
     }
     if status.first.0 > parts.last() + 1 {

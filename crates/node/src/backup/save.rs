@@ -157,12 +157,13 @@ fn of_running(
     if live.status.first > BlockId(1) {
         return if live.status.producing { Err(lacks_blocks()) } else { Ok(None) };
     }
-    let documents = runtime.block_on(group.read(|ledger| ledger.genesis()));
+    let documents = runtime.block_on(group.read_unanchored(|ledger| ledger.genesis()));
     let documents = documents.map_err(|error| error.to_string())?;
     let head = group.live().status.head.0;
     let (runtime, group) = (runtime.clone(), Arc::clone(group));
     let block = move |id: u64| {
-        let found = runtime.block_on(group.read(move |ledger| ledger.block(BlockId(id))));
+        let found =
+            runtime.block_on(group.read_unanchored(move |ledger| ledger.block(BlockId(id))));
         let found = found.map_err(|error| format!("block {id}: {error}"))?;
         Ok((found.block.to_bytes().into(), found.certificate.to_bytes().into()))
     };

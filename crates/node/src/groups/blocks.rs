@@ -14,6 +14,7 @@ mod proposing;
 mod recent;
 mod seed_anchor;
 mod signing;
+mod telling;
 mod waiters;
 mod worker;
 mod writes;
@@ -312,7 +313,16 @@ impl Group {
         &self,
         read: impl FnOnce(&Ledger<'_>) -> Result<T, QueryError> + Send + 'static,
     ) -> Result<T, AskError> {
-        self.check_seed()?;
+        self.reach_anchor().await?;
+        self.read_unanchored(read).await
+    }
+
+    /// As [`Self::read`], also before the ledger has reached the seed's anchor. It is for what describes or saves this
+    /// node, never for the group's data.
+    pub async fn read_unanchored<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Ledger<'_>) -> Result<T, QueryError> + Send + 'static,
+    ) -> Result<T, AskError> {
         Ok(self.port.host.read(|worker| read(&worker.driver.ledger())).await??)
     }
 

@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use libp2p::PeerId;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_p2p::Network;
 use quorate_replica::api::{Address, PeerRef, QueryError, Ticket};
 use quorate_replica::blocks::api::CommandError;
@@ -80,6 +80,16 @@ pub enum AskError {
     /// The ledger on this node does not pass through the anchor of the seed with which the node has joined.
     #[error("peers have given this node another history than the one that its seed names")]
     OtherHistory,
+    /// The ledger on this node ends before that anchor, so it may be another one than the seed's.
+    #[error(
+        "this node has block {own}, and shows nothing before it has block {head}, which its seed names"
+    )]
+    BeforeAnchor {
+        /// This node's head.
+        own: BlockId,
+        /// The anchor's head.
+        head: BlockId,
+    },
     /// Too many requests wait.
     #[error("too many requests wait for this group")]
     Busy,
@@ -105,6 +115,7 @@ impl AskError {
             | Self::Query(_)
             | Self::Clock(_)
             | Self::OtherHistory
+            | Self::BeforeAnchor { .. }
             | Self::Busy => false,
         }
     }

@@ -169,6 +169,8 @@ pub struct Facts {
     pub silent: Option<String>,
     /// The keys of the producers that may not order any more, and still do.
     pub barred: Vec<String>,
+    /// The generation of the group's key that is not in force yet, and the keys of the producers for which it waits.
+    pub waiting_key: Option<(u32, Vec<String>)>,
     /// What the group waits for.
     pub waiting: Option<Wait>,
     /// What is wrong with this machine's clock.

@@ -280,9 +280,8 @@ fn notes(facts: &Facts) -> impl Iterator<Item = Finding> {
     let change = facts.waiting.as_ref().filter(|wait| !wait.what.stops_group());
     let clock = |what| finding("wrong_clock", Warning, NEEDS_ATTENTION, what);
     let change = change.map(|wait| of_wait(facts, wait));
-    [change, of_barred(facts), facts.clock.as_deref().map(clock), of_quota(facts)]
-        .into_iter()
-        .flatten()
+    let removal = of_barred(facts).or_else(|| of_waiting_key(facts));
+    [change, removal, facts.clock.as_deref().map(clock), of_quota(facts)].into_iter().flatten()
 }
 
 /// The change or election that a removal begins can fail, and the new group key waits for it.
@@ -295,6 +294,20 @@ fn of_barred(facts: &Facts) -> Option<Finding> {
         "if that lasts, start the nodes of the other producers, and propose the change again: \
          `quorate consensus change {} --remove {first}`",
         facts.group
+    )))
+}
+
+fn of_waiting_key(facts: &Facts) -> Option<Finding> {
+    let ((generation, awaited), group) = (facts.waiting_key.as_ref()?, &facts.group);
+    let message = format!(
+        "generation {generation} of the group's key is not in force, so new blocks have a key that removed members \
+         know; these producers are not known to hold it: {}",
+        awaited.join(", ")
+    );
+    Some(finding("key_waits", Warning, NEEDS_ATTENTION, &message).remedy(format!(
+        "start their nodes, and admit those that are no members. If it lasts, the node that has drafted the key \
+         withholds it: on another owner's node, repeat the removal or remove the drafter, which makes another key: \
+         `quorate group remove {group} NAME`"
     )))
 }
 

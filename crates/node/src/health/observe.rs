@@ -43,8 +43,11 @@ impl Observer {
         let governance = Governance::of(group);
         let (usage, quota) = governance.own_usage();
         let barred = governance.barred_producers().map(ToString::to_string).collect();
-        let facts =
-            Facts { quota: quota.map(|quota| (usage, quota)), barred, ..observe(self, group).0 };
+        let waiting_key = governance.waiting_key().map(|(generation, awaited)| {
+            (generation, awaited.iter().map(ToString::to_string).collect())
+        });
+        let quota = quota.map(|quota| (usage, quota));
+        let facts = Facts { quota, barred, waiting_key, ..observe(self, group).0 };
         let mut health = judge(&facts);
         let of_chains = health.chains.values_mut().flat_map(|chain| &mut chain.findings);
         for finding in health.findings.iter_mut().chain(of_chains) {

@@ -369,8 +369,8 @@ impl<C: Core> Replica<C> {
                 if self.collect(journal, peer, &blocks, out) {
                     return;
                 }
-                if let Some(bootstrap) = self.sync.bootstrap() {
-                    bootstrap.checkpoint_block(&blocks);
+                if let Some((bootstrap, chain)) = self.sync.bootstrap().zip(self.ledger.chain()) {
+                    bootstrap.checkpoint_block((&self.config, chain), &blocks);
                 }
                 if self.sync.follows_blocks() {
                     self.blocks(env, journal, peer, &blocks, out);
@@ -385,7 +385,7 @@ impl<C: Core> Replica<C> {
             Inbound::FetchLinks(view) => self.serve_links(journal, peer, view, out),
             Inbound::Links(first, links) => {
                 if let Some((bootstrap, chain)) = self.sync.bootstrap().zip(self.ledger.chain()) {
-                    let own = (&self.config.descriptor, chain);
+                    let own = (&self.config, chain);
                     bootstrap.links::<C::Generation>(env.now, own, first, &links, out);
                 }
             }
@@ -476,8 +476,10 @@ impl<C: Core> Replica<C> {
         self.advance_chain(env, journal, out);
         // Trxs that the new state refuses must be neither proposed nor reported as waiting.
         self.drop_refused(out);
-        // This may add a COMMITTEE trx, which the next two lines must find in the pool.
+        // This may add a COMMITTEE trx, which the backlog and the proposal must find in the pool.
         self.succeed(env, journal, out);
+        // So may this, a GOVERN trx. A key of this turn's packets or blocks counts.
+        self.confirm_key(env, journal, out);
         // The pool is complete now. The core suspects its leader only while trxs wait.
         self.ordering.tell_backlog(env, self.backlog(), out);
         // The batch comes after the backlog, which can change whether the core wants one.

@@ -25,9 +25,9 @@ use quorate_ledger::trx::Sender;
 use quorate_ledger::view::View;
 
 use super::committee::Position;
-use super::gate;
 use super::parallel::terms::Place;
 use super::rules::{Refusal, RuleContext};
+use super::{gate, generations};
 use crate::limits::MAX_PROPOSAL_WRITES;
 
 /// Most writes of [`close`].
@@ -80,6 +80,7 @@ pub(super) fn writes(message: &Message) -> usize {
         Message::Propose { proposal, .. } => acts::writes(proposal).min(MAX_PROPOSAL_WRITES),
         Message::Vote { .. } => MAX_PROPOSAL_WRITES,
         Message::Join(_) | Message::Register(_) | Message::Unregister(_) => MEMBER_WRITES,
+        Message::Holds(_) => 1,
     }
 }
 
@@ -153,6 +154,10 @@ pub(super) fn execute(
         Message::Join(join) => members::join(scene, state, join),
         Message::Register(application) => members::register(scene, state, sender, application),
         Message::Unregister(address) => members::unregister(scene, state, sender, address),
+        Message::Holds(generation) => {
+            let holders = generations::holders_with(state, govern::address_of(sender), *generation);
+            generations::set_holders(state, holders?).map_err(Denied::from)
+        }
     };
     Ok(done?)
 }
@@ -180,6 +185,11 @@ fn count(
                     Status::Failed(Failure::Act(at, reason))
                 }
             };
+            if record.status == Status::Done
+                && let Some(holders) = generations::first_holders(&record)
+            {
+                generations::set_holders(state, holders)?;
+            }
         }
     }
     Ok(state.put(PROPOSALS, id.0, record.to_bare_bytes())?)

@@ -290,10 +290,7 @@ pub fn valid(context: &Context, token: &str) -> Result<Grant, TokenError> {
     if let Some(holder) = &grant.holder {
         members::check(&context.node, holder)?;
     }
-    if seeds::is_of_closed_group(context, &grant) {
-        return Err(TokenError::Closed(Box::new(grant)));
-    }
-    Ok(grant)
+    seeds::check_open(context, grant)
 }
 
 fn authorize(

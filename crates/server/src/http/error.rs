@@ -415,6 +415,8 @@ impl From<AskError> for ApiError {
                 .hint("nothing was accepted; set the clock of the node's machine, best by NTP"),
             AskError::OtherHistory => Self::new(StatusCode::CONFLICT, "other_history", message)
                 .hint("ask other members for a seed; then leave and clear the group, and join it again"),
+            AskError::BeforeAnchor { .. } => Self::unavailable("not_ready", message)
+                .hint("the node fetches what it lacks; `quorate group status` shows how far it is"),
             AskError::Busy => Self::new(StatusCode::TOO_MANY_REQUESTS, "busy", message)
                 .retry(1)
                 .hint("nothing was accepted; send again later"),
@@ -436,6 +438,9 @@ impl From<TokenError> for ApiError {
                 .hint("ask the operator of a member's node for a token of your own"),
             TokenError::MemberUnknown => Self::unavailable("not_ready", message)
                 .hint("ask again when the node has joined that group and caught up with it"),
+            TokenError::OtherMember => {
+                Self::forbidden(message).hint("ask the node's operator, or leave `member` out")
+            }
             TokenError::Suspended(_) => Self::unauthorized(message)
                 .hint("the node's operator accepts it again with `quorate token resume`")
                 .cause(Cause::SuspendedToken),

@@ -93,7 +93,9 @@ async fn members(ctx: &Context) -> Vec<KnownMember> {
         match &group {
             Hosted::Group(group) => {
                 // If the group does not answer now, the list has at least the members that the network knows.
-                let query = timeout(QUERY_TIMEOUT, group.read(|ledger| ledger.consensus())).await;
+                let query =
+                    timeout(QUERY_TIMEOUT, group.read_unanchored(|ledger| ledger.consensus()))
+                        .await;
                 if let Ok(Ok(info)) = query {
                     let keys = info.producers.iter().map(|p| p.producer_pubkey.parse());
                     roles.extend(keys.filter_map(Result::ok).map(|key| (key, "producer")));

@@ -17,7 +17,7 @@ use quorate_ledger::govern::{
     self, Act, Address, Message, OwnerItem, Owners, Proposal, Role, Status, Verdict, Vote,
 };
 use quorate_ledger::ids::BlockId;
-use quorate_ledger::keyring::KeyRing;
+use quorate_ledger::keyring::{Generations as _, KeyRing};
 use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResultBundle, Trx, TrxType};
 use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::State;
@@ -57,8 +57,14 @@ pub const PROPERTIES: &[Property] = &[
     Property {
         name: "removed_reads_nothing",
         source: "docs/reference/ledger-format-5.md, Keys",
-        text: "with all blocks and all wraps, a removed member opens nothing of a view that has no removed producer",
+        text: "with all blocks and all wraps, a removed member opens nothing once enough producers hold the new key, and none is removed",
         checker: "Secrecy::ordered",
+    },
+    Property {
+        name: "key_is_held",
+        source: "docs/reference/ledger-format-5.md, Keys",
+        text: "no generation of the group's key is in force before enough producers have said that they hold it",
+        checker: "ConsortiumModel::ordered",
     },
     Property {
         name: "usage_counted",
@@ -166,6 +172,10 @@ pub struct ConsortiumModel {
     quotas: usage::Quotas,
     settings: BTreeMap<Vec<u8>, String>,
     generations: usize,
+    /// The last one that enough producers have held.
+    in_force: usize,
+    /// Who has approved or confirmed the last one.
+    holders: BTreeSet<MemberPublicKey>,
     change: Option<ChangeConsensusReq>,
     usage: BTreeMap<Address, u64>,
 }
@@ -186,6 +196,8 @@ impl ConsortiumModel {
             quotas: usage::Quotas::new(),
             settings: BTreeMap::new(),
             generations: 0,
+            in_force: 0,
+            holders: BTreeSet::new(),
             change: None,
             usage: BTreeMap::new(),
         }
@@ -231,7 +243,9 @@ impl ConsortiumModel {
         keys: &KeyRing,
     ) -> Result<(), Violation> {
         let id = block.header.id;
-        self.secrecy.ordered((view, block), state, &self.seats)?;
+        self.follow_key(view, keys.at(id).in_force().0 as usize)?;
+        let removed = (self.in_force == self.generations).then_some(&self.seats);
+        self.secrecy.ordered(block, state, removed)?;
         let mut quotas = vec![self.quotas.clone()];
         for (trx, result) in block.trxs.iter().zip(&block.results) {
             let payload = keys.open(id, &trx.data).unwrap_or_default();
@@ -251,6 +265,25 @@ impl ConsortiumModel {
         let usage = usage::counted(state, &self.seats).map_err(in_block)?;
         usage::within(&std::mem::replace(&mut self.usage, usage), &self.usage, &quotas)
             .map_err(in_block)
+    }
+
+    /// Decides whether the next block, of this view, has the last generation. `used` is the one that it has.
+    fn follow_key(&mut self, view: &View, used: usize) -> Result<(), Violation> {
+        let producers = || view.producers.iter().map(|producer| &producer.member);
+        let needed = match view.producers.len() {
+            1 => 1,
+            2..=6 => 2,
+            all => all.div_ceil(3),
+        };
+        if producers().all(|key| self.role(key).is_some())
+            && producers().filter(|key| self.holders.contains(key)).count() >= needed
+        {
+            self.in_force = self.generations;
+        }
+        if used <= self.in_force {
+            return Ok(());
+        }
+        Err(Violation::new("key_is_held", format!("generation {used} is in force too early")))
     }
 
     /// Follows a trx that has taken effect.
@@ -335,6 +368,11 @@ impl ConsortiumModel {
                 self.remove(block.header.id, &address);
                 Ok(())
             }
+            Message::Holds(generation) => {
+                self.holders
+                    .extend(Some(*sender).filter(|_| generation as usize == self.generations));
+                Ok(())
+            }
         }
     }
 
@@ -377,6 +415,16 @@ impl ConsortiumModel {
             }
             Some(Status::Done) if is_approved => {
                 let acts = motion.proposal.acts.clone();
+                if let Some(Act::NewKey { key, .. }) =
+                    acts.iter().find(|it| matches!(it, Act::NewKey { .. }))
+                {
+                    let has_checked = |vote: &&Vote| {
+                        vote.verdict != Verdict::Reject
+                            && key.wraps.iter().any(|(to, _)| *to == vote.key.address())
+                    };
+                    self.holders =
+                        motion.votes.iter().filter(has_checked).map(|it| it.key).collect();
+                }
                 acts.into_iter().for_each(|act| self.carry_out(block.header.id, act));
                 Ok(())
             }

@@ -102,6 +102,7 @@ impl Engine {
             create: false,
             genesis_format: None,
             from_checkpoint: false,
+            anchor_head: Default::default(),
             snapshot_blocks: SNAPSHOT_BLOCKS,
         };
         let assumed = self.stage.assumed(at);

@@ -284,6 +284,7 @@ impl SingleReplica {
             create,
             genesis_format: None,
             from_checkpoint: false,
+            anchor_head: Default::default(),
             snapshot_blocks: SNAPSHOT_BLOCKS,
         };
         let (store, recovered) = super::open_store(&FaultyDisk::new(1), 1);

@@ -121,6 +121,7 @@ pub(crate) fn set(
         create: true,
         genesis_format: None,
         from_checkpoint: false,
+        anchor_head: BlockId(0),
         snapshot_blocks: SNAPSHOT_BLOCKS,
     };
     let mut env = Env { now, rng };

@@ -173,6 +173,7 @@ fn item(proved: &ProvedItem, kind: TrxType, payload: &[u8]) -> Option<Value> {
             govern::Message::Register(new) => {
                 json!({ "registers": new.key, "name": new.name.as_str() })
             }
+            govern::Message::Holds(generation) => json!({ "holds_generation": generation }),
             govern::Message::Unregister(address) => {
                 json!({ "removes": format!("0x{}", hex::encode(address)) })
             }

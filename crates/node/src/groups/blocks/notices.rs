@@ -4,7 +4,7 @@ use quorate_ledger::proto::ChangeConsensusResultBundle;
 use quorate_replica::blocks::api::Notice;
 use quorate_replica::blocks::change::answers::answers;
 
-use super::{BlockWorker, Committed};
+use super::BlockWorker;
 
 impl BlockWorker {
     /// The participants that did not answer a consensus change in the ledger.
@@ -17,7 +17,7 @@ impl BlockWorker {
         answers.unwrap_or_default().missing.join(", ")
     }
 
-    pub(super) fn notice(&self, notice: Notice) {
+    pub(super) fn notice(&mut self, notice: Notice) {
         let label = || self.label.clone();
         match notice {
             Notice::Committed { block, certificate } => {
@@ -27,10 +27,8 @@ impl BlockWorker {
                 let behind = self.timer.env.now.0 as f64 - block.header.timestamp as f64 / 1e6;
                 metrics::histogram!("quorate_commit_delay_seconds", "group" => label())
                     .record(behind.max(0.0) / 1e3);
-                let group = self.group;
                 self.port.waiters.ordered(&block);
-                // There may be no watcher.
-                let _ = self.events.send(Committed { group, block, certificate });
+                self.tell(block, certificate);
             }
             Notice::Checked(leaves) => self.port.recent().extend(leaves),
             Notice::Views(views) => {

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::anchor::Anchor;
+use quorate_ledger::anchor::{Anchor, AnchorKind};
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::invitation::InvitationTicket;
 use quorate_p2p::Network;
 use quorate_replica::blocks::OpenError as ReplicaError;
@@ -141,6 +141,7 @@ impl Group {
         store.write_snapshots_aside(RealDisk::existing(&opening.dir));
         keeper.begin()?;
         generations.give_back(&mut recovered);
+        let with_history = opening.anchor.filter(|anchor| anchor.kind == AnchorKind::History);
         let config = GroupConfig {
             descriptor: opening.descriptor.clone(),
             member: opening.keys.member.clone(),
@@ -148,6 +149,7 @@ impl Group {
             create: opening.create,
             genesis_format: opening.genesis_format,
             from_checkpoint: opening.from_checkpoint,
+            anchor_head: with_history.map_or(BlockId(0), |anchor| anchor.head),
             snapshot_blocks: SNAPSHOT_BLOCKS,
         };
         let mut timer = Timer::start();
@@ -179,6 +181,7 @@ impl Group {
             drops: opening.drops,
             lag: opening.lag,
             lagged: false,
+            untold: None,
             callers: Callers::new(),
             limit: limit::Limit {
                 group,

@@ -28,10 +28,11 @@ pub struct Permissions {
 }
 
 impl Group {
-    /// The members and lists in force. `None` until the node has the group's first documents.
+    /// The members and lists in force. `None` until the node has the group's first documents, and while it
+    /// [holds the ledger back](Self::holds_back).
     #[must_use]
     pub fn permissions(&self) -> Option<Arc<Permissions>> {
-        self.port.permissions.load_full()
+        if self.holds_back() { None } else { self.port.permissions.load_full() }
     }
 }
 

@@ -1,8 +1,9 @@
 //! Holds a member to the anchor of the seed with which it has joined.
 //!
-//! The owner's key can sign a second history, and any peer can serve it. Until the ledger has passed through the
-//! anchor, the member of a group of format 5 sends nothing: its ledger may still lack the charter, which says whether
-//! the group is private. If the ledger takes another way, the member neither sends nor answers.
+//! The founder's key can sign a second history, and any peer can serve it. Until the ledger has passed through the
+//! anchor, the member of a group of format 5 *holds it back*: it answers no read, shows no members, tells watchers of no
+//! block, and sends nothing. Applications of the older formats read and post while their node catches up. If the ledger
+//! takes another way, the member neither sends nor answers, in any format.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +13,10 @@ use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::anchors::Passage;
 use tokio::time::Instant;
 
-use super::{BlockWorker, Group};
+use super::{BlockWorker, Group, Port};
 use crate::groups::AskError;
 
-/// How long a command waits for the anchor's head. A node that has just joined a short ledger needs less.
+/// How long a command or read waits for the anchor's head. A node that has just joined a short ledger needs less.
 const CATCH_UP: Duration = Duration::from_secs(10);
 
 /// The seed's anchor, while the ledger has not passed through it.
@@ -27,7 +28,23 @@ pub struct UnreachedAnchor {
     pub is_refuted: bool,
 }
 
+impl Port {
+    /// Whether the ledger may be another than that of the seed, and so must not be shown.
+    pub(super) fn holds_back(&self) -> bool {
+        let unreached = self.unreached.load();
+        unreached
+            .as_ref()
+            .is_some_and(|it| it.is_refuted || it.anchor.kind != AnchorKind::WholeView)
+    }
+}
+
 impl Group {
+    /// Whether the node shows nothing of the ledger, because that has not passed through the seed's anchor.
+    #[must_use]
+    pub fn holds_back(&self) -> bool {
+        self.port.holds_back()
+    }
+
     /// The seed's anchor, unless the ledger passes through it.
     #[must_use]
     pub fn unreached_anchor(&self) -> Option<UnreachedAnchor> {
@@ -35,7 +52,7 @@ impl Group {
     }
 
     /// Fails if the group's charter or history is another than that of the seed.
-    pub(super) fn check_seed(&self) -> Result<(), AskError> {
+    fn check_seed(&self) -> Result<(), AskError> {
         if let Some(error) = self.live.load().status.wrong_seed {
             return Err(CommandError::WrongSeed(error).into());
         }
@@ -43,18 +60,24 @@ impl Group {
         if is_refuted { Err(AskError::OtherHistory) } else { Ok(()) }
     }
 
-    /// Waits until this member may send transactions.
-    pub(super) async fn reach_anchor(&self) -> Result<(), AskError> {
-        let Some(UnreachedAnchor { anchor, .. }) = self.unreached_anchor() else { return Ok(()) };
-        // Applications of the older formats post while their node catches up.
-        if anchor.kind == AnchorKind::WholeView {
-            return self.check_seed();
-        }
-        if self.live().status.ready {
-            self.reaches(anchor.head, Instant::now() + CATCH_UP).await;
-        }
+    /// Waits until this member may answer reads and send transactions.
+    pub async fn reach_anchor(&self) -> Result<(), AskError> {
         self.check_seed()?;
-        self.unreached_anchor().map_or(Ok(()), |_| Err(CommandError::NotReady.into()))
+        let Some(UnreachedAnchor { anchor, .. }) = self.unreached_anchor() else { return Ok(()) };
+        if !self.holds_back() {
+            return Ok(());
+        }
+        if !self.live().status.ready {
+            return Err(CommandError::NotReady.into());
+        }
+        self.reaches(anchor.head, Instant::now() + CATCH_UP).await;
+        self.check_seed()?;
+        let own = self.live().status.head;
+        if self.holds_back() {
+            Err(AskError::BeforeAnchor { own, head: anchor.head })
+        } else {
+            Ok(())
+        }
     }
 }
 

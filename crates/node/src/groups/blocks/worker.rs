@@ -15,6 +15,7 @@ use tokio::sync::{broadcast, watch};
 use super::generations::GenerationStore;
 use super::keeper::{self, ProducerKeyStore};
 use super::port::NOT_BEHIND;
+use super::telling::Untold;
 use super::{CommandAnswer, Committed, GroupDriver, Lag, Live, Message, Port, limit};
 use crate::dropped::Drops;
 use crate::groups::{Callers, NextTurn, Timer, Worker, log_stall, send, waiting};
@@ -35,6 +36,7 @@ pub(super) struct BlockWorker {
     pub(super) lag: Arc<Lag>,
     /// Whether the last turn has told the replica of a lag.
     pub(super) lagged: bool,
+    pub(super) untold: Option<Untold>,
     pub(super) callers: Callers<CommandAnswer>,
     /// Tells the task that limits the group's files about the ledger, if there is a limit.
     pub(super) limit: Option<watch::Sender<limit::Extent>>,
@@ -60,10 +62,12 @@ impl Worker for BlockWorker {
             self.dispatch(turn);
             self.limit_ledger();
         }
+        self.tell_untold();
     }
 
     fn next(&self) -> NextTurn {
-        NextTurn { wait: self.timer.wait(), ..NextTurn::default() }
+        let wait = self.timer.wait().into_iter().chain(self.telling_wait()).min();
+        NextTurn { wait, ..NextTurn::default() }
     }
 
     fn end(&mut self) {

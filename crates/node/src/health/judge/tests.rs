@@ -45,6 +45,10 @@ fn each_situation_has_its_verdict() {
         (group(Blocks, 1, &[]), ("ok", true, true, 0)),
         (group(Blocks, 3, &[]), ("ok", true, true, 0)),
         (four(), ("ok", true, true, 1)),
+        (
+            Facts { waiting_key: Some((2, vec!["v1".to_owned()])), ..four() },
+            ("key_waits", true, true, 1),
+        ),
         (group(Blocks, 4, &[Unreachable]), ("at_risk", true, true, 0)),
         (group(Blocks, 4, &[NoKeys]), ("at_risk", true, true, 0)),
         (group(Blocks, 6, &[Unheard]), ("at_risk", true, true, 0)),

@@ -3,6 +3,7 @@
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::EncryptPublicKey;
 use quorate_ledger::govern::{self, Act, Coverage, Invitation, Member, Owners, Role};
+use quorate_ledger::keyring;
 use quorate_ledger::result::Reason;
 use quorate_ledger::state::State;
 use quorate_ledger::view::View;
@@ -78,6 +79,13 @@ impl Planner<'_> {
                     return Err(impossible(Reason::InvalidAct, why));
                 }
                 self.with_role(Member { role, ..member })?
+            }
+            // The removal is not complete while its key waits, so the owners can repeat it with another one.
+            Intent::Remove(key)
+                if govern::is_removed(self.state, &key.address())
+                    && keyring::waiting_generation(self.state).is_some() =>
+            {
+                Plan { needs_key: true, ..Plan::default() }
             }
             Intent::Remove(key) => {
                 self.member(&key)?;

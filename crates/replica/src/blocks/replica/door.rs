@@ -5,7 +5,7 @@
 //! | DOR-1 | The [`Audience`] follows from the certified state. From the charter on it has the peers that prove the cipher key. In a closed group they must also prove the key of a member that is not removed, or of a producer of the view in force. The host sends what has no single peer as its address only to the audience. |
 //! | DOR-2 | A peer outside the audience gets no part of the ledger, and its packets have no effect. If it asks for something, it is told why. An open group sends anybody its genesis documents, against which a node checks its seed. |
 //! | DOR-3 | A frame of the view in force needs no credential, because only its producers have such frames. |
-//! | DOR-4 | An outsider with the cipher key may be a member that has joined after this node's head. If it claims a later head, the node asks it once and takes the next block. It hears the outsider's answers like a member's while these advance the ledger, or while no member says anything. |
+//! | DOR-4 | An outsider with the cipher key may be a member that has joined after this node's head. If it claims a later head, the node asks it once and takes the next block. It hears the outsider's answers like a member's while these advance the ledger, or while no member says anything. Those that it takes for members may have been removed since, so a node that may take a later state (BST-7) always hears the offer of one, and then its parts. |
 //! | DOR-5 | A node sends a limited number of packets to outsiders in each second, and a part of that to each. |
 
 use std::collections::BTreeMap;
@@ -178,6 +178,13 @@ impl<C: Core> Replica<C> {
             }
             _ if !may_be_new => false,
             Inbound::Keys(_) => self.keeper.is_asking(),
+            _ if self
+                .ledger
+                .chain()
+                .is_some_and(|it| self.sync.wants(&self.config, it, &inbound)) =>
+            {
+                true
+            }
             Inbound::Blocks(blocks) if !self.is_guided_by(peer) => {
                 let first = blocks.first().and_then(|block| Block::peek(&block.bytes().0).ok());
                 first.is_some_and(|first| first.id == head.next())

@@ -39,7 +39,7 @@ impl<C: Core> Replica<C> {
         Ok(Reply::Accepted { trx_id })
     }
 
-    fn send_own<J: Journal<Error: Display>>(
+    pub(super) fn send_own<J: Journal<Error: Display>>(
         &mut self,
         env: &mut Env,
         journal: &J,

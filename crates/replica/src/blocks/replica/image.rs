@@ -37,6 +37,7 @@ struct Supplement {
     wrong_field: Option<&'static str>,
     door: Door,
     keeper: KeyKeeper,
+    anchor_head: BlockId,
 }
 
 impl<C: Core> Replica<C>
@@ -48,7 +49,8 @@ where
         let (mut image, chain) = (Saver::of(self), self.ledger.chain());
         let has_voted = self.ordering.voted() > BlockId(0);
         let has_history = self.needed_history().is_some() || !self.keeper.stored().is_empty();
-        if has_history || self.wrong_field.is_some() || has_voted || self.door.is_used() {
+        let is_joining = self.door.is_used() || self.config.anchor_head > BlockId(0);
+        if has_history || self.wrong_field.is_some() || has_voted || is_joining {
             let origin = chain.and_then(|chain| chain.origin);
             let supplement = Supplement {
                 origin,
@@ -66,6 +68,7 @@ where
                 wrong_field: self.wrong_field,
                 door: self.door.clone(),
                 keeper: self.keeper.clone(),
+                anchor_head: self.config.anchor_head,
             };
             supplement.save(&mut image);
         }
@@ -81,7 +84,7 @@ where
             this.ordering.load_voting(saved.remembered, saved.unfiled);
             this.ordering.has_voted_for(saved.voted);
             this.door = saved.door;
-            this.keeper = saved.keeper;
+            (this.keeper, this.config.anchor_head) = (saved.keeper, saved.anchor_head);
             (this.backfill, this.fresh) = (saved.backfill, saved.fresh);
             (this.approvals, this.taking) = (saved.approvals, saved.taking);
             (this.change_waits_since, this.wrong_field) =

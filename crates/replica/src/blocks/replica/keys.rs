@@ -9,13 +9,17 @@
 //! | KEY-5 | A node hands in no approval of a generation whose wrap for its own member is bad, or whose key was used before. So each approver's node holds the new key. |
 //! | KEY-6 | When the key in force changes, a node seals and signs the waiting trxs of its member again, under the same ids. It drops those that others have signed (DRP-2, DRP-3). |
 //! | KEY-7 | A node that has lost blocks, and holds a generation from them, takes no content until it has them again. It would send that under a key which removed members have. A producer that orders has no later blocks to wait for. |
+//! | KEY-8 | A producer for which a generation waits says in a trx that it holds the key, once it does, unless the group has used that key before. |
 
-use quorate_consensus::core::{Core, Env, Record, Time};
+use std::fmt::Display;
+
+use quorate_consensus::core::{Core, Env, Journal, Record, Time};
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::cipher::commit;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::govern::{self, Act, Message, Verdict, Vote};
+use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::keyring::{self, Generation, Generations as _, WrapError};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::trx::TrxType;
@@ -52,6 +56,10 @@ pub(super) struct KeyKeeper {
     asking: Option<Asking>,
     /// A peer that is likely to have the keys.
     supplier: Option<PeerRef>,
+    /// KEY-8: the head at which this member has last tried to say that it holds a generation.
+    confirmed_at: BlockId,
+    /// The last generation for which it has said so, and the trx.
+    confirmed: Option<(Generation, TrxId)>,
 }
 
 impl KeyKeeper {
@@ -169,6 +177,43 @@ impl<C: Core> Replica<C> {
         if !wraps.is_empty() {
             send(Address::Peer(peer.clone()), wire::encode_keys(&self.group(), &wraps), out);
         }
+    }
+
+    /// KEY-8: the generation that waits for this member, if the member holds it.
+    fn to_confirm(&self, chain: &Chain) -> Option<Generation> {
+        let generation = chain.keys.waiting()?;
+        let key = chain.keys.committed(generation)?;
+        let producers = chain.view().producers.iter().map(|producer| producer.member);
+        let staying: Vec<_> =
+            producers.filter(|key| !govern::is_removed(&chain.state, &key.address())).collect();
+        let is_awaited =
+            keyring::awaited(&chain.state, &staying).contains(&self.config.member.public());
+        (is_awaited && chain.keys.used().all(|(.., used)| used != key)).then_some(generation)
+    }
+
+    /// KEY-8.
+    pub(super) fn confirm_key<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        out: &mut Out,
+    ) {
+        let chain = self.ledger.chain().filter(|chain| chain.head.id != self.keeper.confirmed_at);
+        let Some(generation) = chain.and_then(|chain| self.to_confirm(chain)) else { return };
+        let waits = |(of, id)| of == generation && self.pool.is_own(&id);
+        if self.keeper.confirmed.is_some_and(waits) || self.ledger.missing_ids().is_some() {
+            return;
+        }
+        self.keeper.confirmed_at = self.ledger.head_id();
+        let payload = Message::Holds(generation.0).to_bytes();
+        let text = match self.send_own(env, journal, TrxType::Govern, &payload, out) {
+            Ok(id) => {
+                self.keeper.confirmed = Some((generation, id));
+                format!("trx {id} confirms generation {generation}")
+            }
+            Err(error) => format!("cannot confirm generation {generation}: {error}"),
+        };
+        out.trace(Trace::said("KEY-8", text));
     }
 
     /// KEY-7.

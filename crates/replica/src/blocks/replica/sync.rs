@@ -18,7 +18,7 @@ use super::{Out, earliest, send};
 use crate::api::{Address, PeerRef};
 use crate::blocks::api::GroupConfig;
 use crate::blocks::catchup::Catchup;
-use crate::blocks::wire;
+use crate::blocks::wire::{self, Inbound};
 use crate::limits::{GENESIS_MS, OFFER_PATIENCE_MS};
 use bootstrap::Bootstrap;
 
@@ -45,13 +45,17 @@ impl Phase {
 
     /// Looks for a state after the head, if this node may skip blocks.
     fn seek_state(now: Time, config: &GroupConfig, chain: &Chain) -> Self {
-        let has_seat = chain.view().index_of(&config.member.public()).is_some();
-        if config.from_checkpoint && !config.is_owner() && !has_seat {
+        if may_skip_blocks(config, chain) {
             Self::State(Box::new(Bootstrap::new(now, chain)))
         } else {
             Self::Blocks { state_at: None }
         }
     }
+}
+
+fn may_skip_blocks(config: &GroupConfig, chain: &Chain) -> bool {
+    let has_seat = chain.view().index_of(&config.member.public()).is_some();
+    config.from_checkpoint && !config.is_owner() && !has_seat
 }
 
 /// Fetches what the ledger of this node lacks.
@@ -85,6 +89,23 @@ impl Syncer {
         match &mut self.phase {
             Phase::State(bootstrap) => Some(bootstrap),
             Phase::Genesis { .. } | Phase::Blocks { .. } => None,
+        }
+    }
+
+    /// Whether a packet offers a state that this node may take, or has what it needs for one.
+    pub(super) fn wants<M>(
+        &self,
+        config: &GroupConfig,
+        chain: &Chain,
+        inbound: &Inbound<M>,
+    ) -> bool {
+        match (inbound, &self.phase) {
+            (Inbound::States(_), _) => may_skip_blocks(config, chain),
+            (Inbound::Links(..) | Inbound::Offer(_) | Inbound::Segment { .. }, Phase::State(_)) => {
+                true
+            }
+            (Inbound::Blocks(blocks), Phase::State(bootstrap)) => bootstrap.awaits(blocks),
+            _ => false,
         }
     }
 

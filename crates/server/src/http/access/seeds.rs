@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{Sender, TrxType};
 use quorate_node::groups::blocks::Group;
-use quorate_node::tokens::Grant;
+use quorate_node::tokens::{Grant, TokenError};
 use serde_json::Map;
 
 use super::Authorization;
@@ -18,14 +18,19 @@ use crate::{ApiError, Context};
 /// Why a seed reads no posts.
 pub const WITHHELD: &str = "the group's lists keep some members from reading (REQ_BLOCK), and one of them may hold this seed";
 
-/// Whether a token comes from the seed of a closed group. A node that cannot tell yet has nothing to show.
-pub fn is_of_closed_group(context: &Context, grant: &Grant) -> bool {
-    let is_closed = |id: &String| {
-        let permissions = context.group(id).ok().and_then(|group| group.permissions());
-        permissions.is_some_and(|permissions| permissions.is_closed())
-    };
-    let claims = &grant.claims;
-    grant.of_seed && claims.allow_groups.iter().chain([&claims.allow_group]).any(is_closed)
+/// Refuses a token from the seed of a closed group. A request may wait for a ledger that is held back, and would then
+/// be judged by lists that it has not passed.
+pub fn check_open(context: &Context, grant: Grant) -> Result<Grant, TokenError> {
+    let ids = grant.claims.allow_groups.iter().chain([&grant.claims.allow_group]);
+    let groups: Vec<_> =
+        ids.filter(|_| grant.of_seed).filter_map(|id| context.group(id).ok()).collect();
+    if groups.iter().any(|group| group.holds_back()) {
+        Err(TokenError::MemberUnknown)
+    } else if groups.iter().filter_map(|group| group.permissions()).any(|it| it.is_closed()) {
+        Err(TokenError::Closed(Box::new(grant)))
+    } else {
+        Ok(grant)
+    }
 }
 
 /// Whether the caller has a seed that a member without this permission may hold.

@@ -95,9 +95,10 @@ pub(super) fn unused(input: &JsonInput, action: &str, fields: &[&str]) -> Result
 }
 
 /// The governance of a group whose state this node has. Before that it would show the founder as the owner.
-fn known(group: &Hosted) -> Result<Governance, ApiError> {
-    if group.blocks().is_some_and(|group| group.permissions().is_none()) {
-        return Err(QueryError::NotReady.into());
+async fn known(group: &Hosted) -> Result<Governance, ApiError> {
+    if let Hosted::Group(group) = group {
+        group.reach_anchor().await?;
+        group.permissions().ok_or(QueryError::NotReady)?;
     }
     Ok(Governance::of(group))
 }
@@ -107,7 +108,7 @@ async fn owners(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
 ) -> Result<Json<Owners>, ApiError> {
-    Ok(Json(known(&ctx.hosted(&gid)?)?.shown_owners()))
+    Ok(Json(known(&ctx.hosted(&gid)?).await?.shown_owners()))
 }
 
 /// `GET /api/v1/group/:gid/members`
@@ -115,7 +116,7 @@ async fn list(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
 ) -> Result<Json<Members>, ApiError> {
-    Ok(Json(known(&ctx.hosted(&gid)?)?.members()))
+    Ok(Json(known(&ctx.hosted(&gid)?).await?.members()))
 }
 
 /// `GET /api/v1/group/:gid/names`
@@ -123,7 +124,7 @@ async fn names(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
 ) -> Result<Json<MemberNames>, ApiError> {
-    Ok(Json(MemberNames { names: Governance::of(&ctx.hosted(&gid)?).all_names() }))
+    Ok(Json(MemberNames { names: known(&ctx.hosted(&gid)?).await?.all_names() }))
 }
 
 /// `POST /api/v1/group/:gid/owners`
@@ -254,7 +255,7 @@ async fn application(
     check_admin(&pass)?;
     let (action, text) = (input.one_of("action", OF_APPLICATIONS)?, input.required_text("name")?);
     let group = ctx.hosted(&gid)?;
-    let governance = known(&group)?;
+    let governance = known(&group).await?;
     let sponsor = name_in(governance.state(), &group.keys().member.public().to_string());
     let sponsor = sponsor.ok_or_else(|| {
         let why = "only a partner or writer with a name can have applications";

@@ -10,7 +10,6 @@ use quorate_ledger::sealed::open_stored;
 use quorate_ledger::state::State;
 use quorate_ledger::state::entry::Kind;
 use quorate_ledger::trx::decrypt_payload;
-use quorate_ledger::view::View;
 
 use super::Seat;
 use crate::properties::Violation;
@@ -58,23 +57,21 @@ impl Secrecy {
         self.wraps.extend(wraps);
     }
 
-    /// Tries a newly final block of `view`. `state` is that after it, and `seats` are those before it.
+    /// Tries a newly final block. `state` is that after it, and `seats` are those before it; none while a new key waits.
     pub(super) fn ordered(
         &mut self,
-        (view, block): (&View, &Block),
+        block: &Block,
         state: &State,
-        seats: &BTreeMap<Address, Seat>,
+        seats: Option<&BTreeMap<Address, Seat>>,
     ) -> Result<(), Violation> {
         while let Some(key) = govern::wrapped_key(state, self.stored + 1) {
             self.stored += 1;
             self.wraps
                 .extend(key.wraps.into_iter().map(|(_, wrap)| (Generation(self.stored), wrap)));
         }
+        let Some(seats) = seats else { return Ok(()) };
         let is_removed =
             |address: &Address| seats.get(address).is_some_and(|it| it.removed.is_some());
-        if view.producers.iter().any(|producer| is_removed(&producer.member.address())) {
-            return Ok(());
-        }
         for loot in self.loot.iter_mut().filter(|loot| is_removed(&loot.member.address)) {
             for (generation, wrap) in &self.wraps[loot.tried..] {
                 let commitment = govern::wrapped_key(state, generation.0).map(|key| key.commitment);

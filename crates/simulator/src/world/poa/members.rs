@@ -159,6 +159,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 .map(|audit| audit.founded)
                 .or(self.plan.format.filter(|_| self.plan.consortium)),
             from_checkpoint: self.plan.late && place.node >= self.plan.founders(),
+            anchor_head: BlockId(0),
             snapshot_blocks: if self.plan.late { LATE_SNAPSHOT_BLOCKS } else { SNAPSHOT_BLOCKS },
         };
         let seat = &mut machine.seats[place.group];

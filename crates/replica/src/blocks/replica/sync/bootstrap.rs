@@ -10,6 +10,7 @@
 //! | BST-6 | From block format 4 on the node compares the state with the root in the block's certified header. So while no state counts by BST-2, it tries those that single peers offer ([`super::offers`]). |
 //! | BST-7 | A peer that has removed the blocks which the node asks for offers its states instead. If no block arrives for a while, a node that has joined with a state and has no seat takes a later one. So a peer cannot strand it with an old state. |
 //! | BST-8 | The founder can sign a second history with its key of view 0. So the state's block must be of the view that has its height, and the views must continue those that the node has. |
+//! | BST-9 | A takeover has the owners of its base, and the block after that may have replaced them. If this block is the node's head, the node compares its owners. If it is the head of the seed's anchor, the node takes no link or state on the word of that takeover; it goes on with blocks (BST-5), which it executes. |
 //!
 //! Before the node can order, it needs the ids of the earlier trxs (`earlier_ids.rs`).
 
@@ -28,14 +29,13 @@ use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::checkpoint::{CertifiedCheckpoint, Checkpoint};
 use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, GroupId, ViewNumber};
 use quorate_ledger::state::{State, StateTree};
 use quorate_ledger::view::{Link, View};
 
 use super::offers::PeerOffers;
 use crate::api::{Address, PeerRef};
-use crate::blocks::api::{Notice, Output};
+use crate::blocks::api::{GroupConfig, Notice, Output};
 use crate::blocks::download::{Download, Received};
 use crate::blocks::replica::ledger::{Chain, Downloaded};
 use crate::blocks::replica::{Out, earliest, send};
@@ -58,6 +58,20 @@ struct TargetState {
 impl TargetState {
     fn is_lost(&self, now: Time) -> bool {
         !self.download.has_sources() || now >= self.until
+    }
+}
+
+/// BST-9.
+fn may_be_of_former_owners(certificate: &Certificate, config: &GroupConfig, chain: &Chain) -> bool {
+    let Some(takeover) = certificate.takeover() else { return false };
+    let between = BlockId(takeover.base.id.0.saturating_add(1));
+    if certificate.id <= between || between < chain.head.id {
+        false
+    } else if between == chain.head.id {
+        let own = chain.header.as_ref().and_then(|header| header.commitments());
+        own.is_none_or(|own| own.owners != takeover.owners.digest())
+    } else {
+        between == config.anchor_head
     }
 }
 
@@ -222,12 +236,12 @@ impl Bootstrap {
     pub(in crate::blocks::replica) fn links<G: KeyGeneration>(
         &mut self,
         now: Time,
-        (descriptor, chain): (&GroupDescriptor, &Chain),
+        (config, chain): (&GroupConfig, &Chain),
         first: ViewNumber,
         links: &[Arc<[u8]>],
         out: &mut Out,
     ) {
-        let (owner, cipher) = (&descriptor.owner, &descriptor.cipher_key);
+        let (owner, cipher) = (&config.descriptor.owner, &config.descriptor.cipher_key);
         let known = self.views.len();
         if first != self.view().number {
             return;
@@ -235,6 +249,9 @@ impl Bootstrap {
         for bytes in links {
             let link = Link::from_bytes(bytes).map_err(|error| error.to_string());
             let next = link.and_then(|link| {
+                if may_be_of_former_owners(link.certificate(), config, chain) {
+                    return Err("its takeover may be by former owners".to_owned());
+                }
                 let next = link.verify::<G>(self.view(), owner, cipher);
                 next.map_err(|error| error.to_string())
             });
@@ -336,8 +353,19 @@ impl Bootstrap {
         }
     }
 
+    /// BST-4: whether these blocks begin with the last one in the state, which has not arrived yet.
+    pub(super) fn awaits(&self, blocks: &[InboundBlock]) -> bool {
+        let first = blocks.first().and_then(|block| Block::peek(&block.bytes().0).ok());
+        let target = self.target.as_ref().filter(|target| target.block.is_none());
+        target.zip(first).is_some_and(|(target, first)| first.hash() == target.checkpoint.hash)
+    }
+
     /// BST-4: takes the last block in the state, if it is among these.
-    pub(in crate::blocks::replica) fn checkpoint_block(&mut self, blocks: &[InboundBlock]) {
+    pub(in crate::blocks::replica) fn checkpoint_block(
+        &mut self,
+        (config, chain): (&GroupConfig, &Chain),
+        blocks: &[InboundBlock],
+    ) {
         let Some(target) = &mut self.target else { return };
         for inbound in blocks {
             let (block, certificate) = inbound.bytes();
@@ -349,7 +377,8 @@ impl Bootstrap {
             let Checkpoint { block: id, hash, .. } = target.checkpoint;
             let view = self.views.iter().rfind(|view| view.parent.0 < id);
             let is_certified = view
-                .is_some_and(|view| certificate.certifies_for_node(&block.header, view).is_ok());
+                .is_some_and(|view| certificate.certifies_for_node(&block.header, view).is_ok())
+                && !may_be_of_former_owners(&certificate, config, chain);
             let has_rival = self.views.iter().any(|it| it.parent.0 == id && it.parent.1 != hash);
             if is_certified && !has_rival && block.header.id == id && block.hash() == hash {
                 target.block = Some((Arc::new(block), certificate));

@@ -173,6 +173,27 @@ fn a_member_catches_up_from_a_newcomer_that_it_does_not_know() {
 }
 
 #[test]
+fn a_removed_member_keeps_no_node_from_the_state_of_a_newcomer() {
+    let mut net = closed(6);
+    let (late, removed) = (admit(&mut net, "Bob"), admit(&mut net, "Carol"));
+    net.run_until("level", |net| head(net, late) == head(net, 0));
+    net.kill(late);
+    net.kill(removed);
+    let (newcomer, address) = (admit(&mut net, "Dave"), net.nodes[removed].key().address());
+    net.nodes[newcomer].config.snapshot_blocks = 1;
+    net.restart(newcomer);
+    decide(&mut net, vec![Act::Remove(address)], true);
+    (0..3).for_each(|number| drop(net.order_posts(0, number..number + 1)));
+    net.prune(newcomer);
+    net.kill(0);
+    // The removed member answers each poll, and has nothing.
+    net.nodes[late].config.from_checkpoint = true;
+    net.start(removed);
+    net.start(late);
+    net.run_until("caught up", |net| head(net, late) == head(net, newcomer));
+}
+
+#[test]
 fn a_join_survives_a_restart_and_an_invitation_works_once() {
     let mut net = closed(4);
     let (secret, zero) = (member(100), Digest([0; 32]));

@@ -8,12 +8,15 @@ use quorate_ledger::keyring::{self, Generation, Generations as _, KeyRing};
 use quorate_ledger::proofs::Trust;
 use quorate_ledger::proofs::proof::{Facts, ProofFile};
 use quorate_ledger::proto::MapWriteOp;
+use quorate_ledger::result::Reason;
 use quorate_ledger::sealed::open_stored;
 
 use super::super::{KEYS_SECRET, nanoseconds};
 use super::late::follows;
+use super::owners::OFFLINE;
 use super::*;
 use crate::blocks::HistoryCheck;
+use crate::blocks::govern::Intent;
 use crate::blocks::query::prover::{Question, Subject};
 use crate::incident::tests::{TestSink, identical};
 use crate::testing::config;
@@ -82,6 +85,8 @@ fn closed(protocol: Protocol, size: usize, n: usize, seed: u64) -> Net {
     let role = |index| if index < n { Role::Partner } else { Role::Writer };
     let members = (0..size).map(|index| admit(index, role(index)));
     rotate(&mut net, members.chain([Act::Close]).collect());
+    net.run_until("confirmed", |net| ring(net, 0).in_force() == Generation(1));
+    net.run_for(1_000);
     (1..size).for_each(|index| follows(&mut net, index));
     net
 }
@@ -263,14 +268,15 @@ fn a_bad_wrap_stops_an_approval_and_neither_it_nor_a_liar_stops_a_producer() {
     let sealed = proposal(&net, acts);
     let id = send(&mut net, 0, &Message::propose(&member(0), sealed)).expect("accepted");
     net.run_until("it has the block", |net| net.nodes[2].has(&id));
-    assert_eq!(ring(&net, 2).lacks(), Some(Generation(2)));
+    assert_eq!(ring(&net, 2).wanted().next(), Some(Generation(2)));
     let (own, rng) = (config(2).recipient(), &mut env(1, net.now).rng);
     let place = (own.group, Generation(2));
     let lie = keyring::wrap(rng, place, &SymmetricKey([9; 32]), &own.key.public());
     net.deliver(3, 2, wire::encode_keys(&own.group, &[(Generation(2), lie)]).bytes());
-    assert_ne!(ring(&net, 2).key_in_force(), Some(&SymmetricKey([9; 32])));
+    assert_ne!(ring(&net, 2).key(Generation(2)), Some(&SymmetricKey([9; 32])));
     net.order_posts(0, 0..1);
     assert!(net.nodes[2].trace.iter().any(|line| line == "KEY-3: has got generation 2"));
+    net.run_until("confirmed", |net| ring(net, 2).in_force() == Generation(2));
 
     let mut keys = vec![net.nodes[0].key(), net.nodes[1].key()];
     keys.sort();
@@ -299,6 +305,63 @@ fn a_bad_wrap_stops_an_approval_and_neither_it_nor_a_liar_stops_a_producer() {
     key.commitment = commit(ring(&net, 0).key_in_force().expect("held"));
     let again = Message::propose(&member(0), proposal(&net, acts));
     is_refused(send(&mut net, 0, &again), "has used it before");
+}
+
+/// The founder and the offline key remove a writer with a key whose wraps are all bad, so that no node has it.
+fn with_withheld_key(protocol: Protocol, seed: u64) -> Net {
+    let mut net = closed(protocol, 3, 2, seed);
+    net.hand_over(0, &[0, 1, OFFLINE]);
+    let mut acts = with_key(&net, vec![remove(2)]);
+    (0..2).for_each(|index| spoil(&net, &mut acts, index));
+    let removal = proposal(&net, acts);
+    let approve = |owner| Vote::sign(&member(owner), &removal.digest(), Verdict::Approve);
+    let votes = [0, OFFLINE as u64].map(approve).into();
+    // No correct node hands this in, so the founder sends it past its own.
+    let message = Message::Propose { proposal: Box::new(removal), votes };
+    let (author, rng) = (net.nodes[0].driver().replica().author(), &mut env(1, net.now).rng);
+    let draft = author.draft(rng, nanoseconds(net.now), TrxType::Govern, &message.to_bytes(), &[]);
+    let trx = author.sign(draft.expect("a draft"));
+    let packet = wire::encode_checked(&config(0).descriptor.id, std::slice::from_ref(&trx));
+    net.kill(2);
+    (0..2).for_each(|to| net.deliver(1 - to, to, packet.bytes()));
+    ordered(&mut net, &[trx.id]);
+
+    net.order_posts(1, 0..1);
+    let state = &net.nodes[1].chain().state;
+    assert_eq!((keyring::waiting_generation(state), govern::generation(state)), (Some(2), 1));
+    net
+}
+
+#[test]
+fn a_withheld_key_stops_nothing_and_the_owners_make_another() {
+    // The drafter is lost, or it stays and the removal is repeated.
+    for (protocol, removed) in [(Protocol::Bft, 0), (Protocol::Poa, 2)] {
+        let mut net = with_withheld_key(protocol, 7);
+        if removed == 0 {
+            net.kill(0);
+        }
+        let id = net.propose(1, Intent::Remove(net.nodes[removed].key()));
+        net.approve(OFFLINE, &id);
+        if removed == 0 {
+            let mut draft = net.await_draft(1);
+            assert!(draft.sign(&member(OFFLINE as u64)));
+            net.hand_in(1, &draft).expect("the owners have signed");
+        }
+        net.run_until("another key", |net| ring(net, 1).in_force() == Generation(3));
+        net.order_posts(1, 1..2);
+    }
+}
+
+#[test]
+fn a_member_confirms_only_the_newest_generation_and_only_once() {
+    let mut net = with_withheld_key(Protocol::Poa, 8);
+    let refusal =
+        |net: &mut Net, index, generation| match send(net, index, &Message::Holds(generation)) {
+            Err(CommandError::Refused(reason, _)) => reason,
+            other => panic!("{other:?}"),
+        };
+    assert_eq!(refusal(&mut net, 0, 2), Reason::AlreadyVoted);
+    assert_eq!([1, 3].map(|generation| refusal(&mut net, 1, generation)), [Reason::WrongKey; 2]);
 }
 
 #[test]

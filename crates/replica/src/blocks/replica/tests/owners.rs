@@ -34,7 +34,7 @@ impl Net {
         net
     }
 
-    fn hand_over(&mut self, from: usize, owners: &[usize]) {
+    pub(super) fn hand_over(&mut self, from: usize, owners: &[usize]) {
         let keys = owners.iter().map(|index| key(*index)).collect();
         let id = self.propose(from, Intent::Owners { keys, producers: false, threshold: 2 });
         for owner in owners.iter().filter(|owner| **owner != from) {

@@ -1,17 +1,22 @@
 //! Two of three owners end a view that has lost one of its two or three producers.
 
+use quorate_consensus::core::{Durable as _, Record};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::certificate::TakeoverDraft;
+use quorate_ledger::certificate::{Takeover, TakeoverDraft};
 use quorate_ledger::govern;
 use quorate_ledger::keyring::Generations as _;
 
+use super::late::follows;
 use super::owners::OFFLINE;
 use super::takeover::all_agree_again;
 use super::*;
+use crate::blocks::api::GroupConfig;
 use crate::blocks::change::ChangeMessage;
 use crate::blocks::change::motion::Motion;
 use crate::blocks::govern::{Admission, Intent};
 use crate::blocks::query::change::TakeoverStanding;
+use crate::limits::OFFER_PATIENCE_MS;
+use crate::testing::config;
 
 impl Node {
     fn takeover(&self) -> Option<TakeoverStanding> {
@@ -32,14 +37,18 @@ impl Net {
         self.approve(other, &id);
     }
 
-    fn await_draft(&mut self, index: usize) -> TakeoverDraft {
+    pub(super) fn await_draft(&mut self, index: usize) -> TakeoverDraft {
         let draft = |net: &Self| net.nodes[index].takeover()?.draft;
         self.run_until("the file for owners", |net| draft(net).is_some());
         TakeoverDraft::from_bytes(&draft(self).expect("it is there").to_bytes())
             .expect("it is read")
     }
 
-    fn hand_in(&mut self, index: usize, draft: &TakeoverDraft) -> Result<Reply, CommandError> {
+    pub(super) fn hand_in(
+        &mut self,
+        index: usize,
+        draft: &TakeoverDraft,
+    ) -> Result<Reply, CommandError> {
         self.ask(
             index,
             Command::SignTakeover(draft.header().hash(), Box::new(draft.takeover().clone())),
@@ -52,6 +61,12 @@ impl Net {
         let packet =
             wire::encode_member(&group, &member(from as u64), &self.nodes[to].key(), &message);
         self.deliver(from, to, packet.bytes());
+    }
+
+    /// Starts a node that joins by a state, with a seed whose anchor has this head.
+    fn join_from(&mut self, anchor_head: BlockId) -> usize {
+        let config = config(self.nodes.len() as u64);
+        self.join_with(GroupConfig { from_checkpoint: true, anchor_head, ..config })
     }
 
     /// Runs until a node has a motion, and returns it.
@@ -158,6 +173,50 @@ fn the_block_for_which_one_survivor_has_voted_comes_first() {
         net.await_producers(producers);
         assert_eq!(net.nodes[1].ledger().block(id).expect("certified").block.hash(), voted);
         all_agree_again(&mut net, 2);
+    }
+}
+
+#[test]
+fn a_former_sole_owner_gives_no_state_to_a_node_whose_anchor_has_the_new_owners() {
+    let mut net = Net::owned(Protocol::Poa, 2, 2, &[0, 1], 49);
+    net.store_states_every(1);
+    let handover = net.nodes[0].head();
+    net.order_posts(0, 0..1);
+    net.kill(1);
+    // The founder certifies the next block alone, from the last one in which it was the only owner.
+    let [base, next] = [handover.0 - 1, handover.0 + 1]
+        .map(|id| net.nodes[0].ledger().block(BlockId(id)).expect("certified"));
+    let (header, votes) = (&next.block.header, base.certificate.signatures);
+    let takeover = Takeover::by_founder(&member(0), base.block.header, votes, &header.hash());
+    let alone = Certificate::taken_over(&net.votes_for(&[0], &next.view, header), 2, takeover);
+    let bytes = alone.expect("it has a vote").to_bytes().into();
+    net.nodes[0].journal.drop_last_certificate();
+    net.nodes[0].journal.append(&[Record::Certificate { id: header.id, bytes }]).expect("stored");
+
+    let warned = net.join_from(handover);
+    net.run_for(3 * OFFER_PATIENCE_MS);
+    assert!(net.nodes[warned].head() <= handover);
+    let unwarned = net.join_from(BlockId(handover.0 - 1));
+    net.run_until("an earlier anchor allows it", |net| {
+        net.nodes[unwarned].driver().status().head == header.id
+    });
+}
+
+#[test]
+fn a_node_joins_after_a_takeover_of_two_blocks_whichever_its_anchor_names() {
+    let mut net = Net::owned(Protocol::Bft, 3, 3, &[0, 1, 2], 50);
+    net.store_states_every(1);
+    net.kill(2);
+    let base = net.nodes[0].head();
+    net.decide_alone(1, 1);
+    net.agree([0, 1], &[0, 1]);
+    net.await_producers(&[0, 1]);
+    net.order_posts(0, 0..1);
+    // The silent producer can have had all votes for the block after the base.
+    for (anchor, takes_state) in [(base, true), (base.next(), false), (net.nodes[0].head(), true)] {
+        let late = net.join_from(anchor);
+        follows(&mut net, late);
+        assert_eq!(net.nodes[late].driver().status().first > BlockId(1), takes_state, "{anchor}");
     }
 }
 
