@@ -9,7 +9,7 @@
 2. If NEW knows a newer format than OLD: a group whose producers run NEW, with a reader that runs OLD: a change of the
    consensus raises the format of blocks. The reader stops there, goes on as soon as it is updated, and has
    lost nothing.
-3. A `cft` group that each release leads, with writes at both nodes.
+3. A `cft` group that each release leads, with writes at both nodes. OLD skips neither an `add` nor a rule.
 4. If OLD stores states: each release joins a group of the other with a state.
 5. `quorate group upgrade` leaves a group as it is while OLD is one of its producers. It succeeds when OLD only reads.
    That node stops there, and once it is updated it proves a block of before and a value of after the upgrade.
@@ -24,6 +24,7 @@ import sys
 import tempfile
 import time
 
+import cft_releases
 import changes
 from node import Node, quorate, until
 
@@ -233,6 +234,7 @@ def main(binaries):
             known, newest = newest_format(old), newest_format(new)
             both_directions(old, new, binaries, known)
             changes.check_mixed(old, new)
+            cft_releases.check_mixed(old, new, scratch)
             if known >= 3:
                 joins_with_a_state("NEW takes a state of OLD", old, new)
                 joins_with_a_state("OLD takes a state of NEW", new, old)
