@@ -81,6 +81,13 @@ async fn the_leader_judges_what_a_follower_is_asked_and_the_past_stays_readable(
     {
         assert!(firms.refused("p2", line).contains(words), "{line}");
     }
+    let put = reqwest::Client::new().put(format!("{}/app/kv/stock/bolts", firms.net.url("p2")));
+    let (status, answer) = answer_to(put.body("-1")).await;
+    let details = &answer["error"]["details"];
+    assert_eq!(
+        (status, &details["rule"]["map"], &details["key"]),
+        (403, &json!("stock"), &json!("bolts"))
+    );
     assert_eq!(firms.at("p2", "kv rules list")["rules"][0]["map"], "stock");
     assert_eq!(firms.at("p2", "kv rules check stock 'new >= 0'")["refused"][0]["key"], "nuts");
 
