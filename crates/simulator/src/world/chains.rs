@@ -10,12 +10,14 @@
 //! | `clients` | payments, transfers and conditional writes, many of which must fail |
 //! | `hosts` | starts, stops and runs the members |
 //! | `model` | computes what both ledgers must contain, without the executor |
+//! | `rules` | the owner sets and deletes a rule for the chain's map, in block format 5 |
 //! | `story` | the phases of a seed |
 
 mod checks;
 mod clients;
 mod hosts;
 mod model;
+mod rules;
 mod story;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -188,11 +190,21 @@ impl<P: MainProtocol> ChainWorld<P> {
     }
 
     fn sign(&mut self, node: usize, key: &MemberKey, item: ParallelItem) -> Trx {
+        let item = ParallelItem { group_id: P::id(&self.main).to_string(), ..item };
+        self.sign_payload(node, key, TrxType::Parallel, item.encode_to_vec())
+    }
+
+    fn sign_payload(
+        &mut self,
+        node: usize,
+        key: &MemberKey,
+        kind: TrxType,
+        payload: Vec<u8>,
+    ) -> Trx {
         let (group, id) = (P::id(&self.main), TrxId::from_random(self.rng.random()));
-        let payload = ParallelItem { group_id: group.to_string(), ..item }.encode_to_vec();
         let data = P::seal(&self.main, &mut ChaCha20Rng::from_rng(&mut self.rng), payload);
         let now = self.main.clock(node).0 as i64 * 1_000_000;
-        trx::build(key, group, TrxType::Parallel, data, id, now, trx::expiry(now))
+        trx::build(key, group, kind, data, id, now, trx::expiry(now))
     }
 
     fn deliver(&mut self, node: usize, trx: Trx) -> Option<u64> {

@@ -30,7 +30,7 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "chain_state",
-        source: "parallel/derive.rs, DER-1 to DER-5",
+        source: "parallel/derive.rs, DER-1 to DER-6",
         text: "each correct member has the values and balances that follow from the main ledger",
         checker: "ChainWorld::compare_with_model",
     },
@@ -194,7 +194,7 @@ impl<P: MainProtocol> ChainWorld<P> {
         let blocks =
             blocks.ok_or_else(|| Violation::new("durability", "no node has all blocks"))?;
         let mut model = Model::default();
-        blocks.iter().try_for_each(|block| model.add(&block.trxs, P::is_atomic(&self.main)))?;
+        blocks.iter().try_for_each(|block| model.add(block, P::is_atomic(&self.main)))?;
         Ok(model)
     }
 }

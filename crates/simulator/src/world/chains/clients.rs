@@ -27,6 +27,7 @@ fn with_chain(action: ParallelAction, to: &MemberKey, amount: u64) -> ParallelIt
 impl<P: MainProtocol> ChainWorld<P> {
     pub(super) fn client_round(&mut self) {
         let Some(&node) = self.serving().choose(&mut self.rng) else { return };
+        self.sometimes_change_rule(node);
         if self.rng.random_bool(self.busy) {
             return self.use_chain(node);
         }

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ids::TrxId;
-use quorate_ledger::parallel::derive::{MainTrx, Moved};
+use quorate_ledger::parallel::derive::{MainBlock, MainTrx, Moved};
 use quorate_ledger::proto::{MapWrite, MapWriteOp};
 
+use super::rules;
 use crate::properties::Violation;
 
 /// The rows of the clients' map.
@@ -21,6 +22,8 @@ pub(super) struct Model {
     pub balances: BTreeMap<MemberPublicKey, u64>,
     /// Whether each trx has taken effect in the chain; `None` if it has failed in the main group.
     pub results: BTreeMap<TrxId, Option<bool>>,
+    /// How many the chain's rule has refused.
+    pub breaches: usize,
 }
 
 fn part(trx: &MainTrx, of_main: bool) -> &[MapWrite] {
@@ -45,11 +48,13 @@ fn apply(rows: &mut Rows, writes: &[MapWrite]) {
 
 impl Model {
     /// Executes the trxs of the next main block. `atomic` is [`super::MainProtocol::is_atomic`].
-    pub fn add(&mut self, trxs: &[MainTrx], atomic: bool) -> Result<(), Violation> {
+    pub fn add(&mut self, block: &MainBlock, atomic: bool) -> Result<(), Violation> {
         let (transfers, others): (Vec<_>, Vec<_>) =
-            trxs.iter().partition(|trx| trx.moved.as_ref().is_some_and(Moved::crosses));
+            block.trxs.iter().partition(|trx| trx.moved.as_ref().is_some_and(Moved::crosses));
         for trx in transfers.into_iter().chain(others) {
-            let result = trx.done.then(|| self.execute_in_chain(trx));
+            let mut ruled = block.terms.iter().flat_map(|terms| &terms.senders);
+            let is_ruled = ruled.any(|(id, _)| *id == trx.id);
+            let result = trx.done.then(|| self.execute_in_chain(trx, is_ruled));
             if self.results.insert(trx.id, result).is_some() {
                 return Err(Violation::new("exactly_once", format!("{} is there twice", trx.id)));
             }
@@ -64,8 +69,12 @@ impl Model {
         Ok(())
     }
 
-    fn execute_in_chain(&mut self, trx: &MainTrx) -> bool {
+    fn execute_in_chain(&mut self, trx: &MainTrx, is_ruled: bool) -> bool {
         if !holds(&self.chain, part(trx, false)) {
+            return false;
+        }
+        if is_ruled && !rules::accepts(&self.chain, part(trx, false)) {
+            self.breaches += 1;
             return false;
         }
         if let Some(Moved { from, to, amount, .. }) = trx.moved {

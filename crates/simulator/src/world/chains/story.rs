@@ -152,6 +152,7 @@ impl<P: MainProtocol> ChainWorld<P> {
                     None => "chain_trx_failed_in_main",
                 });
             }
+            (0..model.breaches).for_each(|_| self.main.counts.add("chain_trx_refused_by_rule"));
             self.correct_hosts().try_for_each(|host| self.compare_with_model(host, &model))
         });
         self.main.check(result);
