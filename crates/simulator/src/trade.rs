@@ -95,7 +95,7 @@ pub struct Trader {
     pub member: String,
 }
 
-/// The names of those who may take the steps of an order.
+/// The names of those who may take the steps of an order, and what differs between the kinds of group.
 #[derive(Clone, Debug)]
 pub struct Parties {
     /// It places orders.
@@ -106,13 +106,15 @@ pub struct Parties {
     pub collector: String,
     /// The expression for the key of a sender's account.
     pub holder: &'static str,
+    /// The map in which the group keeps its rules.
+    pub rules_map: &'static str,
 }
 
 impl Parties {
     /// The rules on which they agree.
     #[must_use]
     pub fn rules(&self) -> Vec<(Coverage, String)> {
-        let Self { seller, carrier, collector, holder } = self;
+        let Self { seller, carrier, collector, holder, .. } = self;
         let accounts = format!(
             r#"type(new) == int && new >= 0 && (old == null ? new == {GRANT} && key == {holder} :
             (new >= old || key == {holder}) && [writes.filter(w, w.map == "{ACCOUNTS}")].all(a, size(a) in [2, 3]

@@ -1,7 +1,5 @@
 //! What members try although they must not. Each batch is wrong in one way, so that one hole in the rules lets it pass.
 
-use quorate_ledger::govern::maps::RULES;
-
 use super::books::{Order, Step};
 use super::deals::{Desk, Move, note, put, write};
 use super::{
@@ -62,8 +60,10 @@ pub const CHEATS: &[(&str, Move)] = &[
     ("delete_and_put", |desk| first_of(desk, AUDIT, vec![Change::Delete, Change::Put("1".into())])),
     ("note_as_the_seller", note_as_the_seller),
     ("long_key", |_| Some(vec![put(AUDIT, &"k".repeat(LONGEST_KEY + 1), "")])),
-    ("delete_the_rules_row", |_| Some(vec![write(RULES, AUDIT_RULE, Change::Delete)])),
-    ("write_the_rules_row", |_| Some(vec![put("public:quorate.rules", AUDIT_RULE, "\0true")])),
+    ("delete_the_rules_row", |desk| {
+        Some(vec![write(desk.parties.rules_map, AUDIT_RULE, Change::Delete)])
+    }),
+    ("write_the_rules_row", |desk| Some(vec![put(desk.parties.rules_map, AUDIT_RULE, "\0true")])),
 ];
 
 fn by_put(old: i64, gain: i64) -> Change {

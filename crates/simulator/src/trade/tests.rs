@@ -17,6 +17,7 @@ fn parties() -> Parties {
         carrier: "b".into(),
         collector: "c".into(),
         holder: "sender.name",
+        rules_map: "rules",
     }
 }
 

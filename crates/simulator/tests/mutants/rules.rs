@@ -5,40 +5,36 @@ use quorate_simulator::{Options, Protocol, run_seed};
 
 /// Each bug shows in the trade before the faults of this seed.
 const SEED: u64 = 1;
+/// Which of these a bug breaks first depends on the order of the cheats in their block.
+const CAUGHT_BY: [&str; 3] = ["bank_balances", "orders_in_step", "rules_decide"];
 
-fn caught_by(mutant: Mutant) -> &'static str {
-    match mutant {
-        Mutant::CelOverflowWraps => "bank_balances",
-        _ => "rules_decide",
+fn all_are_caught(protocol: Protocol, mutants: &[Mutant]) {
+    let options = Options { rules: true, ..Options::new(protocol, 3, SEED) };
+    assert_eq!(run_seed(&options, SEED).violation, None, "the seed fails without a bug");
+    for mutant in mutants {
+        let _awake = activate(*mutant);
+        let violation = run_seed(&options, SEED).violation;
+        let violation = violation.unwrap_or_else(|| panic!("{mutant:?} outlives the seed"));
+        assert!(CAUGHT_BY.contains(&violation.property), "{mutant:?}: {violation}");
+        eprintln!("{mutant:?}: {:.200}", violation.to_string().lines().next().unwrap_or_default());
     }
-}
-
-fn all_are_caught(options: &Options, mutants: impl IntoIterator<Item = Mutant>) {
-    let outcome = |mutant| {
-        let _awake = activate(mutant);
-        (mutant, run_seed(options, SEED).violation)
-    };
-    let mut missed: Vec<_> = mutants.into_iter().map(outcome).collect();
-    missed
-        .retain(|(mutant, found)| found.as_ref().map(|it| it.property) != Some(caught_by(*mutant)));
-    assert!(missed.is_empty(), "{missed:#?}");
-}
-
-fn options(protocol: Protocol) -> Options {
-    Options { rules: true, ..Options::new(protocol, 3, SEED) }
-}
-
-#[test]
-fn the_seed_holds_without_a_bug() {
-    assert_eq!(run_seed(&options(Protocol::Bft), SEED).violation, None);
 }
 
 #[test]
 fn bugs_of_the_evaluator() {
-    all_are_caught(&options(Protocol::Bft), Mutant::EVALUATOR);
+    all_are_caught(Protocol::Bft, &Mutant::EVALUATOR);
 }
 
 #[test]
 fn bugs_in_the_application_of_rules() {
-    all_are_caught(&options(Protocol::Bft), Mutant::RULES);
+    all_are_caught(Protocol::Bft, &Mutant::RULES);
+}
+
+#[test]
+fn bugs_at_the_leader_of_a_cft_group() {
+    use Mutant::{CelOverflowWraps, RulesBudgetAccepts, RulesErrorAccepts, RulesSkipDeletions};
+    all_are_caught(
+        Protocol::Cft,
+        &[CelOverflowWraps, RulesSkipDeletions, RulesErrorAccepts, RulesBudgetAccepts],
+    );
 }

@@ -61,7 +61,13 @@ fn trader(token: &str) -> Trader {
 impl Trading {
     pub(super) fn new() -> Self {
         let [seller, carrier, collector, _] = TOKENS.map(|token| trader(token).name);
-        let model = TradeModel::new(Parties { seller, carrier, collector, holder: "sender.name" });
+        let model = TradeModel::new(Parties {
+            seller,
+            carrier,
+            collector,
+            holder: "sender.name",
+            rules_map: RULES,
+        });
         Self { model, deals: Vec::new(), open: BTreeMap::new(), followed: 0 }
     }
 }

@@ -65,8 +65,13 @@ impl Trading {
     pub(super) fn new(partners: usize) -> Self {
         let [seller, carrier, collector] =
             [0, 1, 2].map(|it| Actor::member(it % partners).trader().name);
-        let model =
-            TradeModel::new(Parties { seller, carrier, collector, holder: "sender.member" });
+        let model = TradeModel::new(Parties {
+            seller,
+            carrier,
+            collector,
+            holder: "sender.member",
+            rules_map: RULES,
+        });
         Self { model, deals: BTreeMap::new() }
     }
 }
