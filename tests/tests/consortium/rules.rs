@@ -50,8 +50,14 @@ async fn no_firm_breaks_the_order_book_of_the_page() {
     // The founder's own node does not refuse this one, so the block does, and a receipt proves that.
     let sent = firms.at("p1", "kv put orders 1001 cancelled --early");
     let id = field(&sent, "transaction_id");
-    assert!(firms.read("p1", &format!("tx status {id} --wait")).contains("refused_by_rule"));
+    let status = firms.read("p1", &format!("tx status {id} --wait"));
+    assert!(status.contains(r#"the rule for map "orders" refuses key "1001""#), "{status}");
     let receipt =
         firms.net.api("p1").own(&firms.id, &format!("receipt/{id}")).await.expect("a receipt");
     assert!(receipt.to_string().contains("refused_by_rule"), "{receipt}");
+    let rule = json!({ "map": "orders", "prefix": "" });
+    assert_eq!(
+        receipt["refused"],
+        json!({ "map": "orders", "key": "1001", "rule": rule, "cause": "false" })
+    );
 }

@@ -7,6 +7,7 @@ use quorate_client::answers::kv::{TransactionStatus, TxStatus};
 use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::cft::root::Lineage;
 use quorate_ledger::proofs::CftReceiptFile;
+use quorate_ledger::result::RuleRefusal;
 use serde_json::{Value, json};
 
 use super::trx::write_json;
@@ -76,7 +77,8 @@ async fn status(kv: &KvApi, id: &str, wait: Option<Duration>) -> Result<Report> 
     let unknown = unknown(&found);
     id.clone_into(&mut found.transaction_id);
     let value = json!(found);
-    let TransactionStatus { status: found, reason, .. } = found;
+    let TransactionStatus { status: found, reason, refused, .. } = found;
+    let reason = refused.map(|it| format!("refused_by_rule: {}", RuleRefusal::from(it))).or(reason);
     let without_effect =
         format!("it has changed nothing ({})", reason.as_deref().unwrap_or_default());
     let words = match found {

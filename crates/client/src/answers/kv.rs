@@ -9,6 +9,7 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::error::ErrorBody;
+use super::rules::RefusedWrite;
 use super::schemas::AnyObject;
 use crate::ApiError;
 use crate::stream::data::Write;
@@ -54,6 +55,9 @@ pub struct TransactionStatus {
     /// Why the transaction of such a group is invalid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// With the reason `refused_by_rule`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refused: Option<RefusedWrite>,
     /// The blocks that this node lacks, in which an unknown transaction may be.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing: Option<BlockRange>,
@@ -61,7 +65,15 @@ pub struct TransactionStatus {
 
 impl TransactionStatus {
     pub const fn new(transaction_id: String, status: TxStatus) -> Self {
-        Self { transaction_id, status, block: None, version: None, reason: None, missing: None }
+        Self {
+            transaction_id,
+            status,
+            block: None,
+            version: None,
+            reason: None,
+            refused: None,
+            missing: None,
+        }
     }
 }
 

@@ -18,6 +18,7 @@ use quorate_ledger::written::Written;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::rules::RefusedWrite;
 use super::schemas::{self, AnyObject, Base64, Digest, described_by};
 
 /// The anchor of a group on this node, and what it says.
@@ -85,6 +86,9 @@ pub struct EncodedReceipt {
     /// The name of the trx's sender, as the node says. The receipt proves only its key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sender_name: Option<String>,
+    /// The rule and the key that a result `refused_by_rule` stands for, as the node reads them in the encrypted trx.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused: Option<RefusedWrite>,
 }
 
 /// The proofs of all views in canonical bytes, and the view in force.

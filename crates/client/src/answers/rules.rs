@@ -1,5 +1,6 @@
 //! Answers about the rules for the values of maps.
 
+use quorate_ledger::govern::Coverage;
 use quorate_ledger::result::{BreachCause, RuleRefusal};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -36,6 +37,13 @@ pub struct RefusedWrite {
     /// `false`, `error` or `budget`.
     #[schema(value_type = String)]
     pub cause: BreachCause,
+}
+
+impl From<RefusedWrite> for RuleRefusal {
+    fn from(RefusedWrite { map, key, rule, cause }: RefusedWrite) -> Self {
+        let rule = rule.map(|RuleKeys { map, prefix }| Coverage { map, prefix });
+        Self { map, key: key.into_bytes(), rule, cause }
+    }
 }
 
 impl From<RuleRefusal> for RefusedWrite {

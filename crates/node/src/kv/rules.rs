@@ -5,7 +5,7 @@ pub mod chains;
 use std::cell::RefCell;
 
 use quorate_cel::{Budget, Rule, Write};
-use quorate_client::answers::rules::{RefusedEntry, RuleCheck, RuleTest, ValueRule};
+use quorate_client::answers::rules::{RefusedEntry, RefusedWrite, RuleCheck, RuleTest, ValueRule};
 use quorate_consensus::core::Time;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::cft::stamp;
@@ -16,8 +16,9 @@ use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::number;
 use quorate_ledger::parallel::Title;
+use quorate_ledger::proofs::ProvedItem;
 use quorate_ledger::proto::MapWrite;
-use quorate_ledger::result::{Breach, RuleRefusal};
+use quorate_ledger::result::{Breach, RuleRefusal, TrxResult};
 use quorate_ledger::state::{Maps, State, StateView, WriteSet};
 use quorate_ledger::trx::Sender;
 use quorate_replica::cft::rules::{self as cft, Stated};
@@ -328,6 +329,14 @@ pub async fn check(
 ) -> Result<RuleCheck, AskError> {
     let present = Present::of_ledger(group, chain, writer).await?;
     present.run(move |present| present.view(|state| present.check(&state, &draft, &from))).await
+}
+
+/// Names the rule and the key if a rule has refused this trx, which is in one of the group's blocks.
+#[must_use]
+pub fn refusal_of(group: &Group, mut item: ProvedItem) -> Option<RefusedWrite> {
+    item.result.filter(|result| matches!(result, TrxResult::RefusedByRule(_)))?;
+    item.plaintext = group.key_ring().open_any(&item.trx.data).map(|(_, payload)| payload);
+    item.refusal().map(RefusedWrite::from)
 }
 
 /// Explains what a block records about these writes. The part of the expression is that which refuses them now.

@@ -9,9 +9,10 @@ use quorate_client::answers::ledger::{
     BlockWrites, CertifiedBlock, EncodedReceipt, Genesis, Producer, ShownView, Views,
 };
 use quorate_ledger::ids::BlockId;
-use quorate_ledger::proofs::Encoded;
+use quorate_ledger::proofs::{Encoded, ProvedItem};
 use quorate_ledger::state::entry::Discloser;
 use quorate_node::groups::AskError;
+use quorate_node::kv::rules::refusal_of;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::query::Certified;
 
@@ -101,7 +102,13 @@ pub async fn receipt(
         Ok(receipt) => {
             let sender = &receipt.trx.sender_pubkey;
             let sender_name = group.permissions().and_then(|known| name_in(known.state(), sender));
-            Ok(Json(EncodedReceipt { encoded: Encoded::new(&receipt), receipt, sender_name }))
+            let refused = refusal_of(&group, ProvedItem::of_receipt(&receipt, None));
+            Ok(Json(EncodedReceipt {
+                encoded: Encoded::new(&receipt),
+                receipt,
+                sender_name,
+                refused,
+            }))
         }
         Err(AskError::Query(QueryError::NotFound(_))) => Err(missing::trx(&group, id).await),
         Err(error) => Err(error.into()),

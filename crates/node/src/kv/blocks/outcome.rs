@@ -5,6 +5,7 @@ use std::sync::Arc;
 use quorate_client::answers::kv::{BlockRange, TransactionStatus};
 use quorate_ledger::block::Block;
 use quorate_ledger::ids::TrxId;
+use quorate_ledger::proofs::ProvedItem;
 use quorate_ledger::proto::MapWriteOp;
 use quorate_ledger::result::{Breach, Reason, TrxResult};
 use quorate_ledger::trx::read_map_writes;
@@ -131,7 +132,13 @@ pub async fn status(group: &Group, id: TrxId, wait: Wait) -> Result<TransactionS
             match effect(group, id, &block, place).await? {
                 Effect::Done => found.status = TxStatus::Committed,
                 Effect::ConditionFailed(_) => found.reason = Some("condition_failed".to_owned()),
-                Effect::RefusedByRule(_) => found.reason = Some("refused_by_rule".to_owned()),
+                Effect::RefusedByRule(breach) => {
+                    let (trx, result) = (&block.trxs[place], TrxResult::RefusedByRule(breach));
+                    let item =
+                        ProvedItem::open(&block.header, (place as u32, trx), Some(result), None);
+                    found.reason = Some("refused_by_rule".to_owned());
+                    found.refused = rules::refusal_of(group, item);
+                }
                 // Only its serialized form has the name of a reason.
                 Effect::Refused(reason) => {
                     found.reason = serde_json::json!(reason).as_str().map(str::to_owned)
