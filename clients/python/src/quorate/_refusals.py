@@ -7,7 +7,7 @@ from .results import Receipt
 from .verify.block import CAUSES
 from .verify.codec import member
 from .verify.maps import MapWrite
-from .verify.rules import Coverage, Refusal
+from .verify.rules import ALL_MAPS, Coverage, Refusal
 
 _OVER_QUOTA, _NOT_A_MEMBER, _NOT_A_NUMBER = 27, 28, 29
 """Reasons for which a block refuses a transaction."""
@@ -21,14 +21,16 @@ def _by_rule(message: str, refusal: Refusal, receipt: Receipt | None) -> Refused
 
 def claimed_refusal(error: NodeError, writes: Sequence[MapWrite]) -> RefusedByRule:
     """The node's word that a rule refuses one of these writes."""
-    details, rule = error.details, member(error.details, "rule", dict)
+    details = error.details
     # The node shows a key as text, which loses bytes that are no UTF-8.
     named = member(details, "map", str), member(details, "key", str)
     write = next((one for one in writes if (one.map, one.key.decode(errors="replace")) == named), None)
     cause = next((one for one in CAUSES if one == details.get("cause")), None)
     if not write or not cause:
         raise VerificationFailed("the node's refusal names no write of the request, or no known cause")
-    refusal = Refusal.by(Coverage(member(rule, "map", str), member(rule, "prefix", str)), write, cause)
+    said = details.get("rule")
+    rule = ALL_MAPS if said is None else Coverage(member(said, "map", str), member(said, "prefix", str))
+    refusal = Refusal.by(rule, write, cause)
     return _by_rule(f"{error.message}; this is only the node's word, without a receipt", refusal, None)
 
 

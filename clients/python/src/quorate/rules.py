@@ -35,6 +35,7 @@ def _expression(text: str) -> str:
 class Rules:
     """`Group.rules`. A rule covers the keys of a map that begin with a prefix, or with the map `*` all own maps.
 
+    The maps of a parallel chain are named TITLE/MAP and TITLE/*.
     A mistake in an expression raises a NodeError with the cause `invalid_rule`, whose message has the place.
     """
 

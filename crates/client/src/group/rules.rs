@@ -6,7 +6,7 @@ use std::fmt;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::govern::maps::RULES;
 use quorate_ledger::govern::{Act, Coverage, Message, rule_expression};
-use quorate_ledger::result::{BreachCause, RuleRefusal};
+use quorate_ledger::result::RuleRefusal;
 use quorate_ledger::state::entry::MAPS;
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -15,7 +15,7 @@ use super::roll::LISTINGS;
 use super::{Committed, Error, Group, OTHER_REQUEST, Write, require};
 use crate::ApiError;
 use crate::answers::error::Cause;
-use crate::answers::rules::{RuleCheck, RuleTest, ValueRule};
+use crate::answers::rules::{RefusedWrite, RuleCheck, RuleTest, ValueRule};
 use crate::calls::consortium::ProposalOptions;
 use crate::calls::rules::TestedWrite;
 
@@ -62,14 +62,12 @@ pub(super) fn typed(error: Error, writes: &[Write]) -> Error {
 }
 
 fn claimed(details: &Value, writes: &[Write]) -> Option<RuleRefusal> {
-    let text = |pointer| details.pointer(pointer)?.as_str();
-    let (map, key) = (text("/map")?, text("/key")?);
+    let RefusedWrite { map, key, rule, cause } = RefusedWrite::deserialize(details).ok()?;
     // The node shows a key as text, which loses bytes that are no UTF-8.
     let write =
         writes.iter().find(|it| it.map == map && String::from_utf8_lossy(&it.key) == key)?;
-    let rule = Coverage { map: text("/rule/map")?.into(), prefix: text("/rule/prefix")?.into() };
-    let cause = BreachCause::deserialize(details.get("cause")?).ok()?;
-    Some(RuleRefusal::new(map, &write.key, rule, cause))
+    let rule = rule.map_or_else(Coverage::all, |it| Coverage { map: it.map, prefix: it.prefix });
+    Some(RuleRefusal::new(&map, &write.key, rule, cause))
 }
 
 /// A proposal to set or remove a rule. With a single owner it has taken effect.
