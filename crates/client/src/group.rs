@@ -16,12 +16,11 @@ mod signer;
 mod trail;
 mod trxs;
 mod values;
+mod write;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use quorate_crypto::hash::Digest;
 pub use quorate_ledger::anchor::Anchor;
@@ -48,62 +47,18 @@ pub(crate) use self::roll::Roll;
 pub use self::rules::{ProposedRule, RefusedByRule};
 pub use self::signer::Signer;
 pub(crate) use self::trail::Trail;
+pub use self::write::Write;
 use crate::answers::kv::{ProvedValue, Written};
 use crate::http::if_found;
 use crate::{Api, ApiError};
-
-/// A write to one key.
-#[derive(Clone, Debug)]
-pub struct Write {
-    map: String,
-    key: Vec<u8>,
-    /// `None` deletes the key.
-    value: Option<Vec<u8>>,
-    /// The condition. An inner `None` demands that the key has no value.
-    expected: Option<Option<Vec<u8>>>,
-}
-
-impl Write {
-    /// Gives a key a value.
-    #[must_use]
-    pub fn put(map: &str, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Self {
-        Self { value: Some(value.as_ref().to_vec()), ..Self::delete(map, key) }
-    }
-
-    /// Removes a key.
-    #[must_use]
-    pub fn delete(map: &str, key: impl AsRef<[u8]>) -> Self {
-        Self { map: map.to_owned(), key: key.as_ref().to_vec(), value: None, expected: None }
-    }
-
-    /// Lets the whole batch fail unless the key has this value, or for `None` has none.
-    #[must_use]
-    pub fn expecting(self, value: Option<&[u8]>) -> Self {
-        Self { expected: Some(value.map(<[u8]>::to_vec)), ..self }
-    }
-
-    fn to_json(&self) -> Value {
-        let name = match (&self.expected, &self.value) {
-            (Some(_), _) => "cas",
-            (None, Some(_)) => "put",
-            (None, None) => "delete",
-        };
-        let mut op = json!({ "op": name, "map": self.map, "key": STANDARD.encode(&self.key) });
-        let expected = self.expected.as_ref().and_then(Option::as_ref);
-        for (field, bytes) in [("value", self.value.as_ref()), ("expected", expected)] {
-            if let Some(bytes) = bytes {
-                op[field] = STANDARD.encode(bytes).into();
-            }
-        }
-        op
-    }
-}
 
 /// A verified value.
 #[derive(Clone, Debug)]
 pub struct Proved {
     /// The value; `None` if the key has none.
     pub value: Option<Vec<u8>>,
+    /// For [`Write::if_version`]; `None` without a value, and before block format 5.
+    pub version: Option<String>,
     /// The block after which the key has it. In a `cft` group, the transaction that has written it.
     pub position: Position,
     /// Its time, who has signed, and who could have forged it.
@@ -132,6 +87,8 @@ pub struct Committed {
     pub transaction_id: String,
     /// The key that has signed the transaction; `None` in a `cft` group.
     pub sender: Option<String>,
+    /// The version of the values that it has put; `None` in a `cft` group, and before block format 5.
+    pub version: Option<String>,
     /// Its block or entry.
     pub position: Position,
     /// Its time, who has signed, and who could have forged it.
@@ -280,6 +237,7 @@ impl Group {
         writes: &[Write],
         idempotency_key: Option<&str>,
     ) -> Result<Committed, Error> {
+        writes.iter().try_for_each(|write| write.check(!self.is_service))?;
         // The key tells the receipt of this request from that of an earlier one with the same writes.
         let key = key_or_random(idempotency_key);
         let written = if self.is_service {

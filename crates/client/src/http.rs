@@ -106,6 +106,8 @@ pub struct RawResponse {
     pub transaction_id: Option<String>,
     /// Whether it repeats the answer of an earlier request with the same idempotency key.
     pub replayed: bool,
+    /// The version of the value that it has read or written, if the group has versions.
+    pub version: Option<String>,
     /// Its body.
     pub body: Vec<u8>,
 }
@@ -273,9 +275,18 @@ impl Api {
         let header = |name| response.headers().get(name).and_then(|v| v.to_str().ok());
         let transaction_id = header(TRANSACTION_ID).map(str::to_owned);
         let replayed = header(REPLAYED).is_some();
+        // A proxy that compresses makes the tag weak.
+        let version =
+            header("etag").map(|tag| tag.trim_start_matches("W/").trim_matches('"').to_owned());
         let body = self.body(response).await?;
         if status.is_success() {
-            return Ok(RawResponse { status: status.as_u16(), transaction_id, replayed, body });
+            return Ok(RawResponse {
+                status: status.as_u16(),
+                transaction_id,
+                replayed,
+                version,
+                body,
+            });
         }
         Err(refusal(path, status, &body))
     }

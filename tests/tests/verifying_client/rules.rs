@@ -54,7 +54,8 @@ async fn rules_and_their_refusals_are_proved() {
     assert_eq!(early.refusal.key, b"bolts");
 
     let (map, key, value) = ("stock".into(), "bolts".into(), Some("-5".into()));
-    let write = TestedWrite { map, key, value, sender: None, expression: None, prefix: None };
+    let write =
+        TestedWrite { map, key, value, add: None, sender: None, expression: None, prefix: None };
     assert!(!own.test_rules(&write).await.expect("an answer").accepted);
     assert_eq!(own.check_rule(&rules[1], None).await.expect("a page").refused[0].key, "nuts");
 

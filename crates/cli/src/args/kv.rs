@@ -35,7 +35,7 @@ pub struct GroupFlag {
     pub group: Option<String>,
 }
 
-/// Flags of `kv put`, `cas` and `delete`.
+/// Flags of `kv put`, `add`, `cas` and `delete`.
 #[derive(Args, Clone, Debug)]
 pub struct WriteFlags {
     /// Which group.
@@ -62,6 +62,9 @@ pub enum KvCommand {
         map: String,
         /// Key.
         key: String,
+        /// Print the value's version in its place, for `--if-version`. `--output json` has both.
+        #[arg(long, conflicts_with = "prove")]
+        show_version: bool,
         /// Also write a proof of the value, or of its absence, for `quorate verify value`.
         #[arg(long, value_name = "FILE", group = "proof_file")]
         prove: Option<PathBuf>,
@@ -90,6 +93,22 @@ pub enum KvCommand {
         /// Only if there is no such key.
         #[arg(long)]
         absent: bool,
+        /// Only if the key has a value of this version, as `kv get --show-version` prints it.
+        #[arg(long, value_name = "VERSION", conflicts_with = "absent")]
+        if_version: Option<String>,
+        /// Flags of the write.
+        #[command(flatten)]
+        flags: WriteFlags,
+    },
+    /// Add to the number that a key has, and print the sum. Writers that add at the same time all succeed.
+    Add {
+        /// Map.
+        map: String,
+        /// Key. Without a value it counts as 0.
+        key: String,
+        /// A whole number of 64 bits. A negative one subtracts.
+        #[arg(allow_negative_numbers = true)]
+        number: i64,
         /// Flags of the write.
         #[command(flatten)]
         flags: WriteFlags,
@@ -127,14 +146,17 @@ pub enum KvCommand {
         /// Only if the key has the value in this file, which may be long or binary.
         #[arg(long, value_name = "FILE", conflicts_with = "expected")]
         expected_file: Option<PathBuf>,
+        /// Only if the key has a value of this version, as `kv get --show-version` prints it.
+        #[arg(long, value_name = "VERSION", conflicts_with_all = ["expected", "expected_file"])]
+        if_version: Option<String>,
         /// Flags of the write.
         #[command(flatten)]
         flags: WriteFlags,
     },
     /// Execute several operations as one transaction: all take effect, or none.
     Batch {
-        /// A JSON list of objects with op (put, cas, delete or get), map, key, value, expected and absent; or
-        /// `-` for standard input.
+        /// A JSON list of objects with op (put, cas, set_if_version, delete, add or get), map, key, value, expected,
+        /// absent, version and amount; or `-` for standard input.
         ops: String,
         /// Flags of the write.
         #[command(flatten)]

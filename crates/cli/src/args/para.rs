@@ -66,8 +66,16 @@ pub enum ParaCommand {
         /// Key.
         key: String,
         /// Value.
-        #[arg(allow_negative_numbers = true)]
-        value: String,
+        #[arg(required_unless_present = "add", allow_negative_numbers = true)]
+        value: Option<String>,
+        /// Add this to the number that the key has.
+        #[arg(
+            long,
+            value_name = "NUMBER",
+            allow_negative_numbers = true,
+            conflicts_with = "value"
+        )]
+        add: Option<i64>,
         /// Whether to wait.
         #[command(flatten)]
         end: ParaEnd,

@@ -70,11 +70,14 @@ pub struct RuleTestArgs {
     /// Key.
     pub key: String,
     /// The new value.
-    #[arg(required_unless_present = "delete", allow_negative_numbers = true)]
+    #[arg(required_unless_present_any = ["delete", "add"], allow_negative_numbers = true)]
     pub value: Option<String>,
     /// Try to delete the key.
     #[arg(long, conflicts_with = "value")]
     pub delete: bool,
+    /// Try to add this to the number that the key has now.
+    #[arg(long, value_name = "NUMBER", allow_negative_numbers = true, conflicts_with_all = ["value", "delete"])]
+    pub add: Option<i64>,
     /// A draft for the map. It takes the place of the rule with the same prefix.
     #[arg(long, value_name = "EXPRESSION")]
     pub rule: Option<String>,

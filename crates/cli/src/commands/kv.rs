@@ -29,6 +29,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             service_cert,
             consistency,
             target: args,
+            ..
         } => {
             let kv = kv(&args.group);
             let answer =
@@ -47,22 +48,29 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
         KvCommand::Maps { system, target: args } => maps(&kv(&args.group), system).await?,
         KvCommand::Rules(command) => super::rules::run(api, command).await?,
         KvCommand::Writers(command) => super::writers::run(api, command).await?,
-        KvCommand::Get { map, key, prove: None, consistency, target: args, .. } => {
-            return get(&kv(&args.group), &map, &key, consistency, format).await;
+        KvCommand::Get {
+            map, key, prove: None, show_version, consistency, target: args, ..
+        } => {
+            return get(&kv(&args.group), &map, &key, consistency, (format, show_version)).await;
         }
-        KvCommand::Put { map, key, value, absent, flags } => {
+        KvCommand::Put { map, key, value, absent, if_version, flags } => {
             let condition = if absent { Condition::Absent } else { Condition::None };
+            let condition = if_version.map_or(condition, Condition::Version);
             let kv = kv(&flags.target.group);
             put(&kv, &map, &key, bytes_of(value)?, condition, &flags).await?
+        }
+        KvCommand::Add { map, key, number, flags } => {
+            add(&kv(&flags.target.group), &map, &key, number, &flags).await?
         }
         KvCommand::Cas { map, key, value, expected, expected_file, flags, .. } => {
             let condition = equals(expected, expected_file)?.unwrap_or(Condition::Absent);
             let kv = kv(&flags.target.group);
             put(&kv, &map, &key, bytes_of(value)?, condition, &flags).await?
         }
-        KvCommand::Delete { map, key, expected, expected_file, flags } => {
+        KvCommand::Delete { map, key, expected, expected_file, if_version, flags } => {
             let kv = kv(&flags.target.group);
             let condition = equals(expected, expected_file)?.unwrap_or(Condition::None);
+            let condition = if_version.map_or(condition, Condition::Version);
             let (options, once) = options(&flags, condition)?;
             report(kv.delete(&map, &key, &options).await, &once, &flags)?
         }
@@ -125,6 +133,18 @@ async fn put(
     report(kv.put(map, key, value, &options).await, &once, flags)
 }
 
+async fn add(kv: &KvApi, map: &str, key: &str, amount: i64, flags: &WriteFlags) -> Result<Report> {
+    let (options, once) = options(flags, Condition::None)?;
+    let mut written = kv.add(map, key, amount, &options).await;
+    let result = written.as_mut().ok().and_then(|written| written.results.pop());
+    let mut report = report(written, &once, flags)?;
+    if let Some(sum) = result.and_then(|result| result.sum) {
+        report.human.push_str(&format!("\nsum: {}", inline(&sum)));
+        report.value["sum"] = sum.into();
+    }
+    Ok(report)
+}
+
 async fn batch(kv: &KvApi, ops: String, flags: &WriteFlags) -> Result<Report> {
     // The node must see a field that an operation has twice, so the operations stay text.
     let ops: Vec<Box<RawValue>> = serde_json::from_slice(&bytes_of(ops)?).map_err(|error| {
@@ -157,6 +177,9 @@ fn report(written: Result<Written, ApiError>, key: &Key, flags: &WriteFlags) -> 
     });
     if let Some(block) = written.block {
         value["block"] = block.into();
+    }
+    if let Some(version) = &written.version {
+        value["version"] = json!(version);
     }
     if !written.results.is_empty() {
         value["results"] = json!(written.results);
@@ -195,15 +218,23 @@ async fn get(
     map: &str,
     key: &str,
     consistency: Option<Consistency>,
-    format: Format,
+    (format, show_version): (Format, bool),
 ) -> Result<Option<Report>> {
     let found = kv.read(map, key, consistency).await.map_err(explain)?;
     let found = found.ok_or_else(|| {
         CliError::failed(format!("there is no key {key:?} in map {map:?}"))
             .hint(format!("`quorate kv list {map}` shows the keys"))
     })?;
+    if show_version && found.version.is_none() {
+        return Err(CliError::failed("the node names no version of the value").hint(
+            "versions need nodes of release 0.4.0, and in a poa or bft group block format 5: `quorate group upgrade GROUP`",
+        ));
+    }
     if format == Format::Human {
-        print_value(&found.body);
+        match found.version.filter(|_| show_version) {
+            Some(version) => print_line(&inline(&version)),
+            None => print_value(&found.body),
+        }
         return Ok(None);
     }
     // Only the positions of `cft` groups have a view.
@@ -220,6 +251,9 @@ async fn get(
         "transaction_id": found.transaction_id,
         "consistency": consistency.name(),
     });
+    if let Some(version) = &found.version {
+        value["version"] = json!(version);
+    }
     if let Ok(text) = std::str::from_utf8(&found.body) {
         value["value"] = json!(text);
     }
@@ -270,6 +304,7 @@ fn proven(
         "present": value.is_some() || answer.unreadable,
         "value": value.and_then(|value| String::from_utf8(value).ok()),
         "value_base64": answer.value,
+        "version": answer.version,
         "file": file,
     });
     Ok(Some(Report::new(shown, "")))
@@ -283,15 +318,19 @@ pub(super) fn cell(bytes: &[u8]) -> String {
 pub(super) fn list(map: &str, listed: &Listed) -> Report {
     let mut rows = table(["key", "value"]);
     let mut entries = Vec::new();
-    for (key, value) in &listed.entries {
+    for (at, (key, value)) in listed.entries.iter().enumerate() {
         let shown = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         rows.add_row([cell(key), cell(value.as_deref().unwrap_or(b"(unreadable)"))]);
-        entries.push(json!({
+        let mut entry = json!({
             "key": shown(key),
             "value": value.as_deref().map(shown),
             "key_base64": STANDARD.encode(key),
             "value_base64": value.as_ref().map(|value| STANDARD.encode(value)),
-        }));
+        });
+        if let Some(Some(version)) = listed.versions.get(at) {
+            entry["version"] = json!(version);
+        }
+        entries.push(entry);
     }
     let next = listed.token.as_deref();
     let mut human =
@@ -313,7 +352,7 @@ fn explain(error: ApiError) -> CliError {
     match code.as_str() {
         "PreconditionFailed" => CliError {
             kind: ErrorKind::Failed,
-            ..error.hint("the key has another value: `quorate kv get` shows it")
+            ..error.hint("the key has another value or version: `quorate kv get` shows it")
         },
         "PrimaryNotFound" => error.hint(
             "there is no leader now: a quorum of the nodes must run and reach each other; \

@@ -53,13 +53,14 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
         }
         ParaCommand::Member(command) => member(api, command).await,
         ParaCommand::Asset(command) => asset(api, command).await,
-        ParaCommand::Put { group, chain, map, key, value, end } => {
+        ParaCommand::Put { group, chain, map, key, value, add, end } => {
             if end.wait && api.chain(&group, &chain).await?.chain.here.is_none() {
                 return Err(CliError::failed("only a node that follows the chain can wait for it")
                     .hint(
                         "nothing was sent; `quorate para follow GROUP CHAIN`, or leave out --wait",
                     ));
             }
+            let value = add.map_or_else(|| json!(value), |amount| json!({ "add": amount }));
             let body = json!({ "entries": [{ "map": map, "key": key, "value": value }] });
             let answer: AcceptedTrx =
                 api.post(&format!("{}/{chain}/write", path(&group)), &body).await?;

@@ -89,14 +89,11 @@ pub async fn value(
     let opened = || {
         let Claim::Values { part, .. } = &claim else { return None };
         let checked = part.check(&basis.block().state_root()?).ok()?;
-        Some(
-            checked
-                .get(map, key.as_bytes())
-                .ok()?
-                .map_or(Opened::Deleted, |found| found.opened.clone()),
-        )
+        let found = checked.get(map, key.as_bytes()).ok()?;
+        let version = found.map(|found| found.shown.entry.version.to_string());
+        Some((found.map_or(Opened::Deleted, |found| found.opened.clone()), version))
     };
-    let opened = opened().ok_or_else(|| {
+    let (opened, version) = opened().ok_or_else(|| {
         CliError::failed("the node's proof is not one of this key")
             .hint("ask another node with --api URL")
     })?;
@@ -105,7 +102,7 @@ pub async fn value(
     Ok(ProvedValue {
         value,
         unreadable: matches!(opened, Opened::Closed),
-        version: None,
+        version,
         proof: served.json,
     })
 }

@@ -114,9 +114,9 @@ fn eval(EvalArgs { expression, old, new, key, sender }: &EvalArgs) -> Result<Rep
 }
 
 async fn test(api: &Api, args: RuleTestArgs) -> Result<Report> {
-    let RuleTestArgs { map, key, value, rule, prefix, sender, group, .. } = args;
+    let RuleTestArgs { map, key, value, add, rule, prefix, sender, group, .. } = args;
     rule.as_deref().map(checked).transpose()?;
-    let write = TestedWrite { map, key, value, sender, expression: rule, prefix };
+    let write = TestedWrite { map, key, value, add, sender, expression: rule, prefix };
     let Received { answer, json } = api.test_rules(&group, &write).await?;
     match answer.message {
         Some(message) => Err(CliError::failed(inline(&message)).with(json)),

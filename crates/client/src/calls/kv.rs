@@ -27,6 +27,25 @@ pub enum Condition {
     Absent,
     /// The key must have this value.
     Equals(Vec<u8>),
+    /// The key must have a value of this version.
+    Version(String),
+}
+
+impl Condition {
+    /// The operation of a batch in base64 that writes a value, or without one removes the key, on this condition.
+    pub(crate) fn operation(&self, map: &str, key: &[u8], value: Option<&[u8]>) -> Value {
+        let mut op = match self {
+            Self::None => json!({ "op": if value.is_some() { "put" } else { "delete" } }),
+            Self::Absent => json!({ "op": "cas" }),
+            Self::Equals(expected) => json!({ "op": "cas", "expected": STANDARD.encode(expected) }),
+            Self::Version(version) => json!({ "op": "set_if_version", "version": version }),
+        };
+        (op["map"], op["key"]) = (map.into(), STANDARD.encode(key).into());
+        if let Some(value) = value {
+            op["value"] = STANDARD.encode(value).into();
+        }
+        op
+    }
 }
 
 /// The options of a write.
@@ -156,7 +175,23 @@ impl KvApi {
         self.write_key(map, key, None, options).await
     }
 
-    /// Writes a value, or without one removes the key. A long condition travels in a batch.
+    /// Adds to the number that a key has, or to 0. The one result has the sum, unless the node does not know it.
+    ///
+    /// # Errors
+    /// [`ApiError`]; the code `NotANumber` if the key has another value, or the sum would overflow.
+    pub async fn add(
+        &self,
+        map: &str,
+        key: &str,
+        amount: i64,
+        options: &WriteOptions,
+    ) -> Result<Written, ApiError> {
+        self.batch(&[json!({ "op": "add", "map": map, "key": key, "amount": amount })], options)
+            .await
+    }
+
+    /// Writes a value, or without one removes the key. A long condition travels in a batch. So does a version, because
+    /// nodes before release 0.4.0 ignore `If-Match`.
     async fn write_key(
         &self,
         map: &str,
@@ -164,21 +199,16 @@ impl KvApi {
         value: Option<Vec<u8>>,
         options: &WriteOptions,
     ) -> Result<Written, ApiError> {
-        let expected = match &options.condition {
-            Condition::Equals(expected) if expected.len() > EXPECTED_IN_URL => expected,
-            _ => {
-                let method = if value.is_some() { Method::PUT } else { Method::DELETE };
-                let value = value.unwrap_or_default();
-                return self.write(method, &place(map, key), value, options).await;
-            }
+        let fits_url = match &options.condition {
+            Condition::None | Condition::Absent => true,
+            Condition::Equals(expected) => expected.len() <= EXPECTED_IN_URL,
+            Condition::Version(_) => false,
         };
-        let op = json!({
-            "op": "cas",
-            "map": map,
-            "key": STANDARD.encode(key),
-            "expected": STANDARD.encode(expected),
-            "value": value.map(|value| STANDARD.encode(value)),
-        });
+        if fits_url {
+            let method = if value.is_some() { Method::PUT } else { Method::DELETE };
+            return self.write(method, &place(map, key), value.unwrap_or_default(), options).await;
+        }
+        let op = options.condition.operation(map, key.as_bytes(), value.as_deref());
         let body = json!({ "ops": [op], "encoding": "base64" }).to_string().into();
         let (wait, idempotency) = (options.wait, options.idempotency.clone());
         let options = WriteOptions { wait, condition: Condition::None, idempotency };
@@ -204,6 +234,10 @@ impl KvApi {
             Condition::Absent => query.push("absent=true".to_owned()),
             Condition::Equals(value) => {
                 query.push(format!("expected={}", URL_SAFE_NO_PAD.encode(value)));
+            }
+            Condition::Version(_) => {
+                let reason = "a batch has its conditions in its operations".to_owned();
+                return Err(ApiError::Unexpected { path: path.to_owned(), reason });
             }
         }
         let path = format!("{path}{}", query.join("&"));

@@ -2,14 +2,19 @@
 
 use std::fmt::{self, Write as _};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use quorate_ledger::anchor::Anchor;
+use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::state::entry::Version;
+use serde_json::json;
 
 use super::kv::escape;
 use crate::answers::Received;
 use crate::answers::ledger::{
     BlockWrites, CertifiedBlock, EncodedReceipt, GroupAnchor, GroupKeys, ServedProof, Views,
 };
+use crate::answers::quorum::AcceptedTrx;
 use crate::{Api, ApiError};
 
 /// What a proof shall be about.
@@ -79,6 +84,20 @@ fn digits(bytes: &[u8]) -> String {
 }
 
 impl Api {
+    /// Hands in a POST or MAP_WRITE trx that the caller has signed. The path has no field for an expiry.
+    pub async fn send_signed(&self, trx: &Trx) -> Result<AcceptedTrx, ApiError> {
+        let body = json!({
+            "type": trx.trx_type().map(TrxType::as_str_name),
+            "trx_id": trx.trx_id,
+            "data": STANDARD.encode(&trx.data),
+            "timestamp": trx.time_stamp.to_string(),
+            "version": trx.version,
+            "sender_pubkey": trx.sender_pubkey,
+            "sender_sign": STANDARD.encode(&trx.sender_sign),
+        });
+        self.post(&format!("/api/v1/node/{}/trx", escape(&trx.group_id)), &body).await
+    }
+
     /// The anchor of a group of any kind. It is only as good as the node.
     pub async fn anchor(&self, group: &str) -> Result<GroupAnchor, ApiError> {
         self.get(&format!("/api/v1/group/{group}/anchor")).await

@@ -15,7 +15,7 @@ use quorate_ledger::ccf::notary::hands_over;
 use quorate_ledger::ccf::receipt::ProofStep;
 use quorate_ledger::ccf::tree::parent;
 use quorate_ledger::ccf::{Receipt, Transaction, TxId};
-use quorate_ledger::cft::request::encode_write;
+use quorate_ledger::cft::request::version_of;
 use quorate_ledger::cft::root::Lineage;
 use quorate_ledger::cft::stamp::Stamp;
 use quorate_ledger::codec::Writer;
@@ -279,7 +279,8 @@ impl Group {
             return Err(Error::Stale(later));
         }
         let proof = json!(WriteFile { group_id: Some(self.id.to_string()), ..file });
-        Ok(Proved { value: value.map(|value| value.to_vec()), position, standing, proof })
+        let version = value.map(|value| version_of(value));
+        Ok(Proved { value: value.map(|value| value.to_vec()), version, position, standing, proof })
     }
 
     pub(super) async fn write_entry(
@@ -303,9 +304,24 @@ impl Group {
         Ok(Committed {
             transaction_id: transaction.id.to_string(),
             sender: None,
+            version: None,
             position,
             standing,
         })
+    }
+
+    /// What a verified entry has written to a key.
+    pub(super) async fn written_by_entry(
+        &mut self,
+        entry: Position,
+        map: &str,
+        key: &[u8],
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let mut events = self.frames(entry.block, false).await?;
+        let frame = self.next_frame(&mut events).await?.ok_or(Error::Stale(entry.block))?;
+        let (transaction, position) = self.verify(&frame).await?;
+        require(position.is(entry), OTHER_HISTORY)?;
+        Ok(transaction.writes.get(map, key).flatten().map(|value| value.to_vec()))
     }
 }
 
@@ -318,8 +334,6 @@ fn time_of(transaction: &Transaction) -> Option<i64> {
 /// covers the conditions, which an entry does not record.
 fn request_digest(writes: &[Write]) -> Digest {
     let mut writer = Writer::new();
-    writer.list(writes, |writer, Write { map, key, value, expected }| {
-        encode_write(writer, (map, key), expected.as_ref().map(Option::as_deref), value.as_deref());
-    });
+    writer.list(writes, |writer, write| write.encode(writer));
     sha256(&writer.finish())
 }

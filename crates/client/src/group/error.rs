@@ -29,6 +29,9 @@ pub enum Error {
     /// No proof exists for this kind of answer. The client has sent no write.
     #[error("{0}")]
     Unverifiable(&'static str),
+    /// The call contradicts itself. The client has sent nothing.
+    #[error("{0}")]
+    Invalid(&'static str),
     /// The write is not final on this node yet.
     #[error("the write has not become final in time, but it still may")]
     NotFinal,
@@ -63,7 +66,14 @@ impl Error {
         matches!(self, Self::RefusedByRule(_))
     }
 
-    /// Whether a key had another value than a write expected. A `cft` group has no proof of that.
+    /// Whether an add has found a value that is no number, or would overflow. A `cft` group has no proof of that.
+    #[must_use]
+    pub fn is_not_a_number(&self) -> bool {
+        matches!(self, Self::Failed(TrxResult::Refused { reason: Reason::NotANumber }))
+            || matches!(self, Self::Node(ApiError::Refused { code, .. }) if code == "NotANumber")
+    }
+
+    /// Whether a key had another value or version than a write expected. A `cft` group has no proof of that.
     #[must_use]
     pub const fn is_condition_failed(&self) -> bool {
         matches!(

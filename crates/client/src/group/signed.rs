@@ -1,13 +1,10 @@
 //! Transactions that the application encrypts and signs itself. No node can seal them again when the group's key changes.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::keyring::Generation;
 use quorate_ledger::proofs::ProvedItem;
 use quorate_ledger::proto::TrxType;
 use quorate_ledger::trx::{self, encrypt_payload};
-use serde_json::{Value, json};
 
 use super::trail::now_ns;
 use super::{Error, Group, Keys, Signer, require};
@@ -53,16 +50,7 @@ impl Group {
             };
             let trx =
                 trx::build(&signed.signer.0, self.id, signed.kind, data, signed.id, now_ns(), 0);
-            let body = json!({
-                "type": if signed.kind == TrxType::Post { "POST" } else { "MAP_WRITE" },
-                "trx_id": trx.trx_id,
-                "data": STANDARD.encode(&trx.data),
-                "timestamp": trx.time_stamp.to_string(),
-                "version": trx.version,
-                "sender_pubkey": trx.sender_pubkey,
-                "sender_sign": STANDARD.encode(&trx.sender_sign),
-            });
-            match self.api.post::<Value>(&format!("/api/v1/node/{}/trx", self.id), &body).await {
+            match self.api.send_signed(&trx).await {
                 Ok(_) => {
                     signed.accepted_under = generation;
                     return Ok(());

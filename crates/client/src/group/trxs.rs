@@ -10,9 +10,10 @@ use quorate_ledger::format::Format;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proofs::proof::{Facts, ProvedClaim};
 use quorate_ledger::proofs::{Content, ProvedItem, VerifiedViews};
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, TrxType};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::sealed;
+use quorate_ledger::state::entry::Version;
 use quorate_ledger::trx::read_map_writes;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -24,6 +25,7 @@ use super::{Committed, Error, Group, OTHER_REQUEST, Signer, Write, key_or_random
 use crate::ApiError;
 use crate::answers::ledger::EncodedReceipt;
 use crate::answers::quorum::EncryptionKeys;
+use crate::calls::kv::Condition;
 use crate::calls::ledger::Claimed;
 
 /// How long the client waits for a trx that the node has only accepted. A node waits as long for a write.
@@ -82,10 +84,12 @@ impl Group {
         key: &str,
     ) -> Result<Committed, Error> {
         self.keys.unlock(&self.api, &mut self.trail).await?;
-        let has_condition = writes.iter().any(|write| write.expected.is_some());
+        let has_condition = writes.iter().any(|write| write.condition != Condition::None);
         let hidden = || writes.iter().filter(|write| sealed::is_encrypted(&write.map));
         let readers = if hidden().next().is_some() { self.readers().await? } else { None };
-        if readers.is_some() && hidden().any(|write| matches!(write.expected, Some(Some(_)))) {
+        if readers.is_some()
+            && hidden().any(|write| matches!(write.condition, Condition::Equals(_)))
+        {
             return Err(Error::Unverifiable(
                 "only a node can compare a value of an encrypted map in a private group",
             ));
@@ -102,7 +106,9 @@ impl Group {
             // The receipt decides the outcome, whatever the node says.
             match self.send(writes, key).await {
                 Err(error) if rules::is_claimed(&error) => refused = Some(error),
-                Err(error) if !error.is_condition_failed() => return Err(error),
+                Err(error) if !error.is_condition_failed() && !error.is_not_a_number() => {
+                    return Err(error);
+                }
                 _ => {}
             }
             (Duration::ZERO, None)
@@ -205,7 +211,10 @@ impl Group {
                 let item = ProvedItem::of_receipt(&receipt, Some(&self.seed()?.cipher_key));
                 let (sender, standing) =
                     (Some(item.trx.sender_pubkey.clone()), self.trail.inherit(standing));
-                return Ok((item, Committed { transaction_id, sender, position, standing }));
+                return Ok((
+                    item,
+                    Committed { transaction_id, sender, version: None, position, standing },
+                ));
             }
             self.blocks.has_history = Some(true);
         }
@@ -214,7 +223,9 @@ impl Group {
         let Facts::Item(item) = facts else { return Err(Error::False(OTHER_REQUEST)) };
         let (sender, position) =
             (Some(item.trx.sender_pubkey.clone()), self.note_proved(&block).await?);
-        Ok((*item, Committed { transaction_id, sender, position, standing }))
+        let writes = item.trx.trx_type() == Some(TrxType::MapWrite) && block.format().has_history();
+        let version = writes.then(|| Version { block: block.id, place: item.place }.to_string());
+        Ok((*item, Committed { transaction_id, sender, version, position, standing }))
     }
 }
 
@@ -235,47 +246,21 @@ pub(super) fn outcome(
     }
 }
 
-impl Write {
-    /// The write as a trx has it, with plain values. A trx has no conditional delete: it compares and empties the key, and
-    /// then deletes it.
-    fn entries(&self) -> impl Iterator<Item = MapWrite> + use<> {
-        let Self { map, key, value, expected } = self;
-        let entry = |op: MapWriteOp, value, expected| MapWrite {
-            map: map.clone(),
-            key: key.clone(),
-            op: op as i32,
-            value,
-            expected,
-        };
-        let set = match (value.clone(), expected) {
-            (value, Some(expected)) => {
-                Some(entry(MapWriteOp::CompareAndSet, value.unwrap_or_default(), expected.clone()))
-            }
-            (value, None) => value.map(|value| entry(MapWriteOp::Put, value, None)),
-        };
-        set.into_iter().chain(value.is_none().then(|| entry(MapWriteOp::Delete, Vec::new(), None)))
-    }
-}
-
 /// Encrypts the values of an entry with the group's key, or to the `readers` of a private group.
 fn encrypted(
-    mut entry: MapWrite,
+    entry: MapWrite,
     cipher: &SymmetricKey,
     readers: Option<&[EncryptPublicKey]>,
 ) -> Result<MapWrite, Error> {
-    if !sealed::is_encrypted(&entry.map) || entry.op() == MapWriteOp::Delete {
+    if !sealed::is_encrypted(&entry.map) {
         return Ok(entry);
     }
-    let MapWrite { map, key, value, expected, .. } = &mut entry;
-    for plain in expected.iter_mut().chain([value]) {
-        *plain = match readers {
-            Some(readers) => {
-                sealed::seal_to(readers, map, key, plain).map_err(|_| Error::False(NO_READERS))?
-            }
-            None => sealed::seal(cipher, map, key, plain),
-        };
-    }
-    Ok(entry)
+    entry.convert_values(|map, key, plain| match readers {
+        Some(readers) => {
+            sealed::seal_to(readers, map, key, plain).map_err(|_| Error::False(NO_READERS))
+        }
+        None => Ok(sealed::seal(cipher, map, key, plain)),
+    })
 }
 
 /// Checks that a trx has exactly these writes and conditions.
@@ -288,17 +273,16 @@ fn check_writes(
     let payload =
         item.plaintext.as_ref().filter(|_| item.trx.trx_type() == Some(TrxType::MapWrite));
     let batch = payload.and_then(|payload| read_map_writes(payload).ok());
-    let mut found = batch.ok_or(Error::False(OTHER_REQUEST))?.entries;
-    for MapWrite { map, key, value, expected, .. } in &mut found {
-        for sent in expected.iter_mut().chain([value]) {
-            // A client without a seed has checked the receipt without the group's key.
-            let own = sealed::open_for_group(cipher, map, key, sent).map(Content::Plain);
-            match own.unwrap_or_else(|| item.value(map, key, sent)) {
-                Content::Plain(plain) => *sent = plain,
-                _ if is_private => return Err(Error::Unverifiable(STAYS_CLOSED)),
-                _ => return Err(Error::False(OTHER_REQUEST)),
-            }
+    let open = |map: &str, key: &[u8], sent: &[u8]| {
+        // A client without a seed has checked the receipt without the group's key.
+        let own = sealed::open_for_group(cipher, map, key, sent).map(Content::Plain);
+        match own.unwrap_or_else(|| item.value(map, key, sent)) {
+            Content::Plain(plain) => Ok(plain),
+            _ if is_private => Err(Error::Unverifiable(STAYS_CLOSED)),
+            _ => Err(Error::False(OTHER_REQUEST)),
         }
-    }
+    };
+    let found = batch.ok_or(Error::False(OTHER_REQUEST))?.entries.into_iter();
+    let found = found.map(|entry| entry.convert_values(open)).collect::<Result<Vec<_>, _>>()?;
     require(writes.iter().flat_map(Write::entries).eq(found), OTHER_REQUEST)
 }

@@ -12,7 +12,7 @@ use super::{Entries, Error, Group, OTHER_KEY, Position, Proved, require};
 use crate::ApiError;
 use crate::calls::ledger::Claimed;
 
-fn plain(content: Content) -> Result<Option<Vec<u8>>, Error> {
+pub(super) fn plain(content: Content) -> Result<Option<Vec<u8>>, Error> {
     match content {
         Content::Absent => Ok(None),
         Content::Plain(value) => Ok(Some(value)),
@@ -71,8 +71,10 @@ impl Group {
             self.state(Claimed::Value(map, key)).await?;
         let Facts::Values(facts) = facts else { return Err(Error::False(OTHER_KEY)) };
         let fact = facts.into_iter().find(|fact| fact.map == map && fact.key == key);
-        let value = plain(fact.ok_or(Error::False(OTHER_KEY))?.content)?;
-        Ok(Proved { value, position, standing, proof })
+        let KeyFact { content, version, .. } = fact.ok_or(Error::False(OTHER_KEY))?;
+        let value = plain(content)?;
+        let version = version.filter(|_| value.is_some()).map(|version| version.to_string());
+        Ok(Proved { value, version, position, standing, proof })
     }
 
     /// A value after a block of format 4; `None` if the group has been upgraded.
@@ -110,6 +112,12 @@ impl Group {
         let standing = self.trail.inherit(standing);
         // The node's file has a view chain that the client has not read.
         let (chain, _) = self.views(|_| true).await?;
-        Ok(Some(Proved { value, position, standing, proof: json!(ValueFile::new(&proof, chain)) }))
+        Ok(Some(Proved {
+            value,
+            version: None,
+            position,
+            standing,
+            proof: json!(ValueFile::new(&proof, chain)),
+        }))
     }
 }

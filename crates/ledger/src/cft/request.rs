@@ -1,6 +1,8 @@
 //! The bytes of a write in a request. Nodes forward requests in this form, and the row of an idempotency key
 //! ends with their SHA-256, which a client compares with that of its own request.
 
+use quorate_crypto::hash::sha256;
+
 use crate::codec::Writer;
 
 /// Encodes one write. Without `value` it removes the key. `expected` is the condition, if there is one: the value that
@@ -26,4 +28,33 @@ pub fn encode_write(
             }
         }
     }
+}
+
+/// Encodes the operation that adds to a key.
+pub fn encode_add(writer: &mut Writer, (map, key): (&str, &[u8]), amount: i64) {
+    writer.u8(6);
+    writer.bytes(map.as_bytes());
+    writer.bytes(key);
+    writer.i64(amount);
+}
+
+/// Encodes a write on the condition of a version. Without `value` it removes the key.
+pub fn encode_set_if_version(
+    writer: &mut Writer,
+    (map, key): (&str, &[u8]),
+    version: &str,
+    value: Option<&[u8]>,
+) {
+    writer.u8(7);
+    writer.bytes(map.as_bytes());
+    writer.bytes(key);
+    writer.bytes(version.as_bytes());
+    writer.option(value.as_ref(), |writer, bytes| writer.bytes(bytes));
+}
+
+/// The version of a value: its SHA-256 in hexadecimal. CCF's snapshots do not say which transaction has written a
+/// key, so nodes can agree only on what follows from the value.
+#[must_use]
+pub fn version_of(value: &[u8]) -> String {
+    hex::encode(sha256(value).0)
 }

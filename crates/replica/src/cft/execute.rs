@@ -1,8 +1,8 @@
 //! Executes the operations of a request. Writes see the state after the last appended transaction,
 //! reads the committed state.
 
-use quorate_crypto::hash::sha256;
 use quorate_ledger::ccf::maps::is_reserved;
+pub use quorate_ledger::cft::request::version_of;
 use quorate_ledger::number;
 use quorate_ledger::result::Reason;
 use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, State, Value, WriteSet};
@@ -10,7 +10,7 @@ use quorate_ledger::trx::MAX_TRX;
 
 use super::kv::{Store, merge};
 use super::limits::{MAX_IDEMPOTENCY_KEY, MAX_OPS, MAX_RANGE, MAX_REQUEST, MAX_RESULTS};
-use crate::kv::{Code, Error, Op, OpResult};
+use crate::kv::{Code, Error, MAX_VERSION, Op, OpResult};
 
 /// The state that operations read.
 #[derive(Clone, Copy, Debug)]
@@ -52,11 +52,22 @@ fn invalid(message: impl Into<String>) -> Error {
     Error::new(Code::InvalidInput, message)
 }
 
-/// Checks the sizes and names of a request, wherever it was received.
+/// As [`check_ops`], and that each version has the form of this kind of group.
+pub fn check(ops: &[Op], reads_only: bool, idempotency: Option<&[u8]>) -> Result<(), Error> {
+    check_ops(ops, reads_only, idempotency)?;
+    if ops.iter().any(|op| matches!(op, Op::SetIfVersion { version, .. } if !is_version(version))) {
+        return Err(invalid(
+            "a version in a cft group has 64 hexadecimal digits: send the one that a read has answered",
+        ));
+    }
+    Ok(())
+}
+
+/// Checks the sizes and names of a request to a group of any kind.
 ///
 /// # Errors
 /// [`Code::InvalidInput`], [`Code::RequestBodyTooLarge`].
-pub fn check(ops: &[Op], reads_only: bool, idempotency: Option<&[u8]>) -> Result<(), Error> {
+pub fn check_ops(ops: &[Op], reads_only: bool, idempotency: Option<&[u8]>) -> Result<(), Error> {
     let too_large = |what: String| Err(Error::new(Code::RequestBodyTooLarge, what));
     if ops.is_empty() {
         return Err(invalid("a request needs an operation"));
@@ -81,10 +92,8 @@ pub fn check(ops: &[Op], reads_only: bool, idempotency: Option<&[u8]>) -> Result
             Op::Get { map, key } | Op::Delete { map, key } | Op::Add { map, key, .. } => {
                 (map, key, [None, None])
             }
-            Op::SetIfVersion { version, .. } if !is_version(version) => {
-                return Err(invalid(
-                    "a version in a cft group has 64 hexadecimal digits: send the one that a read has answered",
-                ));
+            Op::SetIfVersion { version, .. } if version.len() > MAX_VERSION => {
+                return Err(invalid(format!("a version has at most {MAX_VERSION} characters")));
             }
             Op::SetIfVersion { map, key, value, .. } => (map, key, [value.as_deref(), None]),
             Op::Range { map, from, to, .. } => (map, from, [to.as_deref(), None]),
@@ -186,13 +195,6 @@ pub fn execute(view: ReadState<'_>, ops: &[Op]) -> Result<ExecutionResult, Error
 pub fn read_state(state: &State, ops: &[Op]) -> Result<Vec<OpResult>, Error> {
     check(ops, true, None)?;
     Ok(execute(ReadState::Committed(state), ops)?.results)
-}
-
-/// The version of a value: its SHA-256 in hexadecimal. CCF's snapshots do not say which transaction has written a
-/// key, so nodes can agree only on what follows from the value.
-#[must_use]
-pub fn version_of(value: &[u8]) -> String {
-    hex::encode(sha256(value).0)
 }
 
 fn is_version(text: &str) -> bool {

@@ -49,7 +49,7 @@ mod waits;
 pub mod wire;
 
 pub use driver::{CftDriver, CftLedger, CftTurnOutput, DeferredWork, OpenError, Sender};
-pub use execute::{check as check_ops, read_state, version_of};
+pub use execute::{check_ops, read_state, version_of};
 pub use parallel::adds;
 
 #[cfg(test)]

@@ -3,8 +3,6 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use quorate_client::answers::quorum::AcceptedTrx;
 use quorate_client::{Api, ApiError};
 use quorate_ledger::ids::GroupId;
@@ -123,17 +121,8 @@ impl Importer<'_> {
 
     /// The node's answer to a post. Fails if the node stays overloaded.
     async fn submit(&self, post: &Trx) -> Result<Result<AcceptedTrx, ApiError>> {
-        let path = format!("/api/v1/node/{}/trx", self.group);
-        let body = json!({
-            "trx_id": post.trx_id,
-            "data": STANDARD.encode(&post.data),
-            "timestamp": post.time_stamp.to_string(),
-            "version": post.version,
-            "sender_pubkey": post.sender_pubkey,
-            "sender_sign": STANDARD.encode(&post.sender_sign),
-        });
         let answer = until("the acceptance of a post", self.timeout, || async {
-            match self.api.post::<AcceptedTrx>(&path, &body).await {
+            match self.api.send_signed(post).await {
                 Err(error) if matches!(error.status(), Some(429 | 503)) => {
                     Polled::NotYet(error.to_string())
                 }

@@ -11,7 +11,7 @@ use quorate_ledger::proofs::ProvedItem;
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AnnounceType, AppConfigItem, AppConfigType, ChainConfigItem,
     ChainConfigType, ChangeConsensusResultBundle, CommitteeAction, CommitteeItem, MapWrite,
-    MapWriteOp, ParallelAction, ParallelItem, Trx, TrxType, UpdGroupUserItem, WritersItem,
+    ParallelAction, ParallelItem, Trx, TrxType, UpdGroupUserItem, WritersItem,
 };
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::trx;
@@ -185,7 +185,13 @@ fn item(proved: &ProvedItem, kind: TrxType, payload: &[u8]) -> Option<Value> {
 fn map_write(proved: &ProvedItem, write: &MapWrite) -> Value {
     let mut shown =
         json!({ "op": write.op().as_str_name(), "map": write.map, "key": name_of(&write.key) });
-    if write.op() != MapWriteOp::Delete {
+    if let Some(amount) = write.amount() {
+        shown["amount"] = json!(amount.to_string());
+    }
+    if let Some(version) = write.expected_version() {
+        shown["if_version"] = json!(version.to_string());
+    }
+    if write.has_value() {
         match proved.value(&write.map, &write.key, &write.value).plain() {
             Some(value) => shown["value"] = json!(name_of(value)),
             None => shown["unreadable"] = json!(true),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_consensus::limits::MAX_RAFT_MEMBERS;
 use quorate_consensus::raft::{RaftMessage, Seqno};
-use quorate_ledger::cft::request::encode_write;
+use quorate_ledger::cft::request::{encode_add, encode_set_if_version, encode_write};
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, Value};
 
@@ -84,18 +84,9 @@ fn write_op(writer: &mut Writer, op: &Op) {
         Op::CompareAndSet { map, key, expected, value } => {
             encode_write(writer, (map, key), Some(expected.as_deref()), value.as_deref());
         }
-        Op::Add { map, key, amount } => {
-            writer.u8(6);
-            writer.bytes(map.as_bytes());
-            writer.bytes(key);
-            writer.i64(*amount);
-        }
+        Op::Add { map, key, amount } => encode_add(writer, (map, key), *amount),
         Op::SetIfVersion { map, key, version, value } => {
-            writer.u8(7);
-            writer.bytes(map.as_bytes());
-            writer.bytes(key);
-            writer.bytes(version.as_bytes());
-            writer.option(value.as_ref(), write_value);
+            encode_set_if_version(writer, (map, key), version, value.as_deref());
         }
     }
 }

@@ -20,6 +20,7 @@ use super::members::unused;
 use super::{DRAFT, Directory, EXPIRES_IN, MEMO, propose, terms};
 use crate::http::access::Authorization;
 use crate::http::input::{ExactInput, JsonInput};
+use crate::kv::ops::amount_of;
 use crate::own::parallel::followed;
 use crate::routes::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context};
@@ -33,7 +34,7 @@ pub fn endpoints() -> Vec<Endpoint> {
             [must("action", OneOf(ACTIONS)), must("map", Text), may("prefix", Text), may("expression", Text),
              MEMO, EXPIRES_IN, DRAFT]; act("change rules")),
         endpoint!(POST "/api/v1/group/{gid}/rules/test", Read, test, "What the rules, or a draft, would say to a write",
-            [must("map", Text), may("key", Text), may("value", Text), may("sender", Text),
+            [must("map", Text), may("key", Text), may("value", Text), may("add", Integer), may("sender", Text),
              may("expression", Text), may("prefix", Text)]),
         endpoint!(POST "/api/v1/group/{gid}/rules/check", Read, check, "The entries that a draft of a rule would refuse",
             [must("map", Text), may("prefix", Text), must("expression", Text), may("from", Text)]),
@@ -128,7 +129,15 @@ async fn test(
         return Err(invalid("a prefix belongs to a draft, and the key must begin with it"));
     }
     let op = input.value("value").map_or(MapWriteOp::Delete, |_| MapWriteOp::Put) as i32;
-    let write = MapWrite { map, key: key.into(), value: value.into(), op, ..MapWrite::default() };
+    let write = match input.value("add") {
+        Some(_) if input.value("value").is_some() => {
+            return Err(ApiError::invalid("give value or add, not both"));
+        }
+        Some(amount) => {
+            MapWrite::add(&map, key.as_bytes(), amount_of(amount).map_err(ApiError::invalid)?)
+        }
+        None => MapWrite { map, key: key.into(), value: value.into(), op, ..MapWrite::default() },
+    };
     let writer = writer(group, &pass, &input)?;
     if chain.is_some() && input.value("sender").is_some() && matches!(writer, Writer::Own(_)) {
         return Err(invalid("a chain knows its sender only by the key that has signed the write"));
