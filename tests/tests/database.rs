@@ -1,6 +1,7 @@
 //! The key-value API and `quorate kv` on real nodes, in groups of all kinds.
 
 mod answers;
+mod counters;
 mod interface;
 mod rights;
 mod terms;
@@ -142,6 +143,13 @@ impl Database {
     async fn level(&self) {
         self.group.level().await.expect("all nodes have all blocks");
     }
+}
+
+/// A list of results or entries without their versions, whose text depends on the kind of group.
+fn unversioned(list: &Value) -> Value {
+    let mut list = list.as_array().expect("a list").clone();
+    list.iter_mut().filter_map(Value::as_object_mut).for_each(|item| drop(item.remove("version")));
+    list.into()
 }
 
 /// An operation on the map `m`.

@@ -2,6 +2,7 @@
 
 mod anchors;
 mod consortium;
+mod counters;
 mod rules;
 mod signers;
 

@@ -39,7 +39,7 @@ async fn no_firm_breaks_the_order_book_of_the_page() {
     );
     firms.level(&[]).await;
     for (key, value) in [
-        ("stock bolts", "100"),
+        ("stock bolts", "70"),
         ("orders 1001", "paid"),
         ("payments 1001", "250"),
         ("audit 0001", "order 1001 is paid"),

@@ -60,9 +60,12 @@ async fn a_batch_that_has_written_is_not_refused_for_its_results() {
         db.batch("p1", json!([get])).await.is(400);
         let results = json!([{ "value_base64": "/9g=" }, {}]);
         let line = json!({ "id": 1, "ops": [get, op("put", "k", Some("v"), None)] });
-        assert_eq!(db.stream(&line.to_string(), &[]).await["results"], results);
+        assert_eq!(
+            super::unversioned(&db.stream(&line.to_string(), &[]).await["results"]),
+            results
+        );
         let done = db.batch("p1", json!([get, op("delete", "photo", None, None)])).await;
-        assert_eq!(done.is(200).json["results"], results);
+        assert_eq!(super::unversioned(&done.is(200).json["results"]), results);
         db.ask("p1", "GET kv/m/photo").await.is(404);
     }
 }

@@ -31,11 +31,14 @@ async fn check_interface(db: &Database, node: &str) {
     ops.extend(["d", "d/1", "d/2", "d0"].map(|key| op("put", key, Some("aé"), None)));
     let done = db.exits(0, node, &format!("kv batch {}", json!(ops)));
     assert_eq!(
-        json!([0, 2, 4].map(|at| &done["results"][at])),
+        super::unversioned(&json!([0, 2, 4].map(|at| &done["results"][at]))),
         json!([{ "value": "a" }, { "value": "b" }, { "value": null }])
     );
     let page = db.ask(node, "GET kv/m?prefix=d/&limit=1&encoding=utf8&value_bytes=2").await.json;
-    assert_eq!(page["entries"], json!([{ "key": "d/1", "value": "a", "size": 3 }]));
+    assert_eq!(
+        super::unversioned(&page["entries"]),
+        json!([{ "key": "d/1", "value": "a", "size": 3 }])
+    );
     let rest = db.exits(
         0,
         node,

@@ -211,9 +211,17 @@ async fn a_reader_gets_several_keys_and_writes_none() {
         let ops = [op("get", "k", None, None), op("get", "other", None, None)];
         let results = json!([{ "value": "old" }, { "value": null }]);
         let line = format!("POST batch {}", json!({ "ops": ops }));
-        assert_eq!(db.send("p1", &line, &remote(&token)).await.is(200).json["results"], results);
+        assert_eq!(
+            super::unversioned(
+                &db.send("p1", &line, &remote(&token)).await.is(200).json["results"]
+            ),
+            results
+        );
         let line = json!({ "id": 1, "ops": ops }).to_string();
-        assert_eq!(db.stream(&line, &remote(&token)).await["results"], results);
+        assert_eq!(
+            super::unversioned(&db.stream(&line, &remote(&token)).await["results"]),
+            results
+        );
         assert_eq!(db.writes(&token, "k").await, [403; 5], "{kind}");
         assert_eq!(db.ask("p1", "GET kv/m/k?consistency=linearizable").await.text, "old");
         assert_eq!(db.ask("p1", "GET /api/v1/audit").await.text, audit);

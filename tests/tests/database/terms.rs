@@ -17,7 +17,7 @@ const TERMS: [&str; 10] = [
     "expected=eA",
     "absent=true",
     "if-none-match: *",
-    "if-match: \"x\"",
+    "if-match: \"0000000000000000000000000000000000000000000000000000000000000000\"",
     "x-quorate-session: AHEAD",
     "consistency=linearizable",
     "idempotency-key: KEY",
@@ -26,14 +26,14 @@ const TERMS: [&str; 10] = [
     "expect=eA",
 ];
 
-/// The rows. For each term: `-` refused by name, `c` the condition fails, `s` the node waits for the session,
-/// `i` a repetition is replayed, `w` the answer is final, `.` answered as without the term.
+/// The rows. For each term: `-` refused by name, `c` the condition fails, `v` so does the version, or the group
+/// has none, `s` the node waits for the session, `i` a repetition is replayed, `w` the answer is final, `.` answered as without the term.
 fn matrix(kind: &str) -> Vec<(String, &'static str)> {
     let entries = r#"[{"map":"m","key":"k","value":"new"}]"#;
     let mut rows: Vec<(String, &str)> = vec![
-        ("PUT kv/m/k new".into(), "ccc-swiw.-"),
-        ("PUT kv?map=m&key=k new".into(), "ccc-swiw.-"),
-        ("DELETE kv/m/k".into(), "ccc-swiw.-"),
+        ("PUT kv/m/k new".into(), "cccvswiw.-"),
+        ("PUT kv?map=m&key=k new".into(), "cccvswiw.-"),
+        ("DELETE kv/m/k".into(), "cccvswiw.-"),
         (BATCH.into(), "----swiw.-"),
         (GETS.into(), "----sw.w.-"),
         ("GET kv/m/k".into(), "----s....-"),
@@ -100,11 +100,12 @@ async fn check_matrix(kind: &str) {
         });
         cells.filter(move |(.., cell)| wanted.contains(*cell))
     };
-    for (line, term, cell) in cells("-c") {
+    for (line, term, cell) in cells("-cv") {
         let reply = db.with_term(line, term).await;
         let name = format!("`{}`", term.split([':', '=']).next().expect("a name"));
         let good = match cell {
             'c' => reply.status == 412,
+            'v' => reply.status == if kind == "cft" { 412 } else { 409 },
             _ => reply.status == 400 && reply.text.contains(&name),
         };
         assert!(good, "{line} with {term}: {reply:?}");

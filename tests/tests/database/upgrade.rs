@@ -89,7 +89,7 @@ async fn values_cross_the_upgrade(flags: &str) {
     let list = async || db.ask("p1", "GET kv/m?encoding=utf8").await;
     let listed = wait_for("the group", list, |reply| reply.status == 200).await;
     assert_eq!(
-        listed.json["entries"],
+        super::unversioned(&listed.json["entries"]),
         json!([{ "key": "k", "value": third }, { "key": "plain", "value": second }])
     );
     let history = async || db.ask("p1", "GET history/m/k?order=oldest").await;

@@ -16,6 +16,7 @@ use crate::executor::committee::Roster;
 mod chains;
 mod gate;
 mod members;
+mod operations;
 mod proposals;
 mod values;
 
