@@ -31,6 +31,8 @@ NOT_TRIED = [
     ("api-kv.md", "of more than 4 MiB of values", "crates/replica/src/cft/tests/versions.rs tests it"),
     ("api-kv.md", "The latest 16 votes", CACHE),
     ("api-kv.md", "| 1 to 3 | 409", NO_INPUT),
+    ("api-past.md", "1 to 1000, default 100", "it is the parameter of /app/history, whose case is in maps_test.py"),
+    ("api-past.md", "ends after 2 MiB", "it bounds an answer, and refuses nothing"),
     ("api-quorum.md", "the newest format up to 4", NO_INPUT),
     ("api-proofs.md", "waits up to 10 s", NO_INPUT),
     ("api-proofs.md", "more than 65,536 keys or 16 MiB, or the links have more than 16 MiB", OF_PROOFS),

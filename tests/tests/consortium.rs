@@ -7,6 +7,7 @@ pub mod firms;
 mod founder;
 mod generations;
 mod handover;
+mod history;
 mod invitations;
 mod losses;
 mod offline;

@@ -34,6 +34,7 @@ mod members;
 mod network;
 mod operations;
 mod parallel;
+mod past;
 mod peers;
 mod private;
 mod quorum_cli;

@@ -3,6 +3,7 @@
 mod anchors;
 mod consortium;
 mod counters;
+mod past;
 mod rules;
 mod signers;
 

@@ -52,7 +52,7 @@ pub use self::para::{
     ParaSubject,
 };
 pub use self::peer::PeerCommand;
-pub use self::proof::ProofFlags;
+pub use self::proof::{ProofFlags, ReadFlags};
 pub use self::quorum::QuorumArgs;
 pub use self::rules::{CoveredArgs, DraftArgs, EvalArgs, RuleTestArgs, RulesCommand};
 pub use self::simulate::{DevArgs, PlanArgs, ScenarioArgs, SimArgs, SimCommand};

@@ -62,6 +62,12 @@ impl ApiError {
         matches!(self, Self::Refused { cause: Some(Cause::Pruned), .. })
     }
 
+    /// Whether the node builds its index of keys. The same request goes on where this one has stopped.
+    #[must_use]
+    pub fn is_indexing(&self) -> bool {
+        matches!(self, Self::Refused { code, .. } if code.eq_ignore_ascii_case("indexing"))
+    }
+
     /// The HTTP status of a refusal.
     #[must_use]
     pub const fn status(&self) -> Option<u16> {
@@ -96,6 +102,8 @@ pub fn refusal(path: &str, status: reqwest::StatusCode, body: &[u8]) -> ApiError
 const TRANSACTION_ID: &str = "x-ms-ccf-transaction-id";
 /// Header that marks the response to a write whose idempotency key was already used.
 const REPLAYED: &str = "x-quorate-replayed";
+/// Header with the block that an answer about the past is about.
+const AT: &str = "x-quorate-at";
 
 /// A successful HTTP response with its unparsed body.
 #[derive(Clone, Debug)]
@@ -108,6 +116,8 @@ pub struct RawResponse {
     pub replayed: bool,
     /// The version of the value that it has read or written, if the group has versions.
     pub version: Option<String>,
+    /// The block after which it has read, if the request has `at` and the node obeys that.
+    pub at: Option<u64>,
     /// Its body.
     pub body: Vec<u8>,
 }
@@ -275,6 +285,7 @@ impl Api {
         let header = |name| response.headers().get(name).and_then(|v| v.to_str().ok());
         let transaction_id = header(TRANSACTION_ID).map(str::to_owned);
         let replayed = header(REPLAYED).is_some();
+        let at = header(AT).and_then(|text| text.parse().ok());
         // A proxy that compresses makes the tag weak.
         let version =
             header("etag").map(|tag| tag.trim_start_matches("W/").trim_matches('"').to_owned());
@@ -285,6 +296,7 @@ impl Api {
                 transaction_id,
                 replayed,
                 version,
+                at,
                 body,
             });
         }

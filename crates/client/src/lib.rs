@@ -3,6 +3,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`answers`] | the types of all answers |
+//! | [`at`] | points in the past of a ledger |
 //! | [`calls`] | one method for each call, on [`Api`] or [`KvApi`] |
 //! | [`group`] | reads, writes and posts, and verifies each answer from an anchor or a seed |
 //! | [`http`] | requests, timeouts and errors |
@@ -10,6 +11,7 @@
 //! | [`tls`] | which servers a client trusts |
 
 pub mod answers;
+pub mod at;
 pub mod calls;
 pub mod group;
 pub mod http;
@@ -17,5 +19,6 @@ mod limits;
 pub mod stream;
 pub mod tls;
 
+pub use at::At;
 pub use calls::kv::KvApi;
 pub use http::{Api, ApiError};

@@ -36,6 +36,7 @@ mod blocks;
 mod call;
 mod error;
 pub mod idempotency;
+pub mod past;
 mod pipeline;
 mod proof;
 pub mod prover;

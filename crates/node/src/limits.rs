@@ -58,6 +58,15 @@ pub const MAX_LAG_ENTRIES: u64 = 50_000;
 /// How many committed blocks a slow watcher may be behind before it loses some.
 pub const MAX_EVENTS: usize = 256;
 
+/// A page of a key's history ends with the entry that the node reads after this time.
+pub const MAX_PAGE_TIME: Duration = Duration::from_secs(2);
+
+/// How long one read of the past goes through blocks. It is shorter than the timeout of clients.
+pub const MAX_PAST_TIME: Duration = Duration::from_secs(20);
+
+/// How many keys the node examines for one page of a map's past. Some of them may have had no value then.
+pub const MAX_PAST_CANDIDATES: usize = 8192;
+
 /// A page of a key's history, or a lookup of earlier values, ends when its values have so many bytes.
 pub const MAX_HISTORY_BYTES: usize = 2 * 1024 * 1024;
 

@@ -14,6 +14,7 @@
 //! | [`stream`] | many requests on one connection |
 //! | [`ops`] | operations and results in JSON |
 //! | [`names`] | maps and keys in a query |
+//! | [`past`] | the parameter `at` |
 //! | [`history`] | changes of keys: history and watch |
 
 pub mod app;
@@ -21,6 +22,7 @@ pub mod history;
 pub mod key;
 pub mod names;
 pub mod ops;
+pub mod past;
 pub mod policy;
 pub mod refusal;
 pub mod routes;

@@ -37,6 +37,14 @@ async fn reads_everything(firms: &Consortium, node: &str) {
         assert!(shown.iter().all(|shown| shown.contains(text)), "{text}: {shown:?}");
         let post = STANDARD.decode(field(&posts[place], "Data")).expect("base64");
         assert_eq!(post, format!("{{\"text\":\"{text}\"}}").as_bytes());
+        let block = &firms.at(node, "kv history plans latest --prove latest.json")["changes"]
+            [2 - place]["block"];
+        for proof in ["", " --prove plan.json"] {
+            assert_eq!(
+                firms.at(node, &format!("kv get plans latest --at {block}{proof}"))["value"],
+                text
+            );
+        }
         let line = format!("para get trade store stock {text}");
         wait_for(&line, async || firms.read(node, &line), |value| value.trim() == text).await;
     }

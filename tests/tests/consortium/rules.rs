@@ -16,23 +16,25 @@ fn script(page: &str) -> String {
     blocks.flat_map(str::lines).map(line).collect()
 }
 
-#[tokio::test]
-async fn no_firm_breaks_the_order_book_of_the_page() {
-    let firms = Consortium::found(3, 3).await;
-    let (page, dir) = (
-        std::fs::read_to_string(root().join("docs/use/rules.md")).expect("the page"),
-        firms.net.dir(),
-    );
+/// Runs a page with the partners as `ALICE`, `BOB` and `CAROL`, and returns what it prints.
+pub(super) fn run_page(firms: &Consortium, path: &str) -> String {
+    let (page, dir) =
+        (std::fs::read_to_string(root().join(path)).expect("the page"), firms.net.dir());
     std::os::unix::fs::symlink(binary(), dir.join("quorate")).expect("a link");
     let mut shell = Command::new("/bin/sh");
     shell.env_clear().env("PATH", format!("{}:/usr/bin:/bin", dir.display())).current_dir(dir);
-    shell.envs(
-        [("ALICE", "p1"), ("BOB", "p2"), ("CAROL", "p3")]
-            .map(|(name, node)| (name, firms.net.url(node))),
-    );
+    let urls = firms.partners.iter().map(|node| firms.net.url(node));
+    shell.envs(["ALICE", "BOB", "CAROL"].into_iter().zip(urls));
     let output = shell.args(["-ec", &script(&page)]).output().expect("a shell");
     let printed = output.printed();
     assert!(output.status.success(), "{printed}\n{}", output.errors());
+    printed
+}
+
+#[tokio::test]
+async fn no_firm_breaks_the_order_book_of_the_page() {
+    let firms = Consortium::found(3, 3).await;
+    let printed = run_page(&firms, "docs/use/rules.md");
     assert!(
         printed.starts_with("false\n") && printed.ends_with("the draft refuses 1 of 1 entries\n"),
         "{printed}"

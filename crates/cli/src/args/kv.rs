@@ -6,7 +6,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use quorate_client::calls::kv::Consistency;
 
-use super::ProofFlags;
+use super::ReadFlags;
 
 /// Parses the level of a read.
 fn consistency() -> impl TypedValueParser<Value = Consistency> {
@@ -68,11 +68,11 @@ pub enum KvCommand {
         /// Also write a proof of the value, or of its absence, for `quorate verify value`.
         #[arg(long, value_name = "FILE", group = "proof_file")]
         prove: Option<PathBuf>,
-        /// For whom the proof is.
+        /// When, and whom to trust.
         #[command(flatten)]
-        proof: ProofFlags,
+        flags: ReadFlags,
         /// Also write the certificate of a cft group's service (PEM), which checks the proof.
-        #[arg(long, value_name = "FILE", requires = "prove")]
+        #[arg(long, value_name = "FILE", requires = "prove", conflicts_with = "at")]
         service_cert: Option<PathBuf>,
         /// Consistency level of the read. Default: linearizable in a cft group, else committed.
         #[arg(long, value_parser = consistency())]
@@ -186,24 +186,24 @@ pub enum KvCommand {
         /// Map.
         map: String,
         /// Only keys that begin with this text.
-        #[arg(long, value_name = "TEXT")]
+        #[arg(long, value_name = "TEXT", conflicts_with = "anchor")]
         prefix: Option<String>,
         /// First key.
-        #[arg(long, value_name = "KEY")]
+        #[arg(long, value_name = "KEY", conflicts_with = "anchor")]
         from: Option<String>,
         /// Stop before this key.
-        #[arg(long, value_name = "KEY")]
+        #[arg(long, value_name = "KEY", conflicts_with = "anchor")]
         to: Option<String>,
         /// Maximum number of keys.
-        #[arg(long, default_value_t = 100, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=1000))]
+        #[arg(long, default_value_t = 100, conflicts_with = "anchor", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=1000))]
         limit: usize,
         /// List the whole map, and write a proof that these are all its keys and values, for `quorate verify`. Needs
         /// block format 5.
-        #[arg(long, value_name = "FILE", conflicts_with_all = ["prefix", "from", "to", "limit", "consistency"], group = "proof_file")]
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["prefix", "from", "to", "limit"], group = "proof_file")]
         prove: Option<PathBuf>,
-        /// For whom the proof is.
+        /// When, and whom to trust.
         #[command(flatten)]
-        proof: ProofFlags,
+        flags: ReadFlags,
         /// Consistency level of the read. Default: linearizable in a cft group, else committed.
         #[arg(long, value_parser = consistency())]
         consistency: Option<Consistency>,

@@ -90,6 +90,9 @@ pub enum ParaCommand {
         map: String,
         /// Key.
         key: String,
+        /// Read what was there after the block of this height, or at a time such as 2026-03-31T23:59:59Z.
+        #[arg(long, value_name = "HEIGHT|TIME")]
+        at: Option<quorate_client::At>,
     },
     /// List the keys of a map with their values, on a node that follows the chain.
     Keys {
@@ -108,6 +111,9 @@ pub enum ParaCommand {
         /// Maximum number of keys.
         #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
         limit: u32,
+        /// Read what was there after the block of this height, or at a time such as 2026-03-31T23:59:59Z.
+        #[arg(long, value_name = "HEIGHT|TIME")]
+        at: Option<quorate_client::At>,
     },
     /// Print what the blocks of a chain write, as they become final.
     Stream(ParaStream),

@@ -1,6 +1,7 @@
-//! Flags of the commands that write a proof to a file.
+//! Flags of the commands that write a proof to a file, or check one.
 
 use clap::Args;
+use quorate_client::At;
 use quorate_ledger::anchor::Anchor;
 
 /// What the verifier of a proof has and demands. The flag that names the file is in the group `proof_file`.
@@ -13,4 +14,30 @@ pub struct ProofFlags {
     /// Add the cosignatures of the node's witnesses, for `quorate verify --witness`. Needs block format 5.
     #[arg(long, requires = "proof_file")]
     pub cosigned: bool,
+}
+
+/// Flags of `kv get` and `kv list` that say when, and whom to trust.
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub struct ReadFlags {
+    /// Read what was there after this block (in a cft group: seqno), or at a time such as 2026-03-31T23:59:59Z.
+    #[arg(long, value_name = "BLOCK|TIME")]
+    pub at: Option<At>,
+    /// Verify the answer from this anchor instead of trusting the node. With --prove it is the anchor of the file's
+    /// verifier, and the command verifies nothing.
+    #[arg(long)]
+    pub anchor: Option<Anchor>,
+    /// Go on after the owners have ended a view of two or three producers. They and one producer can then forge.
+    #[arg(long, requires = "anchor", conflicts_with = "proof_file")]
+    pub allow_takeover: bool,
+    /// Add the cosignatures of the node's witnesses, for `quorate verify --witness`. Needs block format 5.
+    #[arg(long, requires = "proof_file")]
+    pub cosigned: bool,
+}
+
+impl ReadFlags {
+    /// Those that are about the file.
+    #[must_use]
+    pub const fn proof(self) -> ProofFlags {
+        ProofFlags { anchor: self.anchor, cosigned: self.cosigned }
+    }
 }

@@ -1,5 +1,7 @@
 //! Commands that follow a group.
 
+use std::path::PathBuf;
+
 use clap::Args;
 
 use super::GroupFlag;
@@ -80,9 +82,19 @@ pub struct HistoryArgs {
     /// Print at most so many changes.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
-    /// Go on after the change with this offset.
+    /// Go on after the change with this offset; with --anchor or --prove, begin with the write of this version.
     #[arg(long, value_name = "OFFSET")]
     pub from: Option<String>,
+    /// Verify from this anchor that no write is missing, and print the newest first. Needs block format 5. With --prove
+    /// it is the anchor of the file's verifier, and the command verifies nothing.
+    #[arg(long)]
+    pub anchor: Option<Anchor>,
+    /// Go on after the owners have ended a view of two or three producers. They and one producer can then forge.
+    #[arg(long, requires = "anchor", conflicts_with = "prove")]
+    pub allow_takeover: bool,
+    /// Write a proof of the latest 1000 writes at most, for `quorate verify value`. Needs block format 5.
+    #[arg(long, value_name = "FILE")]
+    pub prove: Option<PathBuf>,
     /// Which group.
     #[command(flatten)]
     pub target: GroupFlag,

@@ -28,7 +28,7 @@ pub enum VerifyCommand {
         written: WrittenArgs,
     },
     /// Check that a key has a value, or has none: a file written by `kv get --prove`. It also checks a
-    /// whole map, or one write.
+    /// whole map, one write, or the history of a key.
     Value {
         /// The file, and what to trust.
         #[command(flatten)]
@@ -36,6 +36,9 @@ pub enum VerifyCommand {
         /// Certificate of the service (PEM), which checks the file of a cft group.
         #[arg(long, value_name = "FILE", conflicts_with = "seed")]
         service_cert: Option<PathBuf>,
+        /// The block or the time that the file must be about.
+        #[arg(long, value_name = "BLOCK|TIME")]
+        at: Option<quorate_client::At>,
         /// What the file must prove.
         #[command(flatten)]
         written: WrittenArgs,

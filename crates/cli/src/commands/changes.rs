@@ -15,6 +15,9 @@ use crate::output::print_note;
 /// Changes that the command asks for at a time.
 const PAGE: u64 = 1000;
 
+/// What a command says while it repeats a request.
+pub const WAITING: &str = "this node is still indexing the keys of its ledger; waiting";
+
 /// Prints the writes to a map that the node's stream has.
 async fn follow(api: &Api, args: &WatchArgs, without_state: bool, format: Format) -> Result<()> {
     let group = match &args.target.group {
@@ -57,9 +60,9 @@ pub async fn indexed<T, F: Future<Output = Result<T, ApiError>>>(
     let mut has_said = false;
     loop {
         match request().await {
-            Err(ApiError::Refused { code, message, .. }) if code == "Indexing" => {
+            Err(error) if error.is_indexing() => {
                 if !std::mem::replace(&mut has_said, true) {
-                    print_note(&format!("{message}; waiting"));
+                    print_note(WAITING);
                 }
             }
             answer => return answer,
@@ -69,7 +72,7 @@ pub async fn indexed<T, F: Future<Output = Result<T, ApiError>>>(
 
 /// `quorate kv history`.
 pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()> {
-    let HistoryArgs { map, key, reverse, limit, from, target: GroupFlag { group } } = args;
+    let HistoryArgs { map, key, reverse, limit, from, target: GroupFlag { group }, .. } = args;
     let kv = KvApi::new(api.clone(), group.as_deref());
     let order = if *reverse { "newest" } else { "oldest" };
     let path =

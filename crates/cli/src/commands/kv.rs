@@ -13,7 +13,8 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use super::idempotency::Key;
-use crate::args::{Format, KvCommand, WriteFlags};
+use super::past::Reader;
+use crate::args::{Format, KvCommand, ReadFlags, WriteFlags};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, inline, print_line, table};
 
@@ -21,17 +22,41 @@ use crate::output::{Report, inline, print_line, table};
 pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option<Report>> {
     let kv = |group: &Option<String>| KvApi::new(api.clone(), group.as_deref());
     let report = match command {
+        KvCommand::Get { map, key, prove, flags, consistency, target, .. }
+            if Reader::takes(flags, &prove) =>
+        {
+            let reader = Reader { api, group: target.group, flags, consistency, file: prove };
+            return reader.get(&map, &key, format).await;
+        }
+        KvCommand::List { map, prefix, from, to, limit, prove, flags, consistency, target }
+            if Reader::takes(flags, &prove) =>
+        {
+            let range =
+                KeyRange { prefix: prefix.as_deref(), from: from.as_deref(), to: to.as_deref() };
+            Reader { api, group: target.group, flags, consistency, file: prove }
+                .list(&map, range, limit)
+                .await?
+        }
+        KvCommand::History(args) if args.anchor.is_some() || args.prove.is_some() => {
+            let flags = ReadFlags {
+                anchor: args.anchor,
+                allow_takeover: args.allow_takeover,
+                ..ReadFlags::default()
+            };
+            let (group, file) = (args.target.group.clone(), args.prove.clone());
+            Reader { api, group, flags, consistency: None, file }.history(&args).await?
+        }
         KvCommand::Get {
             map,
             key,
             prove: Some(file),
-            proof,
+            flags,
             service_cert,
             consistency,
             target: args,
             ..
         } => {
-            let kv = kv(&args.group);
+            let (kv, proof) = (kv(&args.group), flags.proof());
             let answer =
                 super::changes::indexed(|| kv.prove_from(proof.anchor, &map, &key, consistency));
             let mut answer = answer.await.map_err(explain)?;
@@ -82,8 +107,10 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             super::changes::history(api, &args, format).await?;
             return Ok(None);
         }
-        KvCommand::List { map, prove: Some(file), proof, target: args, .. } => {
-            let listed = super::proof_file::save_map(api, args.group, &map, proof, &file).await?;
+        KvCommand::List { map, prove: Some(file), flags, consistency, target: args, .. } => {
+            catch_up(&kv(&args.group), &map, consistency).await?;
+            let listed =
+                super::proof_file::save_map(api, args.group, &map, flags.proof(), &file).await?;
             let mut report = list(&map, &listed);
             report.value["file"] = json!(file);
             report
@@ -97,6 +124,18 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
         }
     };
     Ok(Some(report))
+}
+
+/// Waits for a consistency level. A proof that follows is no older than this read.
+pub(super) async fn catch_up(
+    kv: &KvApi,
+    map: &str,
+    consistency: Option<Consistency>,
+) -> Result<()> {
+    if consistency.is_some() {
+        kv.list(map, KeyRange::default(), 1, consistency).await.map_err(explain)?;
+    }
+    Ok(())
 }
 
 /// The bytes of an argument, or of standard input for `-`.
@@ -260,7 +299,7 @@ async fn get(
     Ok(Some(Report::new(value, "")))
 }
 
-fn print_value(value: &[u8]) {
+pub(super) fn print_value(value: &[u8]) {
     let mut out = std::io::stdout().lock();
     if out.is_terminal() {
         drop(out);
@@ -343,7 +382,7 @@ pub(super) fn list(map: &str, listed: &Listed) -> Report {
 }
 
 /// Converts an API error, and adds a hint that names commands.
-fn explain(error: ApiError) -> CliError {
+pub(super) fn explain(error: ApiError) -> CliError {
     let code = match &error {
         ApiError::Refused { code, .. } => code.clone(),
         _ => String::new(),

@@ -27,6 +27,7 @@ mod member;
 mod names;
 mod node;
 pub mod para;
+mod past;
 mod peer;
 mod proof_file;
 mod proposal;

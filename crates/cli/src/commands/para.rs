@@ -10,7 +10,8 @@ use quorate_client::answers::own::{
 };
 use quorate_client::answers::quorum::AcceptedTrx;
 use quorate_client::calls::ledger::Claimed;
-use quorate_client::{Api, ApiError, KvApi};
+use quorate_client::calls::past::Past;
+use quorate_client::{Api, ApiError, At, KvApi};
 use quorate_ledger::parallel::{FINAL_MAP, key};
 use quorate_ledger::proofs::{CftFinalFile, FinalFile};
 use quorate_replica::kv::Code;
@@ -70,18 +71,32 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
                 Ok(Report::new(json!(answer), format!("accepted as trx {}", answer.trx_id)))
             }
         }
-        ParaCommand::Get { group, chain, map, key } => {
-            let query = format!("map={}&key={}", escaped(&map), escaped(&key));
-            let found: ChainValue =
-                api.get(&format!("{}/{chain}/value?{query}", path(&group))).await?;
+        ParaCommand::Get { group, chain, map, key, at } => {
+            let query = format!("map={}&key={}{}", escaped(&map), escaped(&key), at_of(at));
+            let path = format!("{}/{chain}/value?{query}", path(&group));
+            let found = api.get::<ChainValue>(&path).await;
+            // Only a node that has read the present says this.
+            if found.as_ref().is_err_and(|error| error.to_string() == "the key has no value") {
+                require_past(&path, at, None)?;
+            }
+            let found = found?;
+            require_past(&path, at, found.at)?;
             Ok(Report::verbatim(json!(found), found.value))
         }
-        ParaCommand::Keys { group, chain, map, from, to, limit } => {
+        ParaCommand::Keys { group, chain, map, from, to, limit, at } => {
             let [from, to] = [from, to].map(|key| escaped(&key.unwrap_or_default()));
-            let query = format!("map={}&from={from}&to={to}&limit={limit}", escaped(&map));
+            let query =
+                format!("map={}&from={from}&to={to}&limit={limit}{}", escaped(&map), at_of(at));
             let path = format!("{}/{chain}/keys?{query}", path(&group));
             let page: Entries = api.get(&path).await?;
-            Ok(super::kv::list(&map, &page.decode(&path)?))
+            require_past(&path, at, page.at)?;
+            let (height, has_more) = (page.at, page.next.is_some());
+            let mut report = super::kv::list(&map, &page.decode(&path)?);
+            if let Some(height) = height {
+                report.value["at"] = json!(height);
+                report.human.extend(has_more.then(|| format!(" --at {height}")));
+            }
+            Ok(report)
         }
         ParaCommand::Trx { group, chain, trx, end } => {
             result(api, &group, &chain, &trx, end.limit()).await
@@ -100,6 +115,15 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
         ParaCommand::Block { group, chain, height } => block(api, &group, &chain, height).await,
     };
     report.map(Some)
+}
+
+fn at_of(at: Option<At>) -> String {
+    at.map(|at| format!("&at={at}")).unwrap_or_default()
+}
+
+/// Checks that the answer to `at` names its height.
+fn require_past(path: &str, at: Option<At>, height: Option<u64>) -> Result<(), ApiError> {
+    at.map_or(Ok(()), |at| Past::of(path, at, height, ()).map(drop))
 }
 
 const fn standing(is_final: bool) -> &'static str {

@@ -20,7 +20,11 @@ use crate::args::ProofFlags;
 use crate::error::{CliError, Result};
 use crate::output::print_note;
 
-fn request(claim: Claimed<'_>, ProofFlags { anchor, cosigned }: ProofFlags) -> ProofRequest<'_> {
+/// Asks for a claim with the flags of a command.
+pub fn request(
+    claim: Claimed<'_>,
+    ProofFlags { anchor, cosigned }: ProofFlags,
+) -> ProofRequest<'_> {
     ProofRequest { anchor, checkpoint: cosigned, ..ProofRequest::of(claim) }
 }
 

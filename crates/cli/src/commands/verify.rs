@@ -7,6 +7,7 @@ mod contents;
 mod footing;
 mod fork;
 mod history;
+mod past;
 mod receipt;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,7 @@ use serde_json::{Value, json};
 use self::contents::describe;
 pub(super) use self::footing::Footing;
 use self::footing::Origin;
+pub(super) use self::value::show as show_content;
 use super::cft_ledger;
 use crate::args::{VerifyArgs, VerifyCommand};
 use crate::error::{CliError, Result};
@@ -49,8 +51,8 @@ pub async fn run(command: VerifyCommand) -> Result<Report> {
         VerifyCommand::Receipt { args, service_cert, written } => {
             receipt::run(args, service_cert.as_deref(), written)
         }
-        VerifyCommand::Value { args, service_cert, written } => {
-            value::run(args, service_cert.as_deref(), written)
+        VerifyCommand::Value { args, service_cert, at, written } => {
+            value::run(args, service_cert.as_deref(), (written, *at))
         }
         VerifyCommand::History(args) => history::run(args).await,
         VerifyCommand::Anchors { one, other, proof } => {

@@ -277,6 +277,9 @@ pub struct Entries {
     /// Only of a parallel chain.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub height: Option<u64>,
+    /// Only in the answer to `at`: the block after which the map had these entries.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at: Option<u64>,
 }
 
 impl Entries {

@@ -266,8 +266,7 @@ impl KvApi {
         let path = place(map, key) + &level(consistency.into());
         match self.call(Method::GET, &path, Vec::new(), &[]).await {
             Ok(answer) => Ok(Some(answer)),
-            Err(ApiError::Refused { cause: Some(Cause::NoSuchKey), .. }) => Ok(None),
-            Err(ApiError::Refused { message, .. }) if message == NO_KEY_WITHOUT_CAUSE => Ok(None),
+            Err(error) if is_no_key(&error) => Ok(None),
             Err(error) => Err(error),
         }
     }
@@ -276,25 +275,11 @@ impl KvApi {
     pub async fn list(
         &self,
         map: &str,
-        KeyRange { prefix, from, to }: KeyRange<'_>,
+        range: KeyRange<'_>,
         limit: usize,
         consistency: impl Into<Option<Consistency>>,
     ) -> Result<Listed, ApiError> {
-        let bound = |name: &str, key: Option<&str>| {
-            key.map(|key| format!("&{name}={}", escape(key))).unwrap_or_default()
-        };
-        let map = if stays_in_path(map) {
-            format!("/{}?", escape(map))
-        } else {
-            format!("?map={}&", escape(map))
-        };
-        let path = format!(
-            "/app/kv{map}limit={limit}{}{}{}{}",
-            level(consistency.into()),
-            bound("prefix", prefix),
-            bound("from", from),
-            bound("to", to),
-        );
+        let path = list_path(map, range, limit, consistency.into());
         self.get::<Entries>(&path).await?.decode(&path)
     }
 
@@ -352,7 +337,7 @@ impl KvApi {
 }
 
 /// The parameter for a consistency level; empty for the group's default.
-fn level(consistency: Option<Consistency>) -> String {
+pub(super) fn level(consistency: Option<Consistency>) -> String {
     consistency.map(|level| format!("&consistency={}", level.name())).unwrap_or_default()
 }
 
@@ -370,8 +355,37 @@ pub struct KeyRange<'a> {
 /// Nodes before release 0.4.0 tell a missing key from a missing group only by this message.
 const NO_KEY_WITHOUT_CAUSE: &str = "the map has no such key";
 
+pub(super) fn is_no_key(error: &ApiError) -> bool {
+    let ApiError::Refused { cause, message, .. } = error else { return false };
+    *cause == Some(Cause::NoSuchKey) || message == NO_KEY_WITHOUT_CAUSE
+}
+
+/// The path of a page of a map.
+pub(super) fn list_path(
+    map: &str,
+    KeyRange { prefix, from, to }: KeyRange<'_>,
+    limit: usize,
+    consistency: Option<Consistency>,
+) -> String {
+    let bound = |name: &str, key: Option<&str>| {
+        key.map(|key| format!("&{name}={}", escape(key))).unwrap_or_default()
+    };
+    let map = if stays_in_path(map) {
+        format!("/{}?", escape(map))
+    } else {
+        format!("?map={}&", escape(map))
+    };
+    format!(
+        "/app/kv{map}limit={limit}{}{}{}{}",
+        level(consistency),
+        bound("prefix", prefix),
+        bound("from", from),
+        bound("to", to),
+    )
+}
+
 /// The path of a key, ready for further parameters.
-fn place(map: &str, key: &str) -> String {
+pub(super) fn place(map: &str, key: &str) -> String {
     let (name, value) = (escape(map), escape(key));
     if stays_in_path(map) && stays_in_path(key) {
         format!("/app/kv/{name}/{value}?")

@@ -15,7 +15,7 @@ use crate::answers::ledger::{
     BlockWrites, CertifiedBlock, EncodedReceipt, GroupAnchor, GroupKeys, ServedProof, Views,
 };
 use crate::answers::quorum::AcceptedTrx;
-use crate::{Api, ApiError};
+use crate::{Api, ApiError, At};
 
 /// What a proof shall be about.
 #[derive(Clone, Copy, Debug)]
@@ -32,6 +32,10 @@ pub enum Claimed<'a> {
     Value(&'a str, &'a [u8]),
     /// The write that has given a map's key this version.
     Write(&'a str, &'a [u8], Version),
+    /// What a map's key had at some point, or without a key the whole map.
+    Past(&'a str, Option<&'a [u8]>, At),
+    /// So many writes to a map's key at most: the latest ones, or those from a version back.
+    History(&'a str, &'a [u8], Option<Version>, usize),
 }
 
 /// The parameters of [`Api::prove`].
@@ -68,6 +72,12 @@ impl fmt::Display for ProofRequest<'_> {
             Claimed::Map(map) => write!(f, "&map={}", escape(map)),
             Claimed::Value(map, key) => f.write_str(&place(map, key)),
             Claimed::Write(map, key, version) => write!(f, "{}&version={version}", place(map, key)),
+            Claimed::Past(map, Some(key), at) => write!(f, "{}&at={at}", place(map, key)),
+            Claimed::Past(map, None, at) => write!(f, "&map={}&at={at}", escape(map)),
+            Claimed::History(map, key, from, limit) => {
+                write!(f, "{}&history=true&limit={limit}", place(map, key))?;
+                from.iter().try_for_each(|version| write!(f, "&version={version}"))
+            }
         }?;
         self.anchor.iter().try_for_each(|anchor| write!(f, "&anchor={anchor}"))?;
         self.links.iter().try_for_each(|links| write!(f, "&links={links}"))?;

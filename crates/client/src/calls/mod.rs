@@ -7,5 +7,6 @@ pub mod kv;
 pub mod ledger;
 mod operations;
 mod own;
+pub mod past;
 pub mod quorum;
 pub mod rules;

@@ -142,10 +142,22 @@ impl Trail {
         max_age: Option<Duration>,
     ) -> Result<(ProvedClaim, ProofFile), Error> {
         self.find_earlier(api).await?;
-        let (mut proved, mut file) = self.fetch(api, claim, None).await?;
+        let (mut proved, file) = self.fetch(api, claim, None).await?;
         if check_age(max_age, Some(proved.block.timestamp)).is_err() {
-            (proved, file) = self.fetch(api, claim, Some(rand::random())).await?;
+            return self.prove_fresh(api, claim).await;
         }
+        proved.standing = self.inherit(proved.standing);
+        Ok((proved, file))
+    }
+
+    /// After [`Self::prove`]: the same with the producers' word that the claim's block is the last. The standing has
+    /// their time.
+    pub(super) async fn prove_fresh(
+        &mut self,
+        api: &Api,
+        claim: Claimed<'_>,
+    ) -> Result<(ProvedClaim, ProofFile), Error> {
+        let (mut proved, file) = self.fetch(api, claim, Some(rand::random())).await?;
         proved.standing = self.inherit(proved.standing);
         Ok((proved, file))
     }

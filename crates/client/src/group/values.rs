@@ -22,6 +22,14 @@ pub(super) fn plain(content: Content) -> Result<Option<Vec<u8>>, Error> {
     }
 }
 
+pub(super) fn values_of(entries: Vec<KeyFact>) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, Error> {
+    let mut values = BTreeMap::new();
+    for KeyFact { key, content, .. } in entries {
+        values.extend(plain(content)?.map(|value| (key, value)));
+    }
+    Ok(values)
+}
+
 impl Group {
     /// Reads all values of a map after one block, with one request. The proof also shows that none is missing. The
     /// group must have block format 5.
@@ -35,15 +43,14 @@ impl Group {
             Facts::Map { map: proved, entries } if proved == map => entries,
             _ => return Err(Error::False("the proof is not of the whole map")),
         };
-        let mut values = BTreeMap::new();
-        for KeyFact { key, content, .. } in entries {
-            values.extend(plain(content)?.map(|value| (key, value)));
-        }
-        Ok(Entries { values, position, standing, proof })
+        Ok(Entries { values: values_of(entries)?, position, standing, proof })
     }
 
     /// Proves a claim about the state after the newest block that the client knows of.
-    async fn state(&mut self, claim: Claimed<'_>) -> Result<(ProvedClaim, Position, Value), Error> {
+    pub(super) async fn state(
+        &mut self,
+        claim: Claimed<'_>,
+    ) -> Result<(ProvedClaim, Position, Value), Error> {
         let (proved, file) = self.trail.prove(&self.api, claim, self.max_age).await?;
         let position = self.note_proved(&proved.block).await?;
         // An old block is just as much in the ledger as the last one.

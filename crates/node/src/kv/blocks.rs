@@ -21,7 +21,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 pub use self::outcome::status;
-pub use self::values::{match_conditions, open};
+pub use self::values::{match_conditions, open, open_all};
 use super::call::Mode;
 use super::{
     Answer, Call, Caller, Code, Consistency, Error, Op, Position, TxStatus, Wait, deadline,

@@ -267,7 +267,7 @@ impl Answer {
     }
 
     /// The answer to a read.
-    pub(super) const fn read(at: Position, results: Vec<Found>) -> Self {
+    pub const fn read(at: Position, results: Vec<Found>) -> Self {
         Self {
             at,
             undecided: false,

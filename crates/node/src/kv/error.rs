@@ -109,6 +109,9 @@ pub enum Error {
     /// The search for earlier writes has run out of time. The next one goes on where it has stopped.
     #[error("this node is still indexing the keys of its ledger")]
     Indexing,
+    /// The node cannot tell what a key or a map had after an earlier block.
+    #[error(transparent)]
+    Past(#[from] super::past::Unread),
     /// The search for earlier writes has failed.
     #[error(transparent)]
     History(AskError),

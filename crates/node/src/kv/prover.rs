@@ -1,5 +1,8 @@
 //! Proofs of block format 5, made without holding up the group's thread.
 
+mod past;
+
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_ledger::heads::Heads;
@@ -8,13 +11,15 @@ pub use quorate_replica::blocks::query::prover::{ProveError, Proven, Question, S
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+pub use self::past::prove_at;
+use super::past::Unread;
 use super::{blocks, deadline};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
 use crate::limits::MAX_LARGE_PROOFS;
 
 /// How long a node waits for an anchor's head. The caller may have it from a node that is a moment ahead.
-const CATCH_UP: Duration = Duration::from_secs(1);
+pub(super) const CATCH_UP: Duration = Duration::from_secs(1);
 
 /// How often a node asks for fresh heads if the view ends meanwhile.
 const FRESH_ATTEMPTS: usize = 3;
@@ -31,10 +36,13 @@ pub enum Unproved {
     /// The ledger does not have what the proof needs.
     #[error(transparent)]
     Ledger(#[from] ProveError),
+    /// The node cannot find the block of a proof about the past, or its successors.
+    #[error(transparent)]
+    Past(#[from] Unread),
 }
 
 /// Answers a question about a group's ledger.
-pub async fn prove(group: &Group, question: Question) -> Result<Proven, Unproved> {
+pub async fn prove(group: &Arc<Group>, question: Question) -> Result<Proven, Unproved> {
     let draft = |question: Question| group.read(move |ledger| Ok(ledger.draft_proof(question)));
     let mut draft = match draft(question.clone()).await? {
         Err(ProveError::NoHeader) => {
@@ -51,14 +59,29 @@ pub async fn prove(group: &Group, question: Question) -> Result<Proven, Unproved
     while draft.lacks_links() {
         draft = group.read(move |ledger| Ok(ledger.add_links(draft))).await??;
     }
+    if draft.is_past() {
+        draft = past::gather(group, draft).await?;
+    }
     let finished = tokio::task::spawn_blocking(move || (draft.finish(), permit)).await;
     Ok(finished.map_err(|_| AskError::Stopped)?.0?)
+}
+
+/// [`prove`], or with a nonce [`prove_fresh`].
+pub async fn prove_for(
+    group: &Arc<Group>,
+    question: Question,
+    nonce: Option<[u8; 32]>,
+) -> Result<(Proven, Option<Heads>), Unproved> {
+    match nonce {
+        Some(nonce) => prove_fresh(group, question, nonce).await,
+        None => Ok((prove(group, question).await?, None)),
+    }
 }
 
 /// As [`prove`], with the producers' statements that no later block was certified before the caller chose `nonce`.
 /// A step towards the proof has none.
 pub async fn prove_fresh(
-    group: &Group,
+    group: &Arc<Group>,
     question: Question,
     nonce: [u8; 32],
 ) -> Result<(Proven, Option<Heads>), Unproved> {

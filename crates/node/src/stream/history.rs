@@ -3,7 +3,6 @@
 //! Each function returns `None` while the index is still being built. The caller asks again.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use quorate_client::stream::changes::Change;
 use quorate_client::stream::{Filter, Offset, is_hidden};
@@ -15,10 +14,7 @@ use tokio::time::Instant;
 use super::index::{Locked, Salt, first_after};
 use super::{FinalEntry, StreamedLedger, entry, write_sets};
 use crate::groups::{AskError, Hosted};
-use crate::limits::MAX_HISTORY_BYTES;
-
-/// A page ends with the entry that the node reads after this time.
-const PAGE_TIME: Duration = Duration::from_secs(2);
+use crate::limits::{MAX_HISTORY_BYTES, MAX_PAGE_TIME};
 
 /// What the keys of these changes had before their entries, by offset. The answer has the first
 /// change, and others up to about [`MAX_HISTORY_BYTES`].
@@ -164,7 +160,7 @@ async fn read_page(group: &Hosted, query: &Query, numbers: &[u64]) -> Result<Pag
     let (map, key) = (Some(query.map.clone()), Some(query.key.clone()));
     let filter = Filter { map, key, overwritten: true, ..Filter::default() };
     let ledger = StreamedLedger::Group(group.clone());
-    let (mut page, mut bytes, deadline) = (Page::default(), 0, Instant::now() + PAGE_TIME);
+    let (mut page, mut bytes, deadline) = (Page::default(), 0, Instant::now() + MAX_PAGE_TIME);
     for &number in numbers {
         let entry = match entry(&ledger, number).await? {
             None | Some(FinalEntry::Block { writes: None, .. }) => {

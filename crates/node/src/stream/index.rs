@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use quorate_client::stream::is_hidden;
 use quorate_crypto::hash::{Digest, Hasher};
+use quorate_ledger::state::WriteSet;
+use quorate_ledger::state::entry::MAPS;
 use quorate_replica::kv::{Code, Error};
 use quorate_storage::disk::RealDisk;
 use quorate_storage::error::StoreError;
@@ -21,11 +23,11 @@ use crate::groups::{AskError, Hosted};
 /// How long one request extends the index. The next one goes on from there.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-type Index = KeyIndex<RealDisk>;
+pub(crate) type Index = KeyIndex<RealDisk>;
 
 /// Hashes keys with a secret of this node, so that the files do not reveal the keys of private maps.
 #[derive(Clone, Copy)]
-pub(super) struct Salt(Digest);
+pub(crate) struct Salt(Digest);
 
 impl Salt {
     pub fn of(group: &Hosted) -> Self {
@@ -40,19 +42,38 @@ impl Salt {
         let hash = self.hasher("key").field(map.as_bytes()).field(key).finish();
         *hash.0.first_chunk().expect("a digest is longer")
     }
+
+    /// Marks the entries that delete a key of a map and leave no tombstone.
+    pub fn deletions(&self, map: &str) -> KeyHash {
+        let hash = self.hasher("deletions").field(map.as_bytes()).finish();
+        *hash.0.first_chunk().expect("a digest is longer")
+    }
+
+    /// The records of an entry. Proofs of the past need those of the maps' counts, which streams hide.
+    fn records<'a>(&'a self, set: &'a WriteSet) -> impl Iterator<Item = KeyHash> + 'a {
+        set.iter().filter(|(map, ..)| *map == MAPS || !is_hidden(map)).flat_map(
+            |(map, key, value)| {
+                let mark = (value.is_none() && !set.has_records()).then(|| self.deletions(map));
+                mark.into_iter().chain([self.hash(map, key)])
+            },
+        )
+    }
 }
 
 /// Exclusive use of an index. Readers get it in turn.
-pub(super) struct Locked(OwnedMutexGuard<Option<Index>>);
+pub(crate) struct Locked(OwnedMutexGuard<Option<Index>>);
 
 fn unavailable(error: impl std::fmt::Display) -> AskError {
     Error::new(Code::NodeCannotHandleRequest, format!("the index of keys: {error}")).into()
 }
 
-/// What tells an index that ends before entry `end` from that of another history or member.
+/// What tells an index that ends before entry `end` from that of another history or member, and from one with
+/// other kinds of records.
 async fn tag(group: &Hosted, end: u64) -> Result<Option<[u8; 32]>, AskError> {
     let last = entry(&StreamedLedger::Group(group.clone()), end - 1).await?;
-    Ok(last.map(|last| Salt::of(group).hasher("tag").field(&last.hash().0).finish().0))
+    Ok(last.map(|last| {
+        Salt::of(group).hasher("tag of keys, counts and deletions").field(&last.hash().0).finish().0
+    }))
 }
 
 async fn has(group: &Hosted, number: u64) -> Result<bool, AskError> {
@@ -160,8 +181,7 @@ async fn extend(group: &Hosted, index: Index) -> Result<Index, AskError> {
     let salt = Salt::of(group);
     let (index, ()) = work(index, move |index| {
         for set in sets {
-            let keys = set.iter().filter(|(map, ..)| !is_hidden(map));
-            index.push(keys.map(|(map, key, _)| salt.hash(map, key)));
+            index.push(salt.records(&set));
         }
         Ok(())
     })

@@ -82,6 +82,12 @@ impl Chain {
         state
     }
 
+    /// The height of the last block that cannot be taken back.
+    #[must_use]
+    pub const fn settled_height(&self) -> u64 {
+        self.settled.height
+    }
+
     /// The block at this height, if it can still be taken back.
     #[must_use]
     pub fn open_block(&self, height: u64) -> Option<&Block> {

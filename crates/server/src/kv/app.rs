@@ -5,31 +5,33 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{ConnectInfo, RawPathParams, Request, State};
+use axum::http::HeaderMap;
 use axum::http::request::Parts;
-use axum::http::{HeaderName, HeaderValue};
 use axum::response::IntoResponse as _;
 use quorate_client::answers::kv::{Entries, Entry, Maps};
 use quorate_node::config::text;
 use quorate_node::groups::cft::unexpected;
+use quorate_node::groups::parallel::Follower;
+use quorate_node::kv::past::Past;
 use quorate_node::kv::{Consistency, Content, Found, Op, Position, Wait, only_gets};
 use quorate_replica::cft::read_state;
 use serde::Deserialize;
 
 use super::key::{redirection, written};
-use super::names::{bound, bytes_of, end_of, map_of, next};
+use super::names::{bound, bytes_of, continuing, end_of, map_of, next};
 use super::ops::{Encoding, Operation, json_of, operations, results};
 use super::terms::terms_of;
-use super::{Refusal, Served, Store, TRANSACTION, refusal_of, tx_header};
+use super::{Refusal, Served, Store, TRANSACTION, past, refusal_of, tx_header};
 use crate::http::download;
 use crate::http::input::{self, Params, in_path};
 use crate::limits::{MAX_BATCH_BODY, MAX_RANGE_ENTRIES};
 use crate::{ApiError, Context};
 
 /// An answer in JSON, and the header with the position on which it is based.
-type At<T> = ([(HeaderName, HeaderValue); 1], Json<T>);
+type At<T> = (HeaderMap, Json<T>);
 
 pub fn answer<T>(body: T, at: Position) -> At<T> {
-    ([(TRANSACTION, tx_header(at))], Json(body))
+    (HeaderMap::from_iter([(TRANSACTION, tx_header(at))]), Json(body))
 }
 
 /// `GET /app/maps`
@@ -82,8 +84,36 @@ async fn list(
         return Err(Refusal::parameter(format!("{name} needs prove=true and one key")));
     }
     let (op, form) = range_of(map, params, query)?;
-    let found = store.call(terms_of(store, parts)?.read(vec![op])).await?;
-    Ok(answer(page(&found.results, form)?, found.at))
+    let terms = terms_of(store, parts)?;
+    let Some(at) = past::at_of(query)? else {
+        let found = store.call(terms.read(vec![op])).await?;
+        return Ok(answer(page(&found.results, form)?, found.at));
+    };
+    let (found, seen) = store.past(op, at, &terms).await?;
+    let (name, value) = past::header(found.at);
+    let mut answer = answer(page_of_past(found, form)?, seen);
+    answer.0.insert(name, value);
+    Ok(answer)
+}
+
+fn page_of_past(Past { at, found, next }: Past, form: Form) -> Result<Entries, Refusal> {
+    Ok(Entries { next: next.as_deref().map(continuing), at: Some(at), ..page(&[found], form)? })
+}
+
+/// Lists a map of a parallel chain after an earlier block, as [`list_state`] does.
+///
+/// # Errors
+/// As there, and if the node cannot tell.
+pub async fn list_past(
+    (chain, at): (&Arc<Follower>, past::At),
+    map: &str,
+    params: &Params,
+    query: &str,
+) -> Result<Entries, ApiError> {
+    let (op, form) = range_of(map, params, query).map_err(Refusal::into_api)?;
+    let found = past::in_chain(chain, &op, at).await?;
+    let page = page_of_past(found, form).map_err(Refusal::into_api)?;
+    Ok(Entries { height: page.at, ..page })
 }
 
 /// Lists a map of any state, with the parameters and the answer of `GET /app/kv?map=`.
@@ -170,7 +200,7 @@ fn page(results: &[Found], form: Form) -> Result<Entries, Refusal> {
     let next = entries.last().filter(|_| *more).and_then(|(key, ..)| next(key));
     let entries =
         entries.iter().map(|(key, content, version)| form.entry(key, content, version.clone()));
-    Ok(Entries { entries: entries.collect::<Result<_, _>>()?, next, height: None })
+    Ok(Entries { entries: entries.collect::<Result<_, _>>()?, next, height: None, at: None })
 }
 
 /// The body of `POST /app/batch`.

@@ -78,11 +78,15 @@ fn query_of(path: &RawPathParams, query: &str) -> Result<Query, Refusal> {
     let newest_first = order != Some(Order::Oldest);
     let from = params.get("from").map(str::parse::<Offset>).transpose();
     let from = from.map_err(|error| Refusal::parameter(format!("from: {error}")))?;
-    let limit = params.get("limit").map_or(Some(PAGE), |text| text.parse().ok());
-    let limit = limit.filter(|limit| (1..=MAX_RANGE_ENTRIES as usize).contains(limit)).ok_or_else(
-        || Refusal::parameter(format!("limit must be a number from 1 to {MAX_RANGE_ENTRIES}")),
-    )?;
-    Ok(Query { map, key, from, newest_first, limit })
+    Ok(Query { map, key, from, newest_first, limit: limit_of(params.get("limit"))? })
+}
+
+/// How many changes a page has at most.
+pub fn limit_of(text: Option<&str>) -> Result<usize, Refusal> {
+    let limit = text.map_or(Some(PAGE), |text| text.parse().ok());
+    limit.filter(|limit| (1..=MAX_RANGE_ENTRIES as usize).contains(limit)).ok_or_else(|| {
+        Refusal::parameter(format!("limit must be a number from 1 to {MAX_RANGE_ENTRIES}"))
+    })
 }
 
 /// `GET /app/history`

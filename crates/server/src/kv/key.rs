@@ -19,6 +19,7 @@ use quorate_client::answers::error::Cause;
 use quorate_client::answers::kv::ProvedValue;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::state;
+use quorate_node::kv::past::Past;
 use quorate_node::kv::{Answer, Content, Known, Op, Proved, TxStatus};
 use serde_json::json;
 
@@ -26,7 +27,8 @@ use super::names::{bytes_of, map_of};
 use super::target::hosted;
 use super::terms::{condition_of, parameter, terms_of, write_op, wrong_header};
 use super::{
-    Policy, REPLAYED, Refusal, Served, Store, TRANSACTION, app, ops, refusal_of, tx_header, version,
+    Policy, REPLAYED, Refusal, Served, Store, TRANSACTION, app, ops, past, refusal_of, tx_header,
+    version,
 };
 use crate::Context;
 use crate::http::access::{Access, allowed, wait_for_start};
@@ -198,8 +200,15 @@ fn known_of(query: &str) -> Result<Known, Refusal> {
 async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
     let terms = terms_of(store, parts)?;
     let query = parts.uri.query().unwrap_or_default();
+    let earlier = past::at_of(query)?;
     match parameter(query, "prove")? {
         None | Some("false") => {}
+        Some("true") if earlier.is_some() => {
+            return Err(Refusal::parameter("prove=true proves the present, and takes no `at`")
+                .hint(
+                    "GET /api/v1/group/{group_id}/proof?map=MAP&key=KEY&at=BLOCK proves the past",
+                ));
+        }
         Some("true") => {
             let proved = store.prove(map, key, terms, known_of(query)?);
             let Proved { at, value, version, proof } = Box::pin(proved).await?;
@@ -212,12 +221,22 @@ async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
         }
         Some(_) => return Err(Refusal::parameter("prove must be `true` or `false`")),
     }
-    let call = terms.read(vec![Op::Get { map: Arc::from(map), key }]);
-    let answer = store.call(call).await?;
+    let op = Op::Get { map: Arc::from(map), key };
+    let Some(earlier) = earlier else {
+        return value(parts, store.call(terms.read(vec![op])).await?, None);
+    };
+    let (Past { at, found, .. }, seen) = Box::pin(store.past(op, earlier, &terms)).await?;
+    let answer = value(parts, Answer::read(seen, vec![found]), Some(at));
+    Ok(([past::header(at)], answer).into_response())
+}
+
+/// The response to a get, of the present or after an `earlier` block.
+fn value(parts: &Parts, answer: Answer, earlier: Option<u64>) -> Served {
     let at = answer.at;
     let Some((value, version)) = answer.versioned()? else {
         let refusal =
             Refusal::not_found("the map has no such key").cause(Cause::NoSuchKey).seen(at);
+        let refusal = earlier.into_iter().fold(refusal, |it, at| it.details(json!({ "at": at })));
         return Err(refusal.hint("GET /app/kv/{map} lists the keys of a map"));
     };
     let is_cached = version.as_ref().is_some_and(|it| version::is_cached(&parts.headers, it));

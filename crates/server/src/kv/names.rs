@@ -33,9 +33,12 @@ pub fn bound(query: &str, name: &str) -> Option<Vec<u8>> {
 
 /// Where a listing continues whose last key was `last`; `None` if no key can follow.
 pub fn next(last: &[u8]) -> Option<String> {
-    let mut next = after(last)?;
-    next.extend_from_slice(MARK);
-    Some(STANDARD.encode(next))
+    after(last).as_deref().map(continuing)
+}
+
+/// Where a listing continues whose next page begins with this key.
+pub fn continuing(first: &[u8]) -> String {
+    STANDARD.encode([first, MARK].concat())
 }
 
 /// The smallest key after another one.

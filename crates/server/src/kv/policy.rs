@@ -28,11 +28,13 @@ pub enum Term {
     Wait,
     Proof,
     Encoding,
+    /// The earlier block after which a read wants the state.
+    Past,
 }
 
-use Term::{Condition, Consistency, Encoding, Idempotency, Proof, Session, Version, Wait};
+use Term::{Condition, Consistency, Encoding, Idempotency, Past, Proof, Session, Version, Wait};
 
-const PARAMETERS: [(&str, Term); 7] = [
+const PARAMETERS: [(&str, Term); 8] = [
     ("expected", Condition),
     ("absent", Condition),
     ("consistency", Consistency),
@@ -40,6 +42,7 @@ const PARAMETERS: [(&str, Term); 7] = [
     ("timeout_ms", Wait),
     ("prove", Proof),
     ("encoding", Encoding),
+    ("at", Past),
 ];
 const HEADERS: [(&str, Term); 5] = [
     ("if-none-match", Condition),
@@ -68,6 +71,7 @@ impl Term {
                 "writes to maps can wait, and so can GET /app/tx?transaction_id=ID&wait=committed"
             }
             Proof => "GET /app/kv/{map}/{key}?prove=true proves one value",
+            Past => "GET /app/kv, /proof, and `value` and `keys` of a parallel chain read the past",
             Encoding => {
                 "the body of a PUT is the raw value, and a batch names `encoding` in its body"
             }
@@ -91,7 +95,7 @@ pub struct Policy {
 impl Policy {
     /// Of `GET /app/kv`, for a key or a list.
     pub const READ: Self = Self {
-        obeyed: &[Session, Consistency, Wait, Proof],
+        obeyed: &[Session, Consistency, Wait, Proof, Past],
         reads: true,
         by_handler: true,
         is_batch: false,

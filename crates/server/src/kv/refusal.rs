@@ -7,6 +7,7 @@ use quorate_client::answers::kv::{StreamError, StreamRefusal};
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::result::Reason;
 use quorate_node::groups::AskError;
+use quorate_node::kv::past::Unread;
 use quorate_node::kv::prover::Unproved;
 use quorate_node::kv::{Code, Content, Current, Error, Position};
 use quorate_replica::blocks::api::CommandError;
@@ -76,7 +77,7 @@ impl Refusal {
     }
 
     /// The same error with details.
-    fn details(self, details: Value) -> Self {
+    pub(super) fn details(self, details: Value) -> Self {
         Self { details: Some(details), ..self }
     }
 
@@ -290,10 +291,8 @@ impl From<Error> for Refusal {
             Error::WritePruned { first } => Self::not_found(message)
                 .pruned(first)
                 .hint("ask a node that has the whole ledger, or write the value again"),
-            Error::Indexing => {
-                let hint = "ask again: each request goes on where the last one has stopped";
-                Self::new(StatusCode::SERVICE_UNAVAILABLE, "Indexing", message, hint)
-            }
+            Error::Indexing => Unread::Indexing.into(),
+            Error::Past(error) => error.into(),
         }
     }
 }

@@ -37,12 +37,13 @@ const WAIT: Field = may("wait", Word(schema::<WaitMode>));
 const TIMEOUT: Field = may("timeout_ms", Integer);
 const CONSISTENCY: Field = may("consistency", Word(schema::<Consistency>));
 pub const ENCODING: Field = may("encoding", Word(schema::<Encoding>));
+pub const AT: Field = may("at", Text);
 const TX: &[Field] = &[must("transaction_id", Text), WAIT, TIMEOUT];
 pub(crate) const WRITE: &[Field] = &[WAIT, TIMEOUT, may("expected", Text), may("absent", Boolean)];
 const MEMBERS: &[Field] = &[may("add", Texts), may("remove", Texts)];
 const CHANGE: &[Field] = &[may("add", Texts), may("remove", Texts), MEMO, EXPIRES_IN, DRAFT];
 pub(crate) const READ: &[Field] =
-    &[CONSISTENCY, may("prove", Boolean), may("anchor", Text), may("views", Integer)];
+    &[CONSISTENCY, AT, may("prove", Boolean), may("anchor", Text), may("views", Integer)];
 const RANGE: &[Field] = &[
     may("prefix", Text),
     may("value_bytes", Integer),
@@ -51,6 +52,7 @@ const RANGE: &[Field] = &[
     may("limit", Integer),
     ENCODING,
     CONSISTENCY,
+    AT,
 ];
 const NAMED: &[Field] = &[
     must("map", Text),
@@ -65,6 +67,7 @@ const NAMED: &[Field] = &[
     may("limit", Integer),
     ENCODING,
     CONSISTENCY,
+    AT,
 ];
 const NAMED_WRITE: &[Field] = &[
     must("map", Text),
@@ -95,9 +98,10 @@ fn of_applications() -> Vec<Endpoint> {
             .ends_with_key()),
         // Generated clients read one media type for each status, so they get proofs by `/app/kv`.
         endpoint!(GET "/app/kv/{map}/{key}", KvRead, key, "Reads a key", READ;
-            gives(Bytes).handler_obeys(Policy::READ.obeyed).query(&[CONSISTENCY]).ends_with_key()),
+            gives(Bytes).handler_obeys(Policy::READ.obeyed).query(&[CONSISTENCY, AT]).refusals(&[409])
+            .ends_with_key()),
         endpoint!(GET "/app/kv/{map}", KvRead, app::range, "Reads keys in order", RANGE;
-            handler_obeys(Policy::READ.obeyed)),
+            handler_obeys(Policy::READ.obeyed).refusals(&[409])),
         endpoint!(GET "/app/kv", KvRead, app::named,
             "Reads a key, or keys in order, whatever the names", NAMED;
             gives(Bytes).json::<Entries>().json::<ProvedValue>().handler_obeys(Policy::READ.obeyed)

@@ -47,6 +47,8 @@ use crate::http::input::{ExactInput, JsonInput, Params, texts};
 use crate::http::openapi::answers::schema;
 use crate::kv::condition;
 use crate::kv::ops::amount_of;
+use crate::kv::routes::{AT, ENCODING};
+use crate::kv::{Refusal, Term, past};
 use crate::routes::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context};
 
@@ -59,7 +61,7 @@ const CHAIN_ACTIONS: &[&str] = &[
 ];
 const ASSET_ACTIONS: &[&str] = &["issue", "pay", "deposit", "withdraw"];
 /// A node executes a chain some time after its group, so a read of a chain obeys no term.
-const OF_CHAINS: &[crate::kv::Term] = &[];
+const OF_CHAINS: &[Term] = &[];
 
 /// The paths of parallel chains.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -84,12 +86,12 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/assets/{asset}", Read, balance,
             "What a member has of an asset", [may("member", Text)]; obeys(OF_CHAINS)),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/value", Read, value,
-            "The value of a key on this node", [must("map", Text), must("key", Text)];
-            obeys(OF_CHAINS)),
+            "The value of a key on this node", [must("map", Text), must("key", Text), AT];
+            obeys(&[Term::Past]).refusals(&[409])),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/keys", Read, keys,
             "The keys of a map on this node, in order, with their values",
-            [must("map", Text), may("from", Text), may("to", Text), may("limit", Integer), crate::kv::routes::ENCODING];
-            obeys(OF_CHAINS)),
+            [must("map", Text), may("from", Text), may("to", Text), may("limit", Integer), ENCODING, AT];
+            obeys(&[Term::Past]).refusals(&[409])),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/stream", Read, stream,
             "What the final blocks of a parallel chain write, as server-sent events, from any place on",
             [may("from", Text), may("map", Text), may("prefix", Text), may("type", Text),
@@ -589,16 +591,25 @@ pub async fn balance(
 pub async fn value(
     State(ctx): State<Context>,
     Path((gid, title)): Path<(String, String)>,
+    RawQuery(query): RawQuery,
     params: Params,
 ) -> Result<Json<ChainValue>, ApiError> {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let follower = follower(&ctx, &group, &title)?;
     let input = JsonInput::from(params);
     let (map, key) = (input.required_text("map")?, input.text("key")?);
-    let (value, height) = value_of(&follower, &map, key.as_bytes()).await?;
-    let value = value.ok_or_else(|| ApiError::missing("the key has no value"))?;
+    let at = past::at_of(&query.unwrap_or_default()).map_err(Refusal::into_api)?;
+    let (value, height) = match at {
+        Some(at) => past::value_in_chain(&follower, (&map, &key), at).await?,
+        None => value_of(&follower, &map, key.as_bytes()).await?,
+    };
+    let value = value.ok_or_else(|| match at {
+        Some(_) => ApiError::missing(format!("the key had no value at height {height}"))
+            .cause(Cause::NoSuchKey),
+        None => ApiError::missing("the key has no value"),
+    })?;
     let value = String::from_utf8_lossy(&value).into_owned();
-    Ok(Json(ChainValue { map, key, value, height }))
+    Ok(Json(ChainValue { map, key, value, height, at: at.map(|_| height) }))
 }
 
 /// `GET /api/v1/group/:gid/parallel/:title/keys`
@@ -611,10 +622,14 @@ pub async fn keys(
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let map = params.get("map").filter(|map| !map.is_empty());
     let map = map.ok_or_else(|| ApiError::invalid("map is a required field"))?;
-    let (state, height) = follower(&ctx, &group, &title)?
+    let (follower, query) = (follower(&ctx, &group, &title)?, query.unwrap_or_default());
+    if let Some(at) = past::at_of(&query).map_err(Refusal::into_api)? {
+        return Ok(Json(crate::kv::app::list_past((&follower, at), map, &params, &query).await?));
+    }
+    let (state, height) = follower
         .read(|ledger| Ok((ledger.state().cloned().unwrap_or_default(), ledger.height())))
         .await?;
-    let page = crate::kv::list_state(&state, map, &params, &query.unwrap_or_default())?;
+    let page = crate::kv::list_state(&state, map, &params, &query)?;
     Ok(Json(Entries { height: Some(height), ..page }))
 }
 

@@ -7,7 +7,7 @@ use quorate_client::answers::error::Cause;
 use quorate_client::answers::ledger::{GroupAnchor, ServedProof};
 use quorate_ledger::anchor::Anchor;
 use quorate_ledger::proofs::Encoded;
-use quorate_ledger::proofs::proof::ProofFile;
+use quorate_ledger::proofs::proof::{Goal, ProofFile};
 use quorate_ledger::state::entry::Version;
 use quorate_node::groups::blocks::Group;
 use quorate_node::kv::Store;
@@ -19,6 +19,8 @@ use crate::http::error::UPGRADE;
 use crate::http::group::PathGroup;
 use crate::http::input::Params;
 use crate::kv::names::bytes_of;
+use crate::kv::routes::AT;
+use crate::kv::{Refusal, Term, history, past};
 use crate::quorum::ledger::{block_id_of, trx_id_of};
 use crate::routes::Kind::{Boolean, Integer, Key, Text};
 use crate::routes::{Endpoint, Field, endpoint, may};
@@ -30,6 +32,9 @@ const PARAMETERS: &[Field] = &[
     may("key", Key),
     may("key_hex", Key),
     may("version", Text),
+    AT,
+    may("history", Boolean),
+    may("limit", Integer),
     may("trx_id", Text),
     may("block_id", Integer),
     may("links", Integer),
@@ -37,8 +42,8 @@ const PARAMETERS: &[Field] = &[
     may("checkpoint", Boolean),
 ];
 
-const ONE_CLAIM: &str =
-    "a proof is about one of: map; map and key; map, key and version; trx_id; block_id";
+const ONE_CLAIM: &str = "a proof is about one of: map, or map and key, also with at; map, key and version; map, key and \
+     history=true, also with version and limit; trx_id; block_id";
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -46,8 +51,9 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/anchor", Status, anchor,
             "The public text against which anybody checks proofs"; strict()),
         endpoint!(GET "/api/v1/group/{gid}/proof", Read, proof,
-            "Proves a value, a map, a write, a trx or a block, and discloses nothing else", PARAMETERS;
-            strict().refusals(&[409]).note("the file that `quorate verify` checks")),
+            "Proves a value, a map, a write, their past, a trx or a block, and discloses nothing else", PARAMETERS;
+            strict().obeys(&[Term::Session, Term::Consistency, Term::Past]).refusals(&[409])
+            .note("the file that `quorate verify` checks")),
     ]
 }
 
@@ -78,9 +84,17 @@ async fn proof(
         ..Question::about(subject.clone())
     };
     let is_cosigned = params.flag("checkpoint", false)?;
-    let answer = match query.text("nonce")? {
-        Some(nonce) => prover::prove_fresh(&group, question, nonce_of(&nonce)?).await,
-        None => prover::prove(&group, question).await.map(|proven| (proven, None)),
+    let nonce = query.text("nonce")?.as_deref().map(nonce_of).transpose()?;
+    let answer = match (past::at_of(query.0).map_err(Refusal::into_api)?, subject.clone()) {
+        (None, _) => prover::prove_for(&group, question, nonce).await,
+        (Some(at), Subject::Map(map)) => {
+            prover::prove_at(&group, (map, None, at), question, nonce).await
+        }
+        (Some(at), Subject::Values(mut keys)) => {
+            let (map, key) = keys.remove(0);
+            prover::prove_at(&group, (map, Some(key), at), question, nonce).await
+        }
+        (Some(_), _) => return Err(no_claim()),
     };
     match answer {
         Ok((proven, heads)) => {
@@ -142,7 +156,19 @@ impl<'a> Query<'a> {
 
     fn subject(&self) -> Result<Subject, ApiError> {
         let in_state = (self.text("map")?, self.key()?, self.text("version")?);
+        let is_history = match self.text("history")?.as_deref() {
+            None | Some("false") => false,
+            Some("true") => true,
+            Some(_) => return Err(ApiError::invalid("history must be `true` or `false`")),
+        };
         Ok(match (in_state, self.text("trx_id")?, self.text("block_id")?) {
+            ((Some(map), Some(key), from), None, None) if is_history => {
+                let from = from.as_deref().map(version_of).transpose()?;
+                let limit =
+                    history::limit_of(self.text("limit")?.as_deref()).map_err(Refusal::into_api)?;
+                Subject::Past { map, goal: Goal::History { key, from, limit } }
+            }
+            _ if is_history || self.text("limit")?.is_some() => return Err(no_claim()),
             ((None, None, None), None, None) => Subject::Head,
             ((None, None, None), Some(id), None) => Subject::Trx(trx_id_of(&id)?),
             ((None, None, None), None, Some(id)) => Subject::Block(block_id_of(&id)?),
@@ -151,13 +177,13 @@ impl<'a> Query<'a> {
             ((Some(map), Some(key), Some(version)), None, None) => {
                 Subject::Write { map, key, version: version_of(&version)? }
             }
-            _ => {
-                return Err(
-                    ApiError::invalid("the parameters name no single claim").hint(ONE_CLAIM)
-                );
-            }
+            _ => return Err(no_claim()),
         })
     }
+}
+
+fn no_claim() -> ApiError {
+    ApiError::invalid("the parameters name no single claim").hint(ONE_CLAIM)
 }
 
 fn version_of(text: &str) -> Result<Version, ApiError> {
@@ -171,6 +197,9 @@ async fn explain(group: &Group, subject: &Subject, error: Unproved) -> ApiError 
             missing::trx(group, *id).await
         }
         (Unproved::Ledger(ProveError::NoBlock(id)), _) => missing::block(group, id),
+        (error @ Unproved::Ledger(ProveError::NoWrites(id)), _) => {
+            ApiError::from(error).since(id.0 + 1)
+        }
         (error, _) => error.into(),
     }
 }
@@ -181,6 +210,7 @@ impl From<Unproved> for ApiError {
         let conflict = |code| Self::new(StatusCode::CONFLICT, code, &message);
         let error = match error {
             Unproved::Group(error) => return error.into(),
+            Unproved::Past(error) => return past::of_proof(error),
             Unproved::Ledger(error) => error,
         };
         match error {
@@ -207,8 +237,13 @@ impl From<Unproved> for ApiError {
             ProveError::NoBlock(_) | ProveError::NoTrx => Self::missing(message),
             ProveError::NoWrite(_) => Self::missing(message)
                 .hint("the proof of a value names its version, and that of a write the version before it"),
+            ProveError::NoWrites(_) => {
+                Self::missing(message).cause(Cause::Pruned).hint("ask a node that has the whole ledger")
+            }
+            ProveError::OldBlock(_) | ProveError::Converted => conflict("before_upgrade")
+                .hint("a read without a proof takes the node's word for it; values that were written after the upgrade can be proved"),
             ProveError::Invalid(_) => Self::invalid(message),
-            ProveError::LargeMap { .. } => conflict("proof_too_large").hint("prove single keys"),
+            ProveError::LargeMap { .. } | ProveError::LargePast => conflict("proof_too_large").hint("prove single keys"),
             ProveError::ManyLinks => {
                 conflict("proof_too_large").hint("give a recent anchor, or ask in steps with `links`")
             }

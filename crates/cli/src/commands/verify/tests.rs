@@ -347,7 +347,7 @@ fn the_library_refuses_a_trust_of_the_other_kind_of_group() {
 fn the_golden_write_of_the_browser_holds() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../web/tests/files/cft");
     let args = VerifyArgs { file: dir.join("write.json"), ..VerifyArgs::default() };
-    let by = |pem: &str| value::run(&args, Some(&dir.join(pem)), &Default::default());
+    let by = |pem: &str| value::run(&args, Some(&dir.join(pem)), (&Default::default(), None));
     let report = by("write.pem").expect("it holds").value;
     assert_eq!([&report["value"], &report["caller"]], ["100", "token:billing-of-the-north"]);
     assert!(by("service.pem").is_err());

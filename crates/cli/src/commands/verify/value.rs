@@ -4,6 +4,7 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_client::At;
 use quorate_ledger::proofs::proof::{Facts, KeyFact};
 use quorate_ledger::proofs::{Content, ProvedValue, ProvedWrite, ValueFile, WriteFile};
 use quorate_ledger::state::entry::Version;
@@ -13,8 +14,9 @@ use time::format_description::well_known::Rfc3339;
 
 use super::footing::Footing;
 use super::receipt::entry_report;
-use super::{bytes_named, claim_of, name_of, other_claim, read, trust, typed};
+use super::{bytes_named, claim_of, name_of, other_claim, past, read, trust, typed};
 use crate::args::{VerifyArgs, WrittenArgs};
+use crate::commands::stream::date;
 use crate::error::{CliError, Result};
 use crate::output::{Report, count};
 
@@ -22,35 +24,52 @@ use crate::output::{Report, count};
 pub(super) fn run(
     args: &VerifyArgs,
     certificate: Option<&Path>,
-    expected: &WrittenArgs,
+    (expected, at): (&WrittenArgs, Option<At>),
 ) -> Result<Report> {
     let file = read(&args.file)?;
     if file["receipt"].is_object() {
+        if at.is_some() {
+            return Err(CliError::failed(
+                "the file proves one write of a cft group, and not what a key had at some point",
+            ));
+        }
         let trust = trust::of_service(args, certificate, "quorate kv get MAP KEY --prove FILE")?;
         return of_service(typed::<WriteFile>(file)?.check(&trust)?, expected);
     }
     let trust = trust::of_blocks(args, certificate)?;
     if let Some(proved) = claim_of(&file, &trust)? {
-        return of_block(&Footing::of_claim(&trust, &proved), &proved.facts, expected);
+        let mut footing = Footing::of_claim(&trust, &proved);
+        if let Facts::Past(past) = &proved.facts {
+            footing.block = &past.at;
+        }
+        return of_block(&footing, &proved.facts, (expected, at));
     }
     let ProvedValue { views, proof, content, standing } =
         typed::<ValueFile>(file)?.check(&trust)?;
     let footing = Footing::of_views(&views, (&proof.header, &proof.certificate), &standing);
     let facts = Facts::Values(vec![KeyFact::unversioned(&proof.map, &proof.key, content)]);
-    of_block(&footing, &facts, expected)
+    of_block(&footing, &facts, (expected, at))
 }
 
-fn of_block(footing: &Footing<'_>, facts: &Facts, expected: &WrittenArgs) -> Result<Report> {
+fn of_block(
+    footing: &Footing<'_>,
+    facts: &Facts,
+    (expected, at): (&WrittenArgs, Option<At>),
+) -> Result<Report> {
+    at.map_or(Ok(()), |at| past::require_at(at, facts, footing.block))?;
     let (says, place, limit): (Verb, _, _) = match facts {
-        Facts::Values(_) | Facts::Map { .. } => {
+        Facts::Values(_) | Facts::Map { .. } | Facts::Past(_) => {
             (has, "after", "the proof says nothing about later blocks")
         }
         Facts::Write { .. } | Facts::Written(_) => (got, "in", NOT_LATEST),
-        Facts::Item(_) | Facts::Block | Facts::Past(_) | Facts::History(_) => {
-            return Err(other_claim(facts));
-        }
+        Facts::History(page) => return past::history(footing, page, expected),
+        Facts::Item(_) | Facts::Block => return Err(other_claim(facts)),
     };
-    let whole = if let Facts::Map { map, .. } = facts { Some(map.as_str()) } else { None };
+    let whole = match facts {
+        Facts::Map { map, .. } => Some(map.as_str()),
+        Facts::Past(past) if past.is_whole => Some(past.map.as_str()),
+        _ => None,
+    };
     let Report { mut value, mut human, .. } = keys(facts.keys(), whole, says, expected)?;
     let block = footing.block;
     let time = OffsetDateTime::from_unix_timestamp_nanos(block.timestamp.into()).ok();
@@ -63,6 +82,11 @@ fn of_block(footing: &Footing<'_>, facts: &Facts, expected: &WrittenArgs) -> Res
             replaced.as_deref().unwrap_or("none")
         );
         (value["trx_id"], value["replaced"]) = (json!(item), json!(replaced));
+    }
+    if let Facts::Past(past) = facts {
+        let until = past.until.map(|until| date(until.into()));
+        human.extend(until.iter().map(|until| format!("\n  and until the next block, of {until}")));
+        value["until"] = json!(until);
     }
     if limit == NOT_LATEST {
         value["proves_latest"] = json!(false);
@@ -109,7 +133,7 @@ pub(super) fn got(content: &Content) -> String {
 }
 
 /// Adds the fields that show a value to a JSON object.
-pub(super) fn show(content: &Content, object: &mut Value) {
+pub(in crate::commands) fn show(content: &Content, object: &mut Value) {
     object["value"] = json!(content.plain().and_then(|value| std::str::from_utf8(value).ok()));
     object["value_base64"] = json!(content.plain().map(|value| STANDARD.encode(value)));
 }

@@ -118,6 +118,9 @@ pub struct ChainValue {
     pub key: String,
     pub value: String,
     pub height: u64,
+    /// Only in the answer to `at`: the same height.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at: Option<u64>,
 }
 
 /// One block of a chain.

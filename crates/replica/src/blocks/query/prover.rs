@@ -1,17 +1,19 @@
 //! Makes the [proofs](quorate_ledger::proofs::proof) of block format 5.
 //!
-//! A proof is made in three steps, so that no request holds up the group's thread:
+//! A proof is made in steps, so that no request holds up the group's thread:
 //!
 //! | step | runs on | work |
 //! |---|---|---|
 //! | [`BlockLedger::draft_proof`] | the group's thread | two paths of the history, and at most one block from the disk |
 //! | [`BlockLedger::add_links`], as often as needed | the group's thread | a bounded number of the links after the anchor |
+//! | for the past: [`Draft::plan`]; [`BlockLedger::read_wanted`] and [`Draft::take`], as often as needed | the second on the group's thread | about a megabyte of blocks |
 //! | [`Draft::finish`] | any thread | decodes the block, cuts the state tree, derives the keys that the proof discloses |
 //!
 //! The first step fixes the answer: it takes the state of the head, and certified blocks and links never change.
 
 mod basis;
 mod claim;
+mod past;
 
 use std::fmt::Display;
 use std::num::NonZeroUsize;
@@ -20,12 +22,14 @@ use quorate_consensus::core::{Core, Journal};
 use quorate_ledger::anchor::Anchor;
 use quorate_ledger::format::Format;
 use quorate_ledger::ids::{BlockId, TrxId, ViewNumber};
-use quorate_ledger::proofs::proof::Proof;
+use quorate_ledger::limits::MAX_PAST_KEYS;
+use quorate_ledger::proofs::proof::{Goal, Proof};
 use quorate_ledger::state::State;
 use quorate_ledger::state::entry::Version;
 
 use self::basis::Route;
 use self::claim::{Keys, Material};
+pub use self::past::{Read, Wanted};
 use super::BlockLedger;
 use super::anchors::Passage;
 use crate::api::QueryError;
@@ -52,6 +56,13 @@ pub enum Subject {
         key: Vec<u8>,
         /// The block and place of the write.
         version: Version,
+    },
+    /// Values after an earlier block, or the history of a key.
+    Past {
+        /// The map.
+        map: String,
+        /// What the proof says about it.
+        goal: Goal,
     },
 }
 
@@ -127,6 +138,26 @@ pub enum ProveError {
     /// No write record has this version and the key.
     #[error("this node knows no write of format 5 that has given the key the version {0}")]
     NoWrite(Version),
+    /// The node has the block, but not what it has written: it has begun with the state after it.
+    #[error("this node does not know what block {0} has written")]
+    NoWrites(BlockId),
+    /// The block has a format before 5.
+    #[error(
+        "block {0} is from before the upgrade to format 5, so nothing proves what keys had after it"
+    )]
+    OldBlock(BlockId),
+    /// See [`quorate_ledger::proofs::proof::Ungathered::Converted`].
+    #[error(
+        "a value, or the map's count of keys, was written before the upgrade to format 5 and has been replaced since \
+         that block, so no write record shows it"
+    )]
+    Converted,
+    /// A map has had too many keys, or the proof of its past is too long.
+    #[error(
+        "the proof of a map's past has at most {} MiB, and the map at most {MAX_PAST_KEYS} keys with the deleted ones",
+        MAX_PROVED_BYTES >> 20
+    )]
+    LargePast,
     /// No proof can have the subject.
     #[error("{0}")]
     Invalid(&'static str),
@@ -161,7 +192,16 @@ impl Draft {
     /// Whether the proof may take far more time and memory than a block does.
     #[must_use]
     pub fn is_large(&self) -> bool {
-        self.lacks_links() || matches!(self.material, Material::Map { .. })
+        let is_map = |goal: &Goal| matches!(goal, Goal::Values { key: None, .. });
+        self.lacks_links()
+            || matches!(self.material, Material::Map { .. })
+            || matches!(&self.material, Material::Past { gatherer, .. } if is_map(gatherer.goal()))
+    }
+
+    /// Whether it is about the past, and so needs [`Self::plan`].
+    #[must_use]
+    pub const fn is_past(&self) -> bool {
+        matches!(self.material, Material::Past { .. })
     }
 
     /// Completes the proof.
@@ -182,6 +222,10 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         let mut draft = self.draft_proof(question)?;
         while draft.lacks_links() {
             draft = self.add_links(draft)?;
+        }
+        draft.plan(|_, _| None)?;
+        while let Some(wanted) = draft.wanted() {
+            draft.take(self.read_wanted(&wanted))?;
         }
         draft.finish()
     }

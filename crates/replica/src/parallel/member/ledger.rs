@@ -47,6 +47,13 @@ impl<'a, J: Journal<Error: Display>> ChainLedger<'a, J> {
         self.member.chain.as_ref().map(Chain::state)
     }
 
+    /// The state after the last block that cannot be taken back, and the height of that block.
+    #[must_use]
+    pub fn settled(&self) -> (State, u64) {
+        let chain = self.member.chain.as_ref();
+        chain.map(|chain| (chain.settled_state(), chain.settled_height())).unwrap_or_default()
+    }
+
     /// The block at this height, whether it is settled or not.
     pub fn block(&self, height: u64) -> Result<Option<Block>, OpenError> {
         if height == 0 || height > self.height() {

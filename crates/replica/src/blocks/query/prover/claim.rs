@@ -12,7 +12,7 @@ use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::keyring::KeyRing;
-use quorate_ledger::proofs::proof::{Claim, ItemClaim, WriteClaim};
+use quorate_ledger::proofs::proof::{Claim, Gatherer, ItemClaim, WriteClaim};
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::receipt::Receipt;
 use quorate_ledger::sealed;
@@ -33,6 +33,7 @@ pub(super) enum Material {
     Values { keys: Vec<(String, Vec<u8>)>, state: State, tree: StateTree },
     Map { map: String, state: State, tree: StateTree },
     Write { map: String, key: Vec<u8>, version: Version, writes: Arc<[u8]> },
+    Past { gatherer: Box<Gatherer>, replaced_after: Option<BlockId> },
 }
 
 /// The keys with which this node's member reads.
@@ -49,7 +50,7 @@ impl Keys {
         Self { group, own }
     }
 
-    fn discloser(&self) -> Discloser {
+    pub(super) fn discloser(&self) -> Discloser {
         Discloser::new(&self.group, self.own.as_ref())
     }
 
@@ -110,6 +111,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
                 let (state, tree) = present()?;
                 (head, Material::Map { map, state, tree })
             }
+            Subject::Past { map, goal } => (head, self.material_of_past(map, goal)?),
             Subject::Write { map, key, version } => {
                 check_place(&map, &key)?;
                 let id = version.block;
@@ -136,14 +138,14 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     }
 }
 
-fn lacking(block: BlockId) -> impl Fn(QueryError) -> ProveError {
+pub(super) fn lacking(block: BlockId) -> impl Fn(QueryError) -> ProveError {
     move |error| match error {
         QueryError::NotFound(_) => ProveError::NoBlock(block),
         error => error.into(),
     }
 }
 
-fn check_place(map: &str, key: &[u8]) -> Result<(), ProveError> {
+pub(super) fn check_place(map: &str, key: &[u8]) -> Result<(), ProveError> {
     check_write(map, key, &[])
         .map_err(|_| ProveError::Invalid("the map's name or the key is longer than a state allows"))
 }
@@ -186,18 +188,11 @@ impl Material {
             }
             Self::Write { map, key, version, writes } => {
                 let writes = BlockWrites::from_bytes(&writes).map_err(storage)?.writes;
-                let missing = || ProveError::NoWrite(version);
-                let index = writes.find_record(version.place, &map, &key).ok_or_else(missing)?;
-                let written = &writes.records()[index];
-                let shown = secrets.discloser().show(&map, &key, &written.shown.entry);
-                let claim = WriteClaim {
-                    index: u32::try_from(index).map_err(storage)?,
-                    record: written.record,
-                    path: writes.record_tree().proof(index).ok_or_else(missing)?,
-                    shown,
-                };
-                (Claim::Write(Box::new(claim)), None)
+                let (set, discloser) = ((&writes, &writes.record_tree()), secrets.discloser());
+                let claim = WriteClaim::of(set, (&map, &key), version.place, &discloser);
+                (Claim::Write(Box::new(claim.ok_or(ProveError::NoWrite(version))?)), None)
             }
+            Self::Past { gatherer, .. } => (gatherer.finish(&secrets.discloser()), None),
         })
     }
 }

@@ -4,7 +4,7 @@ use std::num::NonZeroUsize;
 
 use quorate_ledger::anchor::{Anchor, AnchorKind};
 use quorate_ledger::format::Format;
-use quorate_ledger::proofs::proof::{Basis, ProofFile, ProvedClaim};
+use quorate_ledger::proofs::proof::{Basis, Facts, Goal, ProofFile, ProvedClaim};
 use quorate_ledger::proofs::{Level, Trust};
 
 use super::committee::led_in;
@@ -120,6 +120,13 @@ fn nodes_without_the_early_blocks_tie_an_early_anchor_and_name_what_they_lack() 
         assert_eq!(checked(&proven, early).standing.level, Level::Extends);
         assert_eq!(ask(Subject::Block(early.head)).err(), Some(ProveError::NoBlock(early.head)));
         assert!(matches!(ask(Subject::Trx(post)), Err(ProveError::NoBlock(_) | ProveError::NoTrx)));
+        let past = |at| Subject::Past {
+            map: "m".into(),
+            goal: Goal::Values { key: None, at, until: true },
+        };
+        assert_eq!(ask(past(early.head)).err(), Some(ProveError::NoBlock(early.head)));
+        let proven = ask(past(proven.proof.basis.block().id)).expect("a proof");
+        assert!(matches!(checked(&proven, early).facts, Facts::Past(past) if past.is_whole));
     }
 }
 

@@ -1,0 +1,334 @@
+//! `quorate kv get`, `list` and `history` with `--at` or `--anchor`: the past, and answers that the command verifies.
+
+use std::path::{Path, PathBuf};
+
+use quorate_client::answers::kv::Listed;
+use quorate_client::at::Fit;
+use quorate_client::calls::kv::{Consistency, KeyRange};
+use quorate_client::calls::ledger::Claimed;
+use quorate_client::group::{self, Anchor, Group, Options, Standing};
+use quorate_client::{Api, ApiError, At, KvApi};
+use quorate_ledger::anchor::AnchorKind;
+use quorate_ledger::proofs::Content;
+use quorate_ledger::proofs::proof::{Facts, KeyFact, WriteFact};
+use quorate_ledger::state::entry::Version;
+use serde_json::{Value, json};
+
+use super::changes::{WAITING, indexed};
+use super::kv::{self, cell, explain};
+use super::proof_file;
+use super::stream::date;
+use super::verify::show_content;
+use crate::args::{Format, HistoryArgs, ReadFlags};
+use crate::error::{CliError, Result};
+use crate::output::{Report, print_note, table};
+
+/// Writes that `kv history` asks for in one proof.
+const PAGE: u64 = 1000;
+
+/// A command's node, group and flags.
+pub struct Reader<'a> {
+    pub api: &'a Api,
+    pub group: Option<String>,
+    pub flags: ReadFlags,
+    pub consistency: Option<Consistency>,
+    /// Where the proof goes.
+    pub file: Option<PathBuf>,
+}
+
+/// Keys with their contents, and the fields of JSON that say after which block.
+type Found = (Vec<KeyFact>, Value);
+
+impl Reader<'_> {
+    /// Whether this module answers; else the command reads the present and trusts the node.
+    pub const fn takes(flags: ReadFlags, file: &Option<PathBuf>) -> bool {
+        flags.at.is_some() || (flags.anchor.is_some() && file.is_none())
+    }
+
+    fn kv(&self) -> KvApi {
+        let group = self.group.clone().or(self.flags.anchor.map(|it| it.group.to_string()));
+        KvApi::new(self.api.clone(), group.as_deref())
+    }
+
+    /// `quorate kv get`.
+    pub async fn get(&self, map: &str, key: &str, format: Format) -> Result<Option<Report>> {
+        let (facts, mut value) =
+            match (self.flags.at, self.file.is_some() || self.flags.anchor.is_some()) {
+                (Some(at), false) => {
+                    let kv = self.kv();
+                    let past = indexed(|| kv.read_at(map, key, at, self.consistency))
+                        .await
+                        .map_err(explain)?;
+                    print_note(&format!("after block {}", past.block));
+                    let version = past.found.as_ref().and_then(|found| found.version.clone());
+                    let content =
+                        past.found.map_or(Content::Absent, |found| Content::Plain(found.body));
+                    (
+                        vec![KeyFact::unversioned(map, key.as_bytes(), content)],
+                        json!({ "at": past.block, "version": version }),
+                    )
+                }
+                _ => self.proved(map, Some(key.as_bytes())).await?,
+            };
+        let fact =
+            facts.into_iter().find(|fact| fact.key == key.as_bytes()).ok_or_else(other_proof)?;
+        (value["map"], value["key"]) = (json!(map), json!(key));
+        value["present"] = json!(fact.content != Content::Absent);
+        if let Some(version) = fact.version.filter(|_| fact.content != Content::Absent) {
+            value["version"] = json!(version.to_string());
+        }
+        show_content(&fact.content, &mut value);
+        let absent = format!("there is no key {key:?} in map {map:?} after block {}", value["at"]);
+        match (&fact.content, format) {
+            (Content::Absent, _) if self.file.is_none() => {
+                let hint =
+                    format!("`quorate kv history {map} {key}` shows when it has had a value");
+                return Err(CliError::failed(absent).hint(hint).with(value));
+            }
+            (Content::Plain(bytes), Format::Human) => kv::print_value(bytes),
+            (Content::Absent, Format::Human) => print_note(&absent),
+            (Content::Unreadable, Format::Human) => print_note("the node cannot decrypt the value"),
+            _ => return Ok(Some(Report::new(value, ""))),
+        }
+        Ok(None)
+    }
+
+    /// `quorate kv list`. A proof has the whole map.
+    pub async fn list(&self, map: &str, range: KeyRange<'_>, limit: usize) -> Result<Report> {
+        let (listed, fields) =
+            match (self.flags.at, self.file.is_some() || self.flags.anchor.is_some()) {
+                (Some(at), false) => {
+                    let kv = self.kv();
+                    let past =
+                        indexed(|| kv.list_at(map, range, limit, (at, self.consistency))).await;
+                    let past = past.map_err(explain)?;
+                    print_note(&format!("after block {}", past.block));
+                    (past.found, json!({ "at": past.block }))
+                }
+                _ => {
+                    let (facts, fields) = self.proved(map, None).await?;
+                    let rows = facts
+                        .into_iter()
+                        .map(|it| (it.key, it.content.plain().map(<[u8]>::to_vec)));
+                    (Listed { entries: rows.collect(), ..Listed::default() }, fields)
+                }
+            };
+        let mut report = kv::list(map, &listed);
+        if listed.token.is_some() {
+            report.human += &format!(" --at {}", fields["at"]);
+        }
+        fields
+            .as_object()
+            .into_iter()
+            .flatten()
+            .for_each(|(name, it)| report.value[name] = it.clone());
+        Ok(report)
+    }
+
+    async fn proved(&self, map: &str, key: Option<&[u8]>) -> Result<Found> {
+        kv::catch_up(&self.kv(), map, self.consistency).await?;
+        match (&self.file, self.flags) {
+            (Some(file), ReadFlags { at: Some(at), .. }) => self.saved((map, key, at), file).await,
+            _ => self.verified(map, key).await,
+        }
+    }
+
+    async fn saved(&self, (map, key, at): (&str, Option<&[u8]>, At), file: &Path) -> Result<Found> {
+        let (facts, json) = self.claimed(Claimed::Past(map, key, at)).await?;
+        let Facts::Past(past) = facts else { return Err(other_proof()) };
+        if past.map != map || past.is_whole != key.is_none() || at.fit(&past) == Fit::Other {
+            return Err(other_proof());
+        }
+        let block = past.at.id.0;
+        let demand = if at.fit(&past) == Fit::Exact { at } else { At::Block(block) };
+        if demand != at {
+            print_note(&format!(
+                "warning: block {block} is the node's last, so the file cannot show that no further block precedes {at}. \
+                 `--consistency linearizable` makes the group order one"
+            ));
+        }
+        save(file, &json, &format!(" --at {demand}"))?;
+        Ok((past.entries, json!({ "at": block, "file": file })))
+    }
+
+    /// What the node's proof claims, and its file. It does not check who has signed.
+    async fn claimed(&self, claim: Claimed<'_>) -> Result<(Facts, Value)> {
+        let group = self.group.clone().or(self.flags.anchor.map(|it| it.group.to_string()));
+        let group = group.ok_or_else(|| {
+            CliError::usage("only a poa or bft group proves its past")
+                .hint("name one with --group ID")
+        })?;
+        let request = proof_file::request(claim, self.flags.proof());
+        let served = indexed(|| self.api.prove(&group, &request)).await.map_err(of_proof)?;
+        Ok((served.file.proof.decode("proof")?.claimed()?, served.json))
+    }
+
+    fn open(&self) -> Result<(Group, Anchor)> {
+        let anchor = self.flags.anchor.expect("without a file, only an anchor leads here");
+        if self.group.as_ref().is_some_and(|group| *group != anchor.group.to_string()) {
+            let hint = "leave out --group, and unset QUORATE_GROUP: the anchor names its group";
+            return Err(
+                CliError::usage(format!("the anchor is of the group {}", anchor.group)).hint(hint)
+            );
+        }
+        let options = Options { allow_takeover: self.flags.allow_takeover, ..Options::default() };
+        Ok((
+            Group::open(self.api.clone(), &anchor.to_string(), options).map_err(unverified)?,
+            anchor,
+        ))
+    }
+
+    async fn verified(&self, map: &str, key: Option<&[u8]>) -> Result<Found> {
+        let ((mut group, anchor), mut has_said) = (self.open()?, false);
+        let fact = |key: &[u8], value: Option<Vec<u8>>| {
+            KeyFact::unversioned(map, key, value.map_or(Content::Absent, Content::Plain))
+        };
+        let one = |key, it: group::Proved| {
+            let version = it.version.and_then(|version| version.parse().ok());
+            (vec![KeyFact { version, ..fact(key, it.value) }], it.position, it.standing)
+        };
+        let all = |it: group::Entries| {
+            let facts = it.values.into_iter().map(|(key, value)| fact(&key, Some(value)));
+            (facts.collect(), it.position, it.standing)
+        };
+        let (facts, position, standing) = loop {
+            let found = match (key, self.flags.at) {
+                (Some(key), Some(at)) => group.get_at(map, key, at).await.map(|it| one(key, it)),
+                (Some(key), None) => group.get(map, key).await.map(|it| one(key, it)),
+                (None, Some(at)) => group.entries_at(map, at).await.map(all),
+                (None, None) => group.entries(map).await.map(all),
+            };
+            match found {
+                Err(group::Error::Node(error)) if error.is_indexing() => {
+                    if !std::mem::replace(&mut has_said, true) {
+                        print_note(WAITING);
+                    }
+                }
+                found => break found.map_err(unverified)?,
+            }
+        };
+        if anchor.kind == AnchorKind::Service {
+            print_note(
+                "warning: a cft group proves this write to the key, but not that no later one exists",
+            );
+        }
+        Ok((facts, standing_of(position.block, &standing)))
+    }
+
+    /// `quorate kv history`, newest first.
+    pub async fn history(&self, args: &HistoryArgs) -> Result<Report> {
+        let (map, key, limit) =
+            (args.map.as_str(), args.key.as_bytes(), args.limit.unwrap_or(u64::MAX));
+        let from = args.from.as_deref().map(str::parse::<Version>).transpose();
+        let from =
+            from.map_err(|error| CliError::usage(format!("--from: with a proof, {error}")))?;
+        let page = |shown: usize| (limit - shown as u64).min(PAGE) as usize;
+        if let Some(file) = &self.file {
+            let (facts, json) = self.claimed(Claimed::History(map, key, from, page(0))).await?;
+            let Facts::History(found) = facts else { return Err(other_proof()) };
+            if found.map != map || found.key != key || !group::begins_at(&found, from) {
+                return Err(other_proof());
+            }
+            save(file, &json, "")?;
+            return Ok(revisions(&found.writes, group::older(&found), json!({ "file": file })));
+        }
+        let (mut group, _) = self.open()?;
+        let first = group.history(map, key, from, page(0)).await.map_err(unverified)?;
+        let (mut writes, mut next, mut standing) = (first.writes, first.next, first.standing);
+        while next.is_some() && (writes.len() as u64) < limit {
+            let further = match group.history(map, key, next, page(writes.len())).await {
+                Err(group::Error::Node(error)) if error.is_pruned() => {
+                    print_note(&format!("warning: the history is incomplete: {error}"));
+                    break;
+                }
+                further => further.map_err(unverified)?,
+            };
+            writes.extend(further.writes);
+            // Later pages may have moved the anchor, and inherit all that the first has rested on.
+            (next, standing) = (further.next, Standing { time: standing.time, ..further.standing });
+        }
+        let mut fields = standing_of(first.position.block, &standing);
+        fields["head"] = fields.as_object_mut().and_then(|it| it.remove("at")).unwrap_or_default();
+        Ok(revisions(&writes, next, fields))
+    }
+}
+
+fn save(file: &Path, json: &Value, demand: &str) -> Result<()> {
+    proof_file::write(file, json)?;
+    let name = file.display();
+    print_note(&format!(
+        "wrote {name}; check it with `quorate verify value {name} --anchor ANCHOR{demand}`"
+    ));
+    Ok(())
+}
+
+/// Says how far a verified answer can be believed.
+fn standing_of(block: u64, standing: &Standing) -> Value {
+    let (time, level) = (date(standing.time.into()), standing.level.name());
+    print_note(&format!("verified after block {block} of {time}, level {level}"));
+    standing.rests_on.iter().for_each(|reliance| print_note(&format!("warning: {reliance}")));
+    for taken in &standing.takeovers {
+        print_note(&format!(
+            "warning: the owners have ended view {} without all of its producers",
+            taken.view
+        ));
+    }
+    let rests_on = Vec::from_iter(standing.rests_on.iter().map(|reliance| reliance.name()));
+    json!({ "at": block, "time": time, "verified": true, "level": level, "rests_on": rests_on, "takeovers": standing.takeovers })
+}
+
+/// Adds proved writes to the fields of a report. `next` is the version of the write before them.
+pub(super) fn revisions(writes: &[WriteFact], next: Option<Version>, mut value: Value) -> Report {
+    let (mut rows, mut changes) = (table(["version", "time", "trx", "value"]), Vec::new());
+    for WriteFact { entry, item, time } in writes {
+        let (version, time) = (entry.version.unwrap_or_default(), date((*time).into()));
+        let shown = match &entry.content {
+            Content::Plain(value) => format!("\"{}\"", cell(value)),
+            Content::Absent => "(deleted)".to_owned(),
+            Content::Unreadable => "(unreadable)".to_owned(),
+        };
+        rows.add_row([version.to_string(), time.clone(), item.to_string(), shown]);
+        let mut change = json!({
+            "version": version.to_string(),
+            "block": version.block,
+            "time": time,
+            "trx_id": item,
+            "deleted": entry.content == Content::Absent,
+            "unreadable": entry.content == Content::Unreadable,
+        });
+        show_content(&entry.content, &mut change);
+        changes.push(change);
+    }
+    let end = match next {
+        Some(next) => format!("more: --from {next}"),
+        None if writes.is_empty() => "the key has no write of block format 5".to_owned(),
+        None => "the key has no earlier write of block format 5".to_owned(),
+    };
+    (value["changes"], value["next"]) = (json!(changes), json!(next.map(|next| next.to_string())));
+    Report::new(value, if writes.is_empty() { end } else { format!("{rows}\n{end}") })
+}
+
+fn other_proof() -> CliError {
+    CliError::failed("the node's proof is about something else")
+        .hint("ask another node with --api URL")
+}
+
+fn of_proof(error: ApiError) -> CliError {
+    match error.status() {
+        Some(404) => {
+            CliError::from(error).hint("proofs of the past need a node of release 0.4.0 or later")
+        }
+        _ => error.into(),
+    }
+}
+
+fn unverified(error: group::Error) -> CliError {
+    match error {
+        group::Error::Node(error) => of_proof(error),
+        group::Error::Proof(error) => error.into(),
+        group::Error::Unverifiable(why) => CliError::failed(why).hint(
+            "without --anchor the command takes the node's word; `quorate group upgrade GROUP` raises a group to format 5",
+        ),
+        error => CliError::failed(error.to_string()).hint("ask another node with --api URL"),
+    }
+}

@@ -1,0 +1,85 @@
+//! What `quorate verify value` says about the past: values after an earlier block, and the history of a key.
+
+use quorate_client::At;
+use quorate_client::at::Fit;
+use quorate_client::group::older;
+use quorate_ledger::block::BlockHeader;
+use quorate_ledger::proofs::proof::{Facts, HistoryFacts};
+use serde_json::json;
+
+use super::footing::Footing;
+use super::{bytes_named, name_of};
+use crate::args::WrittenArgs;
+use crate::commands::past::revisions;
+use crate::commands::stream::date;
+use crate::error::{CliError, Result};
+use crate::output::{Report, count};
+
+/// Checks that a file has what keys had at the point of `--at`. `block` is that of its answer.
+pub(super) fn require_at(at: At, facts: &Facts, block: &BlockHeader) -> Result<()> {
+    let fit = match (facts, at) {
+        (Facts::Past(past), _) => at.fit(past),
+        (Facts::Values(_) | Facts::Map { .. }, At::Block(id)) if id == block.id.0 => Fit::Exact,
+        (Facts::Values(_) | Facts::Map { .. }, At::Time(time)) if block.timestamp <= time => {
+            Fit::Open
+        }
+        (Facts::Values(_) | Facts::Map { .. }, _) => Fit::Other,
+        _ => {
+            return Err(CliError::failed(
+                "the file proves writes, and not what keys had at some point",
+            ));
+        }
+    };
+    let (id, time) = (block.id, date(block.timestamp.into()));
+    match fit {
+        Fit::Exact => Ok(()),
+        Fit::Open => Err(CliError::failed(format!(
+            "the file is about block {id} of {time}, and does not show that no further block precedes {at}"
+        ))
+        .hint("have it written with --at and this time, when the group has a later block")),
+        Fit::Other => {
+            Err(CliError::failed(format!("the file proves something else: it is about block {id} of {time}")))
+        }
+    }
+}
+
+/// Reports a page of a history. `--value` is about the key's latest value.
+pub(super) fn history(
+    footing: &Footing<'_>,
+    page: &HistoryFacts,
+    expected: &WrittenArgs,
+) -> Result<Report> {
+    let HistoryFacts { map, key, is_latest, writes, .. } = page;
+    let (next, number) = (older(page), count(writes.len() as u64, "write"));
+    let is_complete = *is_latest && next.is_none();
+    let what = if is_complete { format!("exactly {number}") } else { format!("{number} in a row") };
+    let headline =
+        format!("key {:?} of map {map:?} has had {what} in block format 5", name_of(key));
+    let bytes = |text: &Option<String>| text.as_deref().map(bytes_named).transpose();
+    let latest =
+        writes.first().filter(|_| *is_latest).and_then(|write| write.entry.content.plain());
+    let is_named =
+        expected.map.as_ref() == Some(map) && bytes(&expected.key)?.as_ref() == Some(key);
+    if (expected.map.is_some() && !is_named)
+        || bytes(&expected.value)?.is_some_and(|it| latest != Some(&it))
+    {
+        return Err(CliError::failed(format!("the file proves something else: {headline}")));
+    }
+    let fields = json!({
+        "kind": "history",
+        "map": map,
+        "key": std::str::from_utf8(key).ok(),
+        "proves_latest": is_latest,
+        "complete": is_complete,
+    });
+    let Report { value, human, .. } = revisions(writes, next, fields);
+    let (id, group) = (footing.block.id, footing.block.group);
+    let end = match is_latest {
+        true => format!("no later write up to block {id} of group {group}"),
+        false => format!(
+            "the proof does not show that no later write exists; it rests on block {id} of group {group}"
+        ),
+    };
+    let lines = String::from_iter(human.lines().chain([&*end]).map(|line| format!("\n  {line}")));
+    Ok(footing.finish(Report::new(value, headline + &lines)))
+}

@@ -1,0 +1,157 @@
+//! A point in the past of a ledger, as people write it.
+
+use std::fmt;
+use std::str::FromStr;
+
+use quorate_ledger::proofs::proof::PastFacts;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+
+/// A block, by its number or by a time.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum At {
+    /// This block, from 1. In a `cft` group it is a seqno, and in a parallel chain a height.
+    Block(u64),
+    /// The last block that is not later than this time, in nanoseconds since the Unix epoch.
+    Time(i64),
+}
+
+/// Why a text is no [`At`].
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum AtError {
+    /// Block 0 has no writes.
+    #[error("blocks are numbered from 1")]
+    Zero,
+    /// A day is no single moment.
+    #[error(
+        "a date needs a time and a zone: the end of that day in UTC is {0}T23:59:59.999999999Z"
+    )]
+    Date(String),
+    /// The node and its caller may be in different zones.
+    #[error("the time needs a zone: {0}Z for UTC, or an offset as in {0}+02:00")]
+    NoZone(String),
+    /// A version or the id of a `cft` transaction.
+    #[error(
+        "give one number: the block before the dot of a version, or the seqno after the dot of a transaction id"
+    )]
+    Dotted,
+    /// Anything else.
+    #[error(
+        "expected the number of a block, or a time between 1678 and 2261 such as 2026-03-31T23:59:59Z"
+    )]
+    Malformed,
+}
+
+/// RFC 3339 with what people and URLs make of it: a space for `T` or `+`, and no seconds.
+fn nanoseconds(text: &str) -> Option<i64> {
+    let (date, rest) = text.split_at_checked(10)?;
+    let (minute, rest) = rest.strip_prefix(['T', 't', ' '])?.split_at_checked(5)?;
+    let seconds = if rest.starts_with(':') { "" } else { ":00" };
+    let rest = rest.replace(" +", "+").replace(" -", "-").replace(' ', "+");
+    let time = OffsetDateTime::parse(&format!("{date}T{minute}{seconds}{rest}"), &Rfc3339).ok()?;
+    time.unix_timestamp_nanos().try_into().ok()
+}
+
+impl FromStr for At {
+    type Err = AtError;
+
+    fn from_str(text: &str) -> Result<Self, AtError> {
+        let is_number = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
+        if is_number(text) {
+            let block = text.parse().map_err(|_| AtError::Malformed)?;
+            return if block == 0 { Err(AtError::Zero) } else { Ok(Self::Block(block)) };
+        }
+        nanoseconds(text).map(Self::Time).ok_or_else(|| {
+            if nanoseconds(&format!("{text}T00:00Z")).is_some() {
+                AtError::Date(text.to_owned())
+            } else if nanoseconds(&format!("{text}Z")).is_some() {
+                AtError::NoZone(text.replace(' ', "T"))
+            } else if text.split_once('.').is_some_and(|(a, b)| is_number(a) && is_number(b)) {
+                AtError::Dotted
+            } else {
+                AtError::Malformed
+            }
+        })
+    }
+}
+
+/// A time is in UTC, so a URL takes it as it is.
+impl fmt::Display for At {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::Block(block) => block.fmt(f),
+            Self::Time(ns) => {
+                let time = OffsetDateTime::from_unix_timestamp_nanos(ns.into()).ok();
+                f.write_str(&time.and_then(|time| time.format(&Rfc3339).ok()).ok_or(fmt::Error)?)
+            }
+        }
+    }
+}
+
+/// Whether the block of a proof is the one that an [`At`] means.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Fit {
+    /// It is.
+    Exact,
+    /// It is not later than the time, but the proof does not have the next block.
+    Open,
+    /// It is another one.
+    Other,
+}
+
+impl At {
+    /// Compares the block of some facts with this point.
+    #[must_use]
+    pub fn fit(self, past: &PastFacts) -> Fit {
+        match (self, past.until) {
+            (Self::Block(block), _) if block == past.at.id.0 => Fit::Exact,
+            (Self::Time(time), Some(until)) if (past.at.timestamp..until).contains(&time) => {
+                Fit::Exact
+            }
+            (Self::Time(time), None) if past.at.timestamp <= time => Fit::Open,
+            _ => Fit::Other,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_is_read_as_people_and_urls_write_it_or_refused_with_its_correct_form() {
+        let noon = At::Time(1_774_958_400_000_000_000);
+        for text in [
+            "2026-03-31T12:00:00Z",
+            "2026-03-31t12:00z",
+            "2026-03-31 14:00:00+02:00",
+            "2026-03-31T14:00:00.000 02:00",
+            "2026-03-31 14:00 +02:00",
+            "2026-03-31 07:00:00 -05:00",
+        ] {
+            assert_eq!(text.parse(), Ok(noon), "{text}");
+        }
+        for at in
+            [noon, At::Time(1_774_958_400_123_456_789), At::Time(i64::MIN), At::Block(u64::MAX)]
+        {
+            assert_eq!(at.to_string().parse(), Ok(at));
+        }
+        let refused = |text: &str| text.parse::<At>().unwrap_err();
+        assert_eq!(refused("2026-03-31"), AtError::Date("2026-03-31".into()));
+        assert_eq!(refused("2026-03-31 12:00"), AtError::NoZone("2026-03-31T12:00".into()));
+        assert_eq!((refused("00"), refused("2.18")), (AtError::Zero, AtError::Dotted));
+        for text in [
+            "",
+            "-1",
+            "+7",
+            " 7",
+            "today",
+            "2026-02-30T00:00Z",
+            "9999-01-01T00:00Z",
+            "2026-03-3ä12:00Z",
+        ] {
+            assert_eq!(refused(text), AtError::Malformed, "{text}");
+        }
+        assert_eq!(refused("18446744073709551616"), AtError::Malformed);
+    }
+}

@@ -1,0 +1,69 @@
+//! Reads of the past, for groups of every kind. They verify nothing.
+
+use reqwest::Method;
+
+use super::kv::{Consistency, KeyRange, KvApi, is_no_key, level, list_path, place};
+use crate::answers::kv::{Entries, Listed};
+use crate::http::RawResponse;
+use crate::{ApiError, At};
+
+/// What a node has found, and after which block.
+#[derive(Clone, Debug)]
+pub struct Past<T> {
+    /// The block; in a `cft` group the seqno.
+    pub block: u64,
+    /// What was there after it.
+    pub found: T,
+}
+
+impl<T> Past<T> {
+    /// Takes the answer to `path` only if it names the block that was asked for.
+    pub fn of(path: &str, at: At, block: Option<u64>, found: T) -> Result<Self, ApiError> {
+        let reason = match (block, at) {
+            (Some(block), At::Block(asked)) if block != asked => "it is about another block",
+            (Some(block), _) => return Ok(Self { block, found }),
+            (None, _) => {
+                "the node has ignored `at` and read the present; it needs release 0.4.0 or later"
+            }
+        };
+        Err(ApiError::Unexpected { path: path.to_owned(), reason: reason.to_owned() })
+    }
+}
+
+impl KvApi {
+    /// Reads what a key had after a block; `None` if it had no value.
+    ///
+    /// # Errors
+    /// [`ApiError`]. After the code `Indexing` the same call goes on where the node has stopped.
+    pub async fn read_at(
+        &self,
+        map: &str,
+        key: &str,
+        at: At,
+        consistency: Option<Consistency>,
+    ) -> Result<Past<Option<RawResponse>>, ApiError> {
+        let path = format!("{}at={at}{}", place(map, key), level(consistency));
+        match self.call(Method::GET, &path, Vec::new(), &[]).await {
+            Ok(answer) => Past::of(&path, at, answer.at, Some(answer)),
+            Err(error) => match &error {
+                ApiError::Refused { details, .. } if is_no_key(&error) => {
+                    Past::of(&path, at, details.as_ref().and_then(|it| it["at"].as_u64()), None)
+                }
+                _ => Err(error),
+            },
+        }
+    }
+
+    /// Reads one page of what a map had after a block. Ask for the next one with the block of this one.
+    pub async fn list_at(
+        &self,
+        map: &str,
+        range: KeyRange<'_>,
+        limit: usize,
+        (at, consistency): (At, Option<Consistency>),
+    ) -> Result<Past<Listed>, ApiError> {
+        let path = format!("{}&at={at}", list_path(map, range, limit, consistency));
+        let page: Entries = self.get(&path).await?;
+        Past::of(&path, at, page.at, page.decode(&path)?)
+    }
+}

@@ -1,0 +1,87 @@
+//! Gathers the blocks of a proof about the past, a megabyte in each turn of the group's thread.
+
+use std::sync::Arc;
+
+use quorate_ledger::block::BlockHeader;
+use quorate_ledger::heads::Heads;
+use quorate_ledger::ids::BlockId;
+use quorate_ledger::proofs::proof::{Claim, Goal};
+use quorate_replica::blocks::query::prover::Draft;
+use tokio::time::Instant;
+
+use super::{ProveError, Proven, Question, Subject, Unproved, prove_for};
+use crate::groups::blocks::Group;
+use crate::groups::{AskError, Hosted};
+use crate::kv::past::{At, Unread, resolve};
+use crate::limits::{MAX_PAGE_TIME, MAX_PAST_TIME};
+use crate::stream::index::{Locked, Salt};
+
+/// How often a node looks for the block of a time if new blocks come meanwhile.
+const ATTEMPTS: usize = 4;
+
+/// Proves what a key had at some point, or without a key a whole map. It sets the subject of the question.
+pub async fn prove_at(
+    group: &Arc<Group>,
+    (map, key, at): (String, Option<Vec<u8>>, At),
+    question: Question,
+    nonce: Option<[u8; 32]>,
+) -> Result<(Proven, Option<Heads>), Unproved> {
+    let format = group.read(|ledger| Ok(ledger.view()?.format)).await?;
+    if !format.has_history() {
+        return Err(ProveError::OldFormat(format).into());
+    }
+    for _ in 0..ATTEMPTS {
+        let (block, until) = (resolve(group, at).await?, matches!(at, At::Time(_)));
+        let goal = Goal::Values { key: key.clone(), at: block, until };
+        let subject = Subject::Past { map: map.clone(), goal };
+        let answer = prove_for(group, Question { subject, ..question.clone() }, nonce).await?;
+        let (proof, next) = (&answer.0.proof, block.next());
+        let (Claim::Past(claim), At::Time(time)) = (&proof.claim, at) else { return Ok(answer) };
+        let is_missed = |header: &BlockHeader| header.id == next && header.timestamp <= time;
+        if !is_missed(proof.basis.block()) && !claim.blocks.iter().any(|it| is_missed(&it.header)) {
+            return Ok(answer);
+        }
+    }
+    Err(AskError::Busy.into())
+}
+
+/// Gives a draft about the past all blocks that it needs.
+pub(super) async fn gather(group: &Arc<Group>, draft: Draft) -> Result<Draft, Unproved> {
+    let mut draft = plan(group, draft).await?;
+    let begun = Instant::now();
+    while let Some(wanted) = draft.wanted() {
+        if begun.elapsed() > MAX_PAGE_TIME && draft.cut() {
+            break;
+        }
+        if begun.elapsed() > MAX_PAST_TIME {
+            return Err(Unread::TooFarBack.into());
+        }
+        let read = group.read(move |ledger| Ok(ledger.read_wanted(&wanted))).await?;
+        draft = aside(move || draft.take(read).map(|()| draft)).await?;
+    }
+    Ok(draft)
+}
+
+async fn plan(group: &Arc<Group>, mut draft: Draft) -> Result<Draft, Unproved> {
+    let Some(at) = draft.successors_after() else {
+        return aside(move || draft.plan(|_, _| None).map(|()| draft)).await;
+    };
+    let hosted = Hosted::Group(Arc::clone(group));
+    let (salt, head) = (Salt::of(&hosted), group.live().status.head);
+    let index = Locked::up_to(&hosted, head.0).await?.ok_or(Unread::Indexing)?;
+    let planned = index.read(move |index| {
+        let mut damage = Ok(());
+        let planned = draft.plan(|map, key| {
+            let next = index.at_or_after(&salt.hash(map, key), at.next().0);
+            next.map_err(|error| damage = Err(error)).ok()?.map(BlockId)
+        });
+        damage.map(|()| planned.map(|()| draft))
+    });
+    Ok(planned.await??)
+}
+
+async fn aside(
+    work: impl FnOnce() -> Result<Draft, ProveError> + Send + 'static,
+) -> Result<Draft, Unproved> {
+    Ok(tokio::task::spawn_blocking(work).await.map_err(|_| AskError::Stopped)??)
+}
