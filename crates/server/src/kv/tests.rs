@@ -17,6 +17,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use quorate_node::config::{NodeConfig, Restart};
 use quorate_node::kv::{Content, Error, Op, Terms};
 use quorate_node::node::NodeKind;
+use quorate_replica::cft::version_of;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -220,7 +221,10 @@ async fn batches_are_one_transaction_and_ranges_go_on_where_they_ended() {
     assert_eq!(done.status(), StatusCode::OK, "{:?}", done.body());
     let shown = value(&done);
     same_keys(&shown, "transaction_id status results");
-    assert_eq!(shown["results"], json!([{}, {}, {}, { "value": "b" }, {}]));
+    assert_eq!(
+        shown["results"],
+        json!([{}, {}, {}, { "value": "b", "version": version_of(b"b") }, {}])
+    );
     let ops =
         json!([put("e"), { "op": "cas", "map": "m", "key": "a", "expected": "x", "value": "y" }]);
     let refused = service.batch("/app/batch", json!({ "ops": ops })).await;
@@ -239,7 +243,7 @@ async fn batches_are_one_transaction_and_ranges_go_on_where_they_ended() {
     let part = service.good("/app/kv/m?from=b&to=c").await;
     assert_eq!(
         part["entries"],
-        json!([{ "key": STANDARD.encode("b"), "value": STANDARD.encode("b") }])
+        json!([{ "key": STANDARD.encode("b"), "value": STANDARD.encode("b"), "version": version_of(b"b") }])
     );
     for bad in ["limit=0", "limit=1001", "limit=x", "consistency=strong"] {
         let response = service.get(&format!("/app/kv/m?{bad}")).await;

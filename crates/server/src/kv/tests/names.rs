@@ -55,7 +55,11 @@ async fn a_key_without_a_place_in_a_path_is_named_in_the_query() {
             assert_eq!(service.put(&format!("{path}&absent=true"), "v").await.status(), 200);
             assert_eq!(service.get(&path).await.body(), "v");
             let listed = service.good(&format!("{root}/app/kv?map={map}&encoding=utf8")).await;
-            assert_eq!(listed["entries"], json!([{ "key": key, "value": "v" }]));
+            let version = super::version_of(b"v");
+            assert_eq!(
+                listed["entries"],
+                json!([{ "key": key, "value": "v", "version": version }])
+            );
             let removed =
                 service.call(axum::http::Method::DELETE, &path, &[], axum::body::Body::empty());
             assert_eq!(removed.await.status(), StatusCode::OK);

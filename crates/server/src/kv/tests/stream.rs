@@ -72,7 +72,8 @@ async fn a_stream_answers_every_request_by_its_id() {
     let gets: Vec<Value> = (0..200).map(|n| get(n, &format!("k{n}"))).collect();
     for (id, answer) in stream.ask(&gets).await {
         same_keys(&answer, "id transaction_id results");
-        assert_eq!(answer["results"], json!([{ "value": format!("v{id}") }]));
+        let version = super::version_of(format!("v{id}").as_bytes());
+        assert_eq!(answer["results"], json!([{ "value": format!("v{id}"), "version": version }]));
     }
     let mut coded = get(7, "azE=");
     coded["encoding"] = json!("base64");
@@ -94,6 +95,10 @@ async fn a_stream_goes_on_after_a_request_that_fails() {
         request
     };
     let cas = json!({ "op": "cas", "map": "m", "key": "k", "expected": "x", "value": "y" });
+    let rule = json!({ "action": "set", "map": "ruled", "expression": "new >= 0" });
+    let set = service.batch(&format!("/api/v1/group/{}/rules", service.gid), rule).await;
+    assert_eq!(set.status(), StatusCode::OK, "{:?}", set.body());
+    let breaks = json!({ "op": "add", "map": "ruled", "key": "k", "amount": -1 });
     let own = json!({ "op": "put", "map": "public:ccf.x", "key": "k", "value": "v" });
     let requests = [
         (with(1, "ops", json!([cas])), "PreconditionFailed", 412),
@@ -105,6 +110,7 @@ async fn a_stream_goes_on_after_a_request_that_fails() {
         (with(7, "idempotency_key", json!("with space")), "InvalidHeaderValue", 400),
         (with(8, "session", json!("x")), "InvalidInput", 400),
         (with(9, "encoding", json!("hex")), "InvalidInput", 400),
+        (with(20, "ops", json!([breaks])), "RefusedByRule", 403),
     ];
     let said: Vec<Value> = requests.iter().map(|(request, ..)| request.clone()).collect();
     let answers = stream.ask(&said).await;
