@@ -3,7 +3,6 @@
 use quorate_ledger::proto::{ParallelAction, ParallelItem, ParallelPart};
 use quorate_ledger::result::{Breach, BreachCause};
 use quorate_ledger::sealed;
-use quorate_ledger::state::Maps as _;
 use quorate_ledger::state::entry::Version;
 
 use super::values::{rule, write};
@@ -76,7 +75,7 @@ fn a_version_names_one_write_whatever_the_value_is() {
     let (put, delete) = (|key| write("m", key, Some("v")), |key| write("m", key, None));
     let keys = ["raced", "same", "again", "own", "gone"];
     assert_eq!(firms.block(0, &[trx(&keys.map(put))]), [DONE]);
-    let version = firms.state().version("m", b"raced").expect("a version");
+    let version = firms.state().entry("m", b"raced").expect("an entry").version;
     let set_if = |key: &str, version| MapWrite::set_if_version("m", key.as_bytes(), version, b"w");
     let cases = [
         (vec![set_if("raced", Version { place: 1, ..version })], FAILED),
