@@ -29,6 +29,7 @@ NOT_TRIED = [
     ("api-consortium.md", "a quota of 256 MiB", OF_OWNERS),
     ("api-consortium.md", "(at most 25,000)", OF_OWNERS),
     ("api-kv.md", "of more than 4 MiB of values", "crates/replica/src/cft/tests/versions.rs tests it"),
+    ("api-kv.md", "at most 64 letters", "no node makes a longer version; crates/server/src/kv/version.rs tests it"),
     ("api-kv.md", "The latest 16 votes", CACHE),
     ("api-kv.md", "| 1 to 3 | 409", NO_INPUT),
     ("api-past.md", "1 to 1000, default 100", "it is the parameter of /app/history, whose case is in maps_test.py"),

@@ -74,7 +74,15 @@ mod tests {
         for good in [r#""12.0""#, "12.0"] {
             assert_eq!(expected_version(&parts("", "if-match", good)), Ok(Some("12.0".into())));
         }
-        for bad in ["*", "", r#""""#, r#"W/"12.0""#, r#""12.0", "13.0""#, r#""12.0"#] {
+        for bad in [
+            "*",
+            "",
+            &"1".repeat(MAX_VERSION + 1),
+            r#""""#,
+            r#"W/"12.0""#,
+            r#""12.0", "13.0""#,
+            r#""12.0"#,
+        ] {
             assert!(expected_version(&parts("", "if-match", bad)).is_err(), "{bad}");
         }
         assert!(expected_version(&parts("version=12.0", "accept", "*/*")).is_err());
