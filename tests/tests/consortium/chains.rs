@@ -32,7 +32,8 @@ async fn settled(firms: &Consortium, node: &str) -> u64 {
         matches!(here["state"].as_str(), Some("up_to_date" | "no_member"))
             && here["final"].as_u64().unwrap_or(0) == here["height"]
     };
-    wait_ok("the chain", here, is_settled).await["height"].as_u64().expect("a height")
+    wait_ok("the chain", &here, is_settled).await;
+    here().await.expect("it answers")["final"].as_u64().unwrap_or(0)
 }
 
 #[tokio::test]
@@ -120,7 +121,7 @@ async fn the_founder_breaks_no_rule_of_a_chain() {
 async fn a_chain_over_a_cft_group_applies_its_rules() {
     let net = peers(1).await;
     let id = CftGroup::create(net.node("p1"), "trade").await.expect("a service").id;
-    let firms = Consortium { net, id, partners: Vec::new() };
+    let mut firms = Consortium { net, id, partners: Vec::new() };
     firms.at("p1", "para create trade store");
     firms.at("p1", "kv rules set store/stock 'new >= 0 && (old == null || new > old)'");
     settled(&firms, "p1").await;
