@@ -57,8 +57,11 @@ async fn show_current(api: &Api, group: &str) -> Result<Report> {
     let last = api.proof(group, "last").await?;
     let mut rows = table(["#", "producer", "made by trx"]).with_ids(&["producer", "made by trx"]);
     for (n, producer) in now.producers.iter().enumerate() {
-        let proof =
-            if producer.proof_trx_id.is_empty() { "genesis" } else { &producer.proof_trx_id };
+        let proof = match producer.proof_trx_id.as_str() {
+            "" if status.view == 0 => "genesis",
+            "" => "an election",
+            id => id,
+        };
         rows.add_row([
             &n.to_string(),
             &names::of(&now.names, &producer.producer_pubkey),

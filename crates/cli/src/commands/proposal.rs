@@ -15,7 +15,7 @@ use serde::{Deserialize as _, Serialize};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-pub use self::offline::write_for_owners;
+pub use self::offline::{NAMES_UNSIGNED, write_for_owners};
 use super::consensus::takeover;
 use crate::args::{OwnerFlags, ProposalCommand, VoteArgs, WaitFlags};
 use crate::error::{CliError, Result};

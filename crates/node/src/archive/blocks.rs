@@ -9,6 +9,7 @@ use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::keyring::Generations as _;
 use quorate_replica::api::PeerRef;
+use quorate_replica::blocks::admission::Admission;
 use quorate_replica::blocks::api::Input;
 use quorate_replica::blocks::query::Certified;
 use quorate_replica::blocks::wire::{CertifiedBytes, Inbound, InboundBlock};
@@ -124,7 +125,7 @@ pub async fn check(
 pub async fn fetch(place: &ArchiveStore, group: &Group) -> Result<(), ArchiveError> {
     let failed = |why: &str| ArchiveError::Group { group: group.id(), why: why.to_owned() };
     let parts = Parts::read(place, group.id()).await?;
-    if parts.last() <= group.live().status.head.0 {
+    if parts.last() <= group.live().status.head.0 || is_shut_out(group) {
         return Ok(());
     }
     let peer = PeerRef(Arc::from(&b"archive"[..]));
@@ -170,8 +171,11 @@ pub async fn fetch(place: &ArchiveStore, group: &Group) -> Result<(), ArchiveErr
                 now >= last
                     || (now > head && keys.in_force() > generation && keys.lacks().is_none())
             };
-            if !becomes(group, has_taken).await {
+            if !becomes(group, |group| has_taken(group) || is_shut_out(group)).await {
                 return Err(failed(&format!("it does not take block {last} of the archive")));
+            }
+            if is_shut_out(group) {
+                return Ok(());
             }
             if group.live().status.head < last {
                 break;
@@ -181,6 +185,12 @@ pub async fn fetch(place: &ArchiveStore, group: &Group) -> Result<(), ArchiveErr
             return Err(damaged("it lacks blocks that the manifest promises"));
         }
     }
+}
+
+/// Whether this node's member is removed, and has no key for the next block.
+fn is_shut_out(group: &Group) -> bool {
+    let status = &group.live().status;
+    status.lacks_key.is_some() && matches!(status.admission, Some(Admission::Removed(_)))
 }
 
 /// Waits until something holds for the group. Returns `false` if the group makes no progress before that.

@@ -119,6 +119,7 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
     let silent = |why| finding("held_back", Unready, "orders nothing on this node", why);
     let waiting = standstill(facts).map(|wait| of_wait(facts, wait));
     let joins = facts.joining && waiting.is_none() && facts.wrong_seed.is_none();
+    let is_removed = matches!(facts.admission, Some(Admission::Removed(_)));
     let all = [
         facts.forked.then(forked),
         facts.other_history.then(other_history),
@@ -127,7 +128,7 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
         facts.retired.then(retired),
         facts.wrong_seed.as_deref().map(wrong_seed),
         facts.refused.then(refused),
-        facts.lacks_key.map(no_key),
+        facts.lacks_key.filter(|_| !is_removed).map(no_key),
         facts.admission.as_ref().filter(|why| why.has_failed()).map(turned_away),
         facts.behind.map(|behind| of_lag(facts, behind)),
         waiting,

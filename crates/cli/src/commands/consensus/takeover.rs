@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::args::{SignArgs, TakeoverArgs};
 use crate::commands::keys;
-use crate::commands::proposal::write_for_owners;
+use crate::commands::proposal::{NAMES_UNSIGNED, write_for_owners};
 use crate::commands::trx::write_json;
 use crate::error::{CliError, Result};
 use crate::output::{Report, inline, print_note, spinner};
@@ -111,7 +111,7 @@ pub fn sign(args: &SignArgs, (file, mut draft): (TakeoverFile, TakeoverDraft)) -
     let names: BTreeMap<_, _> = names.collect();
     let (words, group) = (draft.words(|key| Names::Claimed(&names).key(key)), draft.header().group);
     print_note(&format!(
-        "a takeover in group {group}\n  {}\nsign only one file for block {}, and only one from a node that you trust",
+        "a takeover in group {group}\n  {}\n{NAMES_UNSIGNED}\nsign only one file for block {}, and only one from a node that you trust",
         words.join("\n  "),
         draft.header().id
     ));

@@ -14,6 +14,10 @@ use crate::commands::trx::write_json;
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note, utc};
 
+/// The warning for whoever signs a file.
+pub const NAMES_UNSIGNED: &str =
+    "no signature covers the names of members in this file: compare the keys";
+
 /// Writes the file of a node's answer, and says what to do with it.
 pub fn write(path: &Path, file: Option<&ProposalFile>, group: &str) -> Result<()> {
     let file =
@@ -31,7 +35,7 @@ pub fn write_for_owners(path: &Path, file: &impl serde::Serialize, group: &str) 
     write_json(path, file)?;
     let path = path.display();
     print_note(&format!(
-        "wrote {path}; an owner signs it without a node, and any member hands it in:\n  \
+        "wrote {path}; an owner signs it without a node, and then it is handed in:\n  \
          quorate proposal sign {path} --key-file KEY\n  quorate proposal approve {group} {path}"
     ));
     Ok(())
@@ -75,7 +79,7 @@ fn words(file: &govern::ProposalFile) -> String {
             json!(vote.verdict).as_str().unwrap_or_default()
         );
     }
-    text + "\nno signature covers the names of members in this file: compare the keys"
+    text + "\n" + NAMES_UNSIGNED
 }
 
 /// `quorate proposal sign`. It shows the words before it asks for the password.
