@@ -52,8 +52,12 @@ impl Consortium {
 
     /// Starts the nodes, and lets `p1` create the group with these flags.
     pub async fn create(nodes: usize, flags: &str) -> Self {
-        let mut firms =
-            Self { net: peers(nodes).await, id: String::new(), partners: vec!["p1".to_owned()] };
+        Self::create_on(peers(nodes).await, flags)
+    }
+
+    /// As [`Self::create`], with nodes that run.
+    pub fn create_on(net: Net, flags: &str) -> Self {
+        let mut firms = Self { net, id: String::new(), partners: vec!["p1".to_owned()] };
         firms.id =
             field(&firms.at("p1", &format!("group create --name trade {flags}")), "group_id")
                 .to_owned();

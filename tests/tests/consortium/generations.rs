@@ -136,3 +136,38 @@ async fn a_newcomer_reads_all_generations_also_alone_and_from_its_backup() {
     assert_eq!(outcome(&words(&format!("{verify} --keys {keys}"))).1["result"], "fixed");
     assert_eq!(firms.net.run(&words(&verify))["result"], "fixed");
 }
+
+#[tokio::test]
+async fn the_archive_of_a_private_consortium_serves_members_across_a_new_key_and_no_removed_one() {
+    let place = tempfile::tempdir().expect("a directory");
+    let archive = utf8(place.path());
+    let net = peers_with(3, &[("archive.to", archive)]).await;
+    let mut firms = Consortium::create_on(net, "--consortium --private --as 'Alice GmbH'");
+    firms.admit("p2", "writer").await;
+    firms.at("p1", "kv put plans first shared");
+    firms.agree("group remove trade 'Bob Ltd'");
+    firms.at("p1", "kv put plans second confidential");
+    firms.admit("p3", "writer").await;
+    firms.at("p3", "kv put plans third later");
+    firms.level(&["p3"]).await;
+    assert_eq!(firms.at("p1", "kv get plans third")["value"], "later");
+    assert!(firms.refused("p3", "kv get plans second").contains("not encrypted to this node"));
+
+    for node in ["p1", "p3", "p2"] {
+        firms.at(node, "archive");
+    }
+    assert_eq!(firms.at("p2", "kv get plans first")["value"], "shared");
+    firms.refused("p2", "kv get plans second");
+    assert_eq!(firms.at("p2", "group status trade")["health"]["state"], "retired");
+
+    // The newcomer has no wrap of the first key, and nobody is left whom it could ask.
+    let (peer, dir) = (firms.net.node("p3").info().peer_id.clone(), firms.net.data_dir("p3"));
+    firms.net.stop().await;
+    std::fs::remove_dir_all(&dir).expect("removed");
+    let restore = ["restore", "--from-archive", archive, "--node", &peer, "--data-dir", &dir];
+    firms.net.with_password(&restore).succeeded();
+    firms.net.restart("p3").await;
+    let read = async || firms.read("p3", "kv get plans third");
+    wait_for("the last value", read, |value| value.trim() == "later").await;
+    firms.net.stop_node("p3").await;
+}

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_crypto::member::MemberPublicKey;
 use quorate_tests::prelude::*;
 
 use super::firms::{Consortium, field};
@@ -30,6 +33,32 @@ fn commands(heading: &str) -> Vec<(String, String)> {
     lines.map(|(line, comment)| (line.trim().replace('"', "'"), comment.to_owned())).collect()
 }
 
+/// Bob changes the file of his takeover, so that it seems to leave Carol as the producer.
+async fn the_notary_sees_through_lies(firms: &Consortium) {
+    let true_file = std::fs::read(firms.net.file("first.json")).expect("a file");
+    let true_file: Value = serde_json::from_slice(&true_file).expect("JSON");
+    // The words come before the key is opened.
+    let shown = |file: &Value| {
+        std::fs::write(firms.net.file("lie.json"), file.to_string()).expect("written");
+        firms.read("p2", "proposal sign lie.json --key-file absent.key")
+    };
+    let (bob, mut file) = (firms.key("p2").await, true_file.clone());
+    file["names"][&bob] = "Carol SA 2".into();
+    let words = shown(&file);
+    assert!(
+        words.contains(&format!("(key {bob})")) && words.contains("compare the keys"),
+        "{words}"
+    );
+
+    let (bob, mut file) = (bob.parse::<MemberPublicKey>().expect("a key"), true_file);
+    let mut bytes = STANDARD.decode(field(&file, "takeover")).expect("base64");
+    let at = bytes.windows(33).rposition(|part| part == bob.as_bytes()).expect("the producer");
+    bytes[at] ^= 1;
+    file["takeover"] = STANDARD.encode(bytes).into();
+    let words = shown(&file);
+    assert!(words.contains("error: lie.json") && !words.contains("End the view"), "{words}");
+}
+
 impl Reader {
     /// Types the commands under a heading. The last ones must leave the members of these nodes as producers.
     async fn follow(&mut self, heading: &str, producers: &[&str]) {
@@ -41,6 +70,7 @@ impl Reader {
                 self.firms.partners.retain(|partner| producers.contains(&partner.as_str()));
                 self.firms.level(&[]).await;
             }
+            self.interfere(&line).await;
             if line.contains(" ID") && !self.values.contains_key("ID") {
                 let (api, group) = (self.firms.net.api(node), &self.firms.id);
                 let open = |all: &Value| all["proposals"][0]["status"] == "open";
@@ -92,6 +122,30 @@ impl Reader {
             command.wait_with_output().expect("it ends").succeeded();
         }
         self.goes_on(producers).await;
+    }
+
+    /// Causes, before some commands, the troubles that the page names.
+    async fn interfere(&mut self, line: &str) {
+        let firms = &mut self.firms;
+        if line == "group remove trade 'Alice GmbH'" {
+            for node in ["p1", "p2", "p4"] {
+                firms.ordered_by(node, &["p1", "p2", "p4", "p5"]).await;
+            }
+            firms.net.kill("p5");
+        } else if line == "consensus show trade" {
+            let warning = "which still orders and reads new blocks: \"Alice GmbH\"\n";
+            let status = async || firms.read("p2", "group status trade");
+            wait_for("the warning", status, |status| status.contains(warning)).await;
+            firms.net.restart("p5").await;
+        } else if line.starts_with("consensus takeover") {
+            let waiting = firms.at("p2", "consensus takeover trade --out first.json");
+            the_notary_sees_through_lies(firms).await;
+            let give_up = |hash: &str| format!("consensus takeover trade --give-up-vote {hash}");
+            assert!(firms.refused("p2", &give_up(&"0".repeat(64))).contains("no takeover waits"));
+            firms.at("p2", &give_up(field(&waiting["takeover"], "block_hash")));
+            let stale = firms.refused("p2", "proposal approve trade first.json");
+            assert!(stale.contains("waits for no signatures"), "{stale}");
+        }
     }
 
     /// Checks that these nodes order, that each can write, and that they have the first write.
