@@ -8,7 +8,7 @@ use quorate_ledger::anchor::Anchor;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::heads::Heads;
 use quorate_ledger::ids::BlockId;
-use quorate_ledger::proofs::proof::{Proof, ProvedClaim, Relation};
+use quorate_ledger::proofs::proof::{Facts, Proof, ProvedClaim, Relation};
 use quorate_ledger::proofs::{Content, Encoded, Level, ProofFile, Trust};
 use quorate_ledger::seed::Seed;
 use serde_json::Value;
@@ -29,14 +29,19 @@ struct Golden {
     pair: Vec<Anchor>,
 }
 
-/// A block's hash, a map, a key, and the text of its version.
+/// A block's hash, a map, a key, and the text of its version or of the earlier block that a claim is about.
 type Place = (Digest, String, Vec<u8>, Option<String>);
 
 fn values(proved: &ProvedClaim) -> impl Iterator<Item = (Place, &Content)> {
-    let open = proved.facts.keys().iter().filter(|fact| fact.content != Content::Unreadable);
-    open.map(|fact| {
-        let version = fact.version.map(|version| version.to_string());
-        ((proved.block.hash(), fact.map.clone(), fact.key.clone(), version), &fact.content)
+    let (writes, at) = match &proved.facts {
+        Facts::History(history) => (&history.writes[..], None),
+        Facts::Past(past) => (&[][..], Some(format!("at {}", past.at.id))),
+        _ => (&[][..], None),
+    };
+    let facts = proved.facts.keys().iter().chain(writes.iter().map(|write| &write.entry));
+    facts.filter(|fact| fact.content != Content::Unreadable).map(move |fact| {
+        let when = at.clone().or(fact.version.map(|version| version.to_string()));
+        ((proved.block.hash(), fact.map.clone(), fact.key.clone(), when), &fact.content)
     })
 }
 

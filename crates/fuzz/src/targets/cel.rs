@@ -4,6 +4,8 @@ use quorate_cel::{Budget, Fault, Rule, Scope, Transaction, Type, Write};
 use quorate_replica::limits::MAX_TRX_UNITS;
 use serde_json::Value;
 
+use crate::fixtures::golden;
+
 /// The value as JSON, and the units that it has cost.
 fn evaluate(rule: &Rule, new: &[u8], units: u64) -> (Result<(Type, String), Fault>, u64) {
     let writes = &[Write { map: "m", key: b"k", old: Some(b"7"), new: Some(new) }];
@@ -61,7 +63,10 @@ pub fn check(input: &[u8]) {
     }
 }
 
+/// The cases of the golden file, and some that combine many operators.
 pub fn seeds() -> Vec<Vec<u8>> {
+    let golden = String::from_utf8(golden::bytes("crates/cel/golden.txt")).expect("it is text");
+    let cases = golden.lines().filter_map(|line| line.split_once(" => "));
     [
         "new != null && new >= old || !(key in ['k', \"\\u00e9\"]) ? -0x10 % 3 : 1.5e3 / 2.0\0-500",
         "has(new.a) && new.a.exists_one(x, x == 1) && new.map(k, k + 'x').size() > 0\0{\"a\":[1,2.5e-3,null],\"b\\n\":true}",
@@ -69,5 +74,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         "string(timestamp(new) + duration('1h1.5s')) + string((time - time).getHours())\0\"2024-02-29T23:59:59.5+02:00\"",
     ]
     .map(Vec::from)
-    .into()
+    .into_iter()
+    .chain(cases.map(|(case, _)| case.replacen(" <- ", "\0", 1).into_bytes()))
+    .collect()
 }

@@ -1,6 +1,7 @@
 //! Proposals, votes and joins: their decoders, their words, and their execution.
 
 use prost::Message as _;
+use quorate_crypto::hash::Digest;
 use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::codec::Canonical;
 use quorate_ledger::format::Format;
@@ -78,9 +79,16 @@ fn approved(bytes: &[u8]) {
     }
 }
 
-fn draft(state: &State, acts: Vec<Act>) -> Option<Proposal> {
+/// The act that sets a rule, or removes it.
+pub(super) fn rule(map: &str, prefix: &str, expression: Option<&str>) -> Act {
+    let coverage = govern::Coverage { map: map.to_owned(), prefix: prefix.to_owned() };
+    Act::Rule { coverage, expression: expression.map(str::to_owned) }
+}
+
+pub(super) fn draft(state: &State, acts: Vec<Act>) -> Option<Proposal> {
     let (proposer, memo) = (member_key(0).public(), "memo".to_owned());
-    let draft = Draft { group: GROUP, nonce: [0; 16], proposer, expiry: NOW_NS, acts, memo };
+    let expiry = NOW_NS + govern::DEFAULT_LIFETIME_NS;
+    let draft = Draft { group: GROUP, nonce: [0; 16], proposer, expiry, acts, memo };
     draft.into_proposal(state, Owners::founder(proposer)).ok()
 }
 
@@ -100,19 +108,29 @@ pub fn seeds() -> Vec<Vec<u8>> {
         Act::Owners(Owners::founder(member_key(0).public())),
         Act::Invite { key: member_key(5).public(), invitation },
         Act::Quota { account: None, bytes: Some(1) },
-        Act::Rule { coverage: govern::Coverage::all(), expression: Some("new >= 0".into()) },
+        Act::Quota { account: Some([1; 20]), bytes: None },
     ];
+    let rules = vec![
+        rule("*", "", Some("new >= 0")),
+        rule("public:map", "k", Some("old == null && sender.name == \"Ann\"")),
+        rule("side/*", "", Some("writes.all(w, w.new != get(w.map, w.key))")),
+        rule("public:map", "k", None),
+    ];
+    let nodes = vec![Act::Nodes { trust: vec![Digest([1; 32])], retire: vec![Digest([2; 32])] }];
     let item = |item: &ParallelItem| {
         Act::of_trx(TrxType::Parallel, &item.encode_to_vec()).expect("an item")
     };
     let items = parallel_items().iter().map(|one| vec![item(one)]).collect::<Vec<_>>();
     let join = Join::sign(GROUP, &member_key(5), &member_key(6), encrypt_key);
     let application = Application::sign(GROUP, &[0; 20], &member_key(6), name("till"));
+    let vote = govern::Vote::sign(&member_key(0), &Digest::default(), govern::Verdict::Reject);
     let mut seeds = vec![
         tagged(0, Message::Join(Box::new(join)).to_bytes()),
         tagged(0, Message::Register(Box::new(application)).to_bytes()),
+        tagged(0, Message::Unregister([1; 20]).to_bytes()),
+        tagged(0, Message::Vote { proposal: Digest::default(), vote }.to_bytes()),
     ];
-    for acts in [closing, others].into_iter().chain(items) {
+    for acts in [closing, others, rules, nodes].into_iter().chain(items) {
         let proposal = draft(&state, acts).expect("a proposal");
         let mut file = ProposalFile::new(proposal.clone(), &[], &state);
         file.sign(&member_key(0), govern::Verdict::Approve).expect("the owner signs");

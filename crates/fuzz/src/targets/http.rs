@@ -19,10 +19,12 @@ use crate::input::{join, parts, tagged};
 
 /// The ends of the routes with side effects that the fuzzer may call. All routes with `GET` are
 /// allowed besides, except the one that stops the node.
-const WRITES: [&str; 22] = [
+const WRITES: [&str; 24] = [
     "/app/kv",
     "/app/kv/{map}/{key}",
     "/app/batch",
+    "/rules/test",
+    "/rules/check",
     "/node/members/plan",
     "/tools/pubkeytoaddr",
     "/tools/seedurlextend",
@@ -45,7 +47,7 @@ const WRITES: [&str; 22] = [
 ];
 
 /// The headers that the API reads, with a usual value each.
-const HEADERS: [(&str, &str); 12] = [
+const HEADERS: [(&str, &str); 13] = [
     ("authorization", "Bearer a.b.c"),
     ("origin", "http://localhost:3000"),
     ("host", "localhost:8002"),
@@ -58,6 +60,7 @@ const HEADERS: [(&str, &str); 12] = [
     ("content-type", "text/plain"),
     ("x-quorate-session", "2.3"),
     ("want-repr-digest", "sha-256=1"),
+    ("if-match", "\"1.0\""),
 ];
 
 /// A request may ask the node to wait for a commit. The target waits this long for the status.
@@ -161,6 +164,7 @@ fn example(name: &str, schema: &Value) -> Value {
         ("trx_id" | "start_trx", _) => json!("TRX"),
         ("transaction_id", _) => json!("2.3"),
         ("map" | "key", _) => json!(name),
+        ("expression", _) => json!("new >= 0"),
         ("ops", _) => operations(),
         ("seed", _) => json!(golden::proof_text("poa/seed.txt").trim()),
         _ if name.contains("pubkey") || name == "member" => json!(group::member_key(0).public()),
@@ -178,6 +182,7 @@ fn operations() -> Value {
         { "op": "cas", "map": "map", "key": "key", "expected": "value", "value": "next" },
         { "op": "get", "map": "map", "key": "key" },
         { "op": "delete", "map": "map", "key": "other" },
+        { "op": "add", "map": "map", "key": "count", "amount": -1 },
     ])
 }
 
@@ -249,9 +254,11 @@ pub fn websocket_seeds() -> Vec<Vec<u8>> {
     let write = json!({ "id": 1, "ops": operations(), "wait": "committed", "timeout_ms": 50, "idempotency_key": "once" });
     let get = json!([{ "op": "get", "map": "map", "key": "a2V5" }]);
     let read = json!({ "id": 2, "ops": get, "encoding": "base64", "consistency": "local", "session": "2.3" });
+    let set = json!([{ "op": "set_if_version", "map": "map", "key": "key", "version": "1.0", "value": "1" }]);
+    let set = json!({ "id": 3, "ops": set });
     (0..2)
         .flat_map(|group| {
-            [tagged(group, format!("{write}\n{read}")), tagged(group, read.to_string())]
+            [tagged(group, format!("{write}\n{read}\n{set}")), tagged(group, read.to_string())]
         })
         .collect()
 }

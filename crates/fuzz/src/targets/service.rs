@@ -8,8 +8,13 @@ use quorate_consensus::raft::{Entry, EntryKind, NodeId, RaftMessage};
 use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::ccf::validate::EcVerifier;
 use quorate_ledger::ccf::{Notary as _, TxId, Validator};
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::govern::Message;
+use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::TrxType;
+use quorate_ledger::state::State;
 use quorate_replica::cft::api::{Command, Input, MemberChange, PeerRef, Reply, Ticket, TxStatus};
+use quorate_replica::cft::version_of;
 use quorate_replica::cft::wire::{Introduction, JoinAnswer, JoinRequest, Packet};
 use quorate_replica::kv::{Code, Consistency, Error, Op, OpResult};
 
@@ -118,8 +123,7 @@ fn commands() -> Vec<Command> {
         Command::Nominate,
     ];
     for (number, item) in (1..).zip(super::transactions::parallel_items()) {
-        let (id, now) =
-            (quorate_ledger::ids::TrxId::from_random([number; 16]), START_MS as i64 * 1_000_000);
+        let (id, now) = (TrxId::from_random([number; 16]), START_MS as i64 * 1_000_000);
         let trx = quorate_ledger::trx::build(
             &group::member_key(0),
             GROUP,
@@ -157,6 +161,7 @@ pub fn packets() -> Vec<Vec<u8>> {
     let (error, status) = (Error::new(Code::InvalidInput, "why"), TxStatus::Committed);
     let results = vec![
         OpResult::Done,
+        OpResult::Sum(-1),
         OpResult::Value(None),
         OpResult::Range(vec![(vec![1], [2].into())], true),
     ];
@@ -191,9 +196,30 @@ pub fn packets() -> Vec<Vec<u8>> {
     packets.iter().map(|packet| packet.encode(GROUP).to_vec()).collect()
 }
 
+/// The founder sets a rule, and clients add and expect a version under it.
+fn ruled() -> Vec<u8> {
+    let (founder, rule) = (group::member_key(0), super::govern::rule("map", "", Some("new >= 0")));
+    let proposal = super::govern::draft(&State::new(), vec![rule]).expect("a proposal");
+    let (payload, id) =
+        (Message::propose(&founder, proposal).to_bytes(), TrxId::from_random([1; 16]));
+    let trx = quorate_ledger::trx::build(&founder, GROUP, TrxType::Govern, payload, id, 0, 0);
+    let add = |amount| Op::Add { map: "map".into(), key: vec![2], amount };
+    let (version, value) = (version_of(b"5").into(), Some(b"7".as_slice().into()));
+    let ops = [
+        Op::Signed(trx.encode_to_vec().into()),
+        add(5),
+        Op::SetIfVersion { map: "map".into(), key: vec![2], version, value },
+        add(-8),
+    ];
+    let forward =
+        |(number, op)| Packet::Forward(vec![(1, write(vec![op], number))]).encode(GROUP).to_vec();
+    join(&(1..).zip(ops).map(forward).collect::<Vec<_>>())
+}
+
 pub fn seeds() -> Vec<Vec<u8>> {
     let packets = packets();
     let mut seeds: Vec<_> = packets.iter().map(|packet| join(&[&packets[0], packet])).collect();
     seeds.push(join(&packets[packets.len() - super::transactions::parallel_items().len()..]));
+    seeds.push(ruled());
     seeds
 }

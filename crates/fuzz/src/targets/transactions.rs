@@ -8,30 +8,36 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::announce::{self, Announcement};
-use quorate_ledger::block::{Block, BlockHeader, Roots, trx_tree};
+use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::format::Format;
+use quorate_ledger::govern::{self, Message};
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::{BlockId, Epoch, TrxId};
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AnnounceType, AppConfigItem, ChainConfigItem, ChainConfigType,
-    ChainSendTrxRuleListItem, CommitteeAction, CommitteeItem, MapWriteOp, ParallelAction,
-    ParallelItem, ParallelOutcome, ParallelPart, SetTrxAuthModeItem, TrxType, UpdGroupUserItem,
-    WritersItem,
+    ChainSendTrxRuleListItem, CommitteeAction, CommitteeItem, MapWrite, MapWriteBatch, MapWriteOp,
+    ParallelAction, ParallelItem, ParallelOutcome, ParallelPart, SetTrxAuthModeItem, TrxType,
+    UpdGroupUserItem, WritersItem,
 };
 use quorate_ledger::state::State;
+use quorate_ledger::state::entry::Version;
 use quorate_ledger::trx;
 use quorate_ledger::view::View;
+use quorate_replica::blocks::block_maker::{self, Head};
 use quorate_replica::executor::parallel::{self, Founded};
 use quorate_replica::executor::proposal::Proposal;
 use quorate_replica::executor::{self, LedgerLookup, Parent, RuleContext};
 use quorate_testbed::keyed::KeyedGeneration;
 use quorate_testbed::signatures;
 
+use super::govern::{draft, rule};
 use crate::fixtures::group::{self, GROUP, member_key};
 use crate::fixtures::{START_MS, rng};
 use crate::input::{join, parts};
 
 const NOW_NS: i64 = START_MS as i64 * 1_000_000;
+/// The bit of an input's first byte for block format 5.
+const WITH_HISTORY: u8 = 16;
 
 thread_local! {
     /// The view and the state of a `poa` and a `bft` group of four.
@@ -58,6 +64,9 @@ fn state_after(input: &[u8]) -> Option<State> {
     }
     view.format =
         Format(Format::WITH_REFUSALS.0 - (kind >> 2 & 3)).max(view.protocol.first_format());
+    if kind & WITH_HISTORY != 0 {
+        view.format = Format::WITH_HISTORY;
+    }
     for (number, part) in (0..).zip(parts(trxs)) {
         let Some(trx) = transaction(&descriptor, number, part) else { continue };
         let ground =
@@ -78,21 +87,10 @@ fn state_after(input: &[u8]) -> Option<State> {
         if plan.trxs.is_empty() {
             continue;
         }
-        let header = BlockHeader {
-            group: GROUP,
-            id: id.next(),
-            epoch,
-            view: view.number,
-            previous: Digest::default(),
-            trx_root: trx_tree(&plan.trxs).root(),
-            trx_count: 1,
-            write_set: plan.writes.digest(),
-            last_checkpoint: BlockId(0),
-            last_view_change: view.parent.0,
-            timestamp: plan.timestamp,
-            roots: Roots::new(view.format, &plan.results, plan.next_view.as_ref()),
-        };
-        let block = Block { header, trxs: plan.trxs, results: plan.results, salting: None };
+        let (hash, last_view_change) = (Digest::default(), view.parent.0);
+        let head = Head { id, hash, timestamp: NOW_NS, view: view.number, epoch, last_view_change };
+        let block =
+            block_maker::build(&view, (&head, Default::default()), epoch, plan.clone(), None).block;
         let Ok(replayed) =
             executor::replay::<KeyedGeneration, _>(&ground, &view, parent(), &block, &ledger);
         assert_eq!(replayed.err(), None, "a follower refuses the block of a producer");
@@ -134,6 +132,9 @@ fn signed(key: &MemberKey, kind: TrxType, payload: &[u8]) -> Option<Vec<u8>> {
             (item.hash, item.signature) =
                 (item.digest().0.to_vec(), key.sign(&item.digest()).0.to_vec());
             Some(item.encode_to_vec())
+        }
+        TrxType::Govern => {
+            Some(Message::propose(key, govern::Proposal::from_bytes(payload).ok()?).to_bytes())
         }
         _ => None,
     }
@@ -265,13 +266,42 @@ fn settings() -> Vec<Vec<u8>> {
     ]
 }
 
+/// Sums, versions and a write to a chain under rules, for block format 5.
+fn ruled() -> Vec<u8> {
+    let write = |entries| part(1, TrxType::MapWrite, &MapWriteBatch { entries });
+    let add = |amount| MapWrite::add("stock", b"key", amount);
+    let first = Version { block: BlockId(101), place: 0 };
+    let rules = vec![
+        rule("stock", "k", Some("new >= 0 && (old == null || get('stock', key) == old)")),
+        rule("*", "", Some("writes.all(w, size(w.key) < 9) && sender.key != ''")),
+        rule("side/*", "", Some("new != null")),
+    ];
+    let proposal = draft(&State::new(), rules).expect("a proposal").to_bytes();
+    let mut chain = parallel_items();
+    let entries = vec![add(1)];
+    chain[1]
+        .parts
+        .push(ParallelPart { title: String::new(), writes: Some(MapWriteBatch { entries }) });
+    chain[1].parts[0].writes.iter_mut().for_each(|batch| batch.entries.push(add(2)));
+    let story = [
+        write(vec![add(5)]),
+        [&[0, TrxType::Govern as u8], &proposal[..]].concat(),
+        write(vec![MapWrite::set_if_version("stock", b"key", first, b"7")]),
+        write(vec![add(-8)]),
+        write(vec![add(i64::MAX), add(i64::MIN)]),
+    ];
+    let chain = chain[..2].iter().map(|item| part(0, TrxType::Parallel, item));
+    join(&story.into_iter().chain(chain).collect::<Vec<_>>())
+}
+
 pub fn seeds() -> Vec<Vec<u8>> {
     let _signatures = signatures::stand_in();
     let items: Vec<_> =
         parallel_items().iter().map(|item| part(0, TrxType::Parallel, item)).collect();
     let proofs = group::scenes()[0].begin().members[0].driver.ledger().proofs().expect("proofs");
-    let others = [join(&items[..8]), join(&items), part(0, TrxType::Consensus, &proofs[0])];
+    let others =
+        [join(&items[..8]), join(&items), part(0, TrxType::Consensus, &proofs[0]), ruled()];
     let stories: Vec<_> = committee().into_iter().chain(settings()).chain(others).collect();
-    let kinds = [0, 1, 2, 12].into_iter();
+    let kinds = [0, 1, 2, 12, WITH_HISTORY | 1].into_iter();
     kinds.flat_map(|kind| stories.iter().map(move |story| [&[kind], &story[..]].concat())).collect()
 }
