@@ -270,6 +270,9 @@ bench: program ## The figures of docs/develop/benchmarks.md.
 	$(PROGRAM) bench load --seconds 10 --write docs/develop/benchmarks.md
 	$(PROGRAM) bench kv --kill-leader --retire-leader --write docs/develop/benchmarks.md
 	$(PROGRAM) bench kv --wire http1 --clients 64,256 --write docs/develop/benchmarks.md
+	$(PROGRAM) bench rules throughput --write docs/develop/benchmarks.md
+	$(PROGRAM) bench rules block --write docs/develop/benchmarks.md
+	$(PROGRAM) bench rules history --write docs/develop/benchmarks.md
 	$(PROGRAM) bench state --proof target/proof.json --write docs/develop/benchmarks.md
 	cd web && npm ci && npm run bench -- ../target/proof.json --write ../docs/develop/benchmarks.md
 
@@ -287,6 +290,10 @@ sim-long: program ## Ten thousand seeds of the simulator for each protocol, and 
 	$(PROGRAM) sim --protocol bft --consortium --faulty 0 --nodes 3 --late --seeds 1000
 	$(PROGRAM) sim --protocol bft --consortium --faulty 0 --nodes 2 --seeds 1000
 	$(PROGRAM) sim --protocol poa --consortium --seeds 1000
+	$(PROGRAM) sim --protocol bft --rules --seeds 1000
+	$(PROGRAM) sim --protocol bft --rules --consortium --faulty 0 --nodes 3 --late --seeds 500
+	$(PROGRAM) sim --protocol poa --rules --seeds 500
+	$(PROGRAM) sim --protocol cft --rules --seeds 1000
 	$(PROGRAM) sim --protocol poa --chains --seeds 1000
 	$(PROGRAM) sim --protocol bft --chains --seeds 1000
 	$(PROGRAM) sim --protocol cft --chains --seeds 1000

@@ -131,3 +131,13 @@ fn the_cost_of_the_root_is_measured() {
     }
     assert!(said["upgrade_ms"].as_f64() > Some(0.0), "{said}");
 }
+
+#[test]
+fn the_costs_of_a_rule_and_of_a_history_are_measured() {
+    let sizes = "--keys 100 --nodes 1 --clients 2 --rounds 1 --seconds 1 --versions 2";
+    let said =
+        json_of(&quorate(&words(&format!("bench rules throughput history {sizes} --output json"))));
+    for pair in [&said["throughput"][1]["per_second"], &said["history"]["median_ms"]] {
+        assert!(pair[0].as_f64() > Some(0.0) && pair[1].as_f64() > Some(0.0), "{said}");
+    }
+}

@@ -29,7 +29,9 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 pub use self::backup::{BackupArgs, BackupLedgers, RestoreArgs};
-pub use self::bench::{BenchCommand, KvArgs, KvSystem, KvWire, LedgerArgs, LoadArgs, StateArgs};
+pub use self::bench::{
+    BenchCommand, KvArgs, KvSystem, KvWire, LedgerArgs, LoadArgs, RulesArgs, RulesPart, StateArgs,
+};
 pub use self::cft::{ChangeFlags, MemberCommand, RecoverArgs};
 pub use self::committee::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};
 pub use self::consortium::{

@@ -18,6 +18,60 @@ pub enum BenchCommand {
     /// Measure what block format 5 costs in throughput, memory and start time, and how long a
     /// proof of a value takes.
     State(StateArgs),
+    /// Measure what a rule costs in throughput, how long the most expensive block takes, and how
+    /// long a client verifies the history of a key.
+    Rules(RulesArgs),
+}
+
+/// A measurement of `bench rules`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub enum RulesPart {
+    /// Writes per second with and without a rule.
+    Throughput,
+    /// The execution of the most expensive blocks, without nodes.
+    Block,
+    /// The history of a key, in a short and a ten times longer ledger.
+    History,
+}
+
+impl RulesPart {
+    /// Its name.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Throughput => "throughput",
+            Self::Block => "block",
+            Self::History => "history",
+        }
+    }
+}
+
+/// Flags of `bench rules`.
+#[derive(Args, Clone, Debug)]
+pub struct RulesArgs {
+    /// What to measure.
+    #[arg(value_enum, default_values = ["throughput", "block", "history"])]
+    pub parts: Vec<RulesPart>,
+    /// Number of keys that the loads write.
+    #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    pub keys: u64,
+    /// Number of producers in a group.
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=16))]
+    pub nodes: u16,
+    /// Number of clients, each with one request in flight.
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    pub clients: u64,
+    /// How often each measurement is repeated.
+    #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u16).range(1..=100))]
+    pub rounds: u16,
+    /// Length of each load in seconds.
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    pub seconds: u64,
+    /// Number of writes to the key whose history is verified.
+    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u16).range(1..))]
+    pub versions: u16,
+    /// Write each result into its section `rules-PART` of this Markdown file.
+    #[arg(long, value_name = "FILE")]
+    pub write: Option<PathBuf>,
 }
 
 /// Flags of `bench state`.

@@ -7,6 +7,7 @@ mod ledger;
 mod load;
 mod per_post;
 pub(crate) mod process_usage;
+mod rules;
 mod signature_limit;
 pub mod signed;
 mod state;
@@ -24,6 +25,7 @@ pub async fn run(command: BenchCommand) -> Result<Report> {
         BenchCommand::Load(args) => load::run(&args).await,
         BenchCommand::Kv(args) => kv::run(&args).await,
         BenchCommand::State(args) => state::run(&args).await,
+        BenchCommand::Rules(args) => rules::run(&args).await,
         BenchCommand::Ledger(args) => ledger::run(&args).await,
     }
 }

@@ -4,7 +4,7 @@
 //! same loads by turns, and at the end the first is upgraded. The benchmark also times the tree alone, with blocks as
 //! large as those of the second group.
 
-mod network;
+pub(super) mod network;
 mod report;
 
 use std::hint::black_box;

@@ -1,4 +1,4 @@
-//! One group of `quorate bench state`, with its processes and clients.
+//! One group of `quorate bench state` or `quorate bench rules`, with its processes and clients.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -86,6 +86,8 @@ pub struct Network {
     group: Group,
     anchor: Anchor,
     args: StateArgs,
+    /// The operation that writes the key with a number.
+    put: fn(u64) -> String,
 }
 
 impl Network {
@@ -97,7 +99,31 @@ impl Network {
         let options = ChangeOptions { block_format: Some(format), ..ChangeOptions::default() };
         let group = form_group(&cluster, "bft", args.nodes.into(), 500, &options).await?;
         let anchor = group.owner().api.anchor(&group.id).await?.anchor;
-        Ok(Self { cluster, group, anchor, args: args.clone() })
+        Ok(Self { cluster, group, anchor, args: args.clone(), put })
+    }
+
+    /// The same group with another operation for each write.
+    pub fn writing(self, put: fn(u64) -> String) -> Self {
+        Self { put, ..self }
+    }
+
+    pub const fn group(&self) -> &Group {
+        &self.group
+    }
+
+    /// The body of a request that writes the keys with these numbers.
+    fn batch(&self, numbers: impl Iterator<Item = u64>) -> Vec<u8> {
+        format!(r#"{{"ops":[{}]}}"#, numbers.map(self.put).collect::<Vec<_>>().join(","))
+            .into_bytes()
+    }
+
+    /// Writes so many random keys, and waits for their block.
+    pub async fn write_block(&self, count: u64) -> Result<()> {
+        let body = self.batch((0..count).map(|_| rand::random_range(0..self.args.keys)));
+        let body: Value = serde_json::from_slice(&body).map_err(failed)?;
+        let path = format!("/api/v1/group/{}/app/batch", self.group.id);
+        self.group.owner().api.post::<Value>(&path, &body).await?;
+        self.idle().await.map(drop)
     }
 
     /// Writes each key once.
@@ -105,7 +131,7 @@ impl Network {
         let (next, keys) = (Cell::new(0), self.args.keys);
         let body = || {
             let first = next.replace(next.get() + FILLED_AT_ONCE);
-            (first < keys).then(|| batch(first..keys.min(first + FILLED_AT_ONCE)))
+            (first < keys).then(|| self.batch(first..keys.min(first + FILLED_AT_ONCE)))
         };
         self.send(Load::Writes(FILLED_AT_ONCE), &body).await
     }
@@ -122,7 +148,7 @@ impl Network {
                 }
                 Load::Writes(count) => {
                     done.set(done.get() + count);
-                    batch((0..count).map(|_| rand::random_range(0..self.args.keys)))
+                    self.batch((0..count).map(|_| rand::random_range(0..self.args.keys)))
                 }
             })
         };
@@ -160,7 +186,7 @@ impl Network {
     }
 
     /// Waits until all pools are empty and all producers have the same head, and returns that.
-    async fn idle(&self) -> Result<u64> {
+    pub async fn idle(&self) -> Result<u64> {
         let began = Instant::now();
         while began.elapsed() < PATIENCE {
             let mut heads = Vec::new();
@@ -202,7 +228,7 @@ impl Network {
         let dir = self.last().dir().join("groups").join(&self.group.id);
         let (api, path) =
             (&self.group.owner().api, format!("/api/v1/group/{}/app/batch", self.group.id));
-        let write: Value = serde_json::from_slice(&batch(0..1)).map_err(failed)?;
+        let write: Value = serde_json::from_slice(&self.batch(0..1)).map_err(failed)?;
         while began.elapsed() < PATIENCE {
             let files = std::fs::read_dir(&dir).map_err(|e| CliError::file("read", &dir, &e))?;
             let snapshot = files.flatten().map(|file| file.path()).find(|path| {
@@ -263,7 +289,7 @@ impl Network {
         let options = ChangeOptions { block_format: Some(5), ..ChangeOptions::default() };
         let (began, done) = (Instant::now(), Cell::new(false));
         self.group.change_on(&self.group.committee(&names), &options).await?;
-        self.send(Load::Writes(1), &|| (!done.replace(true)).then(|| batch(0..1))).await?;
+        self.send(Load::Writes(1), &|| (!done.replace(true)).then(|| self.batch(0..1))).await?;
         self.idle().await?;
         Ok(began.elapsed().as_secs_f64() * 1e3)
     }
@@ -273,11 +299,8 @@ impl Network {
     }
 }
 
-/// The body of a request that writes the keys with these numbers.
-fn batch(numbers: impl Iterator<Item = u64>) -> Vec<u8> {
-    let op =
-        |n| format!(r#"{{"op":"put","map":"{MAP}","key":"{}","value":"{}"}}"#, key(n), value());
-    format!(r#"{{"ops":[{}]}}"#, numbers.map(op).collect::<Vec<_>>().join(",")).into_bytes()
+fn put(number: u64) -> String {
+    format!(r#"{{"op":"put","map":"{MAP}","key":"{}","value":"{}"}}"#, key(number), value())
 }
 
 async fn connect(api: &Api) -> Result<(&str, Channel)> {

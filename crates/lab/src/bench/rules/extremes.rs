@@ -1,0 +1,179 @@
+//! Blocks that take as long as they can for their units: one for each kind of work that a rule or a write can ask for.
+
+use quorate_ledger::limits::{MAX_MAP_WRITES, MAX_TRX_DATA};
+use quorate_ledger::proto::{MapWrite, MapWriteOp};
+use quorate_replica::limits::{MAX_RULE_BYTES, MAX_RULE_PREFIX};
+
+/// The encrypted map of all rules, values and writes.
+pub const MAP: &str = "m";
+/// Bytes of the longest expression.
+const SOURCE: usize = 4096;
+/// So near the middle between 0 and the least double that only long arithmetic can round it.
+const HARD_DOUBLE: &str = "2.4703282292062327208e-324";
+/// The same between the two largest doubles.
+const HARD_LARGE_DOUBLE: &str = "1.7976931348623156083e308";
+
+/// What a block is made of.
+pub struct Extreme {
+    pub name: &'static str,
+    /// With their prefixes.
+    pub rules: Vec<(Vec<u8>, String)>,
+    /// The keys and values that the map has.
+    pub stored: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The writes of the trx with this number. All trxs have the same size.
+    pub writes: Box<dyn Fn(usize) -> Vec<MapWrite>>,
+}
+
+fn put(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> MapWrite {
+    MapWrite { map: MAP.to_owned(), key: key.into(), value: value.into(), ..MapWrite::default() }
+}
+
+fn joined(count: usize, item: impl Fn(usize) -> String) -> String {
+    (0..count).map(item).collect::<Vec<_>>().join(",")
+}
+
+fn array(count: usize, item: &str) -> String {
+    format!("[{}]", joined(count, |_| item.to_owned()))
+}
+
+/// A JSON object whose keys are in no order, and differ only in their last bytes.
+fn object(count: usize) -> String {
+    format!("{{{}}}", joined(count, |at| format!(r#""{:015}":0"#, at * 7919 % count)))
+}
+
+/// A key of three bytes, in no order.
+fn short_key(number: usize) -> Vec<u8> {
+    (number as u32).wrapping_mul(2_654_435_761).to_be_bytes()[1..].into()
+}
+
+/// Each trx evaluates `part` until its budget ends: `&&` and `all` go on after an error, and after a value that is no
+/// bool. `it` is the value that the key `v` has.
+fn looping(name: &'static str, part: &str, value: String) -> Extreme {
+    let body = vec![part; (200 / part.len()).max(1)].join("&&");
+    let it = if part.contains("get(") { "0" } else { r#"get("m","v")"# };
+    Extreme {
+        name,
+        rules: vec![(Vec::new(), format!("[{it}].all(it,new.all(a,new.all(b,{body})))"))],
+        stored: vec![(b"v".into(), value.into())],
+        writes: Box::new(|_| vec![put(*b"k", array(400, "1"))]),
+    }
+}
+
+fn operation(name: &'static str, part: &str) -> Extreme {
+    looping(name, part, "0".into())
+}
+
+fn reading(name: &'static str, value: String) -> Extreme {
+    looping(name, r#"get("m","v")"#, value)
+}
+
+/// As many rules of full length as a group can have. All cover the keys that begin with 32 times `a`.
+fn long_rules(name: &'static str, rule: &str, keys: usize) -> Extreme {
+    let count = MAX_RULE_BYTES as usize / SOURCE;
+    let key = move |number| [vec![b'a'; count], short_key(number)].concat();
+    Extreme {
+        name,
+        rules: (0..count).map(|length| (vec![b'a'; length], format!("{rule:SOURCE$}"))).collect(),
+        stored: Vec::new(),
+        writes: Box::new(move |trx| (0..keys).map(|at| put(key(trx * keys + at), [])).collect()),
+    }
+}
+
+fn parsing(name: &'static str, item: &str) -> Extreme {
+    long_rules(name, &format!("true||{}==1", array((SOURCE - 12) / (item.len() + 1), item)), 1)
+}
+
+/// Each byte of a key takes a look of its own.
+fn search() -> Extreme {
+    let stem = |length| vec![b'a'; length];
+    let rule = |length| ([stem(length), b"0".into()].concat(), "true".to_owned());
+    let key = move |number| [stem(MAX_RULE_PREFIX), short_key(number)].concat();
+    Extreme {
+        name: "the search for rules",
+        rules: (0..MAX_RULE_PREFIX).map(rule).collect(),
+        stored: Vec::new(),
+        writes: Box::new(move |trx| (0..250).map(|at| put(key(trx * 250 + at), [])).collect()),
+    }
+}
+
+/// Trxs that overwrite so many short keys under one rule.
+fn overwriting(name: &'static str, rule: &str, keys: usize) -> Extreme {
+    Extreme {
+        name,
+        rules: vec![(Vec::new(), rule.to_owned())],
+        stored: (0..(4_000 * keys).min(40_000))
+            .map(|number| (short_key(number), b"0".into()))
+            .collect(),
+        writes: Box::new(move |trx| {
+            (0..keys).map(|at| put(short_key(trx * keys + at), *b"1")).collect()
+        }),
+    }
+}
+
+/// Small trxs about a value that is as large as a trx can write.
+fn large_value(name: &'static str, op: MapWriteOp) -> Extreme {
+    Extreme {
+        name,
+        rules: vec![(Vec::new(), "false".to_owned())],
+        stored: vec![(b"v".into(), vec![b'x'; MAX_TRX_DATA - 100])],
+        writes: Box::new(move |_| vec![MapWrite { op: op as i32, ..put(*b"v", []) }]),
+    }
+}
+
+pub fn all() -> Vec<Extreme> {
+    let text = |text: &str| format!("{text:?}");
+    let entries = joined(150, |at| format!(r#""{:015}":a"#, at * 67 % 150));
+    vec![
+        operation("arithmetic", "a*b/a"),
+        operation("errors", "a.b"),
+        operation("unknown names", "x"),
+        operation("new lists", "[[[[a]]]]"),
+        operation("empty maps", "{}"),
+        operation("small maps", "{a:b}"),
+        operation("large maps", &format!("{{{entries}}}")),
+        operation("macros", "[].map(x,x)"),
+        operation("joined strings", r#""a"+"b""#),
+        operation("joined lists", "[1]+[2]"),
+        operation("texts of ints", "string(a)"),
+        operation("texts of large doubles", "string(1.7976931348623157e308)"),
+        operation("texts of small doubles", "string(2.2250738585072014e-308)"),
+        operation("texts of times", "string(time)"),
+        operation("dates", "time.getDayOfYear()"),
+        operation("times from texts", r#"timestamp("2024-02-29T23:59:59Z")"#),
+        looping("durations from texts", "duration(it)", text(&".1h".repeat(100))),
+        looping("small doubles from texts", "double(it)", text(HARD_DOUBLE)),
+        looping("large doubles from texts", "double(it)", text(HARD_LARGE_DOUBLE)),
+        looping(
+            "searches in short texts",
+            r#"!it.contains("aaaaaaaaaaaaab")"#,
+            text(&"a".repeat(15)),
+        ),
+        looping(
+            "searches in long texts",
+            r#"!it.contains("aaaaaaabaaaaaaa")"#,
+            text(&"a".repeat(4_000)),
+        ),
+        looping("lookups in a large map", r#"it["000000000001234"]"#, object(5_000)),
+        looping("comparisons of maps", "it==it", object(500)),
+        operation("reads of no value", r#"get("m","w")"#),
+        reading("reads of a small value", "0".into()),
+        reading("reads of a long text", text(&"x".repeat(100_000))),
+        reading("JSON with spaces", " ".repeat(100_000)),
+        reading("JSON with escapes", format!("\"{}\"", r"\u00e4".repeat(5_000))),
+        reading("JSON with strings", array(5_000, r#""a""#)),
+        reading("JSON with lists", array(5_000, "[[0]]")),
+        reading("JSON with small objects", array(5_000, r#"{"":{}}"#)),
+        reading("JSON with a large object", object(10_000)),
+        reading("JSON with doubles", array(100, HARD_DOUBLE)),
+        parsing("parsing names", "x"),
+        parsing("parsing brackets", "[[[[[[[[x]]]]]]]]"),
+        parsing("parsing doubles", HARD_DOUBLE),
+        long_rules("many rules for each key", "true", 500),
+        search(),
+        overwriting("single writes that read `sender`", r#"sender.name == """#, 1),
+        overwriting("batches that read `writes`", "size(writes) > 0", MAX_MAP_WRITES),
+        overwriting("batches under the rule `true`", "true", MAX_MAP_WRITES),
+        large_value("refused writes to a large value", MapWriteOp::Put),
+        large_value("failed conditions on a large value", MapWriteOp::CompareAndSet),
+    ]
+}

@@ -1,0 +1,106 @@
+//! Writes per second in one group, whose owner sets and removes a rule by turns.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_cli::args::RulesArgs;
+use quorate_cli::error::{CliError, Result};
+use quorate_client::calls::consortium::ProposalOptions;
+use quorate_client::calls::rules::TestedWrite;
+use serde::Serialize;
+
+use super::{Section, form};
+use crate::bench::state::network::{Load, Measured, Network};
+
+/// An encrypted map, so that the rule's `old` must be decrypted.
+const MAP: &str = "orders";
+/// An order book's rule. Each write of the load takes the last of its steps.
+const RULE: &str = r#"new != null && (old == null ? new.state == "ordered" : [old.state, new.state, sender.name] in
+    [["ordered", "shipped", "Bob Ltd"], ["shipped", "paid", "Alice GmbH"], ["ordered", "ordered", ""]])"#;
+
+#[derive(Serialize)]
+struct Figures {
+    writes_in_a_trx: u64,
+    /// Without the rule, and with it.
+    per_second: [f64; 2],
+    /// The producers' processor time for a write.
+    cpu_us: [f64; 2],
+}
+
+fn key(number: u64) -> String {
+    format!("order-{number:010}")
+}
+
+fn order(state: &str) -> String {
+    format!(r#"{{"state":"{state}","item":"bolts","count":{}}}"#, rand::random::<u16>())
+}
+
+fn put(number: u64) -> String {
+    let (key, value) = (STANDARD.encode(key(number)), STANDARD.encode(order("ordered")));
+    format!(r#"{{"op":"put","map":"{MAP}","key":"{key}","value":"{value}"}}"#)
+}
+
+/// Sets or removes the rule, and makes sure that it accepts the load's writes and no others.
+async fn switch(network: &Network, has_rule: bool) -> Result<()> {
+    let (api, id) = (&network.group().owner().api, &network.group().id);
+    if api.rules(id).await?.rules.is_empty() == has_rule {
+        api.set_rule(id, (MAP, ""), has_rule.then_some(RULE), &ProposalOptions::default()).await?;
+        network.idle().await?;
+    }
+    for (state, is_accepted) in [("ordered", true), ("paid", !has_rule)] {
+        let (map, value) = (MAP.to_owned(), Some(order(state)));
+        let write = TestedWrite {
+            map,
+            key: key(0),
+            value,
+            add: None,
+            sender: None,
+            expression: None,
+            prefix: None,
+        };
+        if api.test_rules(id, &write).await?.accepted != is_accepted {
+            return Err(CliError::failed("the rule of the benchmark does not decide as it should"));
+        }
+    }
+    Ok(())
+}
+
+pub async fn measure(args: &RulesArgs) -> Result<Section> {
+    let mut network = form(args).await?.writing(put);
+    network.fill().await?;
+    let mut all = Vec::new();
+    for writes_in_a_trx in [1, 100] {
+        let mut sums = [Measured::default(); 2];
+        for round in 0..usize::from(args.rounds) {
+            // The order alternates, so that a drift of the machine's speed affects both alike.
+            for place in [round % 2, 1 - round % 2] {
+                switch(&network, place == 1).await?;
+                let length = Duration::from_secs(args.seconds);
+                sums[place].add(network.load(Load::Writes(writes_in_a_trx), length).await?);
+            }
+        }
+        let per_second = sums.map(|sum| sum.done as f64 / sum.seconds);
+        let cpu_us = sums.map(|sum| 1e6 * sum.cpu_seconds / sum.done as f64);
+        all.push(Figures { writes_in_a_trx, per_second, cpu_us });
+    }
+    network.stop().await?;
+    let row = |name: String, [without, with]: [f64; 2]| {
+        let difference = format!("{:+.1} %", 100.0 * (with / without - 1.0));
+        [name, format!("{without:.0}"), format!("{with:.0}"), difference]
+    };
+    let rows = all.iter().flat_map(|it| {
+        [
+            row(format!("writes per second, {} in a trx", it.writes_in_a_trx), it.per_second),
+            row("- the producers' processor time for a write, us".to_owned(), it.cpu_us),
+        ]
+    });
+    let cost = all
+        .iter()
+        .map(|it| 100.0 * (1.0 - it.per_second[1] / it.per_second[0]))
+        .fold(0.0, f64::max);
+    let conclusion =
+        format!("The rule costs at most {cost:.1} % of the writes per second. The goal is 10 %.");
+    let columns = ["figure", "without a rule", "with it", "difference"];
+    Ok(Section::new(&all, (columns, &rows.collect::<Vec<_>>()), &conclusion))
+}
