@@ -171,9 +171,10 @@ static CHECKS: LazyLock<Vec<Check>> = LazyLock::new(|| {
             args,
             service_cert,
             written,
+            at: None,
         }),
         (file("cft/write"), text("cft/write.pem"), |args, service_cert, written| {
-            VerifyCommand::Value { args, service_cert, written }
+            VerifyCommand::Value { args, service_cert, written, at: None }
         }),
     ]
 });
