@@ -27,6 +27,8 @@ const MEMBER: u8 = 1;
 
 /// A block of the main group, and the place of a trx in it.
 pub type Place = (BlockId, u32);
+/// The number of a map in [`NOTED`], and a key of it.
+type Row = (u8, Vec<u8>);
 
 fn note(
     state: &mut StateView<'_>,
@@ -87,7 +89,7 @@ pub struct Past<'a> {
     /// The places of all changes, ascending.
     changes: Vec<Place>,
     /// For each row what these have replaced, in their order.
-    replaced: BTreeMap<(u8, Vec<u8>), Vec<(Place, &'a Value)>>,
+    replaced: BTreeMap<Row, Vec<(Place, &'a Value)>>,
     /// The rules that were read last, with the number of changes before their place.
     rules: Option<(usize, State)>,
 }
