@@ -128,6 +128,7 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
         "docs/use/first-group.md",
         "docs/use/from-quorum.md",
         "docs/use/health.md",
+        "docs/use/history.md",
         "docs/use/incidents.md",
         "docs/use/losses.md",
         "docs/use/parallel-chains.md",

@@ -1,9 +1,10 @@
 //! True proofs of the past as answers to other questions, and what a history costs.
 
 use quorate_client::calls::kv::KeyRange;
+use quorate_client::calls::ledger::{Claimed, ProofRequest};
 use quorate_client::group::{Error, Group, Options, Write};
 use quorate_client::{ApiError, At, KvApi};
-use quorate_ledger::proofs::Content;
+use quorate_ledger::proofs::{Content, Trust};
 use quorate_tests::prelude::*;
 
 use super::{Lie, MAP, World};
@@ -50,6 +51,15 @@ async fn no_answer_to_another_question_is_believed() {
     }
 
     let (api, anchor) = (world.cluster.api("p1"), auditor.anchor().expect("an anchor"));
+    // A block can come between a client's two requests for a time. The second one has a nonce.
+    let request = ProofRequest {
+        anchor: Some(anchor),
+        nonce: Some([7; 32]),
+        ..ProofRequest::of(Claimed::Past(MAP, None, At::Time(time)))
+    };
+    let file = api.prove(&id, &request).await.expect("a proof").answer.file;
+    file.check(&Trust { nonce: request.nonce, ..Trust::anchor(anchor) })
+        .expect("heads do not spoil it");
     let answer = async |query: &str| {
         let path = format!("/api/v1/group/{id}/proof?anchor={anchor}&map={query}");
         Lie::Proof(api.get(&path).await.expect("a proof"))

@@ -22,11 +22,11 @@ use crate::output::{Report, inline, print_line, table};
 pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option<Report>> {
     let kv = |group: &Option<String>| KvApi::new(api.clone(), group.as_deref());
     let report = match command {
-        KvCommand::Get { map, key, prove, flags, consistency, target, .. }
+        KvCommand::Get { map, key, show_version, prove, flags, consistency, target, .. }
             if Reader::takes(flags, &prove) =>
         {
             let reader = Reader { api, group: target.group, flags, consistency, file: prove };
-            return reader.get(&map, &key, format).await;
+            return reader.get(&map, &key, (format, show_version)).await;
         }
         KvCommand::List { map, prefix, from, to, limit, prove, flags, consistency, target }
             if Reader::takes(flags, &prove) =>

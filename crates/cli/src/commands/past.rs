@@ -21,7 +21,7 @@ use super::stream::date;
 use super::verify::show_content;
 use crate::args::{Format, HistoryArgs, ReadFlags};
 use crate::error::{CliError, Result};
-use crate::output::{Report, print_note, table};
+use crate::output::{Report, inline, print_line, print_note, table, text};
 
 /// Writes that `kv history` asks for in one proof.
 const PAGE: u64 = 1000;
@@ -51,7 +51,12 @@ impl Reader<'_> {
     }
 
     /// `quorate kv get`.
-    pub async fn get(&self, map: &str, key: &str, format: Format) -> Result<Option<Report>> {
+    pub async fn get(
+        &self,
+        map: &str,
+        key: &str,
+        (format, show_version): (Format, bool),
+    ) -> Result<Option<Report>> {
         let (facts, mut value) =
             match (self.flags.at, self.file.is_some() || self.flags.anchor.is_some()) {
                 (Some(at), false) => {
@@ -85,6 +90,11 @@ impl Reader<'_> {
                     format!("`quorate kv history {map} {key}` shows when it has had a value");
                 return Err(CliError::failed(absent).hint(hint).with(value));
             }
+            _ if show_version && value["version"].is_null() => {
+                let hint = "values have versions from block format 5 on, if the node has the block of their write";
+                return Err(CliError::failed("the node names no version of the value").hint(hint));
+            }
+            (_, Format::Human) if show_version => print_line(&inline(text(&value, "version"))),
             (Content::Plain(bytes), Format::Human) => kv::print_value(bytes),
             (Content::Absent, Format::Human) => print_note(&absent),
             (Content::Unreadable, Format::Human) => print_note("the node cannot decrypt the value"),
@@ -238,8 +248,11 @@ impl Reader<'_> {
         while next.is_some() && (writes.len() as u64) < limit {
             let further = match group.history(map, key, next, page(writes.len())).await {
                 Err(group::Error::Node(error)) if error.is_pruned() => {
-                    print_note(&format!("warning: the history is incomplete: {error}"));
-                    break;
+                    let hint = format!(
+                        "ask a node with the whole ledger; `--limit {}` shows the writes that this one has",
+                        writes.len()
+                    );
+                    return Err(CliError::from(error).hint(hint));
                 }
                 further => further.map_err(unverified)?,
             };
@@ -327,7 +340,7 @@ fn unverified(error: group::Error) -> CliError {
         group::Error::Node(error) => of_proof(error),
         group::Error::Proof(error) => error.into(),
         group::Error::Unverifiable(why) => CliError::failed(why).hint(
-            "without --anchor the command takes the node's word; `quorate group upgrade GROUP` raises a group to format 5",
+            "without --anchor the command takes the node's word. An older poa or bft group gets proofs by `quorate group upgrade GROUP`",
         ),
         error => CliError::failed(error.to_string()).hint("ask another node with --api URL"),
     }

@@ -77,8 +77,8 @@ impl Proof {
             None => trust.check_age(Some(block.timestamp))?,
         }
         let facts = self.claim.check(block, trust.group.as_ref().map(|group| &group.cipher_key))?;
-        if let Some(time) = facts.earlier_time(block) {
-            trust.check_age(Some(time))?;
+        if let Some((max_age, time)) = trust.max_age.zip(facts.earlier_time(block)) {
+            max_age.check(Some(time))?;
         }
         let is_later = trust.anchor.is_none_or(|anchor| anchor.head < header.id);
         let may_move = is_later && standing.level != Level::Signed;
