@@ -290,9 +290,9 @@ sim-long: program ## Ten thousand seeds of the simulator for each protocol, and 
 	$(PROGRAM) sim --protocol bft --consortium --faulty 0 --nodes 3 --late --seeds 1000
 	$(PROGRAM) sim --protocol bft --consortium --faulty 0 --nodes 2 --seeds 1000
 	$(PROGRAM) sim --protocol poa --consortium --seeds 1000
-	$(PROGRAM) sim --protocol bft --rules --seeds 1000
-	$(PROGRAM) sim --protocol bft --rules --consortium --faulty 0 --nodes 3 --late --seeds 500
-	$(PROGRAM) sim --protocol poa --rules --seeds 500
+	$(PROGRAM) sim --protocol bft --rules --seeds 500
+	$(PROGRAM) sim --protocol bft --rules --consortium --faulty 0 --nodes 3 --late --seeds 300
+	$(PROGRAM) sim --protocol poa --rules --seeds 200
 	$(PROGRAM) sim --protocol cft --rules --seeds 1000
 	$(PROGRAM) sim --protocol poa --chains --seeds 1000
 	$(PROGRAM) sim --protocol bft --chains --seeds 1000

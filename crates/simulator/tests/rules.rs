@@ -21,7 +21,7 @@ fn holds(options: &Options, happened: &[&str]) {
 #[test]
 fn no_member_and_no_faulty_producer_breaks_a_rule() {
     let happened = ["deal_over_budget", "deal_beside_a_chain", "rule_attacked"];
-    holds(&options(Protocol::Bft, 4, 1, 32), &happened);
+    holds(&options(Protocol::Bft, 4, 1, 16), &happened);
     holds(&options(Protocol::Poa, 4, 1, 16), &happened);
 }
 

@@ -311,6 +311,7 @@ impl ConsortiumModel {
                 let is_allowed = is_approved || self.board.acts_alone(&sender);
                 is_allowed.then_some(()).ok_or_else(|| undecided("nobody has approved the change"))
             }
+            TrxType::Parallel if self.board.acts_alone(&sender) => Ok(()),
             // Only schemers send these directly, and only while the group has several owners.
             TrxType::AppConfig | TrxType::Writers | TrxType::Parallel => {
                 Err(undecided(format!("one key has sent an act of the owners: {kind:?}")))

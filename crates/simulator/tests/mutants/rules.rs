@@ -1,6 +1,7 @@
 //! Deliberate bugs of the evaluator, and of the application of rules.
 
 use quorate_ledger::mutants::{Mutant, activate};
+use quorate_simulator::properties::Violation;
 use quorate_simulator::{Options, Protocol, run_seed};
 
 /// Each bug shows in the trade before the faults of this seed.
@@ -8,16 +9,22 @@ const SEED: u64 = 1;
 /// Which of these a bug breaks first depends on the order of the cheats in their block.
 const CAUGHT_BY: [&str; 3] = ["bank_balances", "orders_in_step", "rules_decide"];
 
+fn outcome(protocol: Protocol) -> Option<Violation> {
+    run_seed(&Options { rules: true, ..Options::new(protocol, 3, SEED) }, SEED).violation
+}
+
 fn all_are_caught(protocol: Protocol, mutants: &[Mutant]) {
-    let options = Options { rules: true, ..Options::new(protocol, 3, SEED) };
-    assert_eq!(run_seed(&options, SEED).violation, None, "the seed fails without a bug");
     for mutant in mutants {
         let _awake = activate(*mutant);
-        let violation = run_seed(&options, SEED).violation;
-        let violation = violation.unwrap_or_else(|| panic!("{mutant:?} outlives the seed"));
+        let violation = outcome(protocol).unwrap_or_else(|| panic!("{mutant:?} outlives the seed"));
         assert!(CAUGHT_BY.contains(&violation.property), "{mutant:?}: {violation}");
         eprintln!("{mutant:?}: {:.200}", violation.to_string().lines().next().unwrap_or_default());
     }
+}
+
+#[test]
+fn the_seed_holds_without_a_bug() {
+    assert_eq!([Protocol::Bft, Protocol::Cft].map(outcome), [None, None]);
 }
 
 #[test]
