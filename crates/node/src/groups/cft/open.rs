@@ -350,10 +350,10 @@ fn begin(
     };
     let mut node = NodeKeys::open(&node_key).map_err(wrong)?;
     let begin = match membership {
-        Some(membership) if !found.is_new => {
+        Some(membership) if found.last > 0 || (membership.began && !found.is_new) => {
             Begin::Resume { secret: node.enter(&membership).map_err(wrong)? }
         }
-        // A joiner that was admitted, and was stopped before its first entry, is admitted again.
+        // A joiner that was admitted, and was stopped before its first entry, is admitted again. It may have stored a view.
         _ if !opening.create => {
             let encrypt = opening.keys.encrypt.clone();
             Begin::Join { encrypt, from_snapshot: true }
