@@ -7,7 +7,7 @@ from node import Node, quorate, until
 
 def refusal(node: Node, *args: str) -> str:
     """What a command prints that must fail."""
-    return quorate(node.binary, "--output", "json", "--api", f"http://127.0.0.1:{node.port}", *args, codes=(1, 2))
+    return quorate(node.binary, "--output", "json", "--api", f"http://127.0.0.1:{node.port}", *args, codes=(4,))
 
 
 def join(member: Node, joiner: Node, made: dict[str, str]) -> None:

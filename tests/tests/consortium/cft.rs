@@ -88,7 +88,7 @@ async fn the_leader_judges_what_a_follower_is_asked_and_the_past_stays_readable(
         (status, &details["rule"]["map"], &details["key"]),
         (403, &json!("stock"), &json!("bolts"))
     );
-    assert_eq!(firms.at("p2", "kv rules list")["rules"][0]["map"], "stock");
+    assert_eq!(firms.net.at("p2", &["kv", "rules", "list"])["rules"][0]["map"], "stock");
     assert_eq!(firms.at("p2", "kv rules check stock 'new >= 0'")["refused"][0]["key"], "nuts");
 
     let read = firms.at("p2", "kv get stock bolts");

@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 
-use super::OwnerFlags;
+use super::{GroupFlag, OwnerFlags};
 
 /// The keys that a rule judges.
 #[derive(Args, Clone, Debug)]
@@ -12,9 +12,9 @@ pub struct CoveredArgs {
     /// Only the keys that begin with this text. All rules that cover a key must hold.
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     pub prefix: String,
-    /// Id or name of the group.
-    #[arg(long, value_name = "GROUP", env = "QUORATE_GROUP")]
-    pub group: String,
+    /// The group.
+    #[command(flatten)]
+    pub target: GroupFlag,
 }
 
 /// What a rule demands.
@@ -84,22 +84,22 @@ pub struct RuleTestArgs {
     /// The prefix of the draft.
     #[arg(long, value_name = "TEXT", requires = "rule")]
     pub prefix: Option<String>,
-    /// Name or key of the member that would write. Default: this node's.
+    /// Name or key of the member that would write; in a cft group `local` or `token:NAME`. Default: this node's, or the caller.
     #[arg(long, value_name = "MEMBER")]
     pub sender: Option<String>,
-    /// Id or name of the group.
-    #[arg(long, value_name = "GROUP", env = "QUORATE_GROUP")]
-    pub group: String,
+    /// The group.
+    #[command(flatten)]
+    pub target: GroupFlag,
 }
 
-/// Rules need a poa or bft group of block format 5, and cover its own maps.
+/// Rules need a cft group, or block format 5.
 #[derive(Debug, Subcommand)]
 pub enum RulesCommand {
     /// Show the rules.
     List {
-        /// Id or name of the group.
-        #[arg(long, value_name = "GROUP", env = "QUORATE_GROUP")]
-        group: String,
+        /// The group.
+        #[command(flatten)]
+        target: GroupFlag,
     },
     /// Set or replace the rule for a map or prefix, as an owner. Values that are stored already stay.
     Set {

@@ -166,7 +166,7 @@ impl Reader<'_> {
         let group = self.group.clone().or(self.flags.anchor.map(|it| it.group.to_string()));
         let group = group.ok_or_else(|| {
             CliError::usage("only a poa or bft group proves its past")
-                .hint("name one with --group ID")
+                .hint("name one with --group ID; in a cft group `kv history` finds the write, and `tx receipt --with-writes` proves it")
         })?;
         let request = proof_file::request(claim, self.flags.proof());
         let served = indexed(|| self.api.prove(&group, &request)).await.map_err(of_proof)?;

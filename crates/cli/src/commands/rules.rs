@@ -12,14 +12,15 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use super::proposal::{made, options};
-use crate::args::{CoveredArgs, EvalArgs, OwnerFlags, RuleTestArgs, RulesCommand};
+use super::stream::service_group;
+use crate::args::{CoveredArgs, EvalArgs, GroupFlag, OwnerFlags, RuleTestArgs, RulesCommand};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, inline, print_note};
 
 pub async fn run(api: &Api, command: RulesCommand) -> Result<Report> {
     match command {
-        RulesCommand::List { group } => {
-            let Received { answer, json } = api.rules(&group).await?;
+        RulesCommand::List { target } => {
+            let Received { answer, json } = api.rules(&group_of(api, &target).await?).await?;
             let rules = Vec::from_iter(answer.rules.into_iter().map(shown));
             Ok(Report::new(
                 json,
@@ -34,20 +35,34 @@ pub async fn run(api: &Api, command: RulesCommand) -> Result<Report> {
         RulesCommand::Remove { keys, flags } => change(api, &keys, None, &flags).await,
         RulesCommand::Eval(args) => eval(&args),
         RulesCommand::Test(args) => test(api, args).await,
-        RulesCommand::Check { keys: CoveredArgs { map, prefix, group }, draft } => {
+        RulesCommand::Check { keys: CoveredArgs { map, prefix, target }, draft } => {
             let expression = checked(draft.source())?.to_owned();
-            check(api, &group, &ValueRule { map, prefix, expression }).await
+            check(api, &group_of(api, &target).await?, &ValueRule { map, prefix, expression }).await
         }
     }
 }
 
+/// The group that the flag names, or else the node's main service.
+async fn group_of(api: &Api, target: &GroupFlag) -> Result<String> {
+    match &target.group {
+        Some(group) => Ok(group.clone()),
+        None => service_group(api, None).await.map_err(|error| match error.kind {
+            ErrorKind::Usage => {
+                error.hint("name the group with --group; `quorate group list` shows them")
+            }
+            _ => error,
+        }),
+    }
+}
+
 /// Says so if a rule covers less than its author may think.
-async fn note_chains(api: &Api, CoveredArgs { map, prefix, group }: CoveredArgs) {
+async fn note_chains(api: &Api, CoveredArgs { map, prefix, target }: CoveredArgs) {
     if map == Coverage::ALL_MAPS {
         print_note(
             "note: `*` covers the group's own maps, and `TITLE/*` those of a parallel chain",
         );
     } else if let Some((title, _)) = (Coverage { map, prefix }).chain()
+        && let Ok(group) = group_of(api, &target).await
         && api.chain(&group, title.as_str()).await.is_err_and(|error| error.status() == Some(404))
     {
         print_note(&format!("note: the group has no parallel chain {title} yet"));
@@ -85,7 +100,8 @@ async fn change(
     expression: Option<&str>,
     flags: &OwnerFlags,
 ) -> Result<Report> {
-    let CoveredArgs { map, prefix, group } = keys;
+    let CoveredArgs { map, prefix, target } = keys;
+    let group = &group_of(api, target).await?;
     let act =
         api.set_rule(group, (map, prefix), expression, &options(api, group, flags).await?).await?;
     made(api, group, &act.json, flags).await
@@ -114,10 +130,10 @@ fn eval(EvalArgs { expression, old, new, key, sender }: &EvalArgs) -> Result<Rep
 }
 
 async fn test(api: &Api, args: RuleTestArgs) -> Result<Report> {
-    let RuleTestArgs { map, key, value, add, rule, prefix, sender, group, .. } = args;
+    let RuleTestArgs { map, key, value, add, rule, prefix, sender, target, .. } = args;
     rule.as_deref().map(checked).transpose()?;
     let write = TestedWrite { map, key, value, add, sender, expression: rule, prefix };
-    let Received { answer, json } = api.test_rules(&group, &write).await?;
+    let Received { answer, json } = api.test_rules(&group_of(api, &target).await?, &write).await?;
     match answer.message {
         Some(message) => Err(CliError::failed(inline(&message)).with(json)),
         None => Ok(Report::new(json, "the rules accept this write")),

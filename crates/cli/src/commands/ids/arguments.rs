@@ -115,13 +115,6 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
             | WritersCommand::Set { rule: RuleArgs { group, .. }, .. }
             | WritersCommand::Remove(RuleArgs { group, .. }),
         ))
-        | Command::Kv(KvCommand::Rules(
-            RulesCommand::List { group }
-            | RulesCommand::Set { keys: CoveredArgs { group, .. }, .. }
-            | RulesCommand::Remove { keys: CoveredArgs { group, .. }, .. }
-            | RulesCommand::Check { keys: CoveredArgs { group, .. }, .. }
-            | RulesCommand::Test(RuleTestArgs { group, .. }),
-        ))
         | Command::Incident(IncidentArgs { group, data_dir: None, .. })
         | Command::Stream(StreamArgs { group, .. })
         | Command::Sink(
@@ -144,6 +137,13 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
             | MemberCommand::Abort { target }
             | MemberCommand::Nominate { target, .. },
         )
+        | Command::Kv(KvCommand::Rules(
+            RulesCommand::List { target }
+            | RulesCommand::Set { keys: CoveredArgs { target, .. }, .. }
+            | RulesCommand::Remove { keys: CoveredArgs { target, .. }, .. }
+            | RulesCommand::Check { keys: CoveredArgs { target, .. }, .. }
+            | RulesCommand::Test(RuleTestArgs { target, .. }),
+        ))
         | Command::Kv(
             KvCommand::Get { target, .. }
             | KvCommand::Put { flags: WriteFlags { target, .. }, .. }
