@@ -416,6 +416,12 @@ pub const MAX_STREAMED_BLOCKS: usize = 64;
 /// Such a read takes no further block once it has so many bytes.
 pub const STREAMED_BYTES: usize = 1024 * 1024;
 
+/// Most blocks that a proof about the past reads between two turns. The path of each can take a thousand hashes.
+pub const MAX_PAST_BLOCKS_AT_ONCE: usize = 16;
+
+/// Most bytes of such blocks that the group's thread also decodes.
+pub const MAX_DECODED_IN_TURN: usize = 128 * 1024;
+
 /// Most keys in the proof of a whole map. Each takes some 200 bytes beside its name and value, and in a private group a
 /// key exchange.
 pub const MAX_PROVED_KEYS: usize = 65_536;

@@ -111,7 +111,17 @@ impl Reader<'_> {
                     let kv = self.kv();
                     let past =
                         indexed(|| kv.list_at(map, range, limit, (at, self.consistency))).await;
-                    let past = past.map_err(explain)?;
+                    let mut past = past.map_err(explain)?;
+                    // A page is empty if all keys that the node has examined came later.
+                    while let Some(from) =
+                        past.found.token.take_if(|_| past.found.entries.is_empty())
+                    {
+                        let (range, at) =
+                            (KeyRange { from: Some(&from), ..range }, At::Block(past.block));
+                        past = indexed(|| kv.list_at(map, range, limit, (at, None)))
+                            .await
+                            .map_err(explain)?;
+                    }
                     print_note(&format!("after block {}", past.block));
                     (past.found, json!({ "at": past.block }))
                 }

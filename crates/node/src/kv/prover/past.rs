@@ -1,4 +1,4 @@
-//! Gathers the blocks of a proof about the past, a megabyte in each turn of the group's thread.
+//! Gathers the blocks of a proof about the past, a few in each turn of the group's thread.
 
 use std::sync::Arc;
 
@@ -49,15 +49,17 @@ pub async fn prove_at(
 pub(super) async fn gather(group: &Arc<Group>, draft: Draft) -> Result<Draft, Unproved> {
     let mut draft = plan(group, draft).await?;
     let begun = Instant::now();
-    while let Some(wanted) = draft.wanted() {
+    while draft.lacks_blocks() {
         if begun.elapsed() > MAX_PAGE_TIME && draft.cut() {
             break;
         }
         if begun.elapsed() > MAX_PAST_TIME {
             return Err(Unread::TooFarBack.into());
         }
-        let read = group.read(move |ledger| Ok(ledger.read_wanted(&wanted))).await?;
-        draft = aside(move || draft.take(read).map(|()| draft)).await?;
+        draft = group.read(move |ledger| Ok(ledger.add_blocks(draft))).await??;
+        if draft.has_undecoded() {
+            draft = aside(move || draft.decode().map(|()| draft)).await?;
+        }
     }
     Ok(draft)
 }

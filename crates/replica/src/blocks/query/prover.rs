@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | [`BlockLedger::draft_proof`] | the group's thread | two paths of the history, and at most one block from the disk |
 //! | [`BlockLedger::add_links`], as often as needed | the group's thread | a bounded number of the links after the anchor |
-//! | for the past: [`Draft::plan`]; [`BlockLedger::read_wanted`] and [`Draft::take`], as often as needed | the second on the group's thread | about a megabyte of blocks |
+//! | for the past: [`Draft::plan`]; [`BlockLedger::add_blocks`] and [`Draft::decode`], as often as needed | the second on the group's thread | a few blocks, of about a megabyte together |
 //! | [`Draft::finish`] | any thread | decodes the block, cuts the state tree, derives the keys that the proof discloses |
 //!
 //! The first step fixes the answer: it takes the state of the head, and certified blocks and links never change.
@@ -29,7 +29,6 @@ use quorate_ledger::state::entry::Version;
 
 use self::basis::Route;
 use self::claim::{Keys, Material};
-pub use self::past::{Read, Wanted};
 use super::BlockLedger;
 use super::anchors::Passage;
 use crate::api::QueryError;
@@ -224,8 +223,9 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
             draft = self.add_links(draft)?;
         }
         draft.plan(|_, _| None)?;
-        while let Some(wanted) = draft.wanted() {
-            draft.take(self.read_wanted(&wanted))?;
+        while draft.lacks_blocks() {
+            draft = self.add_blocks(draft)?;
+            draft.decode()?;
         }
         draft.finish()
     }

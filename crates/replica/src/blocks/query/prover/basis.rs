@@ -156,11 +156,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     }
 
     /// A block in the history of block `later`, or that block itself.
-    pub(super) fn earlier(
-        &self,
-        header: BlockHeader,
-        later: BlockId,
-    ) -> Result<Earlier, ProveError> {
+    fn earlier(&self, header: BlockHeader, later: BlockId) -> Result<Earlier, ProveError> {
         if header.id == later {
             return Ok(Earlier { header, path: Vec::new() });
         }

@@ -21,6 +21,7 @@ use quorate_ledger::state::{SYSTEM, State, StateTree, check_write};
 use quorate_ledger::trx::read_map_writes;
 
 use super::super::{BlockLedger, block_bytes, certificate, storage};
+use super::past::Stored;
 use super::{ProveError, Subject};
 use crate::api::QueryError;
 use crate::blocks::api::GroupConfig;
@@ -33,7 +34,7 @@ pub(super) enum Material {
     Values { keys: Vec<(String, Vec<u8>)>, state: State, tree: StateTree },
     Map { map: String, state: State, tree: StateTree },
     Write { map: String, key: Vec<u8>, version: Version, writes: Arc<[u8]> },
-    Past { gatherer: Box<Gatherer>, replaced_after: Option<BlockId> },
+    Past { gatherer: Box<Gatherer>, replaced_after: Option<BlockId>, undecoded: Vec<Stored> },
 }
 
 /// The keys with which this node's member reads.

@@ -1,12 +1,16 @@
 //! The further steps of a proof about the past, which needs many blocks.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Journal};
+use quorate_crypto::hash::Digest;
 use quorate_ledger::block::Block;
 use quorate_ledger::changes::BlockWrites;
 use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::history::Subtrees;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proofs::proof::{Earlier, Gatherer, Goal, Ungathered};
 use quorate_ledger::state::SYSTEM;
@@ -15,19 +19,31 @@ use super::super::{BlockLedger, block_bytes, storage};
 use super::claim::{Material, check_place, lacking};
 use super::{Draft, ProveError};
 use crate::api::QueryError;
-use crate::limits::{MAX_PROVED_BYTES, MAX_STREAMED_BLOCKS, STREAMED_BYTES};
+use crate::limits::{
+    MAX_DECODED_IN_TURN, MAX_PAST_BLOCKS_AT_ONCE, MAX_PROVED_BYTES, STREAMED_BYTES,
+};
 
-/// The blocks that a draft needs next.
-#[derive(Clone, Debug)]
-pub struct Wanted {
-    head: BlockId,
-    ids: Vec<BlockId>,
+/// A block's header with its path, and what it has written as that is stored.
+pub(super) type Stored = (Earlier, Option<Arc<[u8]>>);
+
+/// Keeps the roots that the paths of one turn share. Each takes hundreds of hashes.
+struct Shared<T> {
+    tree: T,
+    roots: RefCell<BTreeMap<(u32, u64), Option<Digest>>>,
 }
 
-/// Some of them as they are stored, and why the next one is not among them, if that is an error.
-pub struct Read {
-    blocks: Vec<(Earlier, Option<Arc<[u8]>>)>,
-    failure: Option<ProveError>,
+impl<T: Subtrees> Subtrees for Shared<T> {
+    fn size(&self) -> u64 {
+        self.tree.size()
+    }
+
+    fn subtree(&self, level: u32, index: u64) -> Option<Digest> {
+        *self
+            .roots
+            .borrow_mut()
+            .entry((level, index))
+            .or_insert_with(|| self.tree.subtree(level, index))
+    }
 }
 
 impl From<Ungathered> for ProveError {
@@ -62,27 +78,36 @@ impl Draft {
         check_size(gatherer)
     }
 
-    /// What [`BlockLedger::read_wanted`] must read next, if anything.
+    /// Whether [`BlockLedger::add_blocks`] has more to add.
     #[must_use]
-    pub fn wanted(&self) -> Option<Wanted> {
-        let Material::Past { gatherer, .. } = &self.material else { return None };
-        let ids = Vec::from_iter(gatherer.wanted().take(MAX_STREAMED_BLOCKS));
-        (!ids.is_empty()).then(|| Wanted { head: gatherer.head(), ids })
+    pub fn lacks_blocks(&self) -> bool {
+        matches!(&self.material, Material::Past { gatherer, .. } if gatherer.wanted().next().is_some())
     }
 
-    /// Decodes blocks that it has wanted, on any thread. A history ends before a block that the node lacks.
-    pub fn take(&mut self, read: Read) -> Result<(), ProveError> {
-        let Material::Past { gatherer, .. } = &mut self.material else { return Ok(()) };
+    /// Whether it has blocks for [`Self::decode`].
+    #[must_use]
+    pub fn has_undecoded(&self) -> bool {
+        matches!(&self.material, Material::Past { undecoded, .. } if !undecoded.is_empty())
+    }
+
+    /// Decodes the blocks that [`BlockLedger::add_blocks`] has left, on any thread.
+    pub fn decode(&mut self) -> Result<(), ProveError> {
+        let Material::Past { gatherer, undecoded, .. } = &mut self.material else { return Ok(()) };
         let discloser = self.keys.discloser();
-        let taken = read.blocks.into_iter().try_for_each(|(earlier, writes)| {
+        let taken = undecoded.drain(..).try_for_each(|(earlier, writes)| {
             let writes = writes.map(|bytes| BlockWrites::from_bytes(&bytes)).transpose();
             let writes = writes.map_err(storage)?.map(|all| all.writes);
             gatherer.take(earlier, writes.as_ref(), &discloser)?;
             check_size(gatherer)
         });
-        match taken.err().or(read.failure) {
-            Some(ProveError::NoBlock(_) | ProveError::NoWrites(_)) if self.cut() => Ok(()),
-            failure => failure.map_or(Ok(()), Err),
+        taken.or_else(|error| self.end_at_gap(error))
+    }
+
+    /// A history ends before a block that the node lacks.
+    fn end_at_gap(&mut self, error: ProveError) -> Result<(), ProveError> {
+        match error {
+            ProveError::NoBlock(_) | ProveError::NoWrites(_) if self.cut() => Ok(()),
+            error => Err(error),
         }
     }
 
@@ -128,22 +153,41 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         };
         let present = (state.clone(), chain.tree.clone().ok_or(ProveError::NoHeader)?);
         let gatherer = Box::new(Gatherer::new(head, present, map, goal));
-        Ok(Material::Past { gatherer, replaced_after })
+        Ok(Material::Past { gatherer, replaced_after, undecoded: Vec::new() })
     }
 
-    /// Reads the first of the blocks that a draft wants: about a megabyte.
-    #[must_use]
-    pub fn read_wanted(&self, Wanted { head, ids }: &Wanted) -> Read {
-        let (mut blocks, mut size) = (Vec::new(), 0);
-        let failure = ids.iter().try_for_each(|id| {
-            if size < STREAMED_BYTES {
-                let block = block_bytes(self.journal, *head, *id).map_err(lacking(*id))?;
-                let writes = self.journal.writes(*id).map_err(storage)?;
-                size += block.len() + writes.as_ref().map_or(0, |writes| writes.len());
-                blocks.push((self.earlier(Block::peek(&block).map_err(storage)?, *head)?, writes));
+    /// Adds some of the blocks that a draft lacks. Each block of a history names the next one, so this decodes small
+    /// ones itself, and saves a turn for each.
+    pub fn add_blocks(&self, mut draft: Draft) -> Result<Draft, ProveError> {
+        let tree = self.history()?.ok_or(ProveError::NoHashes)?;
+        let (tree, mut size) = (Shared { tree, roots: RefCell::default() }, 0);
+        for _ in 0..MAX_PAST_BLOCKS_AT_ONCE {
+            let Material::Past { gatherer, undecoded, .. } = &mut draft.material else { break };
+            let next = gatherer.wanted().nth(undecoded.len());
+            let Some(id) = next.filter(|_| size < STREAMED_BYTES) else { break };
+            match self.stored_for(&tree, (id, gatherer.head()), &mut size) {
+                Ok(stored) => undecoded.push(stored),
+                Err(error) => return draft.end_at_gap(error).map(|()| draft),
             }
-            Ok(())
-        });
-        Read { blocks, failure: failure.err() }
+            if size <= MAX_DECODED_IN_TURN && matches!(gatherer.goal(), Goal::History { .. }) {
+                draft.decode()?;
+            }
+        }
+        Ok(draft)
+    }
+
+    /// A block with its path in the history of `head`. It adds the bytes that it has read to `size`.
+    fn stored_for(
+        &self,
+        tree: &impl Subtrees,
+        (id, head): (BlockId, BlockId),
+        size: &mut usize,
+    ) -> Result<Stored, ProveError> {
+        let block = block_bytes(self.journal, head, id).map_err(lacking(id))?;
+        let writes = self.journal.writes(id).map_err(storage)?;
+        *size += block.len() + writes.as_ref().map_or(0, |writes| writes.len());
+        let path = if id == head { Some(Vec::new()) } else { tree.path(id.0, head.0) };
+        let header = Block::peek(&block).map_err(storage)?;
+        Ok((Earlier { header, path: path.ok_or(ProveError::NoHashes)? }, writes))
     }
 }
