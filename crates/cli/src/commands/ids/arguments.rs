@@ -147,6 +147,7 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
         | Command::Kv(
             KvCommand::Get { target, .. }
             | KvCommand::Put { flags: WriteFlags { target, .. }, .. }
+            | KvCommand::Add { flags: WriteFlags { target, .. }, .. }
             | KvCommand::Cas { flags: WriteFlags { target, .. }, .. }
             | KvCommand::Delete { flags: WriteFlags { target, .. }, .. }
             | KvCommand::Batch { flags: WriteFlags { target, .. }, .. }
