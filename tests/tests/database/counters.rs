@@ -60,6 +60,8 @@ async fn twenty_clients_share_a_counter_that_a_rule_keeps_above_zero() {
 
     let text = json!([op("put", "text", Some("1.5"), None), add("text", 1)]);
     assert_eq!(db.batch("p1", text).await.is(409).json["error"]["code"], "NotANumber");
+    db.exits(0, "p1", "kv put m text 1.5");
+    db.exits(1, "p1", "kv rules test m text --add 1");
 
     db.found_chain().await;
     db.exits(0, "p1", "para follow GROUP store");

@@ -18,7 +18,7 @@ use quorate_ledger::number;
 use quorate_ledger::parallel::Title;
 use quorate_ledger::proofs::ProvedItem;
 use quorate_ledger::proto::MapWrite;
-use quorate_ledger::result::{Breach, RuleRefusal, TrxResult};
+use quorate_ledger::result::{Breach, Reason, RuleRefusal, TrxResult};
 use quorate_ledger::state::{Maps, State, StateView, WriteSet};
 use quorate_ledger::trx::Sender;
 use quorate_replica::cft::rules::{self as cft, Stated};
@@ -310,6 +310,9 @@ pub async fn test(
     let present = Present::of_ledger(group, chain, writer).await?;
     let tested = present.run(move |present| {
         let entries = [write];
+        if present.view(|state| net_effect(&state, &entries)).is_none() {
+            return RuleTest { accepted: false, message: Some(Reason::NotANumber.to_string()) };
+        }
         let refused = |it: Objection| {
             Refused::new(present.title(), it.breach(&entries), &entries, Some(&it)).message
         };

@@ -121,7 +121,7 @@ pub struct Operation<'a> {
     version: Option<Option<Text<'a>>>,
 }
 
-/// Describes `amount`.
+/// A number, or its text for a writer of JSON that does not keep 64 bits.
 #[derive(Deserialize, ToSchema)]
 #[serde(untagged)]
 #[allow(dead_code, reason = "only its schema is used")]
