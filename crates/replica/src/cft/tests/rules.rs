@@ -10,6 +10,7 @@ use quorate_ledger::proto::{
     MapWrite, MapWriteBatch, ParallelAction, ParallelItem, ParallelPart, TrxType,
 };
 use quorate_ledger::result::BreachCause;
+use quorate_ledger::state::State;
 
 use super::owners::proposing;
 use super::versions::add;
@@ -199,7 +200,7 @@ fn rules_outlast_the_leader_a_snapshot_and_a_recovery() {
     world.restart("d");
     assert!(world.member("d").expect("a member").raft_state().startup_seqno() > 0);
     world.run(500);
-    let snapshotted = world.driver("d").ledger().governance(&Default::default()).expect("it runs");
+    let snapshotted = world.driver("d").ledger().governance(&State::new()).expect("it runs");
     assert_eq!(govern::rules(&snapshotted.expect("rows")).count(), 1);
     world.kill_all(["b", "c", "d"]);
     world.recover(world.hosts["d"].log.clone());
