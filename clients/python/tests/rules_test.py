@@ -5,7 +5,7 @@ import pickle
 
 import quorate
 from quorate import Write
-from servers import Case, M, verify_offline
+from servers import Case, M, api, verify_offline
 
 ALICE = "Alice GmbH"
 
@@ -103,6 +103,15 @@ class Rules(Case):
 
         with self.refuses("lacks rules"):
             listing(replaces).list()
+
+        def replays(request):
+            if request.command == "POST":
+                request.answer(200, earlier)
+
+        earlier = api(self.group, "/rules", {"action": "set", "map": "a", "expression": "false"})
+        self.group.wait(earlier["trx_id"]), self.rules.remove("a")
+        with self.refuses("final before the request"):
+            self.through(replays, self.group, seen=self.group.seen).rules.set("a", "false")
 
         def weakens(request):
             request.body = request.body.replace(b"new > 1", b"new > 0")

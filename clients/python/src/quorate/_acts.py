@@ -6,11 +6,12 @@ from ._blocks import BlockLedger
 from ._ledger import Ledger
 from ._refusals import require_effect
 from .errors import QuorateError
+from .results import Receipt
 from .verify.codec import member, require
 from .verify.items import Item
 
 
-def act(ledger: Ledger, path: str, **fields: str | int | None) -> tuple[Any, Item | None]:
+def act(ledger: Ledger, path: str, **fields: str | int | None) -> tuple[Any, tuple[Receipt, Item] | None]:
     """Sends a request once, and waits until it has taken effect. Returns the answer, and the proved transaction."""
     body = {name: value for name, value in fields.items() if value is not None}
     answer = ledger.http.post(f"{ledger.path}/{path}", body)
@@ -25,4 +26,4 @@ def act(ledger: Ledger, path: str, **fields: str | int | None) -> tuple[Any, Ite
     except QuorateError as error:
         error.trx_id = trx_id
         raise
-    return answer, item
+    return answer, (receipt, item)

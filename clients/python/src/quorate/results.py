@@ -75,8 +75,9 @@ class Receipt:
     @property
     def sum(self) -> int:
         """The only one of `sums`. Raises ValueError if there is none, or several."""
-        (only,) = self.sums.values()
-        return only
+        if len(self.sums) != 1:
+            raise ValueError(f"the receipt has {len(self.sums)} sums, not one: see `sums`")
+        return next(iter(self.sums.values()))
 
 
 @dataclass(frozen=True)

@@ -70,8 +70,9 @@ class Rules:
         """
         if sender is None and isinstance(self._ledger, BlockLedger) and self._ledger.signer:
             sender = self._ledger.signer.key
-        texts = {"key": key, "value": value, "sender": sender, "expression": expression}
+        texts = {"value": value, "sender": sender, "expression": expression}
         body = {name: given_text(text, f"the {name}") for name, text in texts.items() if text is not None}
+        body["key"] = given_text(key, "the key")
         with self._ledger.http.call():
             answer = self._ask("test", body | _coverage(map, prefix)._asdict())
         accepted = member(answer, "accepted", bool)
@@ -102,11 +103,15 @@ class Rules:
             raise InvalidInput("the name of the map has more than 255 bytes", "pass the name of a map, or *")
         with self._ledger.http.call():
             action, fields = "remove" if expression is None else "set", rule._asdict()
-            answer, item = act(
+            floor = self._ledger.floor()
+            answer, final = act(
                 self._ledger, "rules", action=action, expression=expression, memo=memo, expires_in=expires_in, **fields
             )
-            if not item:
+            if not final:
                 return self._governance.proposal(member(answer, "proposal_id", str))
+            receipt, item = final
+            # An earlier proposal of this rule is done, too, although a later one may have replaced the rule.
+            require(receipt.block > floor, "the receipt is of a proposal that was final before the request")
             require(item.trx.type == GOVERN, "the transaction is no proposal")
             return self._governance.proposal(proposal_of_rule(item.content or b"", rule, expression))
 

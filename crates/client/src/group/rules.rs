@@ -141,6 +141,7 @@ impl Group {
         expression: Option<&str>,
     ) -> Result<ProposedRule, Error> {
         let (group, options) = (self.id.to_string(), ProposalOptions::default());
+        let floor = self.floor();
         let sent = self.api.set_rule(&group, (map, prefix), expression, &options).await?.answer;
         if self.is_service {
             let id = sent.proposed.proposal_id.and_then(|id| id.parse().ok());
@@ -153,7 +154,8 @@ impl Group {
         };
         let coverage = Coverage { map: map.to_owned(), prefix: prefix.to_owned() };
         let asked = Act::Rule { coverage, expression: expression.map(str::to_owned) };
-        require(proposal.acts == [asked], OTHER_REQUEST)?;
+        // An earlier proposal of this rule has a receipt, too, although a later one may have replaced the rule.
+        require(proposal.acts == [asked] && receipt.position.block > floor, OTHER_REQUEST)?;
         Ok(ProposedRule { id: proposal.digest(), receipt: Some(receipt) })
     }
 

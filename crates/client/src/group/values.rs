@@ -59,7 +59,7 @@ impl Group {
     }
 
     /// The newest block that the client knows of.
-    fn floor(&self) -> u64 {
+    pub(super) fn floor(&self) -> u64 {
         let anchored = self.trail.anchor().map_or(0, |anchor| anchor.head.0);
         anchored.max(self.seen.map_or(0, |seen| seen.block))
     }
