@@ -84,13 +84,13 @@ test("a node can neither omit, swap nor cut the past", async () => {
     [/\bat=[^&]*/, `at=${last.block}`, byTime, /another block/],
     [/\bat=[^&]*/, `at=${first.block}`, byTime, /another block|lacks the block that follows/],
     [/&at=[^&]*/, "", byBlock, /not of the past/],
-    [/\bmap=public[^&]*/, "map=public:other", byBlock, /not of the past/],
+    [/\bmap=[^&]*/, "map=public:other", byBlock, /not of the past/],
   ] as const) {
     const liar = await swapping(group, from, to);
     await rejects(liar.get(M, "k", options), failed(why));
     await rejects(all(liar.entries(M, "", options)), failed(why));
   }
-  await rejects((await swapping(group, "key=%6b", "key=x")).get(M, "k", byBlock), failed(/another key/));
+  await rejects((await swapping(group, /key=[^&]*/, "key=x")).get(M, "k", byBlock), failed(/another key/));
   await rejects(
     all((await swapping(group, "&at=", "&key=x&at=")).entries(M, "", byBlock)),
     failed(/not of the whole map/),

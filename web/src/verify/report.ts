@@ -121,7 +121,7 @@ function aboutHistory({ map, key, latest, writes, next }: History, id: bigint): 
       ? `No block of format 5 has written the key, up to block ${id}.`
       : next.block > 0
         ? `${these} last ${noun} to the key up to block ${id}, and none between them is missing.`
-        : `${these} only ${noun} to the key in blocks of format 5, up to block ${id}.`;
+        : `${these} ${noun} to the key in blocks of format 5 up to block ${id}, and it has no other.`;
   const before =
     next.block > 0
       ? ` An earlier write is in block ${next.block}.`

@@ -279,7 +279,7 @@ test("another member sees who may write, what it cannot read, and a write that w
   await checkPage(view);
 
   await view.open(`group/${group}/maps/prices/key/offer`);
-  await text("No rule covers this key");
+  await text("No rule about writers covers this key");
   await edit("2");
   await whilePaused(owner, async () => {
     await button("Write").click();

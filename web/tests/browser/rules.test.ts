@@ -108,6 +108,14 @@ test("the past is browsed and proved, and a history that the node cuts is not ca
   await page.getByText("The proof of this history").click();
   const history = await saved(page.locator("details .prove"));
   await page.getByText("Look at the past").click();
+  // A node refuses a second that has not ended.
+  const now = new Date();
+  await expect.poll(() => Date.now() - now.getTime(), { timeout: 60_000 }).toBeGreaterThan(1000);
+  const local = new Date(now.getTime() - now.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
+  await page.getByLabel("At your time").fill(local.replace(/:00$/, ""));
+  await button("Go to the time").click();
+  await text("This is the past");
+  await shows("89");
   await page.getByLabel("After block").fill(String(block));
   await button("Go to the block").click();
   await shows("100");
@@ -119,7 +127,7 @@ test("the past is browsed and proved, and a history that the node cuts is not ca
   await text(`had these 2 keys and no other after block ${block}`);
   await checkSizes(view);
   expect(await checkFile(view, await saved(page.locator(".prove")), seed)).toContain(HOSTILE.shown);
-  expect(await checkFile(view, history, seed)).toContain("These are the 12 only writes");
+  expect(await checkFile(view, history, seed)).toContain("These are the 12 writes to the key in blocks of format 5");
 
   await page.route(/\/proof\?/, (route) =>
     route.continue({

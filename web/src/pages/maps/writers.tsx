@@ -61,7 +61,7 @@ export function KeyWriters({ place, ...props }: Props & { place: Place }): JSX.E
             By the rule for <Scope rule={rule} />.
           </>
         ) : (
-          "No rule covers this key."
+          "No rule about writers covers this key."
         )}{" "}
         <WhoDecides writers={data} />
       </p>
