@@ -127,7 +127,9 @@ test("the past is browsed and proved, and a history that the node cuts is not ca
   await text(`had these 2 keys and no other after block ${block}`);
   await checkSizes(view);
   expect(await checkFile(view, await saved(page.locator(".prove")), seed)).toContain(HOSTILE.shown);
-  expect(await checkFile(view, history, seed)).toContain("These are the 12 writes to the key in blocks of format 5");
+  expect(await checkFile(view, history, seed)).toContain(
+    "These are the 12 writes to the key in blocks of format 5",
+  );
 
   await page.route(/\/proof\?/, (route) =>
     route.continue({

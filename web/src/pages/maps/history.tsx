@@ -137,6 +137,7 @@ function Proved(props: Props & { showListed: () => void }): JSX.Element {
   const { group, place, version, showListed } = props;
   const pages = usePages<PageStart>();
   const { from } = pages;
+  const [wasOpened, setOpened] = useState(false);
   // The node's list is cheap, and tells when a new proof is due.
   const { data: newest } = useLive("newest", version, (signal) => readHistory(place, "", signal));
   const { data, problem } = useLive(
@@ -187,9 +188,9 @@ function Proved(props: Props & { showListed: () => void }): JSX.Element {
         {trustText(report, true)} <Foreign>{report.warnings.join(" ")}</Foreign> The senders are the node's
         word.
       </p>
-      <details>
+      <details onToggle={() => setOpened(true)}>
         <summary>The proof of this history</summary>
-        <Prove group={group} what={{ history: place }} />
+        {wasOpened && <Prove group={group} what={{ history: place }} />}
       </details>
     </>
   );
