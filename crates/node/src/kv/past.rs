@@ -11,6 +11,7 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::state::{SYSTEM, State};
 use quorate_replica::api::QueryError;
 use quorate_replica::cft::check_ops;
+use quorate_replica::parallel::member::Reason;
 use tokio::time::Instant;
 
 use super::prover::CATCH_UP;
@@ -83,7 +84,7 @@ impl<C: Caller> Store<C> {
         let default = is_linearizable.then_some(super::Consistency::Linearizable);
         self.catch_up(&Terms { consistency: terms.consistency.or(default), ..terms.clone() })
             .await?;
-        let (state, head) = reached(at, async || stream::state(group).await).await?;
+        let (state, head) = reached(at, || present(group)).await?;
         let (at, seen) = match (group, at) {
             (Hosted::Group(group), _) => {
                 (block_at(group, at, head).await?, Position::Block(BlockId(head)))
@@ -109,8 +110,16 @@ impl<C: Caller> Store<C> {
 /// Carries out a get or a range in the state after an earlier block of a parallel chain.
 pub async fn of_chain(chain: &Arc<Follower>, op: &Op, at: At) -> Result<Past, Error> {
     let (map, keys) = keys_of(op)?;
-    let (state, head) =
-        reached(at, async || chain.read(|ledger| Ok(ledger.settled())).await).await?;
+    let present = || {
+        let lags = chain.status().reason == Reason::CatchingUp;
+        chain.read(move |ledger| {
+            let (state, head) = ledger.settled();
+            let last = if lags { ledger.block(head)? } else { None };
+            let lags_after = lags.then(|| last.map_or(i64::MIN, |block| block.timestamp));
+            Ok(Present { state, head, lags_after })
+        })
+    };
+    let (state, head) = reached(at, present).await?;
     let at = match at {
         At::Block(height) => height,
         At::Time(time) => {
@@ -125,9 +134,31 @@ pub async fn of_chain(chain: &Arc<Follower>, op: &Op, at: At) -> Result<Past, Er
     Ok(Past::of(op, at, page, false))
 }
 
+/// The final state of a ledger on this node.
+struct Present {
+    state: State,
+    head: u64,
+    /// The time of the head, if the node knows that it lacks later blocks.
+    lags_after: Option<i64>,
+}
+
+async fn present(group: &Hosted) -> Result<Present, AskError> {
+    let lagging = match group {
+        Hosted::Group(group) => Some(group).filter(|group| group.live().status.syncing),
+        Hosted::Cft(_) => None,
+    };
+    let (state, head) = stream::state(group).await?;
+    let lags_after = match lagging {
+        Some(_) if head == 0 => Some(i64::MIN),
+        Some(group) => Some(group.read(move |ledger| ledger.block_time(BlockId(head))).await?),
+        None => None,
+    };
+    Ok(Present { state, head, lags_after })
+}
+
 /// A state that has the block, or a time that has come. The caller may know the block from a node that is a moment
 /// ahead.
-async fn reached<F: Future<Output = Result<(State, u64), AskError>>>(
+async fn reached<F: Future<Output = Result<Present, AskError>>>(
     at: At,
     read: impl Fn() -> F,
 ) -> Result<(State, u64), Unread> {
@@ -143,22 +174,24 @@ async fn reached<F: Future<Output = Result<(State, u64), AskError>>>(
         }
     }
     loop {
-        let (state, head) = read().await?;
-        match at {
+        let Present { state, head, lags_after } = read().await?;
+        let error = match at {
             At::Block(0) => return Err(Unread::BeforeFirst(None)),
-            At::Block(block) if block > head && Instant::now() < deadline => {
-                tokio::time::sleep(POLL).await
-            }
-            At::Block(block) if block > head => return Err(Unread::AfterHead(head)),
+            At::Block(block) if block > head => Unread::AfterHead(head),
+            At::Time(time) if lags_after.is_some_and(|last| last <= time) => Unread::Behind(head),
             _ => return Ok((state, head)),
+        };
+        if Instant::now() >= deadline {
+            return Err(error);
         }
+        tokio::time::sleep(POLL).await;
     }
 }
 
 /// The block of a group that `at` means.
 pub(super) async fn resolve(group: &Arc<Group>, at: At) -> Result<BlockId, Unread> {
     let hosted = Hosted::Group(Arc::clone(group));
-    let (_, head) = reached(at, || stream::state(&hosted)).await?;
+    let (_, head) = reached(at, || present(&hosted)).await?;
     block_at(group, at, head).await.map(BlockId)
 }
 
@@ -202,6 +235,16 @@ async fn last_until<F: Future<Output = Result<i64, AskError>>>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_node_that_knows_of_later_blocks_does_not_take_its_head_for_a_later_time() {
+        let read = |lags_after| {
+            move || async move { Ok(Present { state: State::new(), head: 5, lags_after }) }
+        };
+        assert!(matches!(reached(At::Time(30), read(Some(30))).await, Err(Unread::Behind(5))));
+        assert!(reached(At::Time(29), read(Some(30))).await.is_ok());
+        assert!(reached(At::Time(31), read(None)).await.is_ok());
+    }
 
     #[tokio::test]
     async fn a_time_names_the_last_block_that_is_not_later() {

@@ -28,6 +28,9 @@ pub enum Unread {
     /// The block is after this one, the node's last.
     #[error("the ledger on this node ends with {0}")]
     AfterHead(u64),
+    /// The node fetches the blocks after this one, and some of them may precede the time.
+    #[error("this node has only the blocks up to {0}, and still fetches those of that time")]
+    Behind(u64),
     /// The time is after this one, that of the node's clock.
     #[error("that time has not come yet: this node's clock shows {0}")]
     Future(String),

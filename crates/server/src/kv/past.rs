@@ -54,6 +54,11 @@ fn terms(error: &Unread) -> (StatusCode, [&'static str; 2], &'static str) {
             ["TooFarBack", "proof_too_large"],
             "name a later block, or read single keys of a group",
         ),
+        Unread::Behind(_) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            ["NodeCannotHandleRequest", "behind"],
+            "ask again in a moment, or ask another node",
+        ),
         Unread::Indexing | Unread::Ledger(_) => (
             StatusCode::SERVICE_UNAVAILABLE,
             ["Indexing", "indexing"],
@@ -106,7 +111,9 @@ fn typed(error: Unread, api: usize) -> ApiError {
     let ((status, codes, hint), message) = (terms(&error), error.to_string());
     match error {
         Unread::Ledger(error) => error.into(),
-        Unread::Indexing => ApiError::unavailable(codes[api], message).hint(hint),
+        Unread::Indexing | Unread::Behind(_) => {
+            ApiError::unavailable(codes[api], message).hint(hint)
+        }
         Unread::Missing(first) => {
             ApiError::new(status, codes[api], message).hint(hint).cause(Cause::Pruned).since(first)
         }
