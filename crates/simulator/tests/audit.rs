@@ -87,7 +87,10 @@ fn a_repair_on_a_disk_that_misdirects_writes_may_leave_damage() {
 #[test]
 fn parallel_chains_hold_over_format_5() {
     for protocol in [Protocol::Poa, Protocol::Bft] {
-        holds(&Options { chains: true, ..options(protocol, 4, 0, share(32)) }, &["chain_trx_done"]);
+        let options = Options { chains: true, ..options(protocol, 4, 0, share(32)) };
+        let counts = holds(&options, &["chain_trx_done"]).faults;
+        // Two seeds may have no write that breaks the rule while it is set.
+        assert!(counts.contains_key("chain_trx_refused_by_rule") || options.seeds < 32);
     }
 }
 

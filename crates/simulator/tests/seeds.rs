@@ -210,7 +210,6 @@ fn parallel_chains_hold_over_each_kind_of_group() {
             assert!(counts.contains_key(end), "no {end} over {protocol:?}");
         }
         assert_eq!(counts.contains_key("chain_rolled_back"), protocol == Protocol::Cft);
-        assert_eq!(counts.contains_key("chain_trx_refused_by_rule"), protocol != Protocol::Cft);
     }
 }
 
