@@ -226,6 +226,12 @@ pub async fn serve_filtered(
     let expected = expected.map(str::parse).transpose();
     let expected = expected.map_err(|_| ApiError::invalid("hash must be 64 hexadecimal digits"))?;
     let wanted = wanted_offset(&params, headers)?;
+    // Such a stream begins or ends at the head. Any other waits, with heartbeats, while the node holds its ledger back.
+    if let Some(blocks) = group.blocks().filter(|it| it.live().status.ready)
+        && (wanted.is_none() || !follow)
+    {
+        blocks.reach_anchor().await?;
+    }
     let from = wanted.unwrap_or_else(|| Offset::after(ledger.head()));
     let hash = check_offset(&ledger, from, expected, hashes).await?;
     // A browser reopens every stream that ends, until it gets another status than 200.
