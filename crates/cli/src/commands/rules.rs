@@ -1,10 +1,10 @@
 //! `quorate kv rules`: shows, tries and changes the rules for the values of maps.
 
 use quorate_cel::{Budget, Error, Rule, Scope, Sender, Transaction, Write};
-use quorate_client::Api;
 use quorate_client::answers::Received;
 use quorate_client::answers::rules::{RuleCheck, ValueRule};
 use quorate_client::calls::rules::TestedWrite;
+use quorate_client::{Api, ApiError};
 use quorate_ledger::govern::Coverage;
 use quorate_replica::limits::MAX_TRX_UNITS;
 use serde::Serialize;
@@ -63,7 +63,8 @@ async fn note_chains(api: &Api, CoveredArgs { map, prefix, target }: CoveredArgs
         );
     } else if let Some((title, _)) = (Coverage { map, prefix }).chain()
         && let Ok(group) = group_of(api, &target).await
-        && api.chain(&group, title.as_str()).await.is_err_and(|error| error.status() == Some(404))
+        && let Err(ApiError::Refused { code, .. }) = api.chain(&group, title.as_str()).await
+        && code == "not_found"
     {
         print_note(&format!("note: the group has no parallel chain {title} yet"));
     }
