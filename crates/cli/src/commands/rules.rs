@@ -133,6 +133,7 @@ fn eval(EvalArgs { expression, old, new, key, sender }: &EvalArgs) -> Result<Rep
 async fn test(api: &Api, args: RuleTestArgs) -> Result<Report> {
     let RuleTestArgs { map, key, value, add, rule, prefix, sender, target, .. } = args;
     rule.as_deref().map(checked).transpose()?;
+    let add = add.map(|amount| amount.to_string());
     let write = TestedWrite { map, key, value, add, sender, expression: rule, prefix };
     let Received { answer, json } = api.test_rules(&group_of(api, &target).await?, &write).await?;
     match answer.message {

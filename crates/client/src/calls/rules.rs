@@ -18,9 +18,9 @@ pub struct TestedWrite {
     pub key: String,
     /// `None` deletes the key, unless there is `add`.
     pub value: Option<String>,
-    /// An amount that is added to the key's present number.
+    /// An amount in decimal, which is added to the key's present number.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub add: Option<i64>,
+    pub add: Option<String>,
     /// The name or key of a member; `None`: the node's own.
     pub sender: Option<String>,
     /// A draft for the map, which takes the place of the rule with the same prefix.

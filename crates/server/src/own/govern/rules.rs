@@ -34,7 +34,7 @@ pub fn endpoints() -> Vec<Endpoint> {
             [must("action", OneOf(ACTIONS)), must("map", Text), may("prefix", Text), may("expression", Text),
              MEMO, EXPIRES_IN, DRAFT]; act("change rules")),
         endpoint!(POST "/api/v1/group/{gid}/rules/test", Read, test, "What the rules, or a draft, would say to a write",
-            [must("map", Text), may("key", Text), may("value", Text), may("add", Integer), may("sender", Text),
+            [must("map", Text), may("key", Text), may("value", Text), may("add", Text), may("sender", Text),
              may("expression", Text), may("prefix", Text)]),
         endpoint!(POST "/api/v1/group/{gid}/rules/check", Read, check, "The entries that a draft of a rule would refuse",
             [must("map", Text), may("prefix", Text), must("expression", Text), may("from", Text)]),
