@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use quorate_cli::args::RulesArgs;
 use quorate_cli::error::{CliError, Result};
 use quorate_client::calls::consortium::ProposalOptions;
 use quorate_client::calls::rules::TestedWrite;
 use serde::Serialize;
+use serde_json::json;
 
 use super::{Section, form};
 use crate::bench::state::network::{Load, Measured, Network};
@@ -37,8 +36,7 @@ fn order(state: &str) -> String {
 }
 
 fn put(number: u64) -> String {
-    let (key, value) = (STANDARD.encode(key(number)), STANDARD.encode(order("ordered")));
-    format!(r#"{{"op":"put","map":"{MAP}","key":"{key}","value":"{value}"}}"#)
+    json!({ "op": "put", "map": MAP, "key": key(number), "value": order("ordered") }).to_string()
 }
 
 /// Sets or removes the rule, and makes sure that it accepts the load's writes and no others.
