@@ -30,6 +30,14 @@ impl Budget {
     }
 }
 
+/// The units for reading a text as a double. With more than 19 digits, rounding can need long arithmetic.
+pub(crate) fn of_double(text: &str) -> u64 {
+    let digits =
+        text.bytes().take_while(|it| !matches!(it, b'e' | b'E')).filter(u8::is_ascii_digit);
+    let is_long = digits.skip_while(|digit| *digit == b'0').nth(19).is_some();
+    text.len() as u64 + if is_long { 512 } else { 0 }
+}
+
 /// The units for so many bytes of text.
 pub(crate) const fn of_bytes(length: usize) -> u64 {
     length as u64 / 16

@@ -73,6 +73,7 @@ impl Function {
 
     fn cost(self, value: &Value) -> u64 {
         match (self, value) {
+            (Self::Convert(Type::Double), Value::String(text)) => crate::budget::of_double(text),
             (Self::Convert(kind), _) if kind == value.kind() => 0,
             (Self::Convert(_), Value::String(text)) => text.len() as u64,
             (Self::Convert(Type::String), Value::Double(_)) => FORMATTING_DOUBLE,

@@ -131,7 +131,7 @@ impl<'a> Reader<'a> {
         Ok(if has_fraction && mutated!(CelFractionDropped) {
             Value::Int(functions::finite(text).unwrap_or_default() as i64)
         } else if has_fraction || has_exponent {
-            self.budget.charge(text.len() as u64)?;
+            self.budget.charge(budget::of_double(text))?;
             Value::Double(functions::finite(text).ok_or(Fault::Range(Type::Double))?)
         } else {
             Value::Int(text.parse().map_err(|_| Fault::Range(Type::Int))?)

@@ -394,7 +394,7 @@ pub const MAX_RULE_WRITERS: usize = 256;
 pub const MAX_RULE_PREFIX: usize = 128;
 
 /// Most bytes of all expressions of a group's rules. Each block may have to parse them all.
-pub const MAX_RULE_BYTES: u64 = 128 * 1024;
+pub const MAX_RULE_BYTES: u64 = 32 * 1024;
 
 /// Most units that the rules may cost for one trx: 128 for each write of a full batch.
 pub const MAX_TRX_UNITS: u64 = 128 * 1024;

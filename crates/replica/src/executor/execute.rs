@@ -312,7 +312,8 @@ pub fn evaluate(
             return Ok(TrxResult::ConditionFailed { write: place });
         }
         if let Some(amount) = write.amount() {
-            let Some(sum) = number::sum(current(state, own, write).as_deref(), amount) else {
+            let found = current(state, own, write, LONGEST_NUMBER);
+            let Some(sum) = found.and_then(|found| number::sum(found.as_deref(), amount)) else {
                 return Ok(TrxResult::Refused { reason: Reason::NotANumber });
             };
             own.put(map, key, number::value(sum))?;
@@ -331,7 +332,8 @@ fn holds(state: &StateView<'_>, own: &WriteSet, write: &MapWrite) -> bool {
     match write.op() {
         MapWriteOp::Put | MapWriteOp::Delete | MapWriteOp::Add => true,
         MapWriteOp::CompareAndSet => {
-            current(state, own, write) == expected.as_deref().map(|it| state.unsealed(map, key, it))
+            let expected = expected.as_deref().map(|it| state.unsealed(map, key, it));
+            current(state, own, write, expected.as_ref().map_or(0, |it| it.len())) == Some(expected)
         }
         MapWriteOp::SetIfVersion => {
             let version = state.version(map, key).filter(|_| own.get(map, key).is_none());
@@ -341,14 +343,23 @@ fn holds(state: &StateView<'_>, own: &WriteSet, write: &MapWrite) -> bool {
     }
 }
 
-/// The value that a write finds at its key.
+/// Bytes of the longest number that an ADD takes.
+const LONGEST_NUMBER: usize = "-9223372036854775808".len();
+/// More bytes than sealing adds to a value in the state.
+const SEAL: usize = 128;
+
+/// What a write finds at its key; `None` only if that is a value of more than `longest` bytes. So thousands of small
+/// trxs cannot each make the block decrypt a large value.
 fn current<'a>(
     state: &'a StateView<'_>,
     own: &'a WriteSet,
-    write: &MapWrite,
-) -> Option<Cow<'a, [u8]>> {
-    match own.get(&write.map, &write.key) {
-        Some(written) => written.map(|value| Cow::Borrowed(&**value)),
-        None => state.compared(&write.map, &write.key),
+    MapWrite { map, key, .. }: &MapWrite,
+    longest: usize,
+) -> Option<Option<Cow<'a, [u8]>>> {
+    let written = own.get(map, key);
+    let stored = written.unwrap_or_else(|| state.get(map, key));
+    if stored.is_some_and(|stored| stored.len() > longest + SEAL) {
+        return None;
     }
+    Some(written.map_or_else(|| state.compared(map, key), |it| it.map(|it| Cow::Borrowed(&**it))))
 }

@@ -31,7 +31,9 @@ use crate::limits::{MAX_BLOCK_UNITS, MAX_PENDING_TRXS, MAX_RULE_BYTES, MAX_TRX_U
 /// Most units of a trx that releases waiting writes.
 const RELEASE_UNITS: u64 =
     waiting_budget(MAX_MAP_WRITES) + (MAX_PENDING_TRXS as u64 - 1) * waiting_budget(0);
-const _: () = assert!(RELEASE_UNITS + MAX_RULE_BYTES <= MAX_BLOCK_UNITS);
+/// Most units of parsing in a block.
+pub(super) const PARSING_UNITS: u64 = MAX_RULE_BYTES * judge::PARSED_BYTE;
+const _: () = assert!(RELEASE_UNITS + PARSING_UNITS <= MAX_BLOCK_UNITS);
 
 /// The budget of a write to so many keys that waits for a chain. One trx releases hundreds of these.
 pub(super) const fn waiting_budget(keys: usize) -> u64 {
@@ -68,7 +70,7 @@ impl BlockRules {
             Payload::Parallel(_) => RELEASE_UNITS,
             _ => return false,
         };
-        self.is_spent |= self.judge.borrow().spent() + most + MAX_RULE_BYTES > MAX_BLOCK_UNITS;
+        self.is_spent |= self.judge.borrow().spent() + most + PARSING_UNITS > MAX_BLOCK_UNITS;
         self.is_spent
     }
 

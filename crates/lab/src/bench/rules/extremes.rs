@@ -67,7 +67,7 @@ fn reading(name: &'static str, value: String) -> Extreme {
     looping(name, r#"get("m","v")"#, value)
 }
 
-/// As many rules of full length as a group can have. All cover the keys that begin with 32 times `a`.
+/// As many rules of full length as a group can have. All cover the keys that begin with as many times `a`.
 fn long_rules(name: &'static str, rule: &str, keys: usize) -> Extreme {
     let count = MAX_RULE_BYTES as usize / SOURCE;
     let key = move |number| [vec![b'a'; count], short_key(number)].concat();

@@ -21,6 +21,8 @@ use crate::limits::{MAX_RULES, MAX_TRX_UNITS};
 /// The units for decrypting the value that a key has, beside one for each [`OPENED_BYTES`].
 const OPEN: u64 = 16;
 const OPENED_BYTES: u64 = 64;
+/// The units for parsing one byte of a rule.
+pub(super) const PARSED_BYTE: u64 = 4;
 
 /// Who asks for writes.
 #[derive(Clone, Copy, Debug)]
@@ -236,7 +238,7 @@ impl Judge {
         }
         let rule = rule_expression(value).and_then(|source| Rule::parse(source).ok());
         let rule = Arc::new(rule.expect("the executor stores only rules that parse"));
-        self.spent += rule.source().len() as u64;
+        self.spent += rule.source().len() as u64 * PARSED_BYTE;
         self.parsed.insert(row.to_vec(), (Value::clone(value), Arc::clone(&rule)));
         rule
     }

@@ -70,6 +70,25 @@ fn each_add_sees_the_one_before_and_the_rule_sees_the_sum() {
 }
 
 #[test]
+fn conditions_that_look_at_the_length_first_decide_as_the_value_does() {
+    let mut firms = Firms::open(Encryption::Public, Protocol::Bft);
+    let (long, least) = ("1".repeat(5_000), i64::MIN.to_string());
+    let stored = [write("m", "long", Some(&long)), write("m", "least", Some(&least))];
+    assert_eq!(firms.block(0, &[trx(&stored)]), [DONE]);
+    let compare = |expected: Option<&str>| MapWrite {
+        op: quorate_ledger::proto::MapWriteOp::CompareAndSet as i32,
+        expected: expected.map(Into::into),
+        ..write("m", "long", Some(&long))
+    };
+    let writes =
+        [compare(None), compare(Some("1")), add("long", 1), compare(Some(&long)), add("least", 1)];
+    assert_eq!(
+        firms.block(0, &writes.map(|it| trx(&[it]))),
+        [FAILED, FAILED, NO_NUMBER, DONE, DONE]
+    );
+}
+
+#[test]
 fn a_version_names_one_write_whatever_the_value_is() {
     let mut firms = Firms::open(Encryption::Public, Protocol::Bft);
     let (put, delete) = (|key| write("m", key, Some("v")), |key| write("m", key, None));
