@@ -245,7 +245,9 @@ impl<C: ObservedCore> PoaWorld<C> {
         while self.violation.is_none() {
             self.pass(ROUND_MS);
             let consortium = self.consortium();
-            let open = consortium.model.motions.iter().find(|(_, motion)| !motion.has_ended);
+            // An idle group makes no block only to delete a proposal that has expired.
+            let mut motions = consortium.model.motions.iter();
+            let open = motions.find(|(_, it)| !it.has_ended && it.proposal.expiry >= self.now_ns());
             let open = open.map(|(id, _)| format!("proposal {id}"));
             let wanted =
                 consortium.goals.first().map(|(_, goal)| *goal).or_else(|| self.needs_repair());

@@ -368,7 +368,9 @@ impl<C: ObservedCore> PoaWorld<C> {
     /// Runs the final checks, which are too expensive for every turn.
     pub(super) fn examine(&mut self) {
         for place in self.places() {
-            if self.violation.is_none() && !self.nodes[place.node].traitor {
+            // Nobody serves a removed member that has lost its ledger.
+            let has_none = self.is_outside(place.node) && self.is_before_anchor(place.node);
+            if self.violation.is_none() && !self.nodes[place.node].traitor && !has_none {
                 self.compare_state(place);
                 self.verify(place, true);
             }
