@@ -25,7 +25,7 @@ use quorate_replica::cft::rules::{self as cft, Stated};
 use quorate_replica::executor::values::{self, Asker, Case, Judge, Objection, located};
 use quorate_replica::kv::BrokenRule;
 use quorate_replica::limits::{MAX_BLOCK_UNITS, MAX_TRX_UNITS};
-use quorate_replica::parallel::rules::{Ruled, budget};
+use quorate_replica::parallel::rules::Ruled;
 
 use self::chains::Chain;
 use crate::clock::{now_ms, now_ns};
@@ -197,11 +197,6 @@ impl Present {
         self.chain.as_ref().map(|(title, _)| title)
     }
 
-    /// The budget of a trx that writes values of these lengths.
-    fn units(&self, lengths: impl IntoIterator<Item = usize>) -> u64 {
-        if self.chain.is_some() { budget(lengths) } else { MAX_TRX_UNITS }
-    }
-
     /// Adds the part of the expression that refuses these writes now, if it does so as `breach` says.
     async fn explain(self, entries: Vec<MapWrite>, breach: Breach) -> Refused {
         let plain = Refused::new(self.title(), breach, &entries, None);
@@ -245,8 +240,11 @@ impl Present {
                     .put(RULES, coverage.row(), rule_value(rule.source()))
                     .expect("a draft is small");
             }
-            let units = self.units(entries.iter().map(|entry| entry.value.len()));
-            Judge::default().objection(&self.case(&state), &net_effect(&state, entries)?, units)
+            Judge::default().objection(
+                &self.case(&state),
+                &net_effect(&state, entries)?,
+                MAX_TRX_UNITS,
+            )
         })
     }
 
@@ -267,13 +265,12 @@ impl Present {
             let value = state.compared(map, key);
             let new = value.as_deref();
             spent += new.map_or(0, |value| value.len() as u64 / 64);
-            let units = self.units(new.map(<[u8]>::len));
             let mut judge = |old| {
-                let mut budget = Budget::new(units);
+                let mut budget = Budget::new(MAX_TRX_UNITS);
                 let verdict = case.in_scope(&[Write { map, key, old, new }], |scope| {
                     rule.judge(scope, 0, &mut budget)
                 });
-                spent += units - budget.left();
+                spent += MAX_TRX_UNITS - budget.left();
                 verdict
             };
             if let Err(error) = judge(None).or_else(|error| judge(new).map_err(|_| error)) {

@@ -3,7 +3,7 @@
 //! | line | rule |
 //! |---|---|
 //! | CHR-1 | A trx whose conditions hold is refused as a whole, with what it moves, unless the rules of its [`Terms`] accept it. They see the chain's maps and no others, and the time of the main block. |
-//! | CHR-2 | A chain cannot leave a trx for a later block. So the budget of a trx follows its size, and the main group's limits for a block bound the sum. |
+//! | CHR-2 | A chain cannot leave a trx for a later block. So the budget of a trx follows its size, and the main group's limits for a block bound the sum. Beyond it, trxs draw on one reserve of the block, so that a small trx can change a large value. |
 
 use std::collections::BTreeMap;
 
@@ -15,11 +15,10 @@ use quorate_ledger::state::{Maps, SYSTEM, State, StateView, Value, WriteSet};
 use quorate_ledger::trx::Sender;
 
 use crate::executor::values::{Case, Judge};
-use crate::limits::MAX_TRX_UNITS;
+use crate::limits::{MAX_BLOCK_UNITS, MAX_TRX_UNITS};
 
 /// CHR-2: the units for a trx whose writes to a chain have values of these lengths.
-#[must_use]
-pub fn budget(lengths: impl IntoIterator<Item = usize>) -> u64 {
+fn budget(lengths: impl IntoIterator<Item = usize>) -> u64 {
     let units = lengths.into_iter().map(|length| 128 + 4 * length as u64);
     MAX_TRX_UNITS.min(4096 + units.sum::<u64>())
 }
@@ -56,6 +55,8 @@ impl Maps for Ruled<'_> {
 /// The rules at work in one block of a chain.
 pub(super) struct ChainRules<'a> {
     judge: Judge,
+    /// CHR-2: the units that are left of the reserve.
+    reserve: u64,
     time_ns: i64,
     trxs: BTreeMap<TrxId, (&'a State, MemberPublicKey)>,
 }
@@ -65,7 +66,7 @@ impl<'a> ChainRules<'a> {
         let trxs = terms.iter().flat_map(|Terms { rows, senders }| {
             senders.iter().map(move |(trx, sender)| (*trx, (rows, *sender)))
         });
-        Self { judge: Judge::default(), time_ns, trxs: trxs.collect() }
+        Self { judge: Judge::default(), reserve: MAX_BLOCK_UNITS, time_ns, trxs: trxs.collect() }
     }
 
     /// CHR-1, for a trx whose net effect is `writes`, which `chain` does not have yet.
@@ -80,7 +81,11 @@ impl<'a> ChainRules<'a> {
         let (state, sender) = (&StateView::new(&ruled), &Sender::Key(sender));
         // Also in a private group the members of a chain read all its maps.
         let case = Case { state, private: false, time_ns: self.time_ns, sender: sender.into() };
-        let units = budget(entries.iter().map(|write| write.value.len()));
-        Some(self.judge.objection(&case, writes, units)?.breach(entries))
+        let (own, before) =
+            (budget(entries.iter().map(|write| write.value.len())), self.judge.spent());
+        let objection = self.judge.objection(&case, writes, MAX_TRX_UNITS.min(own + self.reserve));
+        self.reserve =
+            self.reserve.saturating_sub((self.judge.spent() - before).saturating_sub(own));
+        Some(objection?.breach(entries))
     }
 }

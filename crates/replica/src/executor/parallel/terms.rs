@@ -88,9 +88,11 @@ pub struct Past<'a> {
     title: &'a Title,
     /// The places of all changes, ascending.
     changes: Vec<Place>,
+    /// Those of rules.
+    rule_changes: Vec<Place>,
     /// For each row what these have replaced, in their order.
     replaced: BTreeMap<Row, Vec<(Place, &'a Value)>>,
-    /// The rules that were read last, with the number of changes before their place.
+    /// The rules that were read last, with the number of their changes before that place.
     rules: Option<(usize, State)>,
 }
 
@@ -99,12 +101,14 @@ impl<'a> Past<'a> {
     #[must_use]
     pub fn since(state: &'a dyn Maps, title: &'a Title, first: BlockId) -> Self {
         let (mut changes, mut replaced) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+        let mut rule_changes = Vec::new();
         for (key, before) in state.range(PAST, &first.0.to_be_bytes()) {
             let (place, kind, row) = read_key(key).expect("the executor writes what it can read");
             changes.push(place);
+            rule_changes.extend((kind == RULE).then_some(place));
             replaced.entry((kind, row.to_vec())).or_default().push((place, before));
         }
-        Self { state, title, changes, replaced, rules: None }
+        Self { state, title, changes, rule_changes, replaced, rules: None }
     }
 
     /// [`Terms::rows`] for a trx of this sender that the group would order next.
@@ -144,7 +148,7 @@ impl<'a> Past<'a> {
         place: Place,
         senders: impl IntoIterator<Item = &'k MemberPublicKey>,
     ) -> State {
-        let changes = self.changes_before(place);
+        let changes = self.rule_changes.partition_point(|change| *change < place);
         let known = self.rules.take().filter(|(known, _)| *known == changes);
         let mut rows = known.map_or_else(|| self.read_rules(place), |(_, rules)| rules);
         self.rules = Some((changes, rows.clone()));

@@ -154,17 +154,24 @@ fn early_and_late_members_judge_by_the_rules_and_the_sender_at_the_place_of_a_tr
 }
 
 #[test]
-fn the_budget_of_a_write_to_a_chain_follows_its_size() {
+fn a_write_to_a_chain_has_units_for_its_size_and_a_reserve_that_the_block_shares() {
     let mut main = Main::new(Encryption::Public);
-    let rules =
-        [("store/sum", "new.all(a, a == 0)"), ("store/square", "new.all(a, new.all(b, true))")];
+    let rules = [
+        ("store/sum", "(old == null ? new : old).all(a, a == 0)"),
+        ("store/square", "new.all(a, new.all(b, true))"),
+    ];
     let mut acts = Vec::from(rules.map(|(map, expression)| rule(map, "", Some(expression))));
     acts.push(main.act(ParallelAction::Create, "store", &[0]));
     let list = format!("{:?}", [0; 2_000]);
     main.block(&[main.agreed(acts)]);
-    main.block(&[main.put(0, "square", &list), main.put(0, "sum", &list)]);
-    let exhausted = Breach { write: 0, cause: BreachCause::Budget, scope: 0 };
-    assert_eq!(main.breaches(1), [Some(exhausted), None]);
+    // The squares use up the reserve. A write still has its own units, which do not pay for reading a long value.
+    let squares = (0..8).map(|_| main.put(0, "square", &list));
+    let shrink = main.put(0, "sum", "[]");
+    main.block(&Vec::from_iter(squares.chain([main.put(0, "sum", &list), shrink])));
+    let exhausted = Some(Breach { write: 0, cause: BreachCause::Budget, scope: 0 });
+    assert_eq!(main.breaches(1), [&[exhausted; 8][..], &[None, exhausted]].concat());
+    main.block(&[main.put(0, "sum", "[]")]);
+    assert_eq!(main.breaches(2), [None]);
 }
 
 #[test]
