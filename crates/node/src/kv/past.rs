@@ -11,14 +11,13 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::state::{SYSTEM, State};
 use quorate_replica::api::QueryError;
 use quorate_replica::cft::check_ops;
-use quorate_replica::parallel::member::Reason;
 use tokio::time::Instant;
 
 use super::prover::CATCH_UP;
 use super::{Caller, Code, Content, Error, Found, Op, Position, Store, Terms, blocks};
 use crate::clock;
 use crate::groups::blocks::Group;
-use crate::groups::parallel::Follower;
+use crate::groups::parallel::{Finality, Follower};
 use crate::groups::{AskError, Hosted};
 pub use crate::stream::past::Unread;
 use crate::stream::past::{Keys, Page, Search};
@@ -110,8 +109,11 @@ impl<C: Caller> Store<C> {
 /// Carries out a get or a range in the state after an earlier block of a parallel chain.
 pub async fn of_chain(chain: &Arc<Follower>, op: &Op, at: At) -> Result<Past, Error> {
     let (map, keys) = keys_of(op)?;
+    if chain.finality() == Finality::Differs {
+        stream::final_height(chain).map_err(Unread::from)?;
+    }
     let present = || {
-        let lags = chain.status().reason == Reason::CatchingUp;
+        let lags = chain.lags();
         chain.read(move |ledger| {
             let (state, head) = ledger.settled();
             let last = if lags { ledger.block(head)? } else { None };

@@ -131,6 +131,7 @@ impl Search {
                 }
             }
         }
+        let deadline = Instant::now() + MAX_PAST_TIME;
         while !written.is_empty() {
             for set in write_sets(group, written.keys().copied().collect()).await? {
                 let Some((number, keys)) = written.pop_first() else { break };
@@ -140,6 +141,7 @@ impl Search {
                         let found = set.as_ref().and_then(|set| row_in(set, &search.map, &key));
                         let row = match found {
                             Some(row) => row,
+                            None if Instant::now() > deadline => return Err(Unread::TooFarBack),
                             None => search.replaced(group, &key, (number, next)).await?,
                         };
                         window.put(&key, row);

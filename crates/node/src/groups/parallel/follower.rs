@@ -1,6 +1,6 @@
 //! A parallel chain on this node: its handle, and the worker that dispatches its driver's outputs.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -19,7 +19,10 @@ use quorate_storage::store::{GroupStore, Options};
 use tokio::sync::watch;
 
 use super::main::Main;
-use crate::groups::{AskError, AtOnce, Died, Host, NextTurn, QueueLimits, Timer, Worker, rng};
+use crate::groups::blocks::Group;
+use crate::groups::{
+    AskError, AtOnce, Died, Host, Hosted, NextTurn, QueueLimits, Timer, Worker, rng,
+};
 
 /// The limits of what waits for the thread. A chain gets no packets, and its only command is a poke.
 const LIMITS: QueueLimits = QueueLimits {
@@ -64,6 +67,8 @@ pub struct Follower {
     host: Arc<Host<ChainWorker>>,
     status: Arc<ArcSwap<Status>>,
     finality: watch::Receiver<Finality>,
+    /// The main group, unless it is a `cft` group.
+    main: Weak<Group>,
 }
 
 impl Follower {
@@ -107,6 +112,10 @@ impl Follower {
         let status = Arc::new(ArcSwap::from_pointee(driver.status().clone()));
         let (compared, finality) = watch::channel(Finality::Unknown);
         let (host, group) = (Host::new(LIMITS), main.group.id());
+        let blocks = match &main.group {
+            Hosted::Group(group) => Arc::downgrade(group),
+            Hosted::Cft(_) => Weak::new(),
+        };
         let worker = ChainWorker {
             title,
             driver,
@@ -116,7 +125,16 @@ impl Follower {
             finality: compared,
         };
         host.start(group, worker, died).map_err(|error| format!("no thread: {error}"))?;
-        Ok(Self { host, status, finality })
+        Ok(Self { host, status, finality, main: blocks })
+    }
+
+    /// Whether this node knows that the chain may have later blocks than it has made.
+    #[must_use]
+    pub fn lags(&self) -> bool {
+        matches!(
+            self.status().reason,
+            Reason::CatchingUp | Reason::LinkDown(_) | Reason::DiskFails(_)
+        ) || self.main.upgrade().is_some_and(|main| main.live().status.syncing)
     }
 
     /// The member's status.
