@@ -94,6 +94,16 @@ impl Planner<'_> {
                                proposes its removal";
                     return Err(impossible(Reason::NeedsNewKey, why));
                 }
+                let mut producers = self.view.producers.iter().map(|one| one.member);
+                if let Some(other) =
+                    producers.find(|it| govern::standing(self.state, &it.address()).is_none())
+                {
+                    let why = format!(
+                        "the producer {other} is no member, so it could not get the new group key, and the removed \
+                         member would read on: admit it first, or change the producers"
+                    );
+                    return Err(impossible(Reason::NotAMember, why));
+                }
                 Plan { acts: vec![Act::Remove(key.address())], needs_key: true, leaving: Some(key) }
             }
             Intent::Close(admissions) => self.close(admissions)?,

@@ -57,7 +57,8 @@ pub(in crate::cft) fn explained(error: Error) -> Error {
     if error.code != Code::InvalidInput || !error.message.contains(WRAPPED) {
         return error;
     }
-    let why = "the leader runs release 0.3 or earlier, which knows neither `add` nor versions, and nothing was \
-               written: update that node, or let another one lead by `quorate member nominate`";
+    let why = "the leader runs release 0.3 or earlier, which knows neither `add` nor versions, and this attempt has \
+               written nothing: update that node, or let another one lead by `quorate member nominate`. If an earlier \
+               attempt had no answer, repeat it with the same idempotency key";
     Error::new(Code::InvalidInput, why)
 }
