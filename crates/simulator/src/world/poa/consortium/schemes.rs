@@ -42,7 +42,7 @@ fn handed_in(sender: MemberKey, proposal: Proposal, votes: Vec<Vote>) -> Sent {
 }
 
 impl<C: ObservedCore> PoaWorld<C> {
-    fn now_ns(&self) -> i64 {
+    pub(super) fn now_ns(&self) -> i64 {
         ((BEGIN + self.now / MS) * 1_000_000) as i64
     }
 
