@@ -102,6 +102,9 @@ async fn each_block_has_what_was_read_after_it() {
         heights.push(done["height"].as_u64().expect("a height"));
     }
     assert_eq!(object(&api, &format!("para get {chain} apples --at {}", heights[1]))["value"], "5");
+    let absent = format!("para get {chain} pears --at {} --api {}", heights[0], api.url());
+    let said = quorate(&words(&absent)).errors();
+    assert!(said.contains(&format!("`quorate para keys {chain}`")), "{said}");
     let keys = format!("/api/v1/group/{blocks}/parallel/store/keys?map=stock&at={}", heights[0]);
     let only = json!([{ "key": STANDARD.encode("apples"), "value": STANDARD.encode("5") }]);
     assert_eq!(object_of(&api, &keys).await["entries"], only);

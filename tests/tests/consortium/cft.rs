@@ -99,6 +99,13 @@ async fn the_leader_judges_what_a_follower_is_asked_and_the_past_stays_readable(
     let (_, seqno) = field(&first, "transaction_id").split_once('.').expect("view and seqno");
     let then = firms.command("p2", &format!("kv get stock bolts --at {seqno}")).output();
     assert_eq!(then.expect("the program starts").printed().trim_end(), "100");
+    for read in ["get stock bolts", "get stock none", "list stock"] {
+        let said = firms.read("p2", &format!("kv {read} --at {seqno}"));
+        assert!(
+            said.contains(&format!("after seqno {seqno}")) && !said.contains("block"),
+            "{said}"
+        );
+    }
     firms.refused("p2", "kv get stock bolts --at 2001-01-01T00:00:00Z");
 
     assert_eq!(firms.at("p1", "kv rules remove stock")["status"], "done");

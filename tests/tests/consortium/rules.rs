@@ -53,7 +53,10 @@ async fn no_firm_breaks_the_order_book_of_the_page() {
     let sent = firms.at("p1", "kv put orders 1001 cancelled --early");
     let id = field(&sent, "transaction_id");
     let status = firms.read("p1", &format!("tx status {id} --wait"));
-    assert!(status.contains(r#"the rule for map "orders" refuses key "1001""#), "{status}");
+    let waited = firms.refused("p1", &format!("trx get trade {id} --wait"));
+    for said in [status, waited] {
+        assert!(said.contains(r#"the rule for map "orders" refuses key "1001""#), "{said}");
+    }
     let receipt =
         firms.net.api("p1").own(&firms.id, &format!("receipt/{id}")).await.expect("a receipt");
     assert!(receipt.to_string().contains("refused_by_rule"), "{receipt}");
@@ -62,4 +65,5 @@ async fn no_firm_breaks_the_order_book_of_the_page() {
         receipt["refused"],
         json!({ "map": "orders", "key": "1001", "rule": rule, "cause": "false" })
     );
+    assert_eq!(firms.at("p1", &format!("trx get trade {id}"))["refused"], receipt["refused"]);
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_client::answers::Received;
+use quorate_client::answers::error::Cause;
 use quorate_client::answers::kv::Entries;
 use quorate_client::answers::own::{
     AssetMovement, Balance, ChainBlock, ChainChange, ChainDetails, ChainProgress, ChainProposal,
@@ -79,7 +80,13 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
             if found.as_ref().is_err_and(|error| error.to_string() == "the key has no value") {
                 require_past(&path, at, None)?;
             }
-            let found = found?;
+            let found = found.map_err(|error| match error {
+                ApiError::Refused { cause: Some(Cause::NoSuchKey), .. } => CliError::from(error)
+                    .hint(format!(
+                        "`quorate para keys {group} {chain} {map}` lists the keys, and takes --at"
+                    )),
+                error => error.into(),
+            })?;
             require_past(&path, at, found.at)?;
             Ok(Report::verbatim(json!(found), found.value))
         }

@@ -50,6 +50,16 @@ impl Reader<'_> {
         KvApi::new(self.api.clone(), group.as_deref())
     }
 
+    /// What the number in `--at` counts. The answer to a read does not say so, but the form of a transaction id does.
+    async fn unit(&self) -> &'static str {
+        match self.kv().commit().await {
+            Ok(id) if id.contains('.') => "seqno",
+            Ok(_) => "block",
+            // The read has succeeded, so a word must not fail it.
+            Err(_) => "block or seqno",
+        }
+    }
+
     /// `quorate kv get`.
     pub async fn get(
         &self,
@@ -57,6 +67,7 @@ impl Reader<'_> {
         key: &str,
         (format, show_version): (Format, bool),
     ) -> Result<Option<Report>> {
+        let mut unit = "block";
         let (facts, mut value) =
             match (self.flags.at, self.file.is_some() || self.flags.anchor.is_some()) {
                 (Some(at), false) => {
@@ -64,7 +75,8 @@ impl Reader<'_> {
                     let past = indexed(|| kv.read_at(map, key, at, self.consistency))
                         .await
                         .map_err(explain)?;
-                    print_note(&format!("after block {}", past.block));
+                    unit = self.unit().await;
+                    print_note(&format!("after {unit} {}", past.block));
                     let version = past.found.as_ref().and_then(|found| found.version.clone());
                     let content =
                         past.found.map_or(Content::Absent, |found| Content::Plain(found.body));
@@ -83,7 +95,7 @@ impl Reader<'_> {
             value["version"] = json!(version.to_string());
         }
         show_content(&fact.content, &mut value);
-        let absent = format!("there is no key {key:?} in map {map:?} after block {}", value["at"]);
+        let absent = format!("there is no key {key:?} in map {map:?} after {unit} {}", value["at"]);
         match (&fact.content, format) {
             (Content::Absent, _) if self.file.is_none() => {
                 let hint =
@@ -122,7 +134,7 @@ impl Reader<'_> {
                             .await
                             .map_err(explain)?;
                     }
-                    print_note(&format!("after block {}", past.block));
+                    print_note(&format!("after {} {}", self.unit().await, past.block));
                     (past.found, json!({ "at": past.block }))
                 }
                 _ => {

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use quorate_client::answers::kv::{TransactionStatus, TxStatus};
 use quorate_client::answers::quorum::{AcceptedTrx, Outcome, ShownTrx};
+use quorate_client::answers::rules::RefusedWrite;
 use quorate_client::calls::ledger::Claimed;
 use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::proofs::ReceiptFile;
 use quorate_ledger::proto::TrxType;
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::result::{RuleRefusal, TrxResult};
 use reqwest::Method;
 use serde::{Deserialize as _, Serialize};
 use serde_json::value::RawValue;
@@ -143,9 +144,16 @@ pub async fn ordered(api: &Api, group: &str, trx: &str, limit: Duration) -> Resu
     };
     match result(api, group, &found).await? {
         Some(result) if result != Outcome::Known(TrxResult::Done) => {
-            let message = format!("trx {trx} is in a block, but {result}");
-            Err(CliError::failed(message)
-                .with(json!({ "trx_id": trx, "result": result }))
+            let mut fields = json!({ "trx_id": trx, "result": result });
+            let why = match refusal(api, group, trx, Some(&result)).await {
+                Some(refused) => {
+                    fields["refused"] = json!(refused);
+                    RuleRefusal::from(refused).to_string()
+                }
+                None => result.to_string(),
+            };
+            Err(CliError::failed(format!("trx {trx} is in a block, but {why}"))
+                .with(fields)
                 .hint("it will never take effect; read the present state, and send a new trx"))
         }
         _ => Ok(found),
@@ -167,6 +175,22 @@ async fn result(api: &Api, group: &str, found: &ShownTrx) -> Result<Option<Outco
         Ok(proof) => Ok(proof.receipt.result.map(|proven| Outcome::Known(proven.result))),
         Err(error) if error.status() == Some(403) => Ok(None),
         Err(error) => Err(error.into()),
+    }
+}
+
+/// The rule and the key of a refusal; the result has only the index of the write. They merely explain it, so a
+/// node that gives no receipt causes no error.
+async fn refusal(
+    api: &Api,
+    group: &str,
+    trx: &str,
+    result: Option<&Outcome>,
+) -> Option<RefusedWrite> {
+    match result {
+        Some(Outcome::Known(TrxResult::RefusedByRule { .. })) => {
+            api.receipt(group, trx).await.ok()?.refused
+        }
+        _ => None,
     }
 }
 
@@ -228,7 +252,12 @@ async fn get(
         post => post?.map(|post| Post::read(&post).0),
     };
     let content = decrypted.and_then(|post| post.content);
-    let trx = json!(ShownTrx { result: result(api, group, &found).await?, ..found });
+    let result = result(api, group, &found).await?;
+    let refused = refusal(api, group, trx, result.as_ref()).await;
+    let mut trx = json!(ShownTrx { result, ..found });
+    if let Some(refused) = refused {
+        trx["refused"] = json!(refused);
+    }
     Ok(Report::exact(&Post { trx, content }, None))
 }
 
