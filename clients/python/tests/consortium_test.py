@@ -113,6 +113,9 @@ class Consortium(Case):
         self.assertEqual([next(events).id for _ in range(2)], [first.id, second.id])
         self.assertEqual((bob.approve(first.id).status, bob.reject(second.id).status), ("done", "rejected"))
         self.assertEqual([next(events).status for _ in range(2)], ["done", "rejected"])
+        regretted = self.governance.invite("Erin", "reader").proposal
+        self.assertEqual(self.governance.withdraw(regretted.id).status, "withdrawn")
+        self.assertEqual([next(events).status for _ in range(2)], ["open", "withdrawn"])
 
         view = api(self.group, "/status")["view"]
         change = command("consensus", "change", self.group.id, "--epoch-tick", "500", node=OTHER_NODE)

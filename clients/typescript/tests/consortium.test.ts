@@ -81,6 +81,8 @@ test("two partners decide together", async () => {
   deepEqual([(await bob.approve(first.id)).status, (await bob.reject(second.id)).status], ["done", "rejected"]);
   deepEqual([(await events.next()).value?.status, (await events.next()).value?.status], ["done", "rejected"]);
   await events.return();
+  const regretted = (await group.governance.invite("Erin", "reader")).proposal;
+  equal((await group.governance.withdraw(regretted.id)).status, "withdrawn");
 });
 
 test("a signed write that waits is sent again under a new key, and a full quota has its own error", async () => {

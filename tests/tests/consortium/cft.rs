@@ -108,6 +108,14 @@ async fn the_leader_judges_what_a_follower_is_asked_and_the_past_stays_readable(
     }
     firms.refused("p2", "kv get stock bolts --at 2001-01-01T00:00:00Z");
 
+    firms.at("p1", "kv rules set deeds --write-once");
+    for _ in 0..2 {
+        firms.at("p2", "kv put deeds 1 signed");
+    }
+    for line in ["kv put deeds 1 void", "kv delete deeds 1"] {
+        assert!(firms.refused("p2", line).contains(r#"the rule for map "deeds""#), "{line}");
+    }
+
     assert_eq!(firms.at("p1", "kv rules remove stock")["status"], "done");
     assert_eq!(firms.at("p2", "kv add stock bolts -500")["sum"], "-493");
 }
