@@ -27,6 +27,7 @@ struct Reply {
     /// The header `x-ms-ccf-transaction-id`.
     at: String,
     replayed: bool,
+    etag: String,
     text: String,
     json: Value,
 }
@@ -95,11 +96,20 @@ impl Database {
             request = request.header(*name, *value);
         }
         let response = request.send().await.expect("an answer");
-        let at = response.headers().get("x-ms-ccf-transaction-id");
-        let at = at.map_or("", |at| at.to_str().expect("text")).to_owned();
+        let header = |name| {
+            response.headers().get(name).map_or("", |it| it.to_str().expect("text")).to_owned()
+        };
+        let (at, etag) = (header("x-ms-ccf-transaction-id"), header("etag"));
         let replayed = response.headers().contains_key("x-quorate-replayed");
         let (status, text) = (response.status().as_u16(), response.text().await.expect("a body"));
-        Reply { status, at, replayed, json: serde_json::from_str(&text).unwrap_or_default(), text }
+        Reply {
+            status,
+            at,
+            replayed,
+            etag,
+            json: serde_json::from_str(&text).unwrap_or_default(),
+            text,
+        }
     }
 
     async fn ask(&self, node: &str, line: &str) -> Reply {

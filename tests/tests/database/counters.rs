@@ -95,7 +95,9 @@ async fn a_version_guards_a_value_from_the_upgrade_on() {
     let converted = version();
     let cached = [("if-none-match", &*format!("W/{converted}"))];
     assert_eq!(db.send("p1", "GET kv/m/k", &cached).await.is(304).text, "");
-    let written = if_match("PUT kv/m/k old", &converted).await.is(200).json["version"].clone();
+    let answer = if_match("PUT kv/m/k old", &converted).await.is(200);
+    let written = answer.json["version"].clone();
+    assert_eq!(answer.etag, written.to_string());
     assert!(written == version() && written != converted);
     assert_eq!(db.ask("p1", "GET kv/m").await.json["entries"][0]["version"], written);
     db.send("p1", "GET kv/m/k", &cached).await.is(200);

@@ -23,7 +23,7 @@ use quorate_ledger::state::State;
 use quorate_ledger::state::entry::Version;
 use quorate_ledger::trx;
 use quorate_ledger::view::View;
-use quorate_replica::blocks::block_maker::{self, Head};
+use quorate_replica::blocks::block_maker::{self, Head, Lineage};
 use quorate_replica::executor::parallel::{self, Founded};
 use quorate_replica::executor::proposal::Proposal;
 use quorate_replica::executor::{self, LedgerLookup, Parent, RuleContext};
@@ -89,8 +89,9 @@ fn state_after(input: &[u8]) -> Option<State> {
         }
         let (hash, last_view_change) = (Digest::default(), view.parent.0);
         let head = Head { id, hash, timestamp: NOW_NS, view: view.number, epoch, last_view_change };
-        let block =
-            block_maker::build(&view, (&head, Default::default()), epoch, plan.clone(), None).block;
+        let lineage =
+            Lineage { owners: executor::next_owners(&ground).digest(), ..Lineage::default() };
+        let block = block_maker::build(&view, (&head, lineage), epoch, plan.clone(), None).block;
         let Ok(replayed) =
             executor::replay::<KeyedGeneration, _>(&ground, &view, parent(), &block, &ledger);
         assert_eq!(replayed.err(), None, "a follower refuses the block of a producer");

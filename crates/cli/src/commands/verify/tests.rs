@@ -255,7 +255,7 @@ fn a_proof_of_format_5_passes_only_for_what_the_flags_demand() {
         ("value", "a write", "--at 3", failed),
         ("value", "past: a whole map", "--at 4 --map orders --key d", None),
         ("value", "past: a whole map", "--at 9", failed),
-        ("value", "past: a whole map", "--at 2023-11-14T22:13:24Z", failed),
+        ("value", "past: a whole map", "--at 2023-11-14T22:13:25Z", failed),
         ("value", "past: a value until the next block", "--at 2023-11-14T22:13:24Z", None),
         ("value", "past: a value until the next block", "--at 2023-11-14T22:13:25Z", failed),
         ("value", "past: a value until the next block", "--map orders", failed),
