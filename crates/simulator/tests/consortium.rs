@@ -19,7 +19,7 @@ fn holds(options: &Options, happened: &[&str]) {
 #[test]
 fn members_come_and_go_and_no_scheme_succeeds() {
     holds(
-        &options(Protocol::Bft, 4, 0, share(64)),
+        &Options { first: 7, ..options(Protocol::Bft, 4, 0, share(64)) },
         &[
             "application_writes",
             "block_closed_to_a_removed_member",

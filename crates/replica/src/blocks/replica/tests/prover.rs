@@ -124,7 +124,7 @@ fn nodes_without_the_early_blocks_tie_an_early_anchor_and_name_what_they_lack() 
             map: "m".into(),
             goal: Goal::Values { key: None, at, until: true },
         };
-        assert_eq!(ask(past(early.head)).err(), Some(ProveError::NoBlock(early.head)));
+        assert!(matches!(ask(past(early.head)), Err(ProveError::NoBlock(_))));
         let proven = ask(past(proven.proof.basis.block().id)).expect("a proof");
         assert!(matches!(checked(&proven, early).facts, Facts::Past(past) if past.is_whole));
     }

@@ -165,11 +165,11 @@ fn a_write_to_a_chain_has_units_for_its_size_and_a_reserve_that_the_block_shares
     let list = format!("{:?}", [0; 2_000]);
     main.block(&[main.agreed(acts)]);
     // The squares use up the reserve. A write still has its own units, which do not pay for reading a long value.
-    let squares = (0..8).map(|_| main.put(0, "square", &list));
+    let squares = (0..9).map(|_| main.put(0, "square", &list));
     let shrink = main.put(0, "sum", "[]");
     main.block(&Vec::from_iter(squares.chain([main.put(0, "sum", &list), shrink])));
     let exhausted = Some(Breach { write: 0, cause: BreachCause::Budget, scope: 0 });
-    assert_eq!(main.breaches(1), [&[exhausted; 8][..], &[None, exhausted]].concat());
+    assert_eq!(main.breaches(1), [&[exhausted; 9][..], &[None, exhausted]].concat());
     main.block(&[main.put(0, "sum", "[]")]);
     assert_eq!(main.breaches(2), [None]);
 }
