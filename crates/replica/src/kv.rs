@@ -88,9 +88,6 @@ pub enum Op {
     },
 }
 
-/// Longest text of a version, in bytes. It leaves room for a digest in hexadecimal.
-pub const MAX_VERSION: usize = 64;
-
 /// The result of an [`Op`]. Results are in the order of the request.
 #[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum OpResult {

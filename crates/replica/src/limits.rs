@@ -393,6 +393,9 @@ pub const MAX_RULE_WRITERS: usize = 256;
 /// Longest prefix of a rule, in bytes. Finding the rule of a key takes one lookup for each byte.
 pub const MAX_RULE_PREFIX: usize = 128;
 
+/// Longest text of a value's version, in bytes. It leaves room for a digest in hexadecimal.
+pub const MAX_VERSION: usize = 64;
+
 /// Most bytes of all expressions of a group's rules. Each block may have to parse them all.
 pub const MAX_RULE_BYTES: u64 = 32 * 1024;
 

@@ -10,7 +10,8 @@ use quorate_ledger::trx::MAX_TRX;
 
 use super::kv::{Store, merge};
 use super::limits::{MAX_IDEMPOTENCY_KEY, MAX_OPS, MAX_RANGE, MAX_REQUEST, MAX_RESULTS};
-use crate::kv::{Code, Error, MAX_VERSION, Op, OpResult};
+use crate::kv::{Code, Error, Op, OpResult};
+use crate::limits::MAX_VERSION;
 
 /// The state that operations read.
 #[derive(Clone, Copy, Debug)]

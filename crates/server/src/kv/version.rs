@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, header};
-use quorate_replica::kv::MAX_VERSION;
+use quorate_replica::limits::MAX_VERSION;
 
 use super::Refusal;
 use super::terms::{header, pairs, wrong_header};

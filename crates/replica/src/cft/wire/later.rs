@@ -7,7 +7,8 @@
 use quorate_ledger::codec::{CodecError, Reader, Writer};
 use quorate_ledger::state::MAX_MAP_NAME;
 
-use crate::kv::{Code, Error, MAX_VERSION, Op};
+use crate::kv::{Code, Error, Op};
+use crate::limits::MAX_VERSION;
 
 const WRAPPED: &str = "public:quorate.later_operation";
 const ADD: u8 = 6;
