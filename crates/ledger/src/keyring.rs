@@ -8,9 +8,11 @@ mod holders;
 mod ring;
 mod wrapped;
 
+use std::borrow::Cow;
 use std::fmt;
 
 use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::mac::MacKey;
 use serde::{Deserialize, Serialize};
 
 pub use self::holders::{HOLDERS, awaited, holders, waiting_generation};
@@ -64,6 +66,11 @@ impl Canonical for Generation {
 pub trait Generations: fmt::Debug {
     /// The key of a generation, if it is held.
     fn key(&self, generation: Generation) -> Option<&SymmetricKey>;
+
+    /// That key, ready to derive the keys of values.
+    fn deriving(&self, generation: Generation) -> Option<Cow<'_, MacKey>> {
+        self.key(generation).map(|key| Cow::Owned(MacKey::new(&key.0)))
+    }
 
     /// The generation under which the block is sealed.
     fn in_force(&self) -> Generation;

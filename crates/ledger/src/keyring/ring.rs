@@ -1,10 +1,12 @@
 //! The generations that one party holds, and the blocks that each has sealed.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_crypto::cipher::{SymmetricKey, commit};
 use quorate_crypto::hash::Digest;
+use quorate_crypto::mac::MacKey;
 
 use super::{Generation, Generations, KEYS, Recipient, Wrap, first_blocks};
 use crate::govern;
@@ -20,7 +22,7 @@ pub struct KeyRing(Arc<Ring>);
 
 #[derive(Clone, Debug, Default)]
 struct Ring {
-    held: BTreeMap<Generation, SymmetricKey>,
+    held: BTreeMap<Generation, Held>,
     /// The generations after 0 that have come into force.
     first_blocks: BTreeMap<Generation, BlockId>,
     /// The last generation that the state has. Later ones in `held` are not checked yet.
@@ -30,10 +32,26 @@ struct Ring {
     recipient: Option<Recipient>,
 }
 
+/// A key, also in the form from which the key of each value is derived.
+#[derive(Clone, Debug)]
+struct Held {
+    key: SymmetricKey,
+    deriving: MacKey,
+}
+
+impl From<SymmetricKey> for Held {
+    fn from(key: SymmetricKey) -> Self {
+        Self { deriving: MacKey::new(&key.0), key }
+    }
+}
+
 /// A ring with only the cipher key of the seed.
 impl From<SymmetricKey> for KeyRing {
     fn from(seed_key: SymmetricKey) -> Self {
-        Self(Arc::new(Ring { held: [(Generation::SEED, seed_key)].into(), ..Ring::default() }))
+        Self(Arc::new(Ring {
+            held: [(Generation::SEED, seed_key.into())].into(),
+            ..Ring::default()
+        }))
     }
 }
 
@@ -47,7 +65,7 @@ impl KeyRing {
 
     /// Adds a key. The next [`Self::follow`] of a state that has its generation removes it, if it is wrong.
     pub fn add(&mut self, generation: Generation, key: SymmetricKey) {
-        Arc::make_mut(&mut self.0).held.entry(generation).or_insert(key);
+        Arc::make_mut(&mut self.0).held.entry(generation).or_insert_with(|| key.into());
     }
 
     /// Notes from which block on a generation is in force, for a reader that has no state.
@@ -59,7 +77,7 @@ impl KeyRing {
     #[must_use]
     pub fn to_secret(&self) -> Vec<u8> {
         let later = self.0.held.iter().filter(|(generation, _)| **generation > Generation::SEED);
-        later.flat_map(|(number, key)| number.to_array().into_iter().chain(key.0)).collect()
+        later.flat_map(|(number, held)| number.to_array().into_iter().chain(held.key.0)).collect()
     }
 
     /// [Adds](Self::add) the keys in what [`Self::to_secret`] has made.
@@ -82,9 +100,9 @@ impl KeyRing {
                 let member = ring.recipient.as_ref()?;
                 govern::wrapped_key(state, generation.0)?.open(generation, member).ok()
             };
-            let held = ring.held.remove(&generation).filter(|key| commit(key) == commitment);
-            if let Some(key) = held.or_else(own) {
-                ring.held.insert(generation, key);
+            let held = ring.held.remove(&generation).filter(|held| commit(&held.key) == commitment);
+            if let Some(held) = held.or_else(|| own().map(Held::from)) {
+                ring.held.insert(generation, held);
             } else if generation == ring.newest || ring.first_blocks.contains_key(&generation) {
                 ring.wanted.insert(generation, commitment);
             }
@@ -98,7 +116,7 @@ impl KeyRing {
         let Some(key) = key else { return false };
         let ring = Arc::make_mut(&mut self.0);
         ring.wanted.remove(&generation);
-        ring.held.insert(generation, key);
+        ring.held.insert(generation, key.into());
         true
     }
 
@@ -178,7 +196,11 @@ impl KeyRing {
 
 impl Generations for KeyRing {
     fn key(&self, generation: Generation) -> Option<&SymmetricKey> {
-        self.0.held.get(&generation)
+        self.0.held.get(&generation).map(|held| &held.key)
+    }
+
+    fn deriving(&self, generation: Generation) -> Option<Cow<'_, MacKey>> {
+        self.0.held.get(&generation).map(|held| Cow::Borrowed(&held.deriving))
     }
 
     fn in_force(&self) -> Generation {
@@ -196,6 +218,10 @@ pub struct KeysAt<'a> {
 impl Generations for KeysAt<'_> {
     fn key(&self, generation: Generation) -> Option<&SymmetricKey> {
         self.ring.key(generation)
+    }
+
+    fn deriving(&self, generation: Generation) -> Option<Cow<'_, MacKey>> {
+        self.ring.deriving(generation)
     }
 
     fn in_force(&self) -> Generation {

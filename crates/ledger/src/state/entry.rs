@@ -275,7 +275,7 @@ pub(crate) fn open_held(
     held: &[u8],
 ) -> Option<Vec<u8>> {
     let (salt, generation, text) = split_held(held)?;
-    let own = value_key(&MacKey::new(&keys.key(generation)?.0), &key_hash(map, key), salt);
+    let own = value_key(&*keys.deriving(generation)?, &key_hash(map, key), salt);
     cipher::open_committed(&own, text).ok()
 }
 

@@ -14,7 +14,7 @@ use quorate_ledger::state::{SYSTEM, StateView, Value, WriteSet};
 use quorate_ledger::trx::Sender;
 
 use super::act::located;
-use super::search::{Stored, covering};
+use super::search::{Search, Stored};
 use crate::executor::access::Target;
 use crate::limits::{MAX_RULES, MAX_TRX_UNITS};
 
@@ -183,10 +183,10 @@ impl Judge {
             scope,
             failed,
         };
-        let mut keys = Vec::new();
+        let (mut keys, mut search) = (Vec::new(), Search::new(case.state));
         for (map, key, new) in writes.iter() {
             if case.reads(map) && Target::new("", map, key, new.is_some()).is_some() {
-                let rules = covering(case.state, map, key, budget);
+                let rules = search.covering(map, key, budget);
                 let rules = rules.map_err(|_| objection(map, key, Breach::ALL_MAPS, None))?;
                 keys.push(Judged { map, key, new: new.map(|new| &**new), rules });
             }

@@ -17,38 +17,64 @@ pub(super) struct Stored<'a> {
     pub scope: u16,
 }
 
-/// The rules for a key: that for all maps, then those of its map from the shortest prefix to the longest.
-pub(super) fn covering<'a>(
-    state: &'a StateView<'_>,
-    map: &str,
-    key: &[u8],
-    budget: &mut Budget,
-) -> Result<Vec<Stored<'a>>, Fault> {
-    const ALL: &[u8] = b"\x01*";
-    budget.charge(LOOK)?;
-    let all =
-        state.get(RULES, ALL).map(|value| Stored { row: ALL, value, scope: Breach::ALL_MAPS });
-    let mut found = Vec::from_iter(all);
-    if map == Coverage::ALL_MAPS {
-        return Ok(found);
+type Row<'a> = (&'a [u8], &'a Value);
+
+const ALL: &[u8] = b"\x01*";
+
+/// Searches the rules of one state. The keys of a trx come in order and mostly take the same steps, so it remembers
+/// those of the last key. A step costs the same units either way.
+pub(super) struct Search<'a> {
+    state: &'a StateView<'a>,
+    for_all_maps: Option<&'a Value>,
+    /// Where each step has begun, and the first row from there on.
+    steps: Vec<(Vec<u8>, Option<Row<'a>>)>,
+}
+
+impl<'a> Search<'a> {
+    pub(super) fn new(state: &'a StateView<'a>) -> Self {
+        Self { state, for_all_maps: state.get(RULES, ALL), steps: Vec::new() }
     }
-    let whole = rule_key(map, key);
-    let name = whole.len() - key.len();
-    let mut least = name;
-    // A shorter prefix sorts first. So no rule has a prefix of the key between `least` and what the row shares with it.
-    while let Some(start) = whole.get(..least) {
+
+    /// The rules for a key: that for all maps, then those of its map from the shortest prefix to the longest.
+    pub(super) fn covering(
+        &mut self,
+        map: &str,
+        key: &[u8],
+        budget: &mut Budget,
+    ) -> Result<Vec<Stored<'a>>, Fault> {
         budget.charge(LOOK)?;
-        let next = state.iter_from(RULES, start).next();
-        let Some((row, value)) = next.filter(|(row, _)| row.starts_with(start)) else { break };
-        let shared = row.iter().zip(&whole).take_while(|(one, other)| one == other).count();
-        if shared == row.len() {
-            found.push(Stored {
-                row,
-                value,
-                scope: u16::try_from(shared - name).unwrap_or_default(),
-            });
+        let all =
+            self.for_all_maps.map(|value| Stored { row: ALL, value, scope: Breach::ALL_MAPS });
+        let mut found = Vec::from_iter(all);
+        if map == Coverage::ALL_MAPS {
+            return Ok(found);
         }
-        least = shared + 1;
+        let whole = rule_key(map, key);
+        let name = whole.len() - key.len();
+        let mut least = name;
+        // A shorter prefix sorts first. So no rule has a prefix of the key between `least` and what the row shares with it.
+        for step in 0.. {
+            let Some(start) = whole.get(..least) else { break };
+            budget.charge(LOOK)?;
+            let next = self.first_from(step, start);
+            let Some((row, value)) = next.filter(|(row, _)| row.starts_with(start)) else { break };
+            let shared = row.iter().zip(&whole).take_while(|(one, other)| one == other).count();
+            if shared == row.len() {
+                let scope = u16::try_from(shared - name).unwrap_or_default();
+                found.push(Stored { row, value, scope });
+            }
+            least = shared + 1;
+        }
+        Ok(found)
     }
-    Ok(found)
+
+    fn first_from(&mut self, step: usize, start: &[u8]) -> Option<Row<'a>> {
+        if let Some((_, row)) = self.steps.get(step).filter(|(known, _)| known == start) {
+            return *row;
+        }
+        let row = self.state.iter_from(RULES, start).next();
+        self.steps.truncate(step);
+        self.steps.push((start.to_vec(), row));
+        row
+    }
 }
