@@ -236,13 +236,13 @@ async fn a_trx_tells_whether_it_has_taken_effect() {
         store.refuses("p2", "trx", &[&done, "--wait"], "does not follow");
         store.cluster.restart("p1").await;
         store.is_final("p1", &done).await;
-        let expected = json!({
-            "trx_id": in_main,
-            "height": null,
-            "done": false,
-            "final": true,
-            "message": "it has changed nothing: the condition of its write 0 did not hold",
-        });
+        let mut expected =
+            json!({ "trx_id": in_main, "height": null, "done": false, "final": true });
+        // Only blocks record why a trx has failed.
+        if kind == "bft" {
+            expected["message"] =
+                "it has changed nothing: the condition of its write 0 did not hold".into();
+        }
         assert_eq!(store.told("p1", "trx", &[&in_main]), expected);
         store.cluster.stop().await;
     }
