@@ -22,7 +22,7 @@ async fn only_a_node_with_the_setting_signs_posts_together() {
         let mut batched = None;
         for id in &ids {
             let trx = follower.trx(&group.id, id).await.expect("an answer").expect("the trx");
-            batched = batched.or(trx.trx.is_batched().then_some(id));
+            batched = batched.or(trx.trx.shares_signature().then_some(id));
         }
         assert_eq!(batched.is_some(), batches, "{name}");
         let id = batched.unwrap_or(&ids[0]);

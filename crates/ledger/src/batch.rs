@@ -1,145 +1,215 @@
-//! One signature for several trxs of one sender, in blocks of format 4 and later.
+//! Batches: many items of one sender as one transaction of block format 5, with one signature over their Merkle root.
 //!
-//! The sender signs the root of a Merkle tree over the digests of the trxs. Each trx carries that
-//! signature and its own path, so a verifier needs no other trx of the batch:
+//! Outside a block a batch travels as a [`Trx`], its *envelope*. A [`BatchDraft`] makes one, [`crate::trx::check`]
+//! checks it, and [`Trx::batch`] reads it in place. Readers want [items](crate::block::Item), not envelopes.
 //!
-//! ```text
-//! SenderSign = signature(65) index(1) count(1) sibling(32)*
-//! ```
+//! Single trxs can [share a signature](crate::shared_signature). They are no batch.
 
-use std::cell::RefCell;
-use std::collections::BTreeSet;
-
-use quorate_crypto::hash::{Digest, Hasher, sha256_concat};
-use quorate_crypto::member::{self, MemberKey};
-
-use crate::limits::{MAX_SIGNED_BATCH, MAX_VERIFIED_BATCHES};
-use crate::merkle::{self, MerkleTree};
-use crate::proto::Trx;
-use crate::trx::SIGNATURE;
-
-thread_local! {
-    /// Hashes over root, count, signature and sender of the batches that this thread has found valid.
-    /// The set changes no result, only the time that it takes.
-    static VERIFIED: RefCell<BTreeSet<Digest>> = const { RefCell::new(BTreeSet::new()) };
-}
-
-/// What the sender signs. It covers the count, so that each trx has only one valid index and path.
-fn digest(root: &Digest, count: u8) -> Digest {
-    Hasher::new("quorate.trx-batch.v1").field(&root.0).u64(count.into()).finish()
-}
-
-/// Signs trxs whose sender has `key`, once for every [`MAX_SIGNED_BATCH`] of them. A trx that is alone
-/// gets a single signature.
-pub fn sign(key: &MemberKey, trxs: &mut [Trx]) {
-    for batch in trxs.chunks_mut(MAX_SIGNED_BATCH.into()) {
-        if let [alone] = batch {
-            alone.sender_sign = key.sign(&alone.digest()).0.to_vec();
-            continue;
-        }
-        let tree = MerkleTree::from_leaves(batch.iter().map(|trx| trx.digest().0));
-        let count = batch.len() as u8;
-        let signature = key.sign(&digest(&tree.root(), count));
-        for (index, trx) in (0..count).zip(batch) {
-            trx.sender_sign = [signature.as_ref(), &[index, count]].concat();
-            let path = tree.proof(index.into()).unwrap_or_default();
-            trx.sender_sign.extend(path.iter().flat_map(|sibling| sibling.0));
-        }
-    }
-}
-
-/// Whether the trx belongs to a batch that its sender has signed.
-pub(crate) fn verify(trx: &Trx) -> bool {
-    let Some((signature, &[index, count @ 2..=MAX_SIGNED_BATCH, ref path @ ..])) =
-        trx.sender_sign.split_at_checked(SIGNATURE)
-    else {
-        return false;
-    };
-    let (path, []) = path.as_chunks() else { return false };
-    let path: Vec<Digest> = path.iter().copied().map(Digest).collect();
-    let leaf = merkle::leaf_hash(&trx.digest().0);
-    let Some(root) = merkle::root_from(leaf, index.into(), count.into(), &path) else {
-        return false;
-    };
-    let name = sha256_concat(&[&root.0, &[count], signature, trx.sender_pubkey.as_bytes()]);
-    VERIFIED.with_borrow_mut(|verified| {
-        if verified.contains(&name) {
-            return true;
-        }
-        if verified.len() >= MAX_VERIFIED_BATCHES {
-            verified.clear();
-        }
-        member::verify_sender(&trx.sender_pubkey, &digest(&root, count), signature)
-            && verified.insert(name)
-    })
-}
-
+mod draft;
+mod head;
+mod item;
 #[cfg(test)]
-mod tests {
-    use prost::Message as _;
+mod tests;
 
-    use super::*;
-    use crate::ids::{GroupId, TrxId};
-    use crate::trx::{self, TrxType};
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberSignature;
 
-    fn key(seed: u8) -> MemberKey {
-        MemberKey::from_bytes(&[seed; 32]).expect("a key")
-    }
+pub use self::draft::{BatchDraft, BatchError, BatchTag, fitting};
+pub use self::head::{BatchHead, BatchKeys};
+pub use self::item::BatchItem;
+use crate::certificate::is_signed_by;
+use crate::codec::{Canonical, CodecError, Reader};
+use crate::ids::{GroupId, TrxId};
+use crate::keyring::Generations;
+use crate::limits::MAX_TRX_DATA;
+pub use crate::limits::{MAX_BATCH_BYTES, MAX_BATCH_ITEMS};
+use crate::merkle::MerkleTree;
+use crate::mutants::{Mutant, mutated};
+use crate::proto::Trx;
+use crate::trx::{SIGNATURE, TrxError};
 
-    fn signed(sender: u8, signer: u8, count: u8) -> Vec<Trx> {
-        let (sender, group) = (key(sender).public(), GroupId::from_random([7; 16]));
-        let post = |n| {
-            let id = TrxId::from_random([n; 16]);
-            trx::unsigned(&sender, group, TrxType::Post, vec![n; 28], id, (1, 0))
-        };
-        let mut trxs: Vec<Trx> = (0..count).map(post).collect();
-        sign(&key(signer), &mut trxs);
-        trxs
-    }
+/// `Version` of an envelope. The id cannot mark one, because blocks of earlier formats take any UUID.
+pub const ENVELOPE_VERSION: &str = "batch.5";
 
-    #[test]
-    fn each_trx_of_a_batch_verifies_alone() {
-        for count in [1, 2, 3, 7, 64, 65, 130] {
-            let trxs = signed(1, 1, count);
-            assert!(trxs.iter().all(Trx::verify_signature));
-            assert!(trxs.iter().all(|trx| trx.sender_sign.len() <= SIGNATURE + 2 + 6 * 32));
-            let signatures: BTreeSet<_> =
-                trxs.iter().map(|t| &t.sender_sign[..SIGNATURE]).collect();
-            assert_eq!(signatures.len(), usize::from(count.div_ceil(MAX_SIGNED_BATCH)));
+/// Longest payload of a sealed item, in bytes.
+pub const MAX_ITEM_PAYLOAD: usize = MAX_TRX_DATA - quorate_crypto::cipher::COMMITTED_OVERHEAD;
+
+/// Length of a head with its signature.
+pub(crate) const SIGNED_HEAD: usize = BatchHead::BYTES + SIGNATURE;
+
+/// A batch in the bytes of its envelope or its block. It is within the limits; [`crate::trx::check`] tells whether it is genuine.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Batch<'a> {
+    /// The group.
+    pub group: GroupId,
+    /// What the sender signs.
+    pub head: BatchHead,
+    /// The sender's signature.
+    pub signature: MemberSignature,
+    /// Head, signature and the list of items.
+    bytes: &'a [u8],
+}
+
+impl<'a> Batch<'a> {
+    /// Reads a batch, without hashing or copying its items.
+    pub(crate) fn read(group: GroupId, reader: &mut Reader<'a>) -> Result<Self, CodecError> {
+        let mut start = reader.clone();
+        let (head, signature) = (BatchHead::read(reader)?, MemberSignature::read(reader)?);
+        if reader.u32()? != u32::from(head.count) {
+            return Err(CodecError::Invalid("number of items"));
         }
-        assert!(!signed(1, 1, 1)[0].is_batched());
-    }
-
-    #[test]
-    fn a_known_batch_does_not_make_a_changed_trx_valid() {
-        let trxs = signed(1, 1, 5);
-        for trx in &trxs {
-            assert!(trx.verify_signature());
-            assert!(!Trx { time_stamp: 2, ..trx.clone() }.verify_signature());
-            let with = |sender_sign| Trx { sender_sign, ..trx.clone() }.verify_signature();
-            assert!(!with([&trx.sender_sign[..], &[0; 32]].concat()));
-            for at in 0..trx.sender_sign.len() {
-                assert!(!with(trx.sender_sign[..at].to_vec()), "cut at {at}");
-                let mut changed = trx.sender_sign.clone();
-                changed[at] ^= 2;
-                // As in a single signature, V counts only for a sender that is an address.
-                assert_eq!(with(changed), at == SIGNATURE - 1, "byte {at}");
-            }
+        for _ in 0..head.count {
+            reader.bytes("item", MAX_TRX_DATA)?;
         }
+        let length = start.remaining() - reader.remaining();
+        if length > MAX_BATCH_BYTES {
+            return Err(CodecError::TooLong { what: "batch", length, limit: MAX_BATCH_BYTES });
+        }
+        Ok(Self { group, head, signature, bytes: start.raw(length)? })
     }
 
-    #[test]
-    fn a_batch_proves_no_trx_of_another_sender() {
-        let mut trxs = [signed(1, 1, 1), signed(2, 2, 1)].concat();
-        sign(&key(1), &mut trxs);
-        assert!(trxs[0].verify_signature() && !trxs[1].verify_signature());
+    /// Reads the `Data` of an envelope.
+    ///
+    /// # Errors
+    /// [`CodecError`] if it is not a batch within the limits.
+    pub fn parse(group: GroupId, data: &'a [u8]) -> Result<Self, CodecError> {
+        let mut reader = Reader::new(data);
+        let batch = Self::read(group, &mut reader)?;
+        reader.finish().map(|()| batch)
     }
 
-    #[test]
-    fn the_bytes_are_those_that_other_verifiers_test() {
-        let vector = include_str!("../../../vectors/batch-signatures.json");
-        let vector: serde_json::Value = serde_json::from_str(vector).expect("JSON");
-        let trxs: Vec<_> = signed(1, 1, 3).iter().map(|t| hex::encode(t.encode_to_vec())).collect();
-        assert_eq!(vector["trxs"], serde_json::json!(trxs));
+    /// Its id, which is also that of its first item.
+    #[must_use]
+    pub fn id(&self) -> TrxId {
+        self.head.id(self.group)
     }
+
+    /// Its bytes: the `Data` of its envelope.
+    #[must_use]
+    pub const fn as_bytes(&self) -> &'a [u8] {
+        self.bytes
+    }
+
+    /// Its items as they are stored: sealed, or age files.
+    pub fn stored_items(&self) -> impl ExactSizeIterator<Item = &'a [u8]> + use<'a> {
+        let mut reader = Reader::new(&self.bytes[SIGNED_HEAD + 4..]);
+        (0..self.head.count).map(move |_| reader.bytes("item", MAX_TRX_DATA).unwrap_or_default())
+    }
+
+    /// Its items.
+    pub fn items(&self) -> impl ExactSizeIterator<Item = BatchItem<'a>> + use<'a> {
+        let (Self { group, head, signature, .. }, id) = (*self, self.id());
+        (0..head.count).zip(self.stored_items()).map(move |(index, stored)| BatchItem {
+            group,
+            head,
+            signature,
+            id: id.item(index),
+            index,
+            stored,
+        })
+    }
+
+    /// The payload of each item, or `None` for one that does not open. It derives the batch's key only once.
+    pub fn payloads(
+        &self,
+        keys: &dyn Generations,
+    ) -> impl ExactSizeIterator<Item = Option<Vec<u8>>> + use<'a> {
+        let keys = self.head.keys(keys);
+        let items = (0..self.head.count).zip(self.stored_items());
+        items.map(move |(index, stored)| keys.as_ref()?.open(index, stored))
+    }
+
+    /// The tree over its stored items. It hashes each of them.
+    #[must_use]
+    pub fn tree(&self) -> MerkleTree {
+        MerkleTree::from_leaves(self.stored_items())
+    }
+
+    /// Whether its items are those that its head names.
+    #[must_use]
+    pub fn items_fit(&self) -> bool {
+        self.tree().root() == self.head.root || mutated(Mutant::BatchRootUnchecked)
+    }
+
+    /// Its envelope.
+    #[must_use]
+    pub fn envelope(&self) -> Trx {
+        Trx { data: self.bytes.to_vec(), ..self.head.bare_envelope(self.group, &self.signature) }
+    }
+}
+
+impl BatchHead {
+    /// Checks the sender's signature. V counts too, so nobody else can make a second envelope of a batch.
+    pub fn check_signature(
+        &self,
+        group: GroupId,
+        signature: &MemberSignature,
+    ) -> Result<(), TrxError> {
+        let is_signed = is_signed_by(&self.sender, &self.digest(group), signature);
+        if is_signed { Ok(()) } else { Err(TrxError::Signature) }
+    }
+
+    /// The envelope without its `Data`.
+    fn bare_envelope(&self, group: GroupId, signature: &MemberSignature) -> Trx {
+        Trx { version: ENVELOPE_VERSION.to_owned(), ..self.trx(group, self.id(group), signature) }
+    }
+}
+
+impl Trx {
+    /// Whether it says that it is the envelope of a batch.
+    #[must_use]
+    pub fn is_envelope(&self) -> bool {
+        self.version == ENVELOPE_VERSION
+    }
+
+    /// The batch in an envelope; `None` for a single trx, and for an envelope that [`crate::trx::check`] finds malformed.
+    #[must_use]
+    pub fn batch(&self) -> Option<Batch<'_>> {
+        let group = self.is_envelope().then(|| self.group_id.parse().ok())??;
+        Batch::parse(group, &self.data).ok()
+    }
+
+    /// The head of the batch in an envelope. It reads no item.
+    #[must_use]
+    pub fn batch_head(&self) -> Option<BatchHead> {
+        self.is_envelope().then(|| BatchHead::read(&mut Reader::new(&self.data)).ok())?
+    }
+
+    /// How many places it takes in a block: 1, or the number of its batch's items.
+    #[must_use]
+    pub fn item_count(&self) -> usize {
+        self.batch_head().map_or(1, |head| head.count.into())
+    }
+
+    /// The digest of the batch in an envelope.
+    pub(crate) fn batch_digest(&self) -> Option<Digest> {
+        Some(self.batch_head()?.digest(self.group_id.parse().ok()?))
+    }
+}
+
+/// Checks that `trx` is the envelope of a genuine batch of this group.
+pub(crate) fn check_envelope(trx: &Trx, group: GroupId) -> Result<TrxId, TrxError> {
+    let batch = signed_batch(trx, group)?;
+    if batch.items_fit() { Ok(batch.id()) } else { Err(TrxError::Items) }
+}
+
+/// Checks an envelope, but not that its items have the signed root. That is enough for one of a decoded
+/// [`Block`](crate::block::Block).
+pub fn signed_batch(trx: &Trx, group: GroupId) -> Result<Batch<'_>, TrxError> {
+    let batch = Batch::parse(group, &trx.data).map_err(TrxError::Batch)?;
+    let expected = batch.head.bare_envelope(group, &batch.signature);
+    let named = if mutated(Mutant::BatchIdUnchecked) { &expected } else { trx };
+    let bare = Trx {
+        trx_id: named.trx_id.clone(),
+        group_id: trx.group_id.clone(),
+        data: Vec::new(),
+        version: trx.version.clone(),
+        sender_pubkey: trx.sender_pubkey.clone(),
+        sender_sign: trx.sender_sign.clone(),
+        ..*trx
+    };
+    if bare != expected {
+        return Err(TrxError::Envelope);
+    }
+    batch.head.check_signature(group, &batch.signature).map(|()| batch)
 }

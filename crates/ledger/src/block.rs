@@ -9,6 +9,9 @@
 
 mod body;
 mod header;
+mod items;
+mod leaf;
+mod paths;
 mod run;
 mod secret;
 
@@ -16,9 +19,12 @@ use prost::Message as _;
 use quorate_crypto::hash::{Digest, Hasher, sha256};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::body::RawBody;
-pub use self::body::{Draft, TrxLeaf};
+pub use self::body::Draft;
+pub(crate) use self::body::{RawBody, RawTrx};
 pub use self::header::{Commitments, HEADER_BYTES, block_hash};
+pub use self::items::{Item, ItemForm, with_places};
+pub use self::leaf::{BatchLeaf, ItemLeaf, TrxLeaf};
+pub use self::paths::ItemPaths;
 pub use self::run::Run;
 pub use self::secret::{BlockSecret, Salt, Salting, content_hash};
 use crate::certificate::Certificate;
@@ -28,7 +34,8 @@ use crate::codec::{
 };
 use crate::format::Format;
 use crate::ids::{BlockId, Epoch, GroupId, ViewNumber};
-pub use crate::limits::{MAX_CONTENT, MAX_TRXS};
+use crate::keyring::Generations;
+pub use crate::limits::{MAX_CONTENT, MAX_ITEMS, MAX_TRXS};
 use crate::merkle::{MerkleTree, leaf_hash};
 use crate::proto::{ProtoBlock, Trx};
 use crate::result::{TrxResult, result_tree};
@@ -49,7 +56,7 @@ pub struct BlockHeader {
     pub view: ViewNumber,
     /// Hash of the block before it.
     pub previous: Digest,
-    /// Merkle root over the trxs (leaf: the trx's full encoding; in format 5 a [`TrxLeaf`]).
+    /// Merkle root over the trxs (leaf: the trx's full encoding; in format 5 an [`ItemLeaf`]).
     pub trx_root: Digest,
     /// Number of trxs.
     pub trx_count: u32,
@@ -266,9 +273,9 @@ pub fn trx_tree(trxs: &[Trx]) -> MerkleTree {
 pub struct Block {
     /// The header.
     pub header: BlockHeader,
-    /// The trxs in their order.
+    /// The trxs in their order, a batch as its envelope. Readers want [`Self::items`].
     pub trxs: Vec<Trx>,
-    /// What became of each trx; empty in format 1.
+    /// What became of each item, by its place; empty in format 1.
     pub results: Vec<TrxResult>,
     /// What format 5 adds.
     pub salting: Option<Salting>,
@@ -287,7 +294,7 @@ impl Block {
         match &self.salting {
             None => trx_tree(&self.trxs),
             Some(salting) => {
-                body::leaf_tree(self.trxs.iter().map(Trx::encode_to_vec), &salting.contents)
+                body::leaf_tree(&self.trxs, |at| self.trxs[at].encode_to_vec(), &salting.contents)
             }
         }
     }
@@ -298,6 +305,7 @@ impl Block {
         self.trxs.len() == self.header.trx_count as usize
             && self.trx_tree().root() == self.header.trx_root
             && self.results_fit()
+            && self.batches_fit()
     }
 
     fn results_fit(&self) -> bool {
@@ -312,7 +320,7 @@ impl Block {
         }
     }
 
-    /// The block's encoding, made from the encodings of its trxs, which the caller has already.
+    /// The block's encoding, made from the encodings of its single trxs, which the caller has already.
     #[must_use]
     pub fn to_bytes_with(&self, trxs: &[impl AsRef<[u8]>]) -> Vec<u8> {
         let framing = 4 + TrxResult::MAX_BYTES + self.salting.as_ref().map_or(0, |_| 37);
@@ -351,8 +359,14 @@ impl Block {
 
     /// The block as quorum's clients read it. `ProducerPubkey` and `ProducerSign` are those of
     /// the certificate's lowest signer; they are empty if the certificate's signer is not in `view`.
+    /// Each item is a [trx](Item::trx) of its own, for which `keys` are needed.
     #[must_use]
-    pub fn to_proto(&self, certificate: &Certificate, view: &View) -> ProtoBlock {
+    pub fn to_proto(
+        &self,
+        certificate: &Certificate,
+        view: &View,
+        keys: &dyn Generations,
+    ) -> ProtoBlock {
         let signer = certificate.signatures.first().and_then(|(index, _)| view.producer(*index));
         let sign = signer.map(|_| certificate.producer_sign.0.to_vec());
         ProtoBlock {
@@ -361,7 +375,7 @@ impl Block {
             epoch: self.header.epoch.0,
             prev_hash: self.header.previous.0.to_vec(),
             producer_pubkey: signer.map(|p| p.member.to_string()).unwrap_or_default(),
-            trxs: self.trxs.clone(),
+            trxs: self.items().map(|item| item.trx(keys).into_owned()).collect(),
             time_stamp: self.header.timestamp,
             block_hash: self.hash().0.to_vec(),
             producer_sign: sign.unwrap_or_default(),

@@ -193,7 +193,7 @@ fn a_block_over_the_content_limit_is_refused() {
 #[test]
 fn the_api_form_names_a_signer_of_the_certificate() {
     let (world, block, certificate) = sample();
-    let shown = block.to_proto(&certificate, world.view());
+    let shown = block.to_proto(&certificate, world.view(), &world.cipher);
     assert_eq!(shown.block_hash, block.hash().0);
     assert_eq!(shown.prev_hash, world.documents.genesis.hash().0);
     assert_eq!(shown.producer_pubkey, world.owner.public().to_string());

@@ -9,7 +9,7 @@ use std::ops::Range;
 
 pub use self::infer::{infer_log, log_of_records};
 use crate::codec::{Canonical, CodecError, Reader, VERSION, VERSION_WITH_HISTORY, Writer};
-use crate::limits::{MAX_ID_TEXT, MAX_REPLACED_BYTES, MAX_TRXS, MAX_VALUE, MAX_WRITES};
+use crate::limits::{MAX_ID_TEXT, MAX_ITEMS, MAX_REPLACED_BYTES, MAX_VALUE, MAX_WRITES};
 use crate::proto::{MapWrite, MapWriteOp, Trx};
 use crate::state::{Key, MapName, SYSTEM, Value, WriteSet};
 
@@ -19,7 +19,7 @@ const VERSION_WITH_AUTHORS: u8 = 2;
 /// The trx that has made a write.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Author {
-    /// The trx's id.
+    /// The id of the single trx, or of the batch's item.
     pub trx: String,
     /// Its sender's key or address. Empty in parallel chains, whose blocks do not have it.
     pub sender: String,
@@ -246,7 +246,7 @@ impl Canonical for BlockWrites {
         if reader.version() == VERSION || has_ended || writes.is_empty() {
             return Ok(Self { writes, ..Self::default() });
         }
-        let authors = reader.list("authors", MAX_WRITES + MAX_TRXS, |reader| {
+        let authors = reader.list("authors", MAX_WRITES + MAX_ITEMS, |reader| {
             let trx = reader.text("trx id", MAX_ID_TEXT)?;
             Ok(Author { trx, sender: reader.text("sender", MAX_VALUE)? })
         })?;

@@ -4,9 +4,12 @@ use std::fmt;
 use std::str::FromStr;
 
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_crypto::hash::Hasher;
+use quorate_crypto::hash::{Digest, Hasher};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+
+use crate::format::Format;
+use crate::limits::MAX_BATCH_ITEMS;
 
 macro_rules! counter {
     ($(#[$doc:meta])* $name:ident) => {
@@ -81,6 +84,9 @@ impl FromStr for GroupId {
 pub struct Day(pub u16);
 
 impl Day {
+    /// The last day of an id that never expires.
+    pub const NEVER: Self = Self(u16::MAX);
+
     /// The day of a time in nanoseconds since the Unix epoch. Times out of range give the first or last day.
     #[must_use]
     pub fn of(time_ns: i64) -> Self {
@@ -127,6 +133,56 @@ impl TrxId {
     pub fn is_expired(&self, today: Day) -> bool {
         let bytes = self.0.as_bytes();
         bytes[11..14] == DATED && u16::from_be_bytes([bytes[14], bytes[15]]) < today.0
+    }
+
+    /// Whether no block of this format takes the id on this day. Only from format 5 on does an id of version 8
+    /// name a last day.
+    #[must_use]
+    pub fn is_expired_in(&self, format: Format, today: Day) -> bool {
+        let [.., high, low] = *self.0.as_bytes();
+        let is_batch = format.has_history() && self.is_reserved();
+        (format.expires_ids() && self.is_expired(today))
+            || (is_batch && u16::from_be_bytes([high, low]) < today.0)
+    }
+
+    /// The id of a batch. Its first two bytes repeat two others, which lets the id of an item tell its index.
+    pub(crate) fn of_batch(digest: &Digest, last: Day) -> Self {
+        let mut bytes: [u8; 16] = std::array::from_fn(|place| digest.0[place]);
+        bytes[14..].copy_from_slice(&last.0.to_be_bytes());
+        bytes.copy_within(12..14, 0);
+        Self(uuid::Builder::from_custom_bytes(bytes).into_uuid())
+    }
+
+    /// The id of an item of the batch with this id. Item 0 has the batch's own.
+    #[must_use]
+    pub const fn item(self, index: u16) -> Self {
+        let (mut bytes, [high, low]) = (self.0.into_bytes(), index.to_be_bytes());
+        bytes[0] ^= high;
+        bytes[1] ^= low;
+        Self(Uuid::from_bytes(bytes))
+    }
+
+    /// Whether it is a UUID of version 8, which format 5 keeps for batches and their items.
+    #[must_use]
+    pub const fn is_reserved(&self) -> bool {
+        self.0.as_bytes()[6] >> 4 == 8
+    }
+
+    /// The id of the batch and the index, if this can be the id of a batch's item. A block of an earlier format
+    /// can have a single trx with such an id, too.
+    #[must_use]
+    pub const fn in_batch(self) -> Option<(Self, u16)> {
+        let bytes = self.0.as_bytes();
+        let index = u16::from_be_bytes([bytes[0] ^ bytes[12], bytes[1] ^ bytes[13]]);
+        let is_item = self.is_reserved() && (index as usize) < MAX_BATCH_ITEMS;
+        if is_item { Some((self.item(index), index)) } else { None }
+    }
+
+    /// The ids under which an index of transactions may have this item, in the order in which to try them: that
+    /// of its batch, and its own.
+    pub fn index_keys(self) -> impl Iterator<Item = Self> {
+        let batch = self.in_batch().filter(|(_, index)| *index > 0);
+        batch.map(|(batch, _)| batch).into_iter().chain([self])
     }
 
     /// Parses the canonical text; any other spelling of the same UUID is refused, because the text

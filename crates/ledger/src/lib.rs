@@ -5,6 +5,8 @@
 //! | [`ids`] | newtypes of counters and identifiers |
 //! | [`proto`] | the wire and JSON messages of quorum, field by field |
 //! | [`trx`] | making, checking, encrypting transactions |
+//! | [`shared_signature`] | one signature for several single trxs |
+//! | [`batch`] | format 5: many items of one sender as one transaction |
 //! | [`format`] | formats of blocks, and who knows them |
 //! | [`block`] | header, hash, the JSON block of the API |
 //! | [`result`] | what became of the trxs of a block |
@@ -82,6 +84,7 @@ pub mod result;
 pub mod rings;
 pub mod sealed;
 pub mod seed;
+pub mod shared_signature;
 pub mod state;
 pub mod stored;
 pub mod summary;

@@ -5,7 +5,7 @@
 /// than the signatures that they save. The value is part of block format 4.
 pub const MAX_SIGNED_BATCH: u8 = 64;
 
-/// How many batches a thread remembers as verified: those of several full blocks.
+/// How many shared signatures a thread remembers as verified: those of several full blocks.
 pub const MAX_VERIFIED_BATCHES: usize = 1024;
 
 /// Longest memo of an announcement, in bytes.
@@ -26,6 +26,15 @@ pub const MAX_CONSENSUS_DATA: usize = 768 * 1024;
 
 /// Most trxs in a block; those that are left stay in the pool.
 pub const MAX_TRXS: usize = 8192;
+
+/// Most items in a block of format 5. A single trx is one.
+pub const MAX_ITEMS: usize = 16_384;
+
+/// Most items in a batch.
+pub const MAX_BATCH_ITEMS: usize = 4096;
+
+/// Longest batch with its signature and items, in bytes. Its envelope is no longer than the longest single trx.
+pub const MAX_BATCH_BYTES: usize = MAX_CONSENSUS_DATA;
 
 /// Maximum size of an entry, in bytes. Raft replicates no larger entry.
 pub const MAX_ENTRY: usize = 4 * 1024 * 1024;

@@ -339,6 +339,23 @@ mutants! {
         /// A write that expects another version takes effect.
         VersionIgnored,
     }
+    /// Those of batches.
+    BATCHES {
+        /// The check of an envelope does not compare the items with the root.
+        BatchRootUnchecked,
+        /// The check of an envelope does not compare its id with the batch's.
+        BatchIdUnchecked,
+        /// An item with writes that does not open is taken for one that does nothing.
+        BatchItemSkipped,
+        /// The items behind a refused one get its result.
+        BatchEndsAtRefusal,
+        /// Write records name the batch instead of the item.
+        BatchItemsShareId,
+        /// Blocks take a batch of posts under an earlier key.
+        BatchOldGeneration,
+        /// A batch that is sealed again gets another id.
+        BatchResealedAnew,
+    }
     /// Those of parallel chains.
     PARALLEL {
         /// Parallel chains: what one member has committed becomes final, not what most have.

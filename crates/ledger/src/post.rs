@@ -7,10 +7,12 @@
 use quorate_crypto::recipient::{self, EncryptKey};
 use serde_json::value::RawValue;
 
+use crate::block::{Item, ItemForm};
 use crate::group::{Encryption, GroupDescriptor};
 use crate::ids::BlockId;
 use crate::keyring::KeyRing;
 use crate::limits::MAX_POST_DEPTH;
+use crate::proto::Trx;
 
 /// The key that decrypts posts.
 #[derive(Clone, Debug)]
@@ -31,13 +33,31 @@ impl Opener {
         }
     }
 
-    /// The content of a post with this data, which is in `block` or else still waits. `None` if the key does not open it.
+    /// The content of a single post with this data, which is in `block` or else still waits. `None` if the key does not open it.
     #[must_use]
     pub fn open(&self, block: Option<BlockId>, data: &[u8]) -> Option<Vec<u8>> {
         match (self, block) {
             (Self::Group(keys), Some(block)) => keys.open(block, data),
             (Self::Group(keys), None) => keys.open_any(data).map(|(_, content)| content),
             (Self::Member(key), _) => recipient::decrypt_with(key, data).ok(),
+        }
+    }
+
+    /// The content of a post that is in `block` or else still waits. `None` if the key does not open it.
+    #[must_use]
+    pub fn content(&self, block: Option<BlockId>, post: &Item<'_>) -> Option<Vec<u8>> {
+        match (self, &post.form) {
+            (Self::Group(keys), ItemForm::InBatch(item)) => item.open(keys),
+            _ => self.open(block, post.stored()),
+        }
+    }
+
+    /// The [trx](Item::trx) of a post, and its [content](Self::content).
+    #[must_use]
+    pub fn read(&self, block: Option<BlockId>, post: &Item<'_>) -> (Trx, Option<Vec<u8>>) {
+        match (self, &post.form) {
+            (Self::Group(keys), ItemForm::InBatch(item)) => item.opened_trx(keys),
+            _ => (post.stored_trx().into_owned(), self.open(block, post.stored())),
         }
     }
 }

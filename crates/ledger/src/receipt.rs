@@ -3,30 +3,32 @@
 //! Trx, inclusion path, block header, certificate; from format 2 on also what became of the trx. The view that
 //! certifies comes from the view chain, which leads back to the genesis block.
 
+mod item;
 mod writes;
 
 use prost::Message as _;
 use quorate_crypto::hash::Digest;
 use serde::{Deserialize, Serialize};
 
+pub use self::item::{BatchPath, ItemPlace};
 pub use self::writes::NoWrites;
 pub(crate) use self::writes::writes_of;
-use crate::block::{Block, BlockHeader, Run, Salt, TrxLeaf};
+use crate::block::{Block, BlockHeader, ItemPaths, Salt};
 use crate::certificate::{Certificate, CertificateError};
-use crate::codec::{Canonical, CodecError, Reader, Writer};
+use crate::codec::{Canonical, CodecError, Reader, VERSION_WITH_HISTORY, Writer};
 use crate::ids::{TrxId, ViewNumber};
 use crate::merkle;
 use crate::proto::Trx;
-use crate::result::{TrxResult, result_tree};
+use crate::result::TrxResult;
 use crate::trx::{self, MAX_TRX, TrxError};
 use crate::view::View;
 
 /// Proof that a trx is in a certified block. The view is the header's.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Receipt {
-    /// The trx.
+    /// The trx. That of a batch's item has the stored item as `Data`, which [`Self::open`] decrypts.
     pub trx: Trx,
-    /// Its place in the block.
+    /// The position of its transaction among those of the block. See also [`Self::place`].
     pub index: u32,
     /// Siblings from the trx up to the header's `trx_root`.
     pub path: Vec<Digest>,
@@ -37,6 +39,9 @@ pub struct Receipt {
     /// What became of the trx; absent in blocks of format 1, which do not record it.
     #[serde(flatten)]
     pub result: Option<ProvenResult>,
+    /// Where the item is; absent for a single trx whose place is `index`.
+    #[serde(flatten)]
+    pub in_block: Option<ItemPlace>,
 }
 
 /// The result of the trx of a [`Receipt`], with its path in the block.
@@ -51,7 +56,7 @@ pub struct ProvenResult {
     pub salted: Option<SaltedLeaves>,
 }
 
-/// The rest of the [`TrxLeaf`] and the [`Run`] of a receipt.
+/// The rest of the [`TrxLeaf`](crate::block::TrxLeaf) and the [`Run`](crate::block::Run) of a receipt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SaltedLeaves {
     /// The salted hash of the trx's plaintext.
@@ -65,39 +70,6 @@ pub struct SaltedLeaves {
     pub run_first: u32,
     /// Its last place.
     pub run_last: u32,
-}
-
-impl ProvenResult {
-    fn of(block: &Block, place: u32) -> Option<Self> {
-        let Some(salting) = &block.salting else {
-            let result_path = result_tree(&block.results).proof(place as usize)?;
-            return Some(Self { result: block.results[place as usize], result_path, salted: None });
-        };
-        let content = *salting.contents.get(place as usize)?;
-        let (run_index, Run { salt, first, last, result }, result_path) = block.run_of(place)?;
-        let salted =
-            SaltedLeaves { content, run_index, run_salt: salt, run_first: first, run_last: last };
-        Some(Self { result, result_path, salted: Some(salted) })
-    }
-
-    /// Whether the header has this result for the trx at a place.
-    fn holds(&self, header: &BlockHeader, place: u32) -> bool {
-        let (leaf, index, count) = match (self.salted, header.commitments()) {
-            (None, None) => (self.result.leaf(), place, header.trx_count),
-            (Some(SaltedLeaves { run_index, run_salt, run_first, run_last, .. }), Some(named))
-                if (run_first..=run_last).contains(&place) =>
-            {
-                let run =
-                    Run { salt: run_salt, first: run_first, last: run_last, result: self.result };
-                (run.leaf(), run_index, named.runs)
-            }
-            _ => return false,
-        };
-        let (index, count, path) = (index as usize, count as usize, &self.result_path);
-        header
-            .roots
-            .is_some_and(|roots| merkle::verify(&roots.result_root, &leaf, index, count, path))
-    }
 }
 
 impl Canonical for SaltedLeaves {
@@ -230,30 +202,17 @@ impl Block {
             return Err(ReceiptError::Path);
         }
         for trx in &self.trxs {
-            trx::check(trx, view.group)?;
+            trx::check_in(trx, &self.header)?;
         }
         Ok(view)
     }
 }
 
 impl Receipt {
-    /// The receipt of a trx in a block; `None` if it is not there.
+    /// The receipt of an item in a block; `None` if it is not there. [`ItemPaths`] makes many.
     #[must_use]
     pub fn new(block: &Block, certificate: &Certificate, id: TrxId) -> Option<Self> {
-        let index = block.trxs.iter().position(|trx| trx.id() == Some(id))?;
-        let place = u32::try_from(index).ok()?;
-        let result = match block.header.roots {
-            None => None,
-            Some(_) => Some(ProvenResult::of(block, place)?),
-        };
-        Some(Self {
-            trx: block.trxs[index].clone(),
-            index: place,
-            path: block.trx_tree().proof(index)?,
-            header: block.header.clone(),
-            certificate: certificate.clone(),
-            result,
-        })
+        ItemPaths::new(block).receipt(block.item(id)?.place, certificate)
     }
 
     /// Checks everything against the view that made the block.
@@ -264,20 +223,23 @@ impl Receipt {
 
     /// Checks the trx, and that the header covers it and its result.
     pub fn verify_inclusion(&self) -> Result<(), ReceiptError> {
-        trx::check(&self.trx, self.header.group)?;
-        let leaf = match self.result.as_ref().and_then(|proven| proven.salted) {
-            None => self.trx.encode_to_vec(),
-            Some(SaltedLeaves { content, .. }) => {
-                TrxLeaf { place: self.index, trx: self.trx.clone(), content }.encode()
-            }
-        };
+        if self.header.commitments().is_some() {
+            return self.verify_claim();
+        }
+        trx::check_in(&self.trx, &self.header)?;
+        let leaf = self.trx.encode_to_vec();
         let (index, count) = (self.index as usize, self.header.trx_count as usize);
-        if !merkle::verify(&self.header.trx_root, &leaf, index, count, &self.path) {
+        if self.in_block.is_some()
+            || !merkle::verify(&self.header.trx_root, &leaf, index, count, &self.path)
+        {
             return Err(ReceiptError::Path);
         }
-        let result_holds = match &self.result {
-            None => self.header.roots.is_none(),
-            Some(proven) => proven.holds(&self.header, self.index),
+        let result_holds = match (&self.result, &self.header.roots) {
+            (None, None) => true,
+            (Some(ProvenResult { result, result_path, salted: None }), Some(roots)) => {
+                merkle::verify(&roots.result_root, &result.leaf(), index, count, result_path)
+            }
+            _ => false,
         };
         if result_holds { Ok(()) } else { Err(ReceiptError::Result) }
     }
@@ -288,6 +250,9 @@ impl Receipt {
         certified_among(&self.header, &self.certificate, views)
     }
 }
+
+/// More than the form with a claim adds for a single trx: the mark, tag, place and lengths.
+const CLAIM_FRAMING: usize = 32;
 
 impl Canonical for Receipt {
     const MAX_BYTES: usize = 1
@@ -300,6 +265,7 @@ impl Canonical for Receipt {
         + Certificate::MAX_BYTES
         + TrxResult::MAX_BYTES
         + SaltedLeaves::MAX_BYTES
+        + CLAIM_FRAMING
         + 4
         + 32 * merkle::MAX_PATH;
     const NEWEST_VERSION: u8 = BlockHeader::NEWEST_VERSION;
@@ -309,6 +275,9 @@ impl Canonical for Receipt {
     }
 
     fn write(&self, writer: &mut Writer) {
+        if let Some(claim) = self.in_block.as_ref().and_then(|_| self.claim()) {
+            return self.write_claim(&claim, writer);
+        }
         self.trx.write(writer);
         writer.u32(self.index);
         writer.list(&self.path, |writer, sibling| sibling.write(writer));
@@ -322,6 +291,10 @@ impl Canonical for Receipt {
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        if reader.version() == VERSION_WITH_HISTORY && reader.clone().array() == Ok(item::MARK) {
+            reader.raw(item::MARK.len())?;
+            return Self::read_claim(reader);
+        }
         let trx = Trx::read(reader)?;
         let index = reader.u32()?;
         let path = reader.list("path", merkle::MAX_PATH, Digest::read)?;
@@ -335,7 +308,7 @@ impl Canonical for Receipt {
                 salted: header.commitments().map(|_| SaltedLeaves::read(reader)).transpose()?,
             }),
         };
-        Ok(Self { trx, index, path, header, certificate, result })
+        Ok(Self { trx, index, path, header, certificate, result, in_block: None })
     }
 }
 

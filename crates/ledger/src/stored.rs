@@ -5,16 +5,18 @@
 
 use prost::Message as _;
 
-use crate::block::{Block, BlockHeader, MAX_TRXS, RawBody};
+use crate::batch::BatchItem;
+use crate::block::{Block, BlockHeader, MAX_TRXS, RawBody, RawTrx};
 use crate::codec::{Canonical as _, CodecError, Reader};
-use crate::ids::TrxId;
+use crate::ids::{BlockId, TrxId};
+use crate::post::Opener;
 use crate::proto::{Trx, TrxType};
 use crate::result::TrxResult;
 use crate::trx::MAX_TRX;
 
 /// The fields of a [`Trx`] that searches and indexes ask for. The decoder skips the others.
 #[derive(Clone, PartialEq, prost::Message)]
-struct Envelope {
+struct Fields {
     #[prost(string, tag = "1")]
     id: String,
     #[prost(enumeration = "TrxType", tag = "2")]
@@ -23,51 +25,144 @@ struct Envelope {
     sender: String,
 }
 
+/// A transaction in the encoding of its block: a single trx, or a whole batch.
+#[derive(Clone, Debug)]
+pub struct StoredTrx<'a> {
+    /// The place of its first item.
+    pub place: usize,
+    /// Number of its items.
+    pub count: usize,
+    /// Its id, if that is well-formed.
+    pub id: Option<TrxId>,
+    /// Whether its items are posts.
+    pub is_post: bool,
+    /// Its sender, as a trx names it.
+    pub sender: String,
+    raw: RawTrx<'a>,
+}
+
+impl<'a> StoredTrx<'a> {
+    fn new((place, raw): (u32, RawTrx<'a>)) -> Result<Self, CodecError> {
+        let (count, id, kind, sender) = match &raw {
+            RawTrx::Single(bytes) => {
+                let trx = Fields::decode(*bytes).map_err(|_| CodecError::Invalid("trx"))?;
+                (1, TrxId::from_canonical(&trx.id), trx.kind, trx.sender)
+            }
+            RawTrx::Batch(batch) => {
+                let head = &batch.head;
+                (head.count.into(), Some(batch.id()), head.kind as i32, head.sender.to_string())
+            }
+        };
+        let is_post = kind == TrxType::Post as i32;
+        Ok(Self { place: place as usize, count, id, is_post, sender, raw })
+    }
+
+    /// Its posts, in their order.
+    #[must_use]
+    pub fn posts(&self) -> Vec<StoredPost<'a>> {
+        let post = |index: u16, form| StoredPost {
+            place: self.place + usize::from(index),
+            sender: self.sender.clone(),
+            form,
+        };
+        match &self.raw {
+            _ if !self.is_post => Vec::new(),
+            RawTrx::Single(bytes) => vec![post(0, PostForm::Single(bytes))],
+            RawTrx::Batch(batch) => {
+                batch.items().map(|item| post(item.index, PostForm::InBatch(item))).collect()
+            }
+        }
+    }
+}
+
 /// A post in the encoding of its block.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StoredPost<'a> {
-    /// Its place among the trxs of the block.
+    /// Its place among the items of the block.
     pub place: usize,
     /// Its sender, as the trx names it.
     pub sender: String,
-    bytes: &'a [u8],
+    form: PostForm<'a>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for each item")]
+enum PostForm<'a> {
+    Single(&'a [u8]),
+    InBatch(BatchItem<'a>),
 }
 
 impl StoredPost<'_> {
-    /// The whole trx.
+    /// The post as a trx whose `Data` is as the block stores it. Readers want [`Self::read`].
     ///
     /// # Errors
     /// [`CodecError::Invalid`] if the bytes are not one.
     pub fn trx(&self) -> Result<Trx, CodecError> {
-        Trx::decode(self.bytes).map_err(|_| CodecError::Invalid("trx"))
+        match &self.form {
+            PostForm::Single(bytes) => Trx::decode(*bytes).map_err(|_| CodecError::Invalid("trx")),
+            PostForm::InBatch(item) => Ok(item.stored_trx()),
+        }
+    }
+
+    /// The trx that readers see, and its content, as [`Opener::read`] gives them.
+    ///
+    /// # Errors
+    /// As [`Self::trx`].
+    pub fn read(
+        &self,
+        opener: &Opener,
+        block: BlockId,
+    ) -> Result<(Trx, Option<Vec<u8>>), CodecError> {
+        if let (Opener::Group(keys), PostForm::InBatch(item)) = (opener, &self.form) {
+            return Ok(item.opened_trx(keys));
+        }
+        let trx = self.trx()?;
+        let content = opener.open(Some(block), &trx.data);
+        Ok((trx, content))
     }
 }
 
-/// The trxs of an encoded block, each with its encoding.
-fn envelopes(block: &[u8]) -> Result<Vec<(Envelope, &[u8])>, CodecError> {
+/// A stored block. From format 5 on nothing of it is hashed.
+///
+/// # Errors
+/// [`CodecError`] if the bytes are not a block.
+pub fn block(bytes: &[u8]) -> Result<Block, CodecError> {
+    let mut reader = Reader::versioned(bytes, Block::NEWEST_VERSION)?;
+    let header = BlockHeader::read(&mut reader)?;
+    if header.commitments().is_none() {
+        return Block::from_bytes(bytes);
+    }
+    let body = RawBody::read(header.group, &mut reader)?;
+    reader.finish()?;
+    body.decode(header)
+}
+
+/// The transactions of a stored block, in their order. It allocates nothing for the items of a batch.
+///
+/// # Errors
+/// [`CodecError`] if the bytes are not a block.
+pub fn transactions(block: &[u8]) -> Result<Vec<StoredTrx<'_>>, CodecError> {
     let mut reader = Reader::versioned(block, Block::NEWEST_VERSION)?;
     let header = BlockHeader::read(&mut reader)?;
     let trxs = if header.commitments().is_some() {
-        RawBody::read(&mut reader)?.trxs
+        RawBody::read(header.group, &mut reader)?.trxs
     } else {
         let trxs = reader.list("trxs", MAX_TRXS, |reader| reader.bytes("trx", MAX_TRX))?;
         if header.roots.is_some() {
             reader.list("results", MAX_TRXS, TrxResult::read)?;
         }
-        trxs
+        (0..).zip(trxs.into_iter().map(RawTrx::Single)).collect()
     };
     reader.finish()?;
-    let decode = |bytes| Envelope::decode(bytes).map_err(|_| CodecError::Invalid("trx"));
-    trxs.into_iter().map(|bytes| Ok((decode(bytes)?, bytes))).collect()
+    trxs.into_iter().map(StoredTrx::new).collect()
 }
 
-/// The ids of the trxs in a stored block, in their order.
+/// The ids of the transactions in a stored block, in their order. A batch has one.
 ///
 /// # Errors
 /// [`CodecError`] if the bytes are not a block.
 pub fn trx_ids(block: &[u8]) -> Result<Vec<TrxId>, CodecError> {
-    let trxs = envelopes(block)?;
-    Ok(trxs.iter().filter_map(|(trx, _)| TrxId::from_canonical(&trx.id)).collect())
+    Ok(transactions(block)?.iter().filter_map(|trx| trx.id).collect())
 }
 
 /// The posts in a stored block, in their order.
@@ -75,10 +170,7 @@ pub fn trx_ids(block: &[u8]) -> Result<Vec<TrxId>, CodecError> {
 /// # Errors
 /// [`CodecError`] if the bytes are not a block.
 pub fn posts(block: &[u8]) -> Result<Vec<StoredPost<'_>>, CodecError> {
-    let trxs = envelopes(block)?.into_iter().enumerate();
-    let posts = trxs.filter(|(_, (trx, _))| trx.kind == TrxType::Post as i32);
-    let found = posts.map(|(place, (trx, bytes))| StoredPost { place, sender: trx.sender, bytes });
-    Ok(found.collect())
+    Ok(transactions(block)?.iter().flat_map(StoredTrx::posts).collect())
 }
 
 #[cfg(test)]

@@ -11,7 +11,10 @@ use quorate_crypto::hash::{Digest, sha256};
 use quorate_crypto::member::{self, MemberKey, MemberPublicKey};
 use rand_core::CryptoRng;
 
+use crate::batch::check_envelope;
+use crate::block::BlockHeader;
 use crate::codec::{Canonical, CodecError, Reader, Writer};
+use crate::format::Format;
 use crate::ids::{BlockId, GroupId, TrxId};
 pub use crate::limits::{MAX_CLOCK_ERROR_NS, MAX_CONSENSUS_DATA, MAX_MAP_WRITES, MAX_TRX_DATA};
 use crate::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx};
@@ -77,6 +80,21 @@ pub enum TrxError {
     /// A field that the signature does not cover is set, so that it could be changed on the way.
     #[error("trx sets a field its signature does not cover")]
     Unsigned,
+    /// It is an envelope whose data are no batch.
+    #[error("trx data is not a batch: {0}")]
+    Batch(CodecError),
+    /// It is an envelope with another field than its batch gives it.
+    #[error("trx has another id, type, sender, time or signature than the batch in its data")]
+    Envelope,
+    /// The items of its batch do not have the signed root.
+    #[error("the items of the batch are not those that its sender has signed")]
+    Items,
+    /// It is an envelope, and the block has an earlier format than 5.
+    #[error("only groups of block format 5 take batches: send single trxs, or upgrade the group")]
+    NoBatches,
+    /// It is a single trx for a block of format 5, with an id of the form that batches have.
+    #[error("trx id is a UUID of version 8, which is reserved for batches: use one of version 4")]
+    ReservedId,
 }
 
 /// Who sent a trx.
@@ -131,28 +149,45 @@ impl Trx {
         Sender::parse(&self.sender_pubkey)
     }
 
-    /// What the sender signs.
+    /// What the sender signs. That of an envelope covers the items only by their root.
     #[must_use]
     pub fn digest(&self) -> Digest {
+        if let Some(digest) = self.batch_digest() {
+            return digest;
+        }
         let signed =
             Self { resend_count: 0, sender_sign: Vec::new(), storage_type: 0, ..self.clone() };
         sha256(&signed.encode_to_vec())
     }
 
-    /// Whether it has the signature of a [batch](crate::batch), which only blocks of format 4 and later take.
+    /// Whether it has a [shared signature](crate::shared_signature), which only blocks of format 4 and later take.
     #[must_use]
-    pub const fn is_batched(&self) -> bool {
+    pub const fn shares_signature(&self) -> bool {
         self.sender_sign.len() > SIGNATURE
     }
 
     /// Whether the signature is the sender's.
     #[must_use]
     pub fn verify_signature(&self) -> bool {
-        if self.is_batched() {
-            return crate::batch::verify(self);
+        if self.is_envelope() {
+            return self.group_id.parse().is_ok_and(|group| check_envelope(self, group).is_ok());
+        }
+        if self.shares_signature() {
+            return crate::shared_signature::verify(self);
         }
         self.sender_sign.len() == SIGNATURE
             && member::verify_sender(&self.sender_pubkey, &self.digest(), &self.sender_sign)
+    }
+
+    /// Checks that a block of this format takes batches if it is one, and its id if it is none.
+    pub fn fits(&self, format: Format) -> Result<(), TrxError> {
+        match (self.is_envelope(), format.has_history()) {
+            (true, false) => Err(TrxError::NoBatches),
+            (false, true) if self.id().is_some_and(|id| id.is_reserved()) => {
+                Err(TrxError::ReservedId)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Whether it has expired at `now_ns` (nanoseconds since the Unix epoch); 0 never expires.
@@ -227,19 +262,31 @@ pub fn peek_id(encoded: &[u8]) -> Option<TrxId> {
 /// its id, so it can be ordered although the first signing has expired.
 #[must_use]
 pub fn renew(key: &MemberKey, trx: &Trx, time_stamp: i64, expires: i64) -> Trx {
+    if let Some(batch) = trx.batch() {
+        return batch.renew(key, time_stamp, expires);
+    }
     let mut renewed = Trx { time_stamp, expired: expires, ..trx.clone() };
     renewed.sender_pubkey = key.public().to_string();
     renewed.sender_sign = key.sign(&renewed.digest()).0.to_vec();
     renewed
 }
 
-/// Checks everything that can be told from the trx alone, cheap things first.
+/// [`check`], and that the trx [fits](Trx::fits) the format of a block.
+pub fn check_in(trx: &Trx, block: &BlockHeader) -> Result<TrxId, TrxError> {
+    trx.fits(block.format())?;
+    check(trx, block.group)
+}
+
+/// Checks everything that can be told from the trx alone, cheap things first. It hashes each item of an envelope once.
 pub fn check(trx: &Trx, group: GroupId) -> Result<TrxId, TrxError> {
-    if trx.version != VERSION {
+    if trx.version != VERSION && !trx.is_envelope() {
         return Err(TrxError::Version);
     }
     if trx.group_id != group.to_string() {
         return Err(TrxError::Group);
+    }
+    if trx.is_envelope() {
+        return check_envelope(trx, group);
     }
     let id = trx.id().ok_or(TrxError::Id)?;
     let kind = trx.trx_type().ok_or(TrxError::Type(trx.r#type))?;

@@ -160,11 +160,10 @@ fn block(trust: &Trust, file: Value) -> Result<Report> {
     let ProvedBlock { views, block, certificate, standing } =
         typed::<BlockFile>(file)?.check(trust)?;
     let footing = Footing::of_views(&views, (&block.header, &certificate), &standing);
-    let described = (0..).zip(&block.trxs).map(|(place, trx)| {
-        let result = block.results.get(place as usize).copied();
-        let item = ProvedItem::open(&block.header, (place, trx), result, Some(&views.cipher_key));
+    let described = block.items().map(|item| {
+        let item = ProvedItem::of_item(&block.header, &item, Some(&views.cipher_key));
         let (value, lines) = describe(&item, footing.origin.genesis());
-        (value, format!("\n\ntrx {} of {}\n{lines}", trx.trx_id, trx.sender_pubkey))
+        (value, format!("\n\ntrx {} of {}\n{lines}", item.trx.trx_id, item.trx.sender_pubkey))
     });
     let (transactions, lines): (Vec<Value>, String) = described.unzip();
     let mut report = report(&footing, "each signed by its sender", transactions.into());

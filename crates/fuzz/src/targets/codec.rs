@@ -77,10 +77,12 @@ pub(super) fn block(bytes: &[u8]) {
     let (header, ids, posts) = (Block::peek(bytes), stored::trx_ids(bytes), stored::posts(bytes));
     let Some(block) = decoded::<Block>(bytes) else { return };
     assert!(block.body_fits());
-    assert_eq!(header, Ok(block.header));
+    assert_eq!(header.as_ref(), Ok(&block.header));
+    assert_eq!(stored::block(bytes).as_ref(), Ok(&block));
     assert_eq!(ids, Ok(block.trxs.iter().filter_map(|trx| trx.id()).collect()));
     for post in posts.expect("a block has posts or none") {
-        assert_eq!(post.trx().as_ref(), Ok(&block.trxs[post.place]));
+        let item = block.item_at(post.place as u32).map(|item| item.stored_trx().into_owned());
+        assert_eq!(post.trx().ok(), item);
     }
 }
 

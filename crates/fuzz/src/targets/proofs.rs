@@ -121,7 +121,7 @@ static BATCH: LazyLock<Vec<Trx>> = LazyLock::new(|| {
         quorate_ledger::trx::unsigned(&owner.public(), GROUP, kind, vec![number], id, (1, 2))
     };
     let mut trxs: Vec<_> = (0..5).map(unsigned).collect();
-    quorate_ledger::batch::sign(&owner, &mut trxs);
+    quorate_ledger::shared_signature::sign(&owner, &mut trxs);
     trxs
 });
 

@@ -127,14 +127,10 @@ pub fn seeds() -> Vec<Vec<u8>> {
         last_view_change: BlockId(0),
         last_takeover: BlockId(0),
     };
-    let (id, results) =
-        (item.leaf.trx.id().expect("an id"), vec![TrxResult::ConditionFailed { write: 0 }]);
-    let block = Block::salted(
-        &draft,
-        vec![item.leaf.trx],
-        results,
-        Salting { secret, contents: vec![zeros] },
-    );
+    let trx = item.leaf.stored_trx(draft.group);
+    let (id, results) = (trx.id().expect("an id"), vec![TrxResult::ConditionFailed { write: 0 }]);
+    let block =
+        Block::salted(&draft, vec![trx], results, Salting { secret, contents: vec![zeros] });
     let ordinary = Certificate::from_bytes(&whole(&header, &certificate)).expect("a certificate");
 
     let (mut plain, mut state) = (WriteSet::new(), State::new());

@@ -1,10 +1,12 @@
 //! The body of a block of format 5: how it is built, encoded and compared with its header.
 
 use prost::Message as _;
-use quorate_crypto::hash::{Digest, sha256_concat};
+use quorate_crypto::hash::Digest;
 
+use super::leaf::{BATCH, SINGLE, batch_hash, single_hash};
 use super::{Block, BlockHeader, BlockSecret, Commitments, Roots, Run, Salting};
-use super::{MAX_CONTENT, MAX_TRXS};
+use super::{MAX_CONTENT, MAX_ITEMS, MAX_TRXS, with_places};
+use crate::batch::Batch;
 use crate::codec::{Canonical, CodecError, Reader, Writer, decode_message};
 use crate::format::Format;
 use crate::ids::{BlockId, Epoch, GroupId, ViewNumber};
@@ -15,12 +17,9 @@ use crate::summary::Summary;
 use crate::trx::MAX_TRX;
 use crate::view::View;
 
-/// The tag of a single transaction. The other tag is that of batches, which this release refuses.
-const SINGLE: u8 = 0;
-
-/// Most bytes of a body beside its trxs: the secret, two counts, and what each trx and its result add.
+/// Most bytes of a body beside its trxs: the secret, two counts, and what each trx and each result add.
 pub(super) const MAX_FRAMING: usize =
-    32 + 2 * 4 + MAX_TRXS * (1 + 4 + 32 + 4 + TrxResult::MAX_BYTES);
+    32 + 2 * 4 + MAX_TRXS * (1 + 4 + 32) + MAX_ITEMS * (4 + TrxResult::MAX_BYTES);
 
 /// The fields of a header of format 5 that do not follow from the block's body.
 #[derive(Clone, Copy, Debug)]
@@ -57,64 +56,28 @@ pub struct Draft<'a> {
     pub last_takeover: BlockId,
 }
 
-/// A single transaction as a leaf under the transaction root.
-#[derive(Clone, PartialEq, Debug)]
-pub struct TrxLeaf {
-    /// Its place in the block.
-    pub place: u32,
-    /// The trx.
-    pub trx: Trx,
-    /// The salted hash of its plaintext.
-    pub content: Digest,
-}
-
-impl TrxLeaf {
-    /// The bytes of the leaf.
-    #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        let mut writer = Writer::new();
-        writer.u8(SINGLE);
-        writer.u32(self.place);
-        self.trx.write(&mut writer);
-        self.content.write(&mut writer);
-        writer.finish()
-    }
-
-    /// Reads the bytes of a leaf.
-    ///
-    /// # Errors
-    /// [`CodecError`] if they are not those of a single transaction.
-    pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
-        let mut reader = Reader::new(bytes);
-        read_tag(&mut reader)?;
-        let (place, trx) = (reader.u32()?, Trx::read(&mut reader)?);
-        let content = Digest::read(&mut reader)?;
-        reader.finish().map(|()| Self { place, trx, content })
-    }
-}
-
-fn read_tag(reader: &mut Reader<'_>) -> Result<(), CodecError> {
-    if reader.u8()? == SINGLE { Ok(()) } else { Err(CodecError::Invalid("kind of transaction")) }
-}
-
 fn count(length: usize) -> u32 {
     u32::try_from(length).expect("the parts of a block are bounded far below")
 }
 
-/// The tree over the [leaves](TrxLeaf) of encoded trxs, which it hashes without copying them.
-pub(super) fn leaf_tree(
-    encoded: impl IntoIterator<Item: AsRef<[u8]>>,
+/// The tree over the leaves of trxs. `encoded` gives the encoding of the single trx with an index. No item of a batch is read.
+pub(super) fn leaf_tree<B: AsRef<[u8]>>(
+    trxs: &[Trx],
+    encoded: impl Fn(usize) -> B,
     contents: &[Digest],
 ) -> MerkleTree {
-    let leaves = (0u32..).zip(encoded).zip(contents).map(|((place, trx), content)| {
-        let (trx, place) = (trx.as_ref(), place.to_be_bytes());
-        sha256_concat(&[&[0, SINGLE], &place, &count(trx.len()).to_be_bytes(), trx, &content.0])
-    });
+    let leaves =
+        with_places(trxs).zip(contents).enumerate().map(|(at, ((place, trx), content))| match trx
+            .is_envelope()
+        {
+            true => batch_hash(place, &trx.data),
+            false => single_hash(place, encoded(at).as_ref(), content),
+        });
     MerkleTree::from_leaf_hashes(leaves.collect())
 }
 
 impl Block {
-    /// Builds a block of format 5. `results` and the contents of `salting` have one element for each trx.
+    /// Builds a block of format 5. `results` has one element for each item, and the contents of `salting` one for each trx.
     #[must_use]
     pub fn salted(
         draft: &Draft<'_>,
@@ -142,7 +105,7 @@ impl Block {
             epoch: draft.epoch,
             view: draft.view,
             previous: draft.previous,
-            trx_root: leaf_tree(encoded, &salting.contents).root(),
+            trx_root: leaf_tree(&trxs, |at| &encoded[at], &salting.contents).root(),
             trx_count: count(trxs.len()),
             write_set: draft.write_root,
             last_checkpoint: BlockId(0),
@@ -156,7 +119,7 @@ impl Block {
                 commitments: Some(Commitments {
                     history: draft.history,
                     draw: draft.draw,
-                    items: count(trxs.len()),
+                    items: count(trxs.iter().map(Trx::item_count).sum()),
                     runs: count(runs.len()),
                     writes: draft.writes,
                     owners: draft.owners,
@@ -167,14 +130,7 @@ impl Block {
         Self { header, trxs, results, salting: Some(salting) }
     }
 
-    /// The leaf of the trx at a place; `None` before format 5.
-    #[must_use]
-    pub fn trx_leaf(&self, place: u32) -> Option<TrxLeaf> {
-        let content = *self.salting.as_ref()?.contents.get(place as usize)?;
-        Some(TrxLeaf { place, trx: self.trxs.get(place as usize)?.clone(), content })
-    }
-
-    /// The run with the result of the trx at a place: its index, the run, and its path to the result root. `None`
+    /// The run with the result of the item at a place: its index, the run, and its path to the result root. `None`
     /// before format 5.
     #[must_use]
     pub fn run_of(&self, place: u32) -> Option<(u32, Run, Vec<Digest>)> {
@@ -183,19 +139,26 @@ impl Block {
         Some((count(index), runs[index], Run::tree(&runs).proof(index)?))
     }
 
-    /// Whether the header names these results, and as many items as there are trxs.
+    /// Whether the header names these results, and as many items as the trxs have.
     pub(super) fn runs_fit(&self, salting: &Salting) -> bool {
         let runs = Run::all(&salting.secret, &self.results);
         let named = self.header.roots.zip(self.header.commitments());
-        let counts = [self.trxs.len(), self.results.len(), salting.contents.len()];
+        let counts = [self.item_count(), self.results.len()];
         named.is_some_and(|(roots, commitments)| {
-            counts == [commitments.items as usize; 3]
+            counts == [commitments.items as usize; 2]
+                && salting.contents.len() == self.trxs.len()
                 && runs.len() == commitments.runs as usize
                 && Run::tree(&runs).root() == roots.result_root
         })
     }
 
-    /// Writes all behind the header. `trx` writes the trx at a place as a byte string.
+    /// Whether each batch has the items that its leaf names. It hashes them all.
+    pub(super) fn batches_fit(&self) -> bool {
+        let mut envelopes = self.trxs.iter().filter(|trx| trx.is_envelope());
+        envelopes.all(|trx| self.salting.is_some() && trx.batch().is_some_and(|it| it.items_fit()))
+    }
+
+    /// Writes all behind the header. `trx` writes the single trx with an index as a byte string.
     pub(super) fn write_salted(
         &self,
         salting: &Salting,
@@ -204,10 +167,15 @@ impl Block {
     ) {
         writer.raw(&salting.secret.0);
         writer.count(self.trxs.len());
-        for (place, content) in salting.contents.iter().enumerate().take(self.trxs.len()) {
-            writer.u8(SINGLE);
-            trx(writer, place);
-            content.write(writer);
+        for (at, (each, content)) in self.trxs.iter().zip(&salting.contents).enumerate() {
+            if each.is_envelope() {
+                writer.u8(BATCH);
+                writer.raw(&each.data);
+            } else {
+                writer.u8(SINGLE);
+                trx(writer, at);
+                content.write(writer);
+            }
         }
         let listed = (0u32..).zip(&self.results).filter(|(_, result)| **result != TrxResult::Done);
         writer.list(&listed.collect::<Vec<_>>(), |writer, (place, result)| {
@@ -221,52 +189,96 @@ impl Block {
         header: BlockHeader,
         reader: &mut Reader<'_>,
     ) -> Result<Self, CodecError> {
-        let RawBody { trxs, results, salting } = RawBody::read(reader)?;
-        let root = leaf_tree(&trxs, &salting.contents).root();
-        if trxs.len() != header.trx_count as usize || root != header.trx_root {
+        let body = RawBody::read(header.group, reader)?;
+        let leaves = body.trxs.iter().zip(&body.salting.contents);
+        let leaves = leaves.map(|((place, trx), content)| match trx {
+            RawTrx::Single(bytes) => single_hash(*place, bytes, content),
+            RawTrx::Batch(batch) => batch_hash(*place, batch.as_bytes()),
+        });
+        let root = MerkleTree::from_leaf_hashes(leaves.collect()).root();
+        let fits = |(_, trx): &(u32, RawTrx<'_>)| match trx {
+            RawTrx::Single(_) => true,
+            RawTrx::Batch(batch) => batch.items_fit(),
+        };
+        let is_named = body.trxs.len() == header.trx_count as usize && root == header.trx_root;
+        if !is_named || !body.trxs.iter().all(fits) {
             return Err(CodecError::Invalid("block body"));
         }
-        let trxs = trxs.into_iter().map(|bytes| decode_message("trx", bytes, MAX_TRX));
-        let trxs = trxs.collect::<Result<_, _>>()?;
-        let block = Self { header, trxs, results, salting: Some(salting) };
+        let block = body.decode(header)?;
         if block.results_fit() { Ok(block) } else { Err(CodecError::Invalid("block results")) }
     }
 }
 
+/// A transaction in the encoding of its block.
+#[derive(Clone, Copy, Debug)]
+#[expect(clippy::large_enum_variant, reason = "it lives only while a block is read")]
+pub(crate) enum RawTrx<'a> {
+    Single(&'a [u8]),
+    Batch(Batch<'a>),
+}
+
 /// A body whose trxs are neither decoded nor hashed.
 pub(crate) struct RawBody<'a> {
-    pub(crate) trxs: Vec<&'a [u8]>,
+    /// Each with the place of its first item.
+    pub(crate) trxs: Vec<(u32, RawTrx<'a>)>,
     results: Vec<TrxResult>,
     salting: Salting,
 }
 
+const fn within(what: &'static str, length: usize, limit: usize) -> Result<(), CodecError> {
+    if length > limit { Err(CodecError::TooLong { what, length, limit }) } else { Ok(()) }
+}
+
 impl<'a> RawBody<'a> {
-    pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, CodecError> {
+    pub(crate) fn read(group: GroupId, reader: &mut Reader<'a>) -> Result<Self, CodecError> {
         let secret = BlockSecret(reader.array()?);
-        let (mut length, mut contents) = (0, Vec::new());
+        let (mut length, mut items, mut contents) = (0, 0, Vec::new());
         let trxs = reader.list("trxs", MAX_TRXS, |reader| {
-            read_tag(reader)?;
-            let bytes = reader.bytes("trx", MAX_TRX)?;
-            length += bytes.len();
-            if length > MAX_CONTENT {
-                return Err(CodecError::TooLong {
-                    what: "block content",
-                    length,
-                    limit: MAX_CONTENT,
-                });
-            }
-            contents.push(Digest::read(reader)?);
-            Ok(bytes)
+            let place = count(items);
+            let trx = match reader.u8()? {
+                SINGLE => {
+                    let bytes = reader.bytes("trx", MAX_TRX)?;
+                    (length, items) = (length + bytes.len(), items + 1);
+                    contents.push(Digest::read(reader)?);
+                    RawTrx::Single(bytes)
+                }
+                BATCH => {
+                    let batch = Batch::read(group, reader)?;
+                    length += batch.as_bytes().len();
+                    items += usize::from(batch.head.count);
+                    contents.push(Digest::default());
+                    RawTrx::Batch(batch)
+                }
+                _ => return Err(CodecError::Invalid("kind of transaction")),
+            };
+            within("block content", length, MAX_CONTENT)?;
+            within("items", items, MAX_ITEMS).map(|()| (place, trx))
         })?;
-        let mut results = vec![TrxResult::Done; trxs.len()];
+        let mut results = vec![TrxResult::Done; items];
         let mut next = 0;
-        for _ in 0..reader.count("results", trxs.len())? {
+        for _ in 0..reader.count("results", items)? {
             let (place, result) = (reader.u32()? as usize, TrxResult::read(reader)?);
-            if !(next..trxs.len()).contains(&place) || result == TrxResult::Done {
+            if !(next..items).contains(&place) || result == TrxResult::Done {
                 return Err(CodecError::Invalid("block results"));
             }
             (results[place], next) = (result, place + 1);
         }
         Ok(Self { trxs, results, salting: Salting { secret, contents } })
+    }
+
+    /// The block, which is not compared with its header.
+    pub(crate) fn decode(self, header: BlockHeader) -> Result<Block, CodecError> {
+        let decode = |(_, trx): (u32, RawTrx<'_>)| match trx {
+            RawTrx::Batch(batch) => Ok(batch.envelope()),
+            // An envelope in this form would be a second spelling of its batch.
+            RawTrx::Single(bytes) => match decode_message::<Trx>("trx", bytes, MAX_TRX)? {
+                trx if trx.is_envelope() => Err(CodecError::Invalid("kind of transaction")),
+                trx => Ok(trx),
+            },
+        };
+        let trxs: Vec<Trx> = self.trxs.into_iter().map(decode).collect::<Result<_, _>>()?;
+        // An envelope is longer than its batch.
+        within("block content", trxs.iter().map(Trx::encoded_len).sum(), MAX_CONTENT)?;
+        Ok(Block { header, trxs, results: self.results, salting: Some(self.salting) })
     }
 }

@@ -18,7 +18,7 @@ pub struct Commitments {
     pub history: Digest,
     /// Seed of the order of the trxs.
     pub draw: Digest,
-    /// Number of items. Each trx is one.
+    /// Number of items. A single trx is one.
     pub items: u32,
     /// Number of [runs](super::Run) under the result root.
     pub runs: u32,

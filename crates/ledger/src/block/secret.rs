@@ -6,6 +6,7 @@ use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::{Digest, sha256, sha256_concat};
 use quorate_crypto::mac::MacKey;
 
+use super::with_places;
 use crate::keyring::{Generation, Generations, sealing_key};
 use crate::proto::{Trx, TrxType};
 use crate::trx::decrypt_payload;
@@ -81,12 +82,12 @@ pub struct Salting {
     /// The block's secret.
     pub secret: BlockSecret,
     /// For each trx the salted hash of its plaintext, with which a proof discloses it without the group's key.
-    /// Zeros for a post of a private group, and for data that this key does not open.
+    /// Zeros for a batch, for a post of a private group, and for data that this key does not open.
     pub contents: Vec<Digest>,
 }
 
 impl Salting {
-    /// Derives the secret, and decrypts each trx for its content.
+    /// Derives the secret, and decrypts each single trx for its content.
     ///
     /// # Panics
     /// If the key in force is not held.
@@ -103,11 +104,11 @@ impl Salting {
         let salts = secret.for_contents(keys);
         let content = |(place, trx): (u32, &Trx)| {
             let is_age_file = is_private && trx.trx_type() == Some(TrxType::Post);
-            let plaintext =
-                (!is_age_file).then(|| decrypt_payload(group_key, &trx.data).ok())??;
+            let plaintext = (!is_age_file && !trx.is_envelope())
+                .then(|| decrypt_payload(group_key, &trx.data).ok())??;
             Some(salts.content(place, &plaintext))
         };
-        let contents = (0..).zip(trxs).map(content).map(Option::unwrap_or_default).collect();
+        let contents = with_places(trxs).map(content).map(Option::unwrap_or_default).collect();
         Self { secret, contents }
     }
 }

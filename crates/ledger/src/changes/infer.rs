@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::{Author, WriteLog};
-use crate::block::Block;
+use crate::block::{Block, with_places};
 use crate::group::GroupDescriptor;
 use crate::parallel::read_item;
 use crate::proto::{MapWrite, Trx, TrxType};
@@ -20,13 +20,14 @@ use crate::trx::{decrypt_payload, read_map_writes};
 /// sender of a write that has waited for a parallel chain is in an earlier block, and stays empty.
 #[must_use]
 pub fn log_of_records(block: &Block, writes: &WriteSet) -> WriteLog {
-    let mut log = WriteLog::default();
+    let (mut log, trxs) = (WriteLog::default(), Vec::from_iter(with_places(&block.trxs)));
     for write in writes.records().iter().filter(|write| write.record.item != WriteRecord::NO_ITEM) {
-        let (shown, trx, mark) = (&write.shown, write.record.item.to_string(), log.mark());
+        let (shown, id, mark) = (&write.shown, write.record.item, log.mark());
         log.push(&shown.map, &shown.key, shown.entry.stored().cloned());
-        let own =
-            block.trxs.get(shown.entry.version.place as usize).filter(|own| own.trx_id == trx);
-        log.attribute(mark, || own.map_or(Author { trx, sender: String::new() }, Author::of));
+        let up_to = trxs.partition_point(|(first, _)| *first <= shown.entry.version.place);
+        let own = trxs[..up_to].last().filter(|(_, trx)| trx.index_of(id).is_some());
+        let sender = own.map(|(_, trx)| trx.sender_pubkey.clone()).unwrap_or_default();
+        log.attribute(mark, || Author { trx: id.to_string(), sender });
     }
     log
 }

@@ -35,7 +35,7 @@ use crate::test_support::{GroupFixture, member};
 use crate::value_proof::ValueProof;
 use crate::view::{Link, Producer, Protocol, Succession, View, ViewChain};
 use crate::written::Written;
-use crate::{batch, sealed, trx};
+use crate::{sealed, shared_signature, trx};
 
 type Committee = Vec<(MemberKey, ViewKey)>;
 
@@ -109,7 +109,7 @@ fn trxs(group: &mut GroupFixture) -> (Vec<Trx>, WriteSet) {
     let mut trxs = Vec::from_iter(
         [br#"{"n":1}"#, br#"{"n":2}"#].map(|post| group.trx(&member(7), TrxType::Post, post)),
     );
-    batch::sign(&member(7), &mut trxs);
+    shared_signature::sign(&member(7), &mut trxs);
     let write = |op: MapWriteOp, map: &str, key: &str, value: &[u8]| MapWrite {
         map: map.to_owned(),
         key: key.into(),

@@ -69,7 +69,7 @@ fields! {
         trx_id, r#type, group_id, data, time_stamp, version, expired, resend_count, nonce,
         sender_pubkey, sender_sign, storage_type
     }
-    Receipt { trx, index, path, header, certificate, result }
+    Receipt { trx, index, path, header, certificate, result; in_block }
     ProvenResult { result, result_path; salted }
     Written { header, certificate, writes }
     ValueProof { header, certificate, map, key, path }

@@ -3,19 +3,23 @@
 use quorate_crypto::cipher::SymmetricKey;
 
 use super::{Content, ProofError};
-use crate::block::BlockHeader;
-use crate::parallel::{Item, read_item};
+use crate::batch::BatchHead;
+use crate::block::{BlockHeader, Item, ItemForm, ItemLeaf};
+use crate::keyring::Generations;
+use crate::parallel::{self, read_item};
 use crate::proto::{MapWrite, Trx, TrxType};
 use crate::receipt::{NoWrites, Receipt, writes_of};
 use crate::result::{RuleRefusal, TrxResult};
 use crate::sealed;
 use crate::trx::{decrypt_payload, read_map_writes};
 
-/// A transaction that its sender has signed, in a proved block.
+/// A single trx or an item of a batch that its sender has signed, in a proved block.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ProvedItem {
-    /// The transaction.
+    /// The item as a trx, whose `Data` is as the block stores it.
     pub trx: Trx,
+    /// Its batch and its index there; `None` for a single trx.
+    pub batch: Option<(BatchHead, u16)>,
     /// Its place in the block.
     pub place: u32,
     /// What became of it; `None` in blocks of format 1.
@@ -29,30 +33,77 @@ pub struct ProvedItem {
 }
 
 impl ProvedItem {
-    /// Opens a transaction with the group's key. The caller has verified that the block has it, with this result.
+    /// Opens an item with the group's key. The caller has verified that the block has it, with its result.
     #[must_use]
-    pub fn open(
-        header: &BlockHeader,
-        (place, trx): (u32, &Trx),
-        result: Option<TrxResult>,
-        cipher: Option<&SymmetricKey>,
-    ) -> Self {
-        Self {
-            trx: trx.clone(),
-            place,
-            result,
-            plaintext: cipher.and_then(|cipher| decrypt_payload(cipher, &trx.data).ok()),
-            header: header.clone(),
-            cipher: cipher.cloned(),
-            files: Vec::new(),
-        }
+    pub fn of_item(header: &BlockHeader, item: &Item<'_>, cipher: Option<&SymmetricKey>) -> Self {
+        let batch = match &item.form {
+            ItemForm::Single(_) => None,
+            ItemForm::InBatch(item) => Some((item.head, item.index)),
+        };
+        Self::new(header, (item.place, item.stored_trx().into_owned(), batch), item.result, cipher)
     }
 
-    /// As [`Self::open`], for a verified receipt.
+    /// As [`Self::of_item`], for a verified receipt.
     #[must_use]
     pub fn of_receipt(receipt: &Receipt, cipher: Option<&SymmetricKey>) -> Self {
         let result = receipt.result.as_ref().map(|proven| proven.result);
-        Self::open(&receipt.header, (receipt.index, &receipt.trx), result, cipher)
+        let batch = receipt.batch().map(|batch| (batch.head, batch.index));
+        Self::new(&receipt.header, (receipt.place(), receipt.trx.clone(), batch), result, cipher)
+    }
+
+    /// As [`Self::of_item`], for a verified claim.
+    pub(super) fn of_leaf(
+        header: &BlockHeader,
+        leaf: &ItemLeaf,
+        result: TrxResult,
+        cipher: Option<&SymmetricKey>,
+    ) -> Self {
+        let batch = match leaf {
+            ItemLeaf::Single(_) => None,
+            ItemLeaf::InBatch(leaf) => Some((leaf.head, leaf.index)),
+        };
+        Self::new(
+            header,
+            (leaf.place(), leaf.stored_trx(header.group), batch),
+            Some(result),
+            cipher,
+        )
+    }
+
+    fn new(
+        header: &BlockHeader,
+        (place, trx, batch): (u32, Trx, Option<(BatchHead, u16)>),
+        result: Option<TrxResult>,
+        cipher: Option<&SymmetricKey>,
+    ) -> Self {
+        let (header, files) = (header.clone(), Vec::new());
+        let mut item = Self {
+            trx,
+            batch,
+            place,
+            result,
+            plaintext: None,
+            header,
+            cipher: cipher.cloned(),
+            files,
+        };
+        item.plaintext = cipher.and_then(|cipher| item.open(cipher));
+        item
+    }
+
+    /// The block that has it.
+    #[must_use]
+    pub const fn block(&self) -> &BlockHeader {
+        &self.header
+    }
+
+    /// Decrypts its payload. `keys` are those [of its block](crate::keyring::KeyRing::at). They open no age file.
+    #[must_use]
+    pub fn open(&self, keys: &dyn Generations) -> Option<Vec<u8>> {
+        match &self.batch {
+            None => decrypt_payload(keys.key_in_force()?, &self.trx.data).ok(),
+            Some((head, index)) => head.keys(keys)?.open(*index, &self.trx.data),
+        }
     }
 
     /// Opens the age values of the payload, in order. An empty or missing key leaves its value closed.
@@ -94,7 +145,7 @@ impl ProvedItem {
         let batch = match self.trx.trx_type()? {
             TrxType::MapWrite => read_map_writes(payload).ok()?,
             TrxType::Parallel => match read_item(payload, &self.trx.group_id).ok()? {
-                Item::Write(parts) => {
+                parallel::Item::Write(parts) => {
                     parts.into_iter().find(|part| part.title.is_empty())?.writes?
                 }
                 _ => return None,

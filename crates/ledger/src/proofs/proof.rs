@@ -7,6 +7,7 @@ mod compare;
 mod encoding;
 mod facts;
 mod file;
+mod item;
 mod past;
 #[cfg(test)]
 mod tests;
@@ -17,7 +18,7 @@ pub use self::compare::Relation;
 pub use self::facts::{Facts, HistoryFacts, KeyFact, PastFacts, ProvedClaim, WriteFact};
 pub use self::file::ProofFile;
 pub use self::past::{Gatherer, Goal, HistoryClaim, PastClaim, Source, Successor, Ungathered};
-use crate::block::{BlockHeader, Run, TrxLeaf};
+use crate::block::{BlockHeader, ItemLeaf, Run};
 use crate::certificate::BareCertificate;
 use crate::ids::BlockId;
 use crate::receipt::Receipt;
@@ -136,13 +137,13 @@ pub enum Claim {
     History(Box<HistoryClaim>),
 }
 
-/// A single transaction and its result.
+/// An item and its result. [`ItemPaths`](crate::block::ItemPaths) makes it.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ItemClaim {
     /// The transaction's position among those of the block.
     pub index: u32,
-    /// The transaction, its place, and the salted hash of its plaintext.
-    pub leaf: TrxLeaf,
+    /// The item, and the leaf of its transaction.
+    pub leaf: ItemLeaf,
     /// The path of its leaf to the header's transaction root.
     pub path: Vec<Digest>,
     /// The position of `run` among the runs of the block.
@@ -151,8 +152,8 @@ pub struct ItemClaim {
     pub run: Run,
     /// The path of the run to the header's result root.
     pub run_path: Vec<Digest>,
-    /// Salt and plaintext, then the file keys of the payload's age values. A post of a private group has only its file
-    /// key. An empty list leaves the content closed.
+    /// The key of a batch's item, or salt and plaintext of a single trx; then the file keys of the payload's age values.
+    /// A post of a private group has only its file key. An empty list leaves the content closed.
     pub disclosed: Vec<Vec<u8>>,
 }
 

@@ -83,7 +83,7 @@ pub struct Trx {
     #[prost(string, tag = "10")]
     #[serde(skip_serializing_if = "String::is_empty")]
     pub sender_pubkey: String,
-    /// Signature over the digest, 65 bytes, or that of a [batch](crate::batch) with a path.
+    /// Signature over the digest, 65 bytes, or a [shared one](crate::shared_signature) with a path.
     #[prost(bytes = "vec", tag = "11")]
     #[serde(skip_serializing_if = "Vec::is_empty", with = "json_fields::base64_bytes")]
     pub sender_sign: Vec<u8>,

@@ -11,7 +11,7 @@ use crate::parallel::{Item, awaited_chain, read_item};
 use crate::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use crate::result::TrxResult;
 use crate::state::WriteSet;
-use crate::trx::{decrypt_payload, read_map_writes};
+use crate::trx::read_map_writes;
 
 /// Why a receipt proves no write.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -43,7 +43,7 @@ impl Receipt {
     /// same block may have replaced them. The caller has verified the receipt.
     pub fn writes(&self, cipher: &SymmetricKey) -> Result<WriteSet, NoWrites> {
         let result = self.result.as_ref().map(|proven| proven.result);
-        let payload = decrypt_payload(cipher, &self.trx.data).ok();
+        let payload = self.open(cipher);
         writes_of(&self.header, &self.trx, result, payload.as_deref(), |_| true)
     }
 }

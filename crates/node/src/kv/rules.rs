@@ -335,7 +335,7 @@ pub async fn check(
 #[must_use]
 pub fn refusal_of(group: &Group, mut item: ProvedItem) -> Option<RefusedWrite> {
     item.result.filter(|result| matches!(result, TrxResult::RefusedByRule(_)))?;
-    item.plaintext = group.key_ring().open_any(&item.trx.data).map(|(_, payload)| payload);
+    item.plaintext = item.open(&group.key_ring().at(item.block().id));
     item.refusal().map(RefusedWrite::from)
 }
 

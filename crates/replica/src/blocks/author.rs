@@ -11,11 +11,11 @@ use std::sync::{PoisonError, RwLock};
 use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::{self, EncryptPublicKey, RecipientError};
-use quorate_ledger::batch;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::{Day, TrxId};
 use quorate_ledger::keyring::{Generations as _, KeyRing};
 use quorate_ledger::proto::Trx;
+use quorate_ledger::shared_signature;
 use quorate_ledger::trx::{self, MAX_TRX_DATA, TrxError, TrxType};
 use rand_core::CryptoRng;
 
@@ -196,7 +196,7 @@ impl Author {
     #[must_use]
     pub fn sign_together(&self, drafts: Vec<Draft>) -> Vec<CheckedTrx> {
         let mut trxs: Vec<Trx> = drafts.into_iter().map(|draft| draft.0).collect();
-        batch::sign(&self.member, &mut trxs);
+        shared_signature::sign(&self.member, &mut trxs);
         let trxs = trxs.into_iter().map(CheckedTrx::assume);
         trxs.inspect(|trx| self.prepare(trx)).collect()
     }

@@ -294,10 +294,10 @@ pub(crate) fn open(
 
 /// The part of TRX-1 that depends on the format of the block.
 pub(crate) fn admit_signature(trx: &Trx, format: Format) -> Result<(), TrxError> {
-    if trx.is_batched() && format < Format::WITH_REFUSALS {
+    if trx.shares_signature() && format < Format::WITH_REFUSALS {
         Err(TrxError::Signature)
     } else {
-        Ok(())
+        trx.fits(format)
     }
 }
 

@@ -62,5 +62,5 @@ pub async fn block(
     }
     let Certified { block, certificate, view } = find_block(&group, id).await?;
     let info = Some(BlockInfo::new(&block.header, &certificate));
-    Ok(Json(ShownBlock { block: block.to_proto(&certificate, &view), info }))
+    Ok(Json(ShownBlock { block: block.to_proto(&certificate, &view, &group.key_ring()), info }))
 }

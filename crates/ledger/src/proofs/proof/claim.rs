@@ -2,20 +2,17 @@
 
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Digest;
-use quorate_crypto::recipient::decrypt_with_file_key;
 
-use super::{Claim, Facts, ItemClaim, KeyFact, WriteClaim};
-use crate::block::{BlockHeader, TrxLeaf, content_hash};
+use super::{Claim, Facts, KeyFact, WriteClaim};
+use crate::block::BlockHeader;
 use crate::merkle;
 use crate::mutants::{Mutant, mutated};
 use crate::proofs::{Content, ProofError, ProvedItem};
-use crate::proto::TrxType;
 use crate::receipt::ReceiptError;
 use crate::state::entry::{Opened, ShownEntry, open_held};
 use crate::state::part::{CheckedPart, PartError, StatePart};
 use crate::state::records::WriteRecord;
 use crate::state::{SYSTEM, Value};
-use crate::trx;
 use crate::value_proof::ValueProofError;
 
 pub(super) const fn wrong<T>(why: &'static str) -> Result<T, ProofError> {
@@ -124,7 +121,12 @@ pub(super) fn fact(shown: &ShownEntry, opened: &Opened, cipher: Option<&Symmetri
     KeyFact { version, payer, ..KeyFact::unversioned(map, key, content) }
 }
 
-fn is_under(root: &Digest, leaf: &[u8], (index, count): (u32, u32), path: &[Digest]) -> bool {
+pub(super) fn is_under(
+    root: &Digest,
+    leaf: &[u8],
+    (index, count): (u32, u32),
+    path: &[Digest],
+) -> bool {
     merkle::verify(root, leaf, index as usize, count as usize, path)
         || mutated(Mutant::LeafUnchecked)
 }
@@ -156,57 +158,5 @@ impl WriteClaim {
         }
         let opened = shown.open().map_err(|_| PartError::WrongKey(shown.map.clone()))?;
         Ok(fact(shown, &opened, cipher))
-    }
-}
-
-impl ItemClaim {
-    fn check(
-        &self,
-        block: &BlockHeader,
-        cipher: Option<&SymmetricKey>,
-    ) -> Result<ProvedItem, ProofError> {
-        let Self { index, leaf, path, run_index, run, run_path, .. } = self;
-        if !is_under(&block.trx_root, &leaf.encode(), (*index, block.trx_count), path) {
-            return Err(ReceiptError::Path.into());
-        }
-        let has_run = block.roots.zip(block.commitments()).is_some_and(|(roots, named)| {
-            is_under(&roots.result_root, &run.leaf(), (*run_index, named.runs), run_path)
-        });
-        if !has_run || !(run.contains(leaf.place) || mutated(Mutant::RunOfAnotherItem)) {
-            return Err(ReceiptError::Result.into());
-        }
-        trx::check(&leaf.trx, block.group).map_err(ReceiptError::from)?;
-        let mut item = ProvedItem::open(block, (leaf.place, &leaf.trx), Some(run.result), cipher);
-        self.disclose(&mut item)?;
-        Ok(item)
-    }
-
-    /// Checks what the claim discloses, and adds it to the item.
-    fn disclose(&self, item: &mut ProvedItem) -> Result<(), ProofError> {
-        let TrxLeaf { trx, content, .. } = &self.leaf;
-        let is_age_file = *content == Digest::default() && trx.trx_type() == Some(TrxType::Post);
-        match &self.disclosed[..] {
-            [] => Ok(()),
-            [key] if is_age_file && key.is_empty() => Ok(()),
-            [key] if is_age_file => {
-                let key = <[u8; 16]>::try_from(&key[..]).ok();
-                let post = key.and_then(|key| decrypt_with_file_key(&key, &trx.data).ok());
-                item.plaintext =
-                    Some(post.ok_or(ProofError::Claim("its key does not open the post"))?);
-                Ok(())
-            }
-            [salt, plaintext, file_keys @ ..] => {
-                // A salt of any length would let a node move the first bytes of the plaintext into it.
-                let hash = salt[..].try_into().ok().map(|salt| content_hash(&salt, plaintext));
-                // The sender has signed the ciphertext, and only the producers the hash of the plaintext.
-                let is_signed = item.plaintext.as_ref().is_none_or(|signed| signed == plaintext);
-                if (hash != Some(*content) && !mutated(Mutant::ContentUnchecked)) || !is_signed {
-                    return wrong("the transaction has another content");
-                }
-                item.plaintext = Some(plaintext.clone());
-                item.open_files(file_keys)
-            }
-            [_] => wrong("the transaction has another content"),
-        }
     }
 }

@@ -5,20 +5,16 @@ use quorate_crypto::hash::Digest;
 use super::{
     Basis, Claim, Earlier, HistoryClaim, ItemClaim, PastClaim, Proof, Start, Tie, WriteClaim,
 };
-use crate::block::{BlockHeader, Run, TrxLeaf};
+use crate::block::BlockHeader;
 use crate::certificate::BareCertificate;
 use crate::codec::{Canonical, CodecError, Reader, VERSION_WITH_HISTORY, Writer};
 use crate::history::{read_path, write_path};
 use crate::ids::BlockId;
-use crate::limits::{MAX_CLAIMED_KEYS, MAX_KEY, MAX_MAP_NAME, MAX_MAP_WRITES, MAX_PROOF};
+use crate::limits::{MAX_CLAIMED_KEYS, MAX_KEY, MAX_MAP_NAME, MAX_PROOF};
 use crate::state::entry::ShownEntry;
 use crate::state::part::StatePart;
 use crate::state::records::WriteRecord;
 use crate::summary::{Charter, Link, Summary};
-use crate::trx::MAX_TRX;
-
-/// Longest leaf of a single transaction: tag, place, the trx behind its length, and the content's hash.
-const MAX_LEAF: usize = 1 + 4 + 4 + MAX_TRX + 32;
 
 impl Canonical for Proof {
     const MAX_BYTES: usize = MAX_PROOF;
@@ -221,34 +217,5 @@ impl WriteClaim {
             path: read_path(reader)?,
             shown: ShownEntry::read(reader)?,
         })
-    }
-}
-
-/// The index, the bytes and the path of an item in a batch. A single transaction has none.
-const NO_BATCH: [u8; 10] = [0; 10];
-
-impl ItemClaim {
-    fn write(&self, writer: &mut Writer) {
-        writer.u32(self.index);
-        writer.bytes(&self.leaf.encode());
-        write_path(writer, &self.path);
-        writer.raw(&NO_BATCH);
-        writer.u32(self.run_index);
-        self.run.write(writer);
-        write_path(writer, &self.run_path);
-        writer.list(&self.disclosed, |writer, bytes| writer.bytes(bytes));
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
-        let index = reader.u32()?;
-        let (leaf, path) = (TrxLeaf::decode(reader.bytes("leaf", MAX_LEAF)?)?, read_path(reader)?);
-        if reader.array()? != NO_BATCH {
-            return Err(CodecError::Invalid("item of a single transaction"));
-        }
-        let (run_index, run, run_path) = (reader.u32()?, Run::read(reader)?, read_path(reader)?);
-        let disclosed = reader.list("disclosed", 2 + MAX_MAP_WRITES, |reader| {
-            reader.bytes("disclosed", MAX_TRX).map(<[u8]>::to_vec)
-        })?;
-        Ok(Self { index, leaf, path, run_index, run, run_path, disclosed })
     }
 }

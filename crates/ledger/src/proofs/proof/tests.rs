@@ -140,7 +140,8 @@ fn a_holder_of_the_seed_refuses_a_plaintext_that_the_sender_has_not_encrypted() 
     let mut item = now.item(3, 0);
     item.disclosed[1] = b"{}".to_vec();
     let salt = item.disclosed[0][..].try_into().unwrap();
-    (item.leaf.content, item.path) = (crate::block::content_hash(&salt, b"{}"), Vec::new());
+    claims::single(&mut item).content = crate::block::content_hash(&salt, b"{}");
+    item.path.clear();
     let trx_root = crate::merkle::leaf_hash(&item.leaf.encode());
     world.append(BlockHeader { trx_root, trx_count: 1, ..now.header(3) });
     let anchor = STORY.anchor(2);

@@ -2,9 +2,7 @@ use proptest::prelude::*;
 use prost::Message as _;
 use serde_json::json;
 
-use crate::block::{
-    Block, BlockInfo, BlockSecret, HEADER_BYTES, Run, Salting, TrxLeaf, content_hash,
-};
+use crate::block::{Block, BlockInfo, BlockSecret, HEADER_BYTES, Run, Salting, content_hash};
 use crate::certificate::Certificate;
 use crate::codec::{Canonical as _, CodecError};
 use crate::proto::TrxType;
@@ -41,13 +39,13 @@ fn the_hash_covers_every_byte_of_a_block() {
 }
 
 #[test]
-fn a_block_with_a_batch_or_a_second_spelling_of_its_results_is_refused() {
+fn a_block_with_an_unknown_tag_or_a_second_spelling_of_its_results_is_refused() {
     let bytes = posts().1.to_bytes();
     let changed = |at: usize, byte| {
         Block::from_bytes(&[&bytes[..at], &[byte], &bytes[at + 1..]].concat()).unwrap_err()
     };
     let body = 1 + HEADER_BYTES;
-    assert_eq!(changed(body + 36, 1), CodecError::Invalid("kind of transaction"));
+    assert_eq!(changed(body + 36, 2), CodecError::Invalid("kind of transaction"));
     let (start, failed) = (&bytes[..bytes.len() - 11], &bytes[bytes.len() - 7..]);
     for second in [failed, &[0, 0, 0, 3, 0], &[0, 0, 0, 4, 1, 0, 1]] {
         let listed = [start, &[0, 0, 0, 2], failed, second].concat();
@@ -58,10 +56,9 @@ fn a_block_with_a_batch_or_a_second_spelling_of_its_results_is_refused() {
 #[test]
 fn a_content_is_the_salted_plaintext_except_for_an_age_file() {
     let (group, block, _) = posts();
-    let (leaf, secret) = (block.trx_leaf(1).unwrap(), block.salting.as_ref().unwrap().secret);
-    assert_eq!(leaf.content, content_hash(&secret.content_salt(1), b"{}"));
-    assert_ne!(leaf.content, block.trx_leaf(0).unwrap().content, "equal posts look different");
-    assert_eq!(TrxLeaf::decode(&leaf.encode()), Ok(leaf));
+    let Salting { secret, contents } = block.salting.clone().unwrap();
+    assert_eq!(contents[1], content_hash(&secret.content_salt(1), b"{}"));
+    assert_ne!(contents[1], contents[0], "equal posts look different");
     let private = Salting::derive(&group.cipher, true, (&block.header.previous, NOW), &block.trxs);
     assert_eq!(private, Salting { secret, contents: vec![Default::default(); 4] });
 }

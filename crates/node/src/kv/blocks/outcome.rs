@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate_client::answers::kv::{BlockRange, TransactionStatus};
-use quorate_ledger::block::Block;
+use quorate_ledger::block::{Block, Item};
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proofs::ProvedItem;
 use quorate_ledger::proto::MapWriteOp;
@@ -133,11 +133,11 @@ pub async fn status(group: &Group, id: TrxId, wait: Wait) -> Result<TransactionS
                 Effect::Done => found.status = TxStatus::Committed,
                 Effect::ConditionFailed(_) => found.reason = Some("condition_failed".to_owned()),
                 Effect::RefusedByRule(breach) => {
-                    let (trx, result) = (&block.trxs[place], TrxResult::RefusedByRule(breach));
-                    let item =
-                        ProvedItem::open(&block.header, (place as u32, trx), Some(result), None);
+                    let result = Some(TrxResult::RefusedByRule(breach));
+                    let item = block.item_at(place as u32).map(|item| Item { result, ..item });
+                    let item = item.map(|item| ProvedItem::of_item(&block.header, &item, None));
                     found.reason = Some("refused_by_rule".to_owned());
-                    found.refused = rules::refusal_of(group, item);
+                    found.refused = item.and_then(|item| rules::refusal_of(group, item));
                 }
                 // Only its serialized form has the name of a reason.
                 Effect::Refused(reason) => {

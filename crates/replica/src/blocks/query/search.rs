@@ -123,11 +123,9 @@ impl Search {
                 if found.len() >= num {
                     break;
                 }
-                let trx = post.trx().map_err(storage)?;
                 // Posts for others count, too. Otherwise a member who can read none would search the
                 // whole ledger for each page.
-                let content = self.opener.open(Some(at), &trx.data);
-                found.push((at, (trx, content)));
+                found.push((at, post.read(&self.opener, at).map_err(storage)?));
             }
             id = if reverse { BlockId(at.0 - 1) } else { at.next() };
         }

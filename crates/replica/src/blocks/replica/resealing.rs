@@ -2,9 +2,9 @@
 
 use quorate_consensus::core::{Core, Env};
 use quorate_consensus::trace::Trace;
-use quorate_ledger::batch;
 use quorate_ledger::keyring::{Generation, Generations as _};
 use quorate_ledger::proto::Trx;
+use quorate_ledger::shared_signature;
 use quorate_ledger::trx::encrypt_payload;
 
 use super::{Out, Replica};
@@ -27,7 +27,7 @@ impl<C: Core> Replica<C> {
     /// The trx itself, or a copy under the key in force if it is this member's and under an earlier one.
     pub(super) fn under_key_in_force(&self, env: &mut Env, trx: CheckedTrx) -> CheckedTrx {
         let Some(mut copy) = self.resealed(env, &trx) else { return trx };
-        batch::sign(&self.config.member, std::slice::from_mut(&mut copy));
+        shared_signature::sign(&self.config.member, std::slice::from_mut(&mut copy));
         CheckedTrx::assume(copy)
     }
 
@@ -35,9 +35,9 @@ impl<C: Core> Replica<C> {
     pub(super) fn reseal_pool(&mut self, env: &mut Env, out: &mut Out) {
         let stale = self.pool.waiting().filter_map(|(trx, _)| self.resealed(env, trx));
         // A full pool would take seconds with a signature for each trx. Some readers check only single ones.
-        let (mut shared, mut single): (Vec<Trx>, Vec<Trx>) = stale.partition(Trx::is_batched);
-        batch::sign(&self.config.member, &mut shared);
-        single.chunks_mut(1).for_each(|alone| batch::sign(&self.config.member, alone));
+        let (mut shared, mut single): (Vec<Trx>, Vec<Trx>) = stale.partition(Trx::shares_signature);
+        shared_signature::sign(&self.config.member, &mut shared);
+        single.chunks_mut(1).for_each(|alone| shared_signature::sign(&self.config.member, alone));
         let count = shared.len() + single.len();
         for trx in single.into_iter().chain(shared).map(CheckedTrx::assume) {
             self.pool.renew(env.now, trx.id, trx, SendRoute::Gossip, out);

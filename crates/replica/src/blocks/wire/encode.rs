@@ -79,7 +79,7 @@ pub fn encode_trxs(group: &GroupId, trxs: &[Arc<[u8]>]) -> Packet {
 pub(crate) fn encode_checked(group: &GroupId, trxs: &[CheckedTrx]) -> Packet {
     let kind = if trxs.iter().all(|trx| trx.kind == TrxType::Govern) {
         KIND_GOVERN_TRXS
-    } else if trxs.iter().any(|trx| trx.trx.is_batched()) {
+    } else if trxs.iter().any(|trx| trx.trx.shares_signature()) {
         KIND_BATCHED_TRXS
     } else {
         KIND_TRXS

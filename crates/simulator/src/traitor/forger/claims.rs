@@ -1,7 +1,7 @@
 //! What a node can make of a true proof without any key.
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::{Block, Run};
+use quorate_ledger::block::{Block, ItemLeaf, Run, TrxLeaf};
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proofs::proof::{Basis, Claim, ItemClaim, Proof, WriteClaim};
 use quorate_ledger::result::TrxResult;
@@ -82,10 +82,9 @@ fn of_item(item: &ItemClaim, id: BlockId, truth: &Truth) -> Vec<(&'static str, C
     if let Some((run_index, run, run_path)) = block(id).and_then(other_run) {
         all.push(("another item's result", ItemClaim { run_index, run, run_path, ..item.clone() }));
     }
-    if let Some(before) = block(BlockId(id.0 - 1)) {
-        let mut moved = item.clone();
-        moved.leaf.trx = before.trxs[0].clone();
-        all.push(("a trx of another block", moved));
+    if let (Some(before), ItemLeaf::Single(leaf)) = (block(BlockId(id.0 - 1)), &item.leaf) {
+        let leaf = ItemLeaf::Single(TrxLeaf { trx: before.trxs[0].clone(), ..leaf.clone() });
+        all.push(("a trx of another block", ItemClaim { leaf, ..item.clone() }));
     }
     if let [salt, plaintext] = &item.disclosed[..] {
         let joined = [&salt[..], plaintext].concat();

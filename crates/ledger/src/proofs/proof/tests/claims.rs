@@ -125,6 +125,11 @@ pub fn of_the_state(story: &Story, cases: &mut Cases) {
     cases.refused("the map of counts as empty", map(MAPS, now.part(&[(MAPS, MAPS)])), "system map");
 }
 
+pub fn single(claim: &mut ItemClaim) -> &mut crate::block::TrxLeaf {
+    let crate::block::ItemLeaf::Single(leaf) = &mut claim.leaf else { panic!("a batch") };
+    leaf
+}
+
 pub fn items(story: &Story, cases: &mut Cases) {
     let now = story.now();
     let edited = |place, edit: &dyn Fn(&mut ItemClaim)| {
@@ -152,7 +157,7 @@ pub fn items(story: &Story, cases: &mut Cases) {
     let (absent, result, content) = ("not in the block", "result is not that", "another content");
     cases.refused(
         "another transaction",
-        edited(0, &|item| item.leaf.trx = now.item(3, 2).leaf.trx),
+        edited(0, &|item| single(item).trx = single(&mut now.item(3, 2)).trx.clone()),
         absent,
     );
     cases.refused("another index", edited(0, &|item| item.index = 1), absent);

@@ -243,16 +243,17 @@ impl World {
         }
     }
 
-    /// Discloses salt and plaintext, if the group's key opens the trx.
+    /// Discloses the item's key, or salt and plaintext, if the group's key opens it.
     pub fn item(&self, block: u64, place: u32) -> ItemClaim {
         let block = &self.blocks[&block].0;
-        let (leaf, (run_index, run, run_path)) =
-            (block.trx_leaf(place).unwrap(), block.run_of(place).unwrap());
+        let (item, cipher) = (block.item_at(place).unwrap(), &self.group.cipher);
         let salt = block.salting.as_ref().unwrap().secret.content_salt(place).to_vec();
-        let plaintext = crate::trx::decrypt_payload(&self.group.cipher, &leaf.trx.data);
-        let disclosed = plaintext.map(|plaintext| vec![salt, plaintext]).unwrap_or_default();
-        let path = block.trx_tree().proof(place as usize).unwrap();
-        ItemClaim { index: place, leaf, path, run_index, run, run_path, disclosed }
+        let disclosed = item.open(cipher).map(|plaintext| match item.form {
+            crate::block::ItemForm::Single(_) => vec![salt, plaintext],
+            crate::block::ItemForm::InBatch(item) => vec![item.key(cipher).unwrap().0.to_vec()],
+        });
+        let claim = crate::block::ItemPaths::new(block).claim(place).unwrap();
+        ItemClaim { disclosed: disclosed.unwrap_or_default(), ..claim }
     }
 
     pub fn written(&self, (block, place): (u64, u32), map: &str, key: &str) -> WriteClaim {

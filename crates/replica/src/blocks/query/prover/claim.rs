@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::recipient::{self, EncryptKey};
-use quorate_ledger::block::{Block, BlockHeader};
+use quorate_ledger::block::{Block, BlockHeader, Item, ItemForm, ItemPaths};
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::changes::BlockWrites;
 use quorate_ledger::codec::Canonical as _;
@@ -13,7 +13,7 @@ use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::proofs::proof::{Claim, Gatherer, ItemClaim, WriteClaim};
-use quorate_ledger::proto::{Trx, TrxType};
+use quorate_ledger::proto::TrxType;
 use quorate_ledger::receipt::Receipt;
 use quorate_ledger::sealed;
 use quorate_ledger::state::entry::{Discloser, Version};
@@ -56,16 +56,15 @@ impl Keys {
     }
 
     /// What opens the trx at a place of a block, as far as this member can read it.
-    fn disclose(&self, trx: &Trx, block: &Block, place: u32) -> Vec<Vec<u8>> {
-        if let (Some(own), Some(TrxType::Post)) = (&self.own, trx.trx_type()) {
-            return recipient::file_key(own, &trx.data).into_iter().map(Vec::from).collect();
+    fn disclose(&self, item: &Item<'_>, block: &Block) -> Vec<Vec<u8>> {
+        if let (Some(own), Some(TrxType::Post)) = (&self.own, item.kind()) {
+            return recipient::file_key(own, item.stored()).into_iter().map(Vec::from).collect();
         }
         let keys = self.group.at(block.header.id);
-        let opened = self.group.open(block.header.id, &trx.data).zip(block.salting.as_ref());
+        let opened = item.open(&keys).zip(block.salting.as_ref());
         let Some((plaintext, salting)) = opened else { return Vec::new() };
-        let salt = salting.secret.for_contents(&keys).content_salt(place);
         let mut file_keys = Vec::new();
-        if let (Some(own), Some(TrxType::MapWrite)) = (&self.own, trx.trx_type()) {
+        if let (Some(own), Some(TrxType::MapWrite)) = (&self.own, item.kind()) {
             let writes = read_map_writes(&plaintext).unwrap_or_default().entries;
             let files = writes.iter().filter(|write| {
                 sealed::is_encrypted(&write.map) && sealed::is_for_readers(&write.value)
@@ -74,7 +73,16 @@ impl Keys {
                 files.map(|write| sealed::file_key(own, &write.map, &write.key, &write.value));
             file_keys.extend(keys.map(|key| key.map(Vec::from).unwrap_or_default()));
         }
-        [salt.to_vec(), plaintext].into_iter().chain(file_keys).collect()
+        let opening = match &item.form {
+            ItemForm::Single(_) => {
+                vec![
+                    salting.secret.for_contents(&keys).content_salt(item.place).to_vec(),
+                    plaintext,
+                ]
+            }
+            ItemForm::InBatch(item) => item.key(&keys).iter().map(|key| key.0.to_vec()).collect(),
+        };
+        [opening, file_keys].concat()
     }
 }
 
@@ -198,20 +206,11 @@ impl Material {
     }
 }
 
-/// The claim of a trx in a block of format 5.
+/// The claim of an item in a block of format 5.
 fn item(block: &Block, id: TrxId, secrets: &Keys) -> Option<ItemClaim> {
-    let index = block.trxs.iter().position(|trx| trx.id() == Some(id))?;
-    let place = u32::try_from(index).ok()?;
-    let (leaf, (run_index, run, run_path)) = (block.trx_leaf(place)?, block.run_of(place)?);
-    Some(ItemClaim {
-        index: place,
-        path: block.trx_tree().proof(index)?,
-        run_index,
-        run,
-        run_path,
-        disclosed: secrets.disclose(&leaf.trx, block, place),
-        leaf,
-    })
+    let item = block.item(id)?;
+    let claim = ItemPaths::new(block).claim(item.place)?;
+    Some(ItemClaim { disclosed: secrets.disclose(&item, block), ..claim })
 }
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ fn trxs_of_a_batch_are_ordered_and_proved_one_by_one() {
     let view = net.nodes[1].driver().replica().view().expect("ready");
     for id in ids {
         let receipt = net.nodes[1].ledger().receipt(id).expect("ordered");
-        assert!(receipt.trx.is_batched());
+        assert!(receipt.trx.shares_signature());
         assert_eq!(receipt.verify(view), Ok(()));
     }
 }
