@@ -89,6 +89,13 @@ mutants! {
         /// Mod-SMaRt: the back-off of the timeout never ends.
         BftBackoffStays,
     }
+    /// Those of flow control.
+    FLOW {
+        /// A member takes no notice of the bytes that are under way, and repeats by its timers alone.
+        LinksIgnored,
+        /// A leader's timer waits for as long as its link is busy.
+        LeaderAwaitedForEver,
+    }
     /// Those of maps, of the state tree and of the proofs of values.
     STATE {
         /// State tree: a deleted key keeps its leaf.
