@@ -9,16 +9,17 @@
 //! | EXE-3 | Every trx is checked by the rules TRX-1 to TRX-8 (`executor/rules.rs`) against the state at the parent. So every node leaves out the same trxs. |
 //! | EXE-4 | Of several trxs with the same id the one with the lowest (TimeStamp, encoding) stays. |
 //! | EXE-5 | Of several results that end the view the one with the lowest nonce stays. The others wait. |
-//! | EXE-6 | A block takes consensus results first, then the trxs with the oldest TimeStamps, up to 900 KiB, 8192 trxs and 65536 writes. The rest stays in the pools. From format 5 on the accounts take turns instead ([`order`]). |
+//! | EXE-6 | A block takes consensus results first, then the trxs with the oldest TimeStamps, up to 900 KiB, 8192 trxs, 16384 items and 65536 writes. The rest stays in the pools. From format 5 on the accounts take turns instead ([`order`]). |
 //! | EXE-7 | Within the block the trxs are sorted by sender, in the order of the senders' key texts. The owner comes last. The trxs of one sender are sorted by TimeStamp, then by id. A result that ends the view comes last of all. From format 5 on a draw orders the senders' accounts ([`order`]). |
 //! | EXE-8 | Executing the trxs in that order gives the write set and the result of each trx. |
 //! | EXE-9 | A COMMITTEE, PARALLEL, WRITERS or MAP_WRITE trx that the state at the parent refuses is left out up to format 3. From format 4 on it is in the block, without effect and with the reason. So is one that earlier trxs of the block have made impossible. |
 //!
 //! A decision without valid trxs makes no block. [`committee`] has additional rules for `bft`
-//! groups, and `executor/entries.rs`, [`gate`], [`govern`] and [`values`] for block format 5. [`replay`] checks a block of other producers by the same rules.
+//! groups, and `executor/entries.rs`, `executor/batches.rs`, [`gate`], [`govern`] and [`values`] for block format 5. [`replay`] checks a block of other producers by the same rules.
 
 pub mod access;
 pub mod authority;
+mod batches;
 mod change;
 mod checked;
 pub mod committee;
@@ -45,7 +46,7 @@ use quorate_consensus::evidence::{Evidence, Fault};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::{Block, BlockHeader, Salting};
+use quorate_ledger::block::{Block, BlockHeader, Salting, with_places};
 use quorate_ledger::changes::WriteLog;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId};
 use quorate_ledger::proto::{MapWriteBatch, Trx, TrxType};
@@ -69,7 +70,7 @@ pub use rules::{
     Admitted, Payload, Refusal, RuleContext, admit, admit_id, configurable, permit, read_payload,
     sign_app_config, sign_chain_config,
 };
-pub(crate) use rules::{admit_signature, open};
+pub(crate) use rules::{admit_format, open};
 
 use self::order::{BlockUsage, Order};
 use self::proposal::{Proposal, block_time};
@@ -93,7 +94,7 @@ pub struct Planned {
     pub writes: WriteSet,
     /// Which trx has made which write.
     pub log: WriteLog,
-    /// The result of each trx.
+    /// The result of each item.
     pub results: Vec<TrxResult>,
     /// The block's secret and contents, from format 5 on.
     pub salting: Option<Salting>,
@@ -118,7 +119,7 @@ impl Planned {
     #[must_use]
     pub fn unchecked(timestamp: i64, trxs: Vec<Trx>) -> Self {
         let checked = trxs.iter().cloned().map(CheckedTrx::assume).collect();
-        let results = vec![TrxResult::Done; trxs.len()];
+        let results = vec![TrxResult::Done; trxs.iter().map(Trx::item_count).sum()];
         Self { trxs, checked, results, timestamp, ..Self::default() }
     }
 }
@@ -278,7 +279,7 @@ where
         return Ok(Err(Refusal::Duplicate));
     }
     Ok(admit(ground, trx, timestamp).and_then(|admitted| {
-        admit_signature(&trx.trx, view.format)?;
+        admit_format(trx, view.format)?;
         admit_id(view.format, &admitted.id, timestamp)?;
         let next_view = match &admitted.payload {
             Payload::Consensus(bundle) => admit_result::<G>(ground, view, bundle, &trx.trx.trx_id)?,
@@ -298,10 +299,11 @@ pub fn admit_payload(
     timestamp: i64,
     admitted: &Admitted,
 ) -> Result<(), Refusal> {
-    admit_payload_in(ground.state, ground, view, timestamp, admitted)
+    let admit = |part| admit_payload_in(ground.state, ground, view, timestamp, part);
+    batches::verdict(view.format, admitted.parts().iter().map(admit))
 }
 
-/// [`admit_payload`] with the roster and the records of the chains in `state`.
+/// [`admit_payload`] for one of the [parts](Admitted::parts) of a trx, with the roster and the records of the chains in `state`.
 fn admit_payload_in(
     state: &dyn Maps,
     ground: &RuleContext<'_>,
@@ -455,7 +457,8 @@ pub enum ReplayError {
     Timestamp,
 }
 
-/// Checks a block of other producers by the same rules, and executes it.
+/// Checks a block of other producers by the same rules, and executes it. Its body must [fit](Block::body_fits) its
+/// header, as that of any decoded block does.
 ///
 /// # Errors
 /// The error of `ledger.packaged` if the index of the ledger could not be read. Then nothing was
@@ -483,8 +486,7 @@ where
     let (mut order, mut last) = (Order::new(ground, view, draw.unwrap_or_default()), None);
     for (index, trx) in block.trxs.iter().enumerate() {
         let pooled = trx.id().and_then(|id| (ledger.pooled)(&id)).filter(|known| known.trx == *trx);
-        let checked = match pooled.map_or_else(|| CheckedTrx::new(trx.clone(), ground.group()), Ok)
-        {
+        let checked = match pooled.map_or_else(|| CheckedTrx::of_block(trx, ground.group()), Ok) {
             Ok(checked) => checked,
             Err(error) => return Ok(Err(ReplayError::Trx { place: index, refusal: error.into() })),
         };
@@ -534,10 +536,7 @@ fn compare(
     if !executed.postponed.is_empty() {
         return Err(ReplayError::Budget);
     }
-    let mut results = block.trxs.iter().zip(&executed.results);
-    if results
-        .any(|(trx, result)| trx.r#type == TrxType::Consensus as i32 && *result != TrxResult::Done)
-    {
+    if refused_results(&block.trxs, &executed.results).next().is_some() {
         return Err(ReplayError::Unapproved);
     }
     if executed.salting != block.salting {
@@ -558,6 +557,14 @@ fn compare(
         return Err(ReplayError::TrxResults);
     }
     Ok((executed.writes, executed.log))
+}
+
+/// AUT-4: the CONSENSUS trxs of a block that have not taken effect.
+fn refused_results<'a>(trxs: &'a [Trx], results: &'a [TrxResult]) -> impl Iterator<Item = &'a Trx> {
+    let is_refused = |(place, trx): &(u32, &Trx)| {
+        trx.r#type == TrxType::Consensus as i32 && results[*place as usize] != TrxResult::Done
+    };
+    with_places(trxs).filter(is_refused).map(|(_, trx)| trx)
 }
 
 fn position_of<'a>(view: &'a View, block: &Block) -> Position<'a> {

@@ -55,6 +55,10 @@ pub const MAX_CLAIMS: usize = 64;
 /// again.
 pub const POOL_TRXS: usize = 20_000;
 
+/// A pool holds so many items of batches for each of its [`POOL_TRXS`], and treats further ones like further trxs. An
+/// opened write takes several times the memory of its bytes.
+pub const POOL_ITEMS_PER_TRX: usize = 8;
+
 /// Largest sum of trx bytes in a pool. The pool treats further trxs as with [`POOL_TRXS`].
 pub const POOL_BYTES: usize = 32 * 1024 * 1024;
 
@@ -125,6 +129,10 @@ pub const WINDOW_TRXS: usize = 4_096;
 /// Largest sum of bytes of the trxs among which a producer chooses, a little less than fits in a
 /// block (EXE-6). The oldest trx is always among them, however large it is.
 pub const WINDOW_BYTES: usize = 880 * 1024;
+
+/// A node cuts its member's items into batches of at most so many bytes, so that four of them fill a block. A longer
+/// item is alone in its batch. The ids of a request with an idempotency key depend on the cuts, so the value must stay.
+pub const BATCH_BYTES: usize = 216 * 1024;
 
 /// If the trxs to choose from have at most so many bytes, a producer proposes them all: choosing
 /// some of them would save nothing.
@@ -401,6 +409,12 @@ pub const MAX_RULE_BYTES: u64 = 32 * 1024;
 
 /// Most units that the rules may cost for one trx: 128 for each write of a full batch.
 pub const MAX_TRX_UNITS: u64 = 128 * 1024;
+
+/// Most units that the rules may cost for all items of one batch. A block that has spent none can pay for them.
+pub const MAX_BATCH_UNITS: u64 = 4 * MAX_TRX_UNITS;
+
+/// Most writes in all items of one batch. A block has room for them beside its own.
+pub const MAX_BATCH_WRITES: usize = 16_384;
 
 /// Most units that the rules cost in one block. At 100 ns each that is below a fifth of a leader's shortest timeout.
 pub const MAX_BLOCK_UNITS: u64 = 900_000;

@@ -172,6 +172,9 @@ pub enum Command {
     Leave,
     /// Act as an owner, vote on a proposal, or send what others have signed for one.
     Govern(Box<crate::blocks::govern::Request>),
+    /// Order posts and writes that the group's [`Author`](crate::blocks::author::Author) has made, single or in batches:
+    /// all of them, or none. One whose id this node has accepted, or its ledger has, counts as done.
+    SubmitAll(Vec<crate::executor::CheckedTrx>),
 }
 
 /// Answer to a [`Command`]. The caller receives it only after everything that it promises is
@@ -182,6 +185,11 @@ pub enum Reply {
     Accepted {
         /// Its id.
         trx_id: TrxId,
+    },
+    /// The same for all trxs of [`Command::SubmitAll`].
+    AcceptedAll {
+        /// The ids that the node knew already. It has not compared the content.
+        repeated: Vec<TrxId>,
     },
     /// The announcement is durable here and will be ordered.
     Announced {
@@ -228,7 +236,11 @@ impl Reply {
             | Self::Announced { trx_id, .. }
             | Self::Proposed { trx_id, .. }
             | Self::ChangeStarted { trx_id, .. } => Some(*trx_id),
-            Self::Drafted(_) | Self::Pruned { .. } | Self::Heads(..) | Self::Left => None,
+            Self::AcceptedAll { .. }
+            | Self::Drafted(_)
+            | Self::Pruned { .. }
+            | Self::Heads(..)
+            | Self::Left => None,
         }
     }
 }
@@ -429,7 +441,7 @@ pub struct GroupStatus {
     pub ready: bool,
     /// When the head or the configuration last changed, in nanoseconds since the Unix epoch.
     pub last_update: i64,
-    /// Number of trxs in the pool.
+    /// Number of trxs in the pool. Each item of a batch counts as one.
     pub pool: usize,
     /// The leader of the committee, as far as this node knows. `None` if this node is no producer
     /// or the protocol has no leader.

@@ -4,6 +4,8 @@
 //! order. So the node makes its clients' posts with the group's [`Author`] on other threads, and
 //! gives them to the group's thread with [`Command::SubmitChecked`](crate::blocks::api::Command::SubmitChecked).
 
+mod batches;
+
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{PoisonError, RwLock};
@@ -102,13 +104,14 @@ impl Author {
     pub fn fresh_id(&self, rng: &mut impl CryptoRng, now_ns: i64) -> TrxId {
         let mut bytes = [0; 16];
         rng.fill_bytes(&mut bytes);
+        self.last_day(now_ns).map_or(TrxId::from_random(bytes), |last| TrxId::dated(bytes, last))
+    }
+
+    /// The last day of an id that is made now, if it gets one.
+    fn last_day(&self, now_ns: i64) -> Option<Day> {
         let until = self.dates_until.load(Ordering::Relaxed);
-        if now_ns < until {
-            // The days count from the time of the blocks, because this machine's clock may be behind.
-            TrxId::dated(bytes, Day(Day::of(until).0.saturating_add(ID_DAYS)))
-        } else {
-            TrxId::from_random(bytes)
-        }
+        // The days count from the time of the blocks, because this machine's clock may be behind.
+        (now_ns < until).then(|| Day(Day::of(until).0.saturating_add(ID_DAYS)))
     }
 
     /// Encrypts a payload to this member and to these readers.

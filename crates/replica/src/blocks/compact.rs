@@ -19,7 +19,6 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::codec::{Canonical as _, CodecError, Reader, Writer};
 use quorate_ledger::ids::TrxId;
-use quorate_ledger::merkle::leaf_hash;
 use quorate_ledger::trx::MAX_TRX;
 use uuid::Uuid;
 
@@ -94,7 +93,9 @@ impl<M: Message> CompactMessage<M> {
             )?)),
             3 => {
                 let trxs = reader.list("trxs", MAX_PROPOSAL_TRXS, |r| r.bytes("trx", MAX_TRX))?;
-                Self::Trxs(trxs.into_iter().map(|trx| (leaf_hash(trx), trx.into())).collect())
+                Self::Trxs(
+                    trxs.into_iter().map(|trx| (CheckedTrx::leaf_of(trx), trx.into())).collect(),
+                )
             }
             _ => return Err(CodecError::Invalid("kind")),
         };

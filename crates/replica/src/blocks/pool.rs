@@ -13,6 +13,7 @@
 //! From block format 5 on, each account has a share of the pool ([`shares`]).
 
 mod fairness;
+mod load;
 mod pace;
 mod shares;
 
@@ -22,6 +23,7 @@ use std::sync::Arc;
 use quorate_consensus::core::Time;
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
+use quorate_ledger::block::MAX_ITEMS;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::trx::TrxType;
@@ -35,6 +37,7 @@ use crate::limits::{
     WINDOW_BYTES, WINDOW_SMALL, WINDOW_TRXS,
 };
 use fairness::Fairness;
+use load::{ItemCounts, Load};
 use pace::{Arrival, Pace};
 use shares::OwnShares;
 
@@ -175,6 +178,8 @@ pub struct Pool {
     fairness: Fairness,
     #[unsaved]
     own_shares: OwnShares,
+    #[unsaved]
+    items: ItemCounts,
 }
 
 impl Pool {
@@ -188,6 +193,12 @@ impl Pool {
     #[must_use]
     pub fn len(&self) -> usize {
         self.entries.len()
+    }
+
+    /// Items waiting: the single trxs, and those in batches.
+    #[must_use]
+    pub const fn items(&self) -> usize {
+        self.items.all
     }
 
     /// Whether nothing waits.
@@ -205,7 +216,7 @@ impl Pool {
     /// Whether more trxs wait than the proposals of one epoch take.
     #[must_use]
     pub fn fills_block(&self) -> bool {
-        self.entries.len() > WINDOW_TRXS || self.bytes > WINDOW_BYTES
+        self.entries.len() > WINDOW_TRXS || self.items.all > MAX_ITEMS || self.bytes > WINDOW_BYTES
     }
 
     /// Reports how full the pool is.
@@ -213,6 +224,7 @@ impl Pool {
         let gossip = self.limits.gossip();
         into.add("pool_trxs", self.entries.len(), self.limits.trxs);
         into.add("pool_bytes", self.bytes, self.limits.bytes);
+        into.add("pool_items", self.items.all, self.limits.items());
         into.add("pool_gossiped_trxs", self.gossiped, gossip.trxs);
         into.add("pool_gossiped_bytes", self.gossiped_bytes, gossip.bytes);
         // Each entry has one timer and one place. More of them would be leaks.
@@ -276,9 +288,7 @@ impl Pool {
             Some(entry) => Some(entry.place),
             None => None,
         };
-        let freed = if place.is_some() { self.entries[&id].trx.bytes.len() } else { 0 };
-        let count = self.entries.len() + usize::from(place.is_none());
-        if count > self.limits.trxs || self.bytes - freed + trx.bytes.len() > self.limits.bytes {
+        if !self.load().replacing(self.get(&id), &trx).fits(self.limits) {
             return Err(PoolFull);
         }
         self.take(&id);
@@ -327,14 +337,8 @@ impl Pool {
             // The sender has signed the trx again because it would expire.
             place = Some(entry.place);
         }
-        let freed = if place.is_some() { self.entries[&id].trx.bytes.len() } else { 0 };
-        let limits = self.limits.gossip();
-        let (count, size) = (usize::from(place.is_none()), trx.bytes.len());
-        if self.gossiped + count > limits.trxs
-            || self.gossiped_bytes - freed + size > limits.bytes
-            || self.entries.len() + count > self.limits.trxs
-            || self.bytes - freed + size > self.limits.bytes
-        {
+        let fits = |load: Load, limits| load.replacing(self.get(&id), &trx).fits(limits);
+        if !fits(self.gossiped_load(), self.limits.gossip()) || !fits(self.load(), self.limits) {
             return Err(PoolFull);
         }
         self.take(&id);
@@ -356,6 +360,7 @@ impl Pool {
         });
         self.bytes += trx.bytes.len();
         self.changes += usize::from(is_change(&trx));
+        self.items.add(&trx, kind);
         match kind {
             TrxOrigin::Own { came, .. } => {
                 self.pace.add(came, trx.bytes.len());
@@ -379,6 +384,7 @@ impl Pool {
         let size = entry.trx.bytes.len();
         self.bytes -= size;
         self.changes -= usize::from(is_change(&entry.trx));
+        self.items.remove(&entry.trx, entry.kind);
         match entry.kind {
             TrxOrigin::Own { came, .. } => {
                 self.pace.remove(came, size);
@@ -445,7 +451,9 @@ impl Pool {
     #[must_use]
     pub const fn has_room_for_gossip(&self) -> bool {
         let limits = self.limits.gossip();
-        self.gossiped < limits.trxs && self.gossiped_bytes < limits.bytes
+        self.gossiped < limits.trxs
+            && self.gossiped_bytes < limits.bytes
+            && self.items.gossiped < limits.items()
     }
 
     /// Drops all gossiped trxs, because this node is no longer a producer.
@@ -528,7 +536,10 @@ impl Pool {
         let Some(mut accounts) = accounts.filter(|_| self.fills_block()) else {
             return fitting(self.unexpired(time_ns));
         };
-        let weight = |trx: &CheckedTrx| trx.bytes.len().max(WINDOW_BYTES / WINDOW_TRXS);
+        let weight = |trx: &CheckedTrx| {
+            let items = trx.items * (WINDOW_BYTES / MAX_ITEMS);
+            trx.bytes.len().max(items).max(WINDOW_BYTES / WINDOW_TRXS)
+        };
         fitting(shares::in_turns(self.unexpired(time_ns).collect(), &mut accounts, weight))
     }
 
@@ -573,10 +584,11 @@ impl Pool {
 
 /// As many of the first trxs as the proposals of one epoch take, and at least one.
 fn fitting<'a>(trxs: impl IntoIterator<Item = &'a CheckedTrx>) -> Vec<&'a CheckedTrx> {
-    let mut bytes = 0;
+    let (mut bytes, mut items) = (0, 0);
     let fits = |(place, trx): (usize, &'a CheckedTrx)| {
         bytes += trx.bytes.len();
-        (place == 0 || bytes <= WINDOW_BYTES).then_some(trx)
+        items += trx.items;
+        (place == 0 || (bytes <= WINDOW_BYTES && items <= MAX_ITEMS)).then_some(trx)
     };
     trxs.into_iter().take(WINDOW_TRXS).enumerate().map_while(fits).collect()
 }

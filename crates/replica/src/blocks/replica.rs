@@ -177,7 +177,7 @@ impl<C: Core> Replica<C> {
             syncing: self.sync.is_busy(),
             ready: self.ledger.chain().is_some(),
             last_update: genesis.timestamp,
-            pool: self.pool.len(),
+            pool: self.pool.items(),
             leadership: self.core().and_then(C::leadership),
             silence: self.ordering.silence(self.ledger.head_id()),
             waiting_for: self.waiting_for(),

@@ -114,6 +114,8 @@ const KIND_KEYS: u8 = 25;
 const KIND_BATCHED_TRXS: u8 = 32;
 /// GOVERN trxs, which every node keeps. A node drops the other kinds unread unless it is a producer with room.
 const KIND_GOVERN_TRXS: u8 = 33;
+/// Trxs that may be envelopes of batches, for the same reason as [`KIND_BATCHED_TRXS`].
+const KIND_ENVELOPES: u8 = 34;
 
 const PAYLOAD_CORE: u8 = 1;
 const PAYLOAD_VOTE: u8 = 2;
@@ -132,7 +134,7 @@ pub fn group_of(packet: &[u8]) -> Option<GroupId> {
 #[must_use]
 pub fn holds_trxs(packet: &[u8]) -> bool {
     header(&mut Reader::new(packet))
-        .is_ok_and(|(kind, _)| matches!(kind, KIND_TRXS | KIND_BATCHED_TRXS))
+        .is_ok_and(|(kind, _)| matches!(kind, KIND_TRXS | KIND_BATCHED_TRXS | KIND_ENVELOPES))
 }
 
 /// Whether a packet has trxs of any type, also GOVERN, according to its first bytes.

@@ -17,7 +17,7 @@ use quorate_ledger::govern::maps::{CHANGE, GROUP};
 use quorate_ledger::govern::{self, ApprovedChange};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::proto::{ChangeConsensusReq, TrxType};
-use quorate_ledger::result::{Reason, TrxResult};
+use quorate_ledger::result::Reason;
 use quorate_ledger::state::{Maps, StateView, WriteError};
 use quorate_ledger::trx::Sender;
 use quorate_ledger::view::View;
@@ -191,11 +191,8 @@ pub(super) fn assemble_with_allowed(
     }
     while position.view.format.has_history() && has(&candidates, TrxType::Consensus) {
         let planned = assemble(candidates.clone());
-        let executed = planned.checked.iter().zip(&planned.results);
-        let refused: Vec<_> = executed
-            .filter(|(trx, result)| trx.kind == TrxType::Consensus && **result != TrxResult::Done)
-            .map(|(trx, _)| trx.id)
-            .collect();
+        let refused = super::refused_results(&planned.trxs, &planned.results);
+        let refused: Vec<_> = refused.filter_map(|trx| trx.id()).collect();
         if refused.is_empty() {
             return planned;
         }

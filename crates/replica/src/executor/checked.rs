@@ -1,14 +1,15 @@
 //! A trx together with everything that follows from its bytes alone.
 //!
 //! The thread that receives a trx decodes, hashes, checks and decrypts it. Pool, proposal and block
-//! then share the result by reference.
+//! then share the result by reference. A batch is its envelope here, and each of its items is hashed once.
 
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
 use prost::Message as _;
 use quorate_consensus::image::{Image, ImageError, Loader, Saver};
-use quorate_crypto::hash::Digest;
+use quorate_crypto::hash::{Digest, Hasher};
+use quorate_ledger::batch::signed_batch;
 use quorate_ledger::codec::decode_message;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
@@ -35,12 +36,15 @@ pub struct DecodedTrx {
     pub trx: Trx,
     /// Its canonical encoding, which blocks and proposals contain.
     pub bytes: Arc<[u8]>,
-    /// The hash of that encoding as a leaf of a block's Merkle tree.
+    /// The hash of that encoding as a leaf of a block's Merkle tree. That of an envelope covers the items only by
+    /// their root, and so names its bytes only after the check.
     pub leaf: Digest,
     /// Its id.
     pub id: TrxId,
     /// Its type.
     pub kind: TrxType,
+    /// How many places it takes in a block: 1, or the number of its batch's items.
+    pub items: usize,
     /// Its sender.
     pub sender: Sender,
     /// The payload under one generation. Data can be made to open under two, so it says nothing about another.
@@ -68,15 +72,25 @@ impl CheckedTrx {
         Ok(Self::assume(trx))
     }
 
-    /// Decodes a trx and checks it by TRX-1, unless `known` says that a trx with this leaf has passed before.
+    /// As [`Self::new`], for a trx of a decoded block. Decoding has compared the items of its batches with their roots.
+    pub(crate) fn of_block(trx: &Trx, group: GroupId) -> Result<Self, TrxError> {
+        if trx.is_envelope() {
+            signed_batch(trx, group)?;
+        } else {
+            trx::check(trx, group)?;
+        }
+        Ok(Self::assume(trx.clone()))
+    }
+
+    /// Decodes a trx and checks it by TRX-1, unless `known` says that a single trx with this leaf has passed before.
     pub(crate) fn decode(
         bytes: &[u8],
         group: GroupId,
         known: impl FnOnce(&Digest) -> bool,
     ) -> Result<Self, Refusal> {
         let trx: Trx = decode_message("trx", bytes, MAX_TRX).map_err(|_| Refusal::Malformed)?;
-        let leaf = leaf_hash(bytes);
-        if !known(&leaf) {
+        let leaf = leaf(&trx, bytes);
+        if trx.is_envelope() || !known(&leaf) {
             trx::check(&trx, group)?;
         }
         Self::of(trx, bytes.into(), leaf).ok_or(Refusal::Malformed)
@@ -84,20 +98,35 @@ impl CheckedTrx {
 
     /// Decodes a trx that this node has checked and stored.
     pub(crate) fn stored(bytes: &Arc<[u8]>) -> Option<Self> {
-        Self::of(decode_message("trx", bytes, MAX_TRX).ok()?, Arc::clone(bytes), leaf_hash(bytes))
+        let trx = decode_message("trx", bytes, MAX_TRX).ok()?;
+        let leaf = leaf(&trx, bytes);
+        Self::of(trx, Arc::clone(bytes), leaf)
+    }
+
+    /// The [leaf](DecodedTrx::leaf) that these bytes have if they pass the check.
+    pub(crate) fn leaf_of(bytes: &[u8]) -> Digest {
+        let may_be_envelope = trx::peek_id(bytes).is_some_and(|id| id.is_reserved());
+        let trx = may_be_envelope.then(|| Trx::decode(bytes).ok()).flatten();
+        trx.map_or_else(|| leaf_hash(bytes), |trx| leaf(&trx, bytes))
     }
 
     /// Takes a trx that this node has made or checked.
     pub(crate) fn assume(trx: Trx) -> Self {
         let bytes: Arc<[u8]> = trx.encode_to_vec().into();
-        let leaf = leaf_hash(&bytes);
+        let leaf = leaf(&trx, &bytes);
         Self::of(trx, bytes, leaf).expect("the trx has passed TRX-1")
     }
 
     fn of(trx: Trx, bytes: Arc<[u8]>, leaf: Digest) -> Option<Self> {
         let (id, kind, sender) = (trx.id()?, trx.trx_type()?, trx.sender()?);
-        let opened = OnceLock::new();
-        Some(Self(Arc::new(DecodedTrx { trx, bytes, leaf, id, kind, sender, opened })))
+        let (items, opened) = (trx.item_count(), OnceLock::new());
+        Some(Self(Arc::new(DecodedTrx { trx, bytes, leaf, id, kind, items, sender, opened })))
+    }
+
+    /// The ids of its items in order. A single trx has only its own.
+    pub fn item_ids(&self) -> impl ExactSizeIterator<Item = TrxId> + use<> {
+        let id = self.id;
+        (0..self.items as u16).map(move |index| id.item(index))
     }
 
     /// TRX-6 and TRX-7: decrypts, decodes and checks the payload, or returns the result of an earlier call.
@@ -124,6 +153,14 @@ impl CheckedTrx {
     pub fn prepare(&self, group: &GroupDescriptor, keys: &dyn Generations) {
         let _ = self.open(group, keys);
     }
+}
+
+/// [`DecodedTrx::leaf`] of a trx with this encoding.
+fn leaf(trx: &Trx, bytes: &[u8]) -> Digest {
+    if !trx.is_envelope() {
+        return leaf_hash(bytes);
+    }
+    Hasher::new("quorate.envelope.v5").field(&trx.digest().0).field(&trx.sender_sign).finish()
 }
 
 impl AsRef<[u8]> for CheckedTrx {

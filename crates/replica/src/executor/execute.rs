@@ -17,6 +17,7 @@ use quorate_ledger::proto::{
 };
 use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::entry::{CHARTER, GROUP};
+use quorate_ledger::state::usage::Meter;
 use quorate_ledger::state::{Maps, State, StateView, Value, WriteError, WriteSet};
 use quorate_ledger::trx::Sender;
 use quorate_ledger::view::View;
@@ -26,7 +27,7 @@ use super::entries::Entering;
 use super::layout::{self, Proof, ViewEntry};
 use super::quotas::Purchase;
 use super::rules::{Admitted, Payload, RuleContext};
-use super::values::BlockRules;
+use super::values::{self, BlockRules};
 use super::{admit_payload_in, authority, gate, generations, govern, parallel, users, writers};
 
 /// The result of executing the trxs of a block.
@@ -36,13 +37,13 @@ pub struct Executed {
     pub writes: WriteSet,
     /// Which trx has made which write.
     pub log: WriteLog,
-    /// The result of each trx.
+    /// The result of each item.
     pub results: Vec<TrxResult>,
     /// The view that the committee has chosen to follow this block. The view's parent is not set.
     pub next_view: Option<View>,
     /// The block's secret and contents, from format 5 on.
     pub salting: Option<Salting>,
-    /// VAL-4: the places of the trxs that wait for the next block. All other fields are those of the block without them.
+    /// VAL-4: the indexes of the trxs that wait for the next block. All other fields are those of the block without them.
     pub postponed: Vec<usize>,
 }
 
@@ -59,85 +60,21 @@ pub fn execute<'a>(
     admitted: impl Iterator<Item = &'a Admitted>,
 ) -> Executed {
     let entering = Entering::begin(ground, position, trxs);
-    let mut state =
-        entering.as_ref().map_or_else(|| StateView::logged(ground.state), Entering::view);
-    let (mut results, mut ends, mut change) = (Vec::new(), Vec::new(), None);
+    let state = entering.as_ref().map_or_else(|| StateView::logged(ground.state), Entering::view);
     let mut block = parallel::OpenBlock::new(position.block, position.view.format);
-    let mut meter = entering.as_ref().map(Entering::meter);
     block.rules = BlockRules::of(ground, position, &state);
+    let meter = entering.as_ref().map(Entering::meter);
+    let (results, ends) = (Vec::new(), Vec::new());
+    let mut run = Execution { ground, position, state, block, meter, results, ends, change: None };
     let mut postponed = Vec::new();
-    for (place, (trx, admitted)) in trxs.iter().zip(admitted).enumerate() {
-        if block.rules.as_mut().is_some_and(|rules| rules.postpones(&admitted.payload)) {
-            postponed.push(place);
-            continue;
+    for (index, (trx, admitted)) in trxs.iter().zip(admitted).enumerate() {
+        if run.block.rules.as_mut().is_some_and(|rules| rules.postpones(admitted)) {
+            postponed.push(index);
+        } else {
+            run.trx(trx, admitted);
         }
-        if let Some(reason) = refusal(ground, &state, position, admitted) {
-            results.push(TrxResult::Refused { reason });
-            ends.push(state.mark());
-            continue;
-        }
-        let mark = state.mark();
-        let purchase = meter.as_mut().and_then(|meter| {
-            Some((Purchase::begin(&mut state, &block, &admitted.payload)?, meter))
-        });
-        let mut result = TrxResult::Done;
-        let written = match &admitted.payload {
-            Payload::Post => Ok(()),
-            Payload::Announce(item) => announce(&mut state, item),
-            Payload::Consensus(bundle) => {
-                change = change.or(bundle.is_success().then_some(&**bundle));
-                let next = ViewEntry {
-                    number: position.view.number.next(),
-                    block: position.block,
-                    nonce: bundle.req.as_ref().map_or(0, |req| req.nonce),
-                    trx_id: trx.trx_id.clone(),
-                };
-                consensus(&mut state, bundle, &next)
-            }
-            Payload::User(item) => {
-                users::execute(&mut state, item, &trx.trx_id).map(|became| result = became)
-            }
-            Payload::Mode { .. } | Payload::List { .. } | Payload::App(_) => {
-                setting(&mut state, &admitted.payload)
-            }
-            Payload::Govern(message) => {
-                let index = u32::try_from(results.len()).expect("a block has few trxs");
-                let trx = (&admitted.id, index, &admitted.sender);
-                if let Err(refusal) = govern::execute(ground, &mut state, position, trx, message) {
-                    let reason = refusal.recorded_at_its_place(position.view.format);
-                    result = TrxResult::Refused { reason: reason.unwrap_or(Reason::InvalidAct) };
-                }
-                block.rules =
-                    block.rules.take().or_else(|| BlockRules::of(ground, position, &state));
-                Ok(())
-            }
-            Payload::Maps(batch) => {
-                parallel::write_now(&mut state, &block, &admitted.sender, batch)
-                    .map(|became| result = became)
-            }
-            Payload::Writers(item) => {
-                let decides = gate::owners(ground, &state).acts_alone(&admitted.sender);
-                writers::execute(decides, position.view, &mut state, &admitted.sender, item)
-            }
-            Payload::Committee(item) => {
-                committee::execute(ground, &mut state, position, &admitted.sender, item)
-            }
-            Payload::Parallel(item) => {
-                let (id, sender) = (&admitted.id, &admitted.sender);
-                let became = parallel::execute(&mut state, &mut block, id, sender, item);
-                became.map(|became| result = became)
-            }
-        };
-        written.expect("the rules keep writes within the limits of the state");
-        state.attribute(mark, || Author::of(trx));
-        if let Some((purchase, meter)) = purchase
-            && !purchase.complete(meter, (&mut state, &mut block), &ends)
-        {
-            result = TrxResult::Refused { reason: Reason::Quota };
-        }
-        results.push(result);
-        ends.push(state.mark());
     }
+    let Execution { mut state, results, ends, change, .. } = run;
     let next_view = committee::close(ground, &mut state, position, change);
     let next_view = next_view.expect("the rules keep writes within the limits of the state");
     generations::close(&mut state, position, change, next_view.as_ref())
@@ -159,7 +96,117 @@ pub fn execute<'a>(
     Executed { writes, log, results, next_view, salting: Some(salting), postponed }
 }
 
-/// Removes the items at these places, which ascend.
+/// A block whose trxs are being executed. `'t` is the lifetime of their payloads.
+struct Execution<'a, 't> {
+    ground: &'a RuleContext<'a>,
+    position: &'a Position<'a>,
+    state: StateView<'a>,
+    block: parallel::OpenBlock,
+    meter: Option<Meter<'a>>,
+    /// The result at each place so far.
+    results: Vec<TrxResult>,
+    /// The mark of the state's log after each place.
+    ends: Vec<usize>,
+    /// The result that ends the view.
+    change: Option<&'t ChangeConsensusResultBundle>,
+}
+
+impl<'t> Execution<'_, 't> {
+    /// Executes a trx, and gives each of its places a result.
+    fn trx(&mut self, trx: &Trx, admitted: &'t Admitted) {
+        let charged = |run: &Self| run.block.rules.as_ref().map_or(0, BlockRules::charged);
+        let (parts, before) = (admitted.parts(), charged(self));
+        for (index, part) in parts.iter().enumerate() {
+            let units = values::item_budget((index, parts.len()), charged(self) - before);
+            let result = match self.results.last() {
+                Some(last)
+                    if mutated(Mutant::BatchEndsAtRefusal)
+                        && index > 0
+                        && *last != TrxResult::Done =>
+                {
+                    *last
+                }
+                _ => self.item(trx, part, units),
+            };
+            let places = self.results.len() + part.payload.items();
+            self.results.resize(places, result);
+            self.ends.resize(places, self.state.mark());
+        }
+    }
+
+    /// Executes one of the [parts](Admitted::parts) of a trx. The rules for its values may cost so many units.
+    fn item(&mut self, trx: &Trx, item: &'t Admitted, units: u64) -> TrxResult {
+        if let Some(reason) = refusal(self.ground, &self.state, self.position, item) {
+            return TrxResult::Refused { reason };
+        }
+        let mark = self.state.mark();
+        let purchase = (self.meter.as_ref())
+            .and_then(|_| Purchase::begin(&mut self.state, &self.block, &item.payload));
+        let result = self.write(trx, item, units);
+        let result = result.expect("the rules keep writes within the limits of the state");
+        let author = || Author { trx: item.id.to_string(), sender: trx.sender_pubkey.clone() };
+        self.state.attribute(mark, author);
+        if let Some((purchase, meter)) = purchase.zip(self.meter.as_mut())
+            && !purchase.complete(meter, (&mut self.state, &mut self.block), &self.ends)
+        {
+            return TrxResult::Refused { reason: Reason::Quota };
+        }
+        result
+    }
+
+    fn write(
+        &mut self,
+        trx: &Trx,
+        item: &'t Admitted,
+        units: u64,
+    ) -> Result<TrxResult, WriteError> {
+        let (ground, position) = (self.ground, self.position);
+        let (state, block) = (&mut self.state, &mut self.block);
+        let Admitted { id, sender, payload } = item;
+        let written = match payload {
+            Payload::Post | Payload::Posts(_) => Ok(()),
+            Payload::Writes(_) => unreachable!("no part of a trx is a batch of writes"),
+            Payload::Maps(batch) => {
+                return parallel::write_now(state, block, (sender, batch), units);
+            }
+            Payload::Parallel(item) => return parallel::execute(state, block, id, sender, item),
+            Payload::User(item) => return users::execute(state, item, &trx.trx_id),
+            Payload::Announce(item) => announce(state, item),
+            Payload::Consensus(bundle) => {
+                self.change = self.change.or(bundle.is_success().then_some(&**bundle));
+                let next = ViewEntry {
+                    number: position.view.number.next(),
+                    block: position.block,
+                    nonce: bundle.req.as_ref().map_or(0, |req| req.nonce),
+                    trx_id: trx.trx_id.clone(),
+                };
+                consensus(state, bundle, &next)
+            }
+            Payload::Mode { .. } | Payload::List { .. } | Payload::App(_) => {
+                setting(state, payload)
+            }
+            Payload::Govern(message) => {
+                let place = u32::try_from(self.results.len()).expect("a block has few items");
+                let done = govern::execute(ground, state, position, (id, place, sender), message);
+                block.rules =
+                    block.rules.take().or_else(|| BlockRules::of(ground, position, state));
+                if let Err(refusal) = done {
+                    let reason = refusal.recorded_at_its_place(position.view.format);
+                    return Ok(TrxResult::Refused { reason: reason.unwrap_or(Reason::InvalidAct) });
+                }
+                Ok(())
+            }
+            Payload::Writers(item) => {
+                let decides = gate::owners(ground, state).acts_alone(sender);
+                writers::execute(decides, position.view, state, sender, item)
+            }
+            Payload::Committee(item) => committee::execute(ground, state, position, sender, item),
+        };
+        written.map(|()| TrxResult::Done)
+    }
+}
+
+/// Removes the elements at these indexes, which ascend.
 pub(super) fn leave_out<T>(items: &mut Vec<T>, places: &[usize]) {
     let mut next = 0..;
     items.retain(|_| next.next().is_some_and(|place| places.binary_search(&place).is_err()));

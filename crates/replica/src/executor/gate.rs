@@ -39,7 +39,11 @@ impl Need {
     #[deny(clippy::wildcard_enum_match_arm)]
     pub fn of(payload: &Payload, sender: &Sender) -> Self {
         match payload {
-            Payload::Post | Payload::Announce(_) | Payload::Maps(_) => Self::Sender,
+            Payload::Post
+            | Payload::Posts(_)
+            | Payload::Announce(_)
+            | Payload::Maps(_)
+            | Payload::Writes(_) => Self::Sender,
             Payload::User(_) | Payload::Mode { .. } | Payload::List { .. } | Payload::App(_) => {
                 Self::Owners
             }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::{MAX_CONTENT, MAX_TRXS};
+use quorate_ledger::block::{MAX_CONTENT, MAX_ITEMS, MAX_TRXS};
 use quorate_ledger::format::Format;
 use quorate_ledger::govern;
 use quorate_ledger::ids::TrxId;
@@ -164,6 +164,7 @@ pub(super) struct BlockUsage {
     format: Format,
     content: usize,
     count: usize,
+    items: usize,
     writes: usize,
 }
 
@@ -173,13 +174,14 @@ impl BlockUsage {
         let writes = writes + usize::from(view.format.has_history()) * generations::WRITES;
         let writes =
             writes + if view.format.has_history() { super::govern::CLOSING_WRITES } else { 0 };
-        Self { format: view.format, content: 0, count: 0, writes }
+        Self { format: view.format, content: 0, count: 0, items: 0, writes }
     }
 
     /// The largest part that a trx takes of any limit of a block, as bytes of its content.
     fn weight(&self, size: usize, payload: &Payload) -> usize {
         let writes = payload.writes(self.format) * (MAX_CONTENT / MAX_WRITES);
-        size.max(writes).max(MAX_CONTENT / MAX_TRXS)
+        let items = payload.items() * (MAX_CONTENT / MAX_ITEMS);
+        size.max(writes).max(items).max(MAX_CONTENT / MAX_TRXS)
     }
 
     /// Counts a trx, if it fits.
@@ -187,11 +189,14 @@ impl BlockUsage {
         let next = Self {
             content: self.content + size,
             count: self.count + 1,
+            items: self.items + payload.items(),
             writes: self.writes + payload.writes(self.format),
             ..*self
         };
-        let fits =
-            next.content <= MAX_CONTENT && next.count <= MAX_TRXS && next.writes <= MAX_WRITES;
+        let fits = next.content <= MAX_CONTENT
+            && next.count <= MAX_TRXS
+            && next.items <= MAX_ITEMS
+            && next.writes <= MAX_WRITES;
         if fits {
             *self = next;
         }

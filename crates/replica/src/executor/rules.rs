@@ -2,14 +2,14 @@
 //!
 //! | rule | text |
 //! |---|---|
-//! | TRX-1 | version, group, id, type, sizes, sender and signature are right ([`trx::check`]); a batch signature needs block format 4 |
+//! | TRX-1 | version, group, id, type, sizes, sender and signature are right ([`trx::check`]); a shared signature needs block format 4, and a batch format 5. There only batches have ids of version 8 |
 //! | TRX-2 | it has not expired at the block's timestamp (0: never expires) |
 //! | TRX-3 | no trx of this id is on the ledger |
 //! | TRX-4 | the permission rule, and from format 5 on its membership, allow its sender this type |
 //! | TRX-5 | only an owner that may act alone sends USER, CHAIN_CONFIG and APP_CONFIG, and up to format 4 CONSENSUS ([`gate`]) |
 //! | TRX-6 | its payload opens with the generation of the group's key that is in force, decodes in its canonical form and is of this group. A post of a private group is an age file instead |
 //! | TRX-7 | the signatures inside it are right: an ANNOUNCE by its announcer, who is the sender; settings by their sender; votes and joins by their keys; a CONSENSUS result by all who took part |
-//! | TRX-8 | from format 4 on: its id, if [dated](TrxId::dated), has not expired on the day of the block's timestamp |
+//! | TRX-8 | from format 4 on: its id, if it is [dated](TrxId::dated) or a batch's, has not expired on the day of the block's timestamp |
 //!
 //! All rules are applied to the state at the parent of the block. So no trx of a block influences
 //! whether another one is allowed, and every node decides alike.
@@ -35,7 +35,7 @@ use quorate_ledger::state::{MAX_KEY, SYSTEM, State};
 use quorate_ledger::trx::{self, Sender, TrxError};
 use quorate_ledger::{announce, parallel};
 
-use super::{gate, layout, users, writers};
+use super::{batches, gate, layout, users, writers};
 use crate::executor::CheckedTrx;
 
 /// Why a trx may not be in a block.
@@ -47,6 +47,9 @@ pub enum Refusal {
     /// The bytes are not the canonical encoding of a trx.
     #[error("trx is malformed")]
     Malformed,
+    /// TRX-1, as far as it depends on the format. The trx may have been made for the format before or after an upgrade.
+    #[error(transparent)]
+    Format(TrxError),
     /// TRX-2 and TRX-8.
     #[error("trx has expired")]
     Expired,
@@ -202,6 +205,10 @@ pub enum Payload {
     Parallel(Box<parallel::Item>),
     /// A proposal, a vote, a join, or a change of a member's applications.
     Govern(Box<Message>),
+    /// A batch of so many posts.
+    Posts(usize),
+    /// A batch of map writes. Each item has its own id, and [`Self::Maps`] as payload.
+    Writes(Vec<Admitted>),
 }
 
 impl Payload {
@@ -209,13 +216,13 @@ impl Payload {
     #[must_use]
     pub const fn kind(&self) -> TrxType {
         match self {
-            Self::Post => TrxType::Post,
+            Self::Post | Self::Posts(_) => TrxType::Post,
             Self::Announce(_) => TrxType::Announce,
             Self::Consensus(_) => TrxType::Consensus,
             Self::User(_) => TrxType::User,
             Self::Mode { .. } | Self::List { .. } => TrxType::ChainConfig,
             Self::App(_) => TrxType::AppConfig,
-            Self::Maps(_) => TrxType::MapWrite,
+            Self::Maps(_) | Self::Writes(_) => TrxType::MapWrite,
             Self::Writers(_) => TrxType::Writers,
             Self::Committee(_) => TrxType::Committee,
             Self::Parallel(_) => TrxType::Parallel,
@@ -227,7 +234,8 @@ impl Payload {
     #[must_use]
     pub fn writes(&self, format: Format) -> usize {
         match self {
-            Self::Post => 0,
+            Self::Post | Self::Posts(_) => 0,
+            Self::Writes(items) => items.iter().map(|item| item.payload.writes(format)).sum(),
             Self::Consensus(_) => 3 + usize::from(format.has_history()),
             // Each write may also supersede pending ones (PAR-9).
             Self::Maps(batch) if format >= Format::WITH_REFUSALS => 2 * batch.entries.len(),
@@ -235,6 +243,16 @@ impl Payload {
             Self::Parallel(item) => super::parallel::writes(item, format),
             Self::Writers(_) => writers::WRITES,
             Self::Govern(message) if format.has_history() => super::govern::writes(message),
+            _ => 1,
+        }
+    }
+
+    /// How many places its trx has in a block.
+    #[must_use]
+    pub const fn items(&self) -> usize {
+        match self {
+            Self::Posts(count) => *count,
+            Self::Writes(items) => items.len(),
             _ => 1,
         }
     }
@@ -255,6 +273,17 @@ pub struct Admitted {
     pub sender: Sender,
     /// The decoded payload.
     pub payload: Payload,
+}
+
+impl Admitted {
+    /// What is judged and executed one by one: the items of a batch of writes, or else the trx itself.
+    #[must_use]
+    pub fn parts(&self) -> &[Self] {
+        match &self.payload {
+            Payload::Writes(items) => items,
+            _ => std::slice::from_ref(self),
+        }
+    }
 }
 
 /// Applies TRX-2 and TRX-4 to TRX-7. TRX-3 needs the index of the ledger, so the caller applies it.
@@ -293,11 +322,13 @@ pub(crate) fn open(
 }
 
 /// The part of TRX-1 that depends on the format of the block.
-pub(crate) fn admit_signature(trx: &Trx, format: Format) -> Result<(), TrxError> {
-    if trx.shares_signature() && format < Format::WITH_REFUSALS {
-        Err(TrxError::Signature)
+pub(crate) fn admit_format(trx: &CheckedTrx, format: Format) -> Result<(), Refusal> {
+    if trx.trx.shares_signature() && format < Format::WITH_REFUSALS {
+        Err(TrxError::Signature.into())
+    } else if trx.id.is_reserved() {
+        trx.trx.fits(format).map_err(Refusal::Format)
     } else {
-        trx.fits(format)
+        Ok(())
     }
 }
 
@@ -306,8 +337,7 @@ pub(crate) fn admit_signature(trx: &Trx, format: Format) -> Result<(), TrxError>
 /// # Errors
 /// [`Refusal::Expired`].
 pub fn admit_id(format: Format, id: &TrxId, timestamp: i64) -> Result<(), Refusal> {
-    let expired = format.expires_ids() && id.is_expired(Day::of(timestamp));
-    if expired { Err(Refusal::Expired) } else { Ok(()) }
+    if id.is_expired_in(format, Day::of(timestamp)) { Err(Refusal::Expired) } else { Ok(()) }
 }
 
 /// TRX-4 and TRX-5.
@@ -322,9 +352,11 @@ pub fn permit(ground: &RuleContext<'_>, sender: &Sender, kind: TrxType) -> Resul
     Ok(())
 }
 
-fn wrong(kind: TrxType, why: impl Into<String>) -> Refusal {
+pub(super) fn wrong(kind: TrxType, why: impl Into<String>) -> Refusal {
     Refusal::Payload { kind: kind.as_str_name(), why: why.into() }
 }
+
+pub(super) const NO_AGE: &str = "posts of a private group are encrypted with age to its users";
 
 /// TRX-6: decrypts and decodes.
 ///
@@ -335,14 +367,13 @@ pub fn read_payload(
     trx: &Trx,
     kind: TrxType,
 ) -> Result<Payload, Refusal> {
+    if trx.is_envelope() {
+        return batches::read(ground, trx, kind);
+    }
     if kind == TrxType::Post && ground.private() {
         // The post is encrypted to users and not to the group's key, so the rules cannot read it.
         // They can keep clients from writing plain text, or what everybody with the seed can read.
-        return if is_age_file(&trx.data) {
-            Ok(Payload::Post)
-        } else {
-            Err(wrong(kind, "posts of a private group are encrypted with age to its users"))
-        };
+        return is_age_file(&trx.data).then_some(Payload::Post).ok_or_else(|| wrong(kind, NO_AGE));
     }
     let generation = ground.keys.in_force();
     let key = ground.keys.key_in_force().ok_or(Refusal::NoKey(generation))?;
@@ -463,7 +494,9 @@ fn verify_payload(
     let unsigned = || wrong(kind, "the owner's signature does not verify");
     match payload {
         Payload::Post
+        | Payload::Posts(_)
         | Payload::Maps(_)
+        | Payload::Writes(_)
         | Payload::Consensus(_)
         | Payload::Committee(_)
         | Payload::Parallel(_)

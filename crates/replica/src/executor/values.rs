@@ -6,6 +6,7 @@
 //! | VAL-2 | A trx whose conditions hold is refused as a whole unless all rules that cover one of its keys accept what it does to that key. No rule sees the barrier of a linearizable read. |
 //! | VAL-3 | Writes that wait for a chain are judged at their own place, and again at the place that releases them. There the rules see only the keys that no later write has superseded, and a refusal discards all. |
 //! | VAL-4 | Each trx has a budget of its own, so its result does not depend on what others have spent. If the rest of the block's budget might not pay for a trx, this and all later trxs that can write to maps wait for the next block. |
+//! | VAL-5 | A batch has the budget of its items together, and at most [`MAX_BATCH_UNITS`], so that some block can pay for it. Half of it is reserved for the items in equal parts. An item may spend what earlier ones have left and later ones have not reserved, up to the budget of a trx. |
 
 mod act;
 mod judge;
@@ -25,8 +26,10 @@ pub use self::act::{check, located};
 pub use self::judge::{Asker, Case, Judge, Objection};
 use super::access::Target;
 use super::committee::Position;
-use super::rules::{Payload, RuleContext};
-use crate::limits::{MAX_BLOCK_UNITS, MAX_PENDING_TRXS, MAX_RULE_BYTES, MAX_TRX_UNITS};
+use super::rules::{Admitted, Payload, RuleContext};
+use crate::limits::{
+    MAX_BATCH_UNITS, MAX_BLOCK_UNITS, MAX_PENDING_TRXS, MAX_RULE_BYTES, MAX_TRX_UNITS,
+};
 
 /// Most units of a trx that releases waiting writes.
 const RELEASE_UNITS: u64 =
@@ -34,10 +37,22 @@ const RELEASE_UNITS: u64 =
 /// Most units of parsing in a block.
 pub(super) const PARSING_UNITS: u64 = MAX_RULE_BYTES * judge::PARSED_BYTE;
 const _: () = assert!(RELEASE_UNITS + PARSING_UNITS <= MAX_BLOCK_UNITS);
+const _: () = assert!(MAX_BATCH_UNITS + PARSING_UNITS <= MAX_BLOCK_UNITS);
 
 /// The budget of a write to so many keys that waits for a chain. One trx releases hundreds of these.
 pub(super) const fn waiting_budget(keys: usize) -> u64 {
     1024 + keys as u64 * (MAX_TRX_UNITS / MAX_MAP_WRITES as u64)
+}
+
+/// VAL-5: the budget of a trx with so many items.
+fn budget(items: usize) -> u64 {
+    (items as u64 * MAX_TRX_UNITS).min(MAX_BATCH_UNITS)
+}
+
+/// VAL-5: the budget of the item with this index, if the items before it have spent so many units.
+pub(super) fn item_budget((index, items): (usize, usize), spent: u64) -> u64 {
+    let reserved = budget(items) / 2 / items as u64 * (items - 1 - index) as u64;
+    (budget(items) - spent - reserved).min(MAX_TRX_UNITS)
 }
 
 /// The rules at work in one block. Copies share the units spent, so that a trx that is undone has still cost them.
@@ -61,13 +76,17 @@ impl BlockRules {
         has_rules.then(|| Self { judge: Rc::default(), private, time_ns, is_spent: false })
     }
 
+    /// The units that the trxs so far have paid from their own budgets.
+    pub(super) fn charged(&self) -> u64 {
+        self.judge.borrow().charged()
+    }
+
     /// VAL-4: whether a trx waits for the next block.
-    pub(super) fn postpones(&mut self, payload: &Payload) -> bool {
-        let most = match payload {
-            Payload::Maps(batch) if Target::all("", &batch.entries).next().is_some() => {
-                MAX_TRX_UNITS
-            }
+    pub(super) fn postpones(&mut self, trx: &Admitted) -> bool {
+        let is_judged = |item: &Admitted| matches!(&item.payload, Payload::Maps(batch) if Target::all("", &batch.entries).next().is_some());
+        let most = match trx.payload {
             Payload::Parallel(_) => RELEASE_UNITS,
+            _ if trx.parts().iter().any(is_judged) => budget(trx.parts().len()),
             _ => return false,
         };
         self.is_spent |= self.judge.borrow().spent() + most + PARSING_UNITS > MAX_BLOCK_UNITS;

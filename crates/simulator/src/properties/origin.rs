@@ -57,6 +57,11 @@ impl Origins {
                     self.others.insert((sender, trx.r#type));
                 }
             }
+            // Each post of a batch counts as a command of its own.
+            Command::SubmitAll(trxs) => {
+                let others = trxs.iter().filter(|trx| trx.kind != TrxType::Post);
+                self.others.extend(others.map(|trx| (member, trx.kind as i32)));
+            }
             Command::SubmitChecked(trx) => {
                 let payload = trx::decrypt_payload(&self.cipher, &trx.trx.data).unwrap_or_default();
                 self.commanded(ticket, member, &Command::Submit { kind: trx.kind, payload });

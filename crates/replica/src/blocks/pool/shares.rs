@@ -11,17 +11,10 @@ use std::collections::BTreeMap;
 
 use quorate_ledger::trx::Sender;
 
-use super::{Pool, PoolLimits, TrxOrigin};
+use super::{ItemCounts, Pool, TrxOrigin};
 use crate::executor::CheckedTrx;
 use crate::executor::order::{Accounts, turns};
 use crate::limits::{POOL_GUEST_PARTS, POOL_TRIM_PARTS};
-
-impl PoolLimits {
-    /// The larger part that a trx takes of the two limits, as bytes.
-    pub(super) fn weight(self, trx: &CheckedTrx) -> usize {
-        trx.bytes.len().max(self.bytes / self.trxs.max(1))
-    }
-}
 
 /// The weight of the own trxs of each sender.
 #[derive(Clone, Debug, Default)]
@@ -63,19 +56,22 @@ pub(super) fn in_turns<'a>(
 }
 
 impl Pool {
-    /// Counts the own trxs again. An image leaves the counts out.
+    /// Counts the items and the own trxs again. An image leaves the counts out.
     pub fn recount(&mut self) {
         let mut shares = OwnShares::default();
         for (trx, _) in self.waiting() {
             shares.add(&trx.sender, self.limits.weight(trx));
         }
         self.own_shares = shares;
+        self.items = ItemCounts::default();
+        self.entries.values().for_each(|entry| self.items.add(&entry.trx, entry.kind));
     }
 
     /// Whether gossiped trxs fill so much of the pool that [`Self::trim`] is worth its pass over all.
     #[must_use]
     pub const fn can_trim(&self) -> bool {
         self.gossiped >= self.limits.trxs / POOL_TRIM_PARTS
+            || self.items.gossiped >= self.limits.items() / POOL_TRIM_PARTS
             || self.gossiped_bytes >= self.limits.bytes / POOL_TRIM_PARTS
     }
 

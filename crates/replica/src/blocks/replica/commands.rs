@@ -1,5 +1,6 @@
 //! Handles commands of callers, and trxs that other nodes have gossiped.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use prost::Message as _;
@@ -97,6 +98,7 @@ impl<C: Core> Replica<C> {
                 let trx = self.under_key_in_force(env, trx);
                 Ok(Reply::Accepted { trx_id: self.accept(journal, trx, out)? })
             }
+            Command::SubmitAll(trxs) => self.accept_all(env, journal, trxs, out),
             Command::SubmitSigned(trx) => {
                 if trx.id().is_none_or(|id| !self.pool.is_own(&id))
                     && let Some(sender) = trx.sender()
@@ -210,48 +212,107 @@ impl<C: Core> Replica<C> {
         trx: CheckedTrx,
         out: &mut Out,
     ) -> Result<TrxId, CommandError> {
-        let now = self.now;
+        self.admit_own(&trx)?;
+        let id = trx.id;
+        if trx.kind == TrxType::Committee {
+            self.succession.sent(id);
+        }
+        if self.is_ordered(journal, &id)? {
+            return Err(CommandError::IdTaken { is_ordered: true });
+        }
+        self.check_id_is_free(&trx)?;
+        let is_guest = self.shares_pool() && !trx.sender.is(&self.config.member.public());
+        if is_guest && !self.pool.has_room_for_guest(&trx) {
+            return Err(self.pool_full());
+        }
+        self.count_later(&trx);
+        let accepted = self.pool.accept(self.now, id, trx, out);
+        accepted.map(|()| id).map_err(|_| self.pool_full())
+    }
+
+    /// [`Command::SubmitAll`]. Nothing changes before all trxs have passed.
+    fn accept_all<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        trxs: Vec<CheckedTrx>,
+        out: &mut Out,
+    ) -> Result<Reply, CommandError> {
+        let (mut fresh, mut repeated, mut ids) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let member = self.config.member.public();
+        for trx in trxs {
+            let is_content = matches!(trx.kind, TrxType::Post | TrxType::MapWrite);
+            if !is_content || !trx.sender.is(&member) || !ids.insert(trx.id) {
+                let text =
+                    "only different posts and writes of this node's member are taken together";
+                return Err(CommandError::Invalid(text.to_owned()));
+            }
+            if self.pool.is_own(&trx.id) || self.is_ordered(journal, &trx.id)? {
+                repeated.push(trx.id);
+                continue;
+            }
+            self.refuse_in_backlog(trx.kind, &trx.sender)?;
+            let trx = self.under_key_in_force(env, trx);
+            self.admit_own(&trx)?;
+            self.check_id_is_free(&trx)?;
+            fresh.push(trx);
+        }
+        if !self.pool.has_room_for(&fresh) {
+            return Err(self.pool_full());
+        }
+        for trx in fresh {
+            self.pool.accept(self.now, trx.id, trx, out).expect("the pool has room for all");
+        }
+        Ok(Reply::AcceptedAll { repeated })
+    }
+
+    /// Checks a trx of a client by the rules against the present state.
+    fn admit_own(&self, trx: &CheckedTrx) -> Result<(), CommandError> {
         let chain = self.ledger.chain().ok_or(CommandError::NotReady)?;
         let ground = Self::ground(&self.config, chain);
-        self.check_key_is_current(chain, &trx)?;
-        let admitted = executor::admit(&ground, &trx, self.time(now))?;
-        let id = admitted.id;
+        self.check_key_is_current(chain, trx)?;
+        let admitted = executor::admit(&ground, trx, self.time(self.now))?;
         if let executor::Payload::Consensus(_) = admitted.payload {
             let text = "CONSENSUS trxs are made by a change of the consensus";
             return Err(CommandError::Invalid(text.to_owned()));
         }
-        self.admit_payload(chain, &trx.trx, &admitted)?;
-        admit_writes(&ground, chain.view(), &chain.state, &admitted.sender, &admitted.payload)?;
-        self.check_wraps(chain, &trx)?;
-        if let executor::Payload::Committee(_) = admitted.payload {
-            self.succession.sent(id);
+        self.admit_payload(chain, trx, &admitted)?;
+        // BAT-4: the node can cut a batch of its own member apart, and so tell each caller at once.
+        let is_members = trx.sender.is(&self.config.member.public());
+        for part in if is_members { admitted.parts() } else { std::slice::from_ref(&*admitted) } {
+            admit_writes(&ground, chain.view(), &chain.state, &part.sender, &part.payload)?;
         }
+        self.check_wraps(chain, trx)?;
         if let executor::Payload::User(item) = &admitted.payload {
             executor::users::admit(&ground, item)?;
-            if let Some(waits) = self.other_change_of_user(&ground, &id, item) {
+            if let Some(waits) = self.other_change_of_user(&ground, &trx.id, item) {
                 return Err(UserError::Waits(waits).into());
             }
         }
-        let packaged = self
-            .ledger
-            .packaged(journal, &id, BlockId(u64::MAX))
-            .map_err(|error| CommandError::Stalled(error.to_string()))?;
-        if packaged {
-            return Err(CommandError::IdTaken { is_ordered: true });
+        Ok(())
+    }
+
+    fn is_ordered<J: Journal<Error: Display>>(
+        &self,
+        journal: &J,
+        id: &TrxId,
+    ) -> Result<bool, CommandError> {
+        let packaged = self.ledger.packaged(journal, id, BlockId(u64::MAX));
+        packaged.map_err(|error| CommandError::Stalled(error.to_string()))
+    }
+
+    /// Refuses a trx if another one with its id waits.
+    fn check_id_is_free(&self, trx: &CheckedTrx) -> Result<(), CommandError> {
+        match self.pool.get(&trx.id) {
+            Some(known) if known.trx.digest() != trx.trx.digest() => {
+                Err(CommandError::IdTaken { is_ordered: false })
+            }
+            _ => Ok(()),
         }
-        if let Some(known) = self.pool.get(&id)
-            && known.trx.digest() != trx.trx.digest()
-        {
-            return Err(CommandError::IdTaken { is_ordered: false });
-        }
-        let retry_ms = chain.view().interval_ms;
-        let is_guest = self.shares_pool() && !trx.sender.is(&self.config.member.public());
-        if is_guest && !self.pool.has_room_for_guest(&trx) {
-            return Err(CommandError::PoolFull { retry_ms });
-        }
-        self.count_later(&trx);
-        let accepted = self.pool.accept(now, id, trx, out);
-        accepted.map(|()| id).map_err(|_| CommandError::PoolFull { retry_ms })
+    }
+
+    fn pool_full(&self) -> CommandError {
+        CommandError::PoolFull { retry_ms: self.view().map_or(0, |view| view.interval_ms) }
     }
 
     /// Another own trx in the pool that approves or removes the same user. Two of them could be

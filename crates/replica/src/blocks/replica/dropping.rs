@@ -52,10 +52,10 @@ impl<C: Core> Replica<C> {
     pub(super) fn admit_payload(
         &self,
         chain: &Chain,
-        trx: &Trx,
+        trx: &CheckedTrx,
         admitted: &Admitted,
     ) -> Result<(), Refusal> {
-        executor::admit_signature(trx, chain.view().format)?;
+        executor::admit_format(trx, chain.view().format)?;
         executor::admit_id(
             chain.view().format,
             &admitted.id,
@@ -68,7 +68,7 @@ impl<C: Core> Replica<C> {
             Payload::Govern(_) => {
                 self.time(self.now).max(self.pool.expiry_time(self.now, &self.ledger))
             }
-            _ => trx.time_stamp.clamp(chain.head.timestamp, self.time(self.now)),
+            _ => trx.trx.time_stamp.clamp(chain.head.timestamp, self.time(self.now)),
         };
         self.admit_signer(chain, admitted, time)?;
         executor::admit_payload(&Self::ground(&self.config, chain), chain.view(), time, admitted)
@@ -79,7 +79,7 @@ impl<C: Core> Replica<C> {
         let ground = Self::ground(&self.config, chain);
         let admitted =
             executor::admit(&ground, trx, self.pool.expiry_time(self.now, &self.ledger))?;
-        self.admit_payload(chain, &trx.trx, &admitted)
+        self.admit_payload(chain, trx, &admitted)
             .or_else(|refusal| refusal.unless_recorded_in(chain.view().format))?;
         // One member signs a result for all owners. If it is wrong, no producer may propose it or wait for it.
         match &admitted.payload {
@@ -107,6 +107,12 @@ impl<C: Core> Replica<C> {
             if trx.is_expired(time) && !(own && self.can_sign(trx)) {
                 return Some(Refusal::Expired);
             }
+            // An upgrade ends the ids of version 8. A ledger that was cut back to before it says nothing about batches.
+            if chain.view().format.has_history()
+                && let Err(refusal) = executor::admit_format(checked, chain.view().format)
+            {
+                return Some(refusal);
+            }
             if scope > Scope::Time
                 && chain.keys.in_force() > Generation::SEED
                 && let Err(refusal) = checked.open(ground.descriptor, ground.keys)
@@ -124,7 +130,7 @@ impl<C: Core> Replica<C> {
                 {
                     let admitted = executor::admit(&ground, checked, i64::MIN);
                     admitted
-                        .and_then(|admitted| self.admit_payload(chain, trx, &admitted))
+                        .and_then(|admitted| self.admit_payload(chain, checked, &admitted))
                         .or_else(|refusal| refusal.unless_recorded_in(chain.view().format))
                         .err()
                 }
@@ -205,6 +211,7 @@ impl<C: Core> Replica<C> {
             Ok(()) => self.pool.keep_gossiped(self.now, trx, chain.accounts()),
             Err(
                 Refusal::Forbidden(_)
+                | Refusal::Format(_)
                 | Refusal::OtherKey(_)
                 | Refusal::Unapproved
                 | Refusal::Committee(_)

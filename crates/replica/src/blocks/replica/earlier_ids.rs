@@ -16,6 +16,7 @@ use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
+use quorate_ledger::format::Format;
 use quorate_ledger::ids::{BlockId, Day, TrxId, ViewNumber};
 use uuid::Uuid;
 
@@ -64,12 +65,12 @@ impl IdFetch {
 }
 
 /// IDS-2: the first page of a range; `None` if the journal cannot tell.
-fn read_page<J: Journal>(journal: &J, range: IdRange) -> Option<BlockTrxIds> {
+fn read_page<J: Journal>(journal: &J, format: Format, range: IdRange) -> Option<BlockTrxIds> {
     let (mut page, mut count) = (Vec::new(), 0);
     for first in (range.first.0..=range.last.0).step_by(ID_PAGE_STEP) {
         let last = range.last.0.min(first + ID_PAGE_STEP as u64 - 1);
         for mut ids in journal.trx_ids(BlockId(first), BlockId(last)).ok()?? {
-            ids.retain(|id| !TrxId(Uuid::from_bytes(*id)).is_expired(range.today));
+            ids.retain(|id| !TrxId(Uuid::from_bytes(*id)).is_expired_in(format, range.today));
             ids.sort_unstable();
             count += ids.len();
             page.push(ids);
@@ -140,7 +141,7 @@ impl<C: Core> Replica<C> {
         if let Some(((view, sender), key)) = self.ordering.seat().zip(self.ordering.view_key())
             && self.ledger.is_durable(range.last)
             && range.today >= Day::of(self.ledger.block_time())
-            && let Some(ids) = read_page(journal, range)
+            && let Some(ids) = read_page(journal, view.format, range)
         {
             let digest = IdPage::digest_of(&ids);
             let ids = if whole { ids } else { Vec::new() };

@@ -3,6 +3,7 @@
 use quorate_consensus::core::{Core, Env};
 use quorate_consensus::trace::Trace;
 use quorate_ledger::keyring::{Generation, Generations as _};
+use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::shared_signature;
 use quorate_ledger::trx::encrypt_payload;
@@ -12,13 +13,18 @@ use crate::blocks::pool::SendRoute;
 use crate::executor::{CheckedTrx, Refusal};
 
 impl<C: Core> Replica<C> {
-    /// An own trx with its data under the key in force, and no valid signature. `None` unless it is under an earlier
+    /// An own trx with its data under the key in force; a single one has no valid signature. `None` unless it is under an earlier
     /// key. A pool keeps the copy with the later TimeStamp, and one nanosecond keeps the order of the sender's trxs.
     fn resealed(&self, env: &mut Env, old: &CheckedTrx) -> Option<Trx> {
         let keys = &self.ledger.chain()?.keys;
         let is_stale = keys.in_force() > Generation::SEED
             && matches!(old.open(&self.config.descriptor, keys), Err(Refusal::OtherKey(_)))
             && self.can_sign(&old.trx);
+        if let Some(mut batch) = is_stale.then(|| old.trx.batch()).flatten() {
+            batch.head.time = batch.head.time.saturating_add(1);
+            batch.head.tag.0[0] ^= u8::from(mutated(Mutant::BatchResealedAnew));
+            return batch.reseal(&self.config.member, keys, &mut env.rng).ok();
+        }
         let (_, payload) = is_stale.then(|| keys.open_any(&old.trx.data))??;
         let data = encrypt_payload(keys.key_in_force()?, &mut env.rng, &payload);
         Some(Trx { data, time_stamp: old.trx.time_stamp.saturating_add(1), ..old.trx.clone() })
@@ -27,8 +33,14 @@ impl<C: Core> Replica<C> {
     /// The trx itself, or a copy under the key in force if it is this member's and under an earlier one.
     pub(super) fn under_key_in_force(&self, env: &mut Env, trx: CheckedTrx) -> CheckedTrx {
         let Some(mut copy) = self.resealed(env, &trx) else { return trx };
-        shared_signature::sign(&self.config.member, std::slice::from_mut(&mut copy));
+        self.sign_alone(&mut copy);
         CheckedTrx::assume(copy)
+    }
+
+    fn sign_alone(&self, resealed: &mut Trx) {
+        if !resealed.is_envelope() {
+            shared_signature::sign(&self.config.member, std::slice::from_mut(resealed));
+        }
     }
 
     /// Seals and signs again what waits. The ledger takes an id once, so no trx takes effect twice.
@@ -37,7 +49,7 @@ impl<C: Core> Replica<C> {
         // A full pool would take seconds with a signature for each trx. Some readers check only single ones.
         let (mut shared, mut single): (Vec<Trx>, Vec<Trx>) = stale.partition(Trx::shares_signature);
         shared_signature::sign(&self.config.member, &mut shared);
-        single.chunks_mut(1).for_each(|alone| shared_signature::sign(&self.config.member, alone));
+        single.iter_mut().for_each(|alone| self.sign_alone(alone));
         let count = shared.len() + single.len();
         for trx in single.into_iter().chain(shared).map(CheckedTrx::assume) {
             self.pool.renew(env.now, trx.id, trx, SendRoute::Gossip, out);

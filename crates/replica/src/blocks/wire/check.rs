@@ -19,13 +19,13 @@ use quorate_ledger::view::{Producer, View};
 use super::status::read_status;
 use super::{
     CommitteeFrame, CommitteeMessage, FRAME_DOMAIN, HeadQuestion, Inbound, InboundBlock,
-    KIND_ADMISSION, KIND_BATCHED_TRXS, KIND_BLOCKS, KIND_COMMITTEE, KIND_FETCH_BLOCKS,
-    KIND_FETCH_GENESIS, KIND_FETCH_IDS, KIND_FETCH_KEYS, KIND_FETCH_LINKS, KIND_FETCH_OFFER,
-    KIND_FETCH_SEGMENT, KIND_FETCH_SIGNED_HEAD, KIND_FETCH_TILES, KIND_GENESIS, KIND_GOVERN_TRXS,
-    KIND_HEAD, KIND_IDS, KIND_KEYS, KIND_KNOCK, KIND_LINKS, KIND_MEMBER, KIND_OFFER, KIND_SEGMENT,
-    KIND_SIGNED_HEAD, KIND_STATES, KIND_TILES, KIND_TRXS, Knock, MemberFrame, PAYLOAD_BLOCK,
-    PAYLOAD_COMPACT, PAYLOAD_CORE, PAYLOAD_STATUS, PAYLOAD_VOTE, Packet, PacketError, Signer,
-    admission, header, history, joining, keys, member_digest,
+    KIND_ADMISSION, KIND_BATCHED_TRXS, KIND_BLOCKS, KIND_COMMITTEE, KIND_ENVELOPES,
+    KIND_FETCH_BLOCKS, KIND_FETCH_GENESIS, KIND_FETCH_IDS, KIND_FETCH_KEYS, KIND_FETCH_LINKS,
+    KIND_FETCH_OFFER, KIND_FETCH_SEGMENT, KIND_FETCH_SIGNED_HEAD, KIND_FETCH_TILES, KIND_GENESIS,
+    KIND_GOVERN_TRXS, KIND_HEAD, KIND_IDS, KIND_KEYS, KIND_KNOCK, KIND_LINKS, KIND_MEMBER,
+    KIND_OFFER, KIND_SEGMENT, KIND_SIGNED_HEAD, KIND_STATES, KIND_TILES, KIND_TRXS, Knock,
+    MemberFrame, PAYLOAD_BLOCK, PAYLOAD_COMPACT, PAYLOAD_CORE, PAYLOAD_STATUS, PAYLOAD_VOTE,
+    Packet, PacketError, Signer, admission, header, history, joining, keys, member_digest,
 };
 use crate::blocks::change::ChangeMessage;
 use crate::blocks::compact::CompactMessage;
@@ -100,7 +100,9 @@ fn check<M: Message>(
     let inbound = match kind {
         KIND_COMMITTEE => return committee(text, reader, signer, context),
         KIND_MEMBER => return member(text, reader, signer),
-        KIND_TRXS | KIND_BATCHED_TRXS | KIND_GOVERN_TRXS => trxs(&mut reader, context)?,
+        KIND_TRXS | KIND_BATCHED_TRXS | KIND_GOVERN_TRXS | KIND_ENVELOPES => {
+            trxs(&mut reader, context)?
+        }
         KIND_BLOCKS => Inbound::Blocks(reader.list("blocks", MAX_FETCH_BLOCKS, |reader| {
             let block = reader.bytes("block", MAX_PACKET)?.into();
             Ok(InboundBlock::new((block, reader.bytes("certificate", MAX_PACKET)?.into())))

@@ -15,9 +15,9 @@ use quorate_ledger::trx::TrxType;
 use super::status::write_status;
 use super::{
     CertifiedBytes, CommitteeMessage, KIND_BATCHED_TRXS, KIND_BLOCKS, KIND_COMMITTEE,
-    KIND_FETCH_BLOCKS, KIND_FETCH_GENESIS, KIND_GENESIS, KIND_GOVERN_TRXS, KIND_HEAD, KIND_MEMBER,
-    KIND_TRXS, LENGTH, PAYLOAD_BLOCK, PAYLOAD_COMPACT, PAYLOAD_CORE, PAYLOAD_STATUS, PAYLOAD_VOTE,
-    Packet, SHORT, Signer, start,
+    KIND_ENVELOPES, KIND_FETCH_BLOCKS, KIND_FETCH_GENESIS, KIND_GENESIS, KIND_GOVERN_TRXS,
+    KIND_HEAD, KIND_MEMBER, KIND_TRXS, LENGTH, PAYLOAD_BLOCK, PAYLOAD_COMPACT, PAYLOAD_CORE,
+    PAYLOAD_STATUS, PAYLOAD_VOTE, Packet, SHORT, Signer, start,
 };
 use crate::blocks::change::ChangeMessage;
 use crate::executor::CheckedTrx;
@@ -79,6 +79,8 @@ pub fn encode_trxs(group: &GroupId, trxs: &[Arc<[u8]>]) -> Packet {
 pub(crate) fn encode_checked(group: &GroupId, trxs: &[CheckedTrx]) -> Packet {
     let kind = if trxs.iter().all(|trx| trx.kind == TrxType::Govern) {
         KIND_GOVERN_TRXS
+    } else if trxs.iter().any(|trx| trx.trx.is_envelope()) {
+        KIND_ENVELOPES
     } else if trxs.iter().any(|trx| trx.trx.shares_signature()) {
         KIND_BATCHED_TRXS
     } else {

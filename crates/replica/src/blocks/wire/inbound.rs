@@ -109,7 +109,7 @@ impl InboundBlock {
         certificate.certifies_for_node(&header, view).ok()?;
         let block = Block::from_bytes(block).ok()?;
         for trx in &block.trxs {
-            let trx = CheckedTrx::new(trx.clone(), context.group).ok()?;
+            let trx = CheckedTrx::of_block(trx, context.group).ok()?;
             self.trxs.insert(trx.id, trx);
         }
         Some(block)

@@ -98,7 +98,12 @@ impl Packet {
         match super::header(&mut Reader::new(self.text())).map(|(kind, _)| kind) {
             Ok(super::KIND_COMMITTEE) => "frame",
             Ok(super::KIND_MEMBER) => "change message",
-            Ok(super::KIND_TRXS | super::KIND_BATCHED_TRXS | super::KIND_GOVERN_TRXS) => "trxs",
+            Ok(
+                super::KIND_TRXS
+                | super::KIND_BATCHED_TRXS
+                | super::KIND_GOVERN_TRXS
+                | super::KIND_ENVELOPES,
+            ) => "trxs",
             Ok(super::KIND_BLOCKS) => "blocks",
             Ok(super::KIND_HEAD) => "head",
             _ => "catch-up packet",

@@ -135,17 +135,16 @@ fn undecided(state: &StateView<'_>, batch: &MapWriteBatch) -> Option<TrxResult> 
     Some(TrxResult::ConditionFailed { write })
 }
 
-/// Writes a batch to the group's own maps at once.
+/// Writes a batch to the group's own maps at once. Its rules may cost so many units.
 pub(in crate::executor) fn write_now(
     state: &mut StateView<'_>,
     block: &OpenBlock,
-    sender: &Sender,
-    batch: &MapWriteBatch,
+    (sender, batch): (&Sender, &MapWriteBatch),
+    units: u64,
 ) -> Result<TrxResult, WriteError> {
     let maps = |state: &mut StateView<'_>| {
         maps_if(state, batch, |state, writes| {
-            let judge =
-                |rules: &BlockRules| rules.result(state, sender, (batch, writes), MAX_TRX_UNITS);
+            let judge = |rules: &BlockRules| rules.result(state, sender, (batch, writes), units);
             block.rules.as_ref().map_or(TrxResult::Done, judge)
         })
     };
@@ -177,7 +176,9 @@ pub(super) fn write(
     let decider = decider.filter(|_| block.format >= Format::WITH_REFUSALS);
     let result = match (own.and_then(|part| part.writes.as_ref()), decider) {
         (None, _) => TrxResult::Done,
-        (Some(batch), None) => write_now(state, block, &Sender::Key(*trx.1), batch)?,
+        (Some(batch), None) => {
+            write_now(state, block, (&Sender::Key(*trx.1), batch), MAX_TRX_UNITS)?
+        }
         (Some(batch), Some(title)) => defer(state, block, trx, &title, batch)?,
     };
     if result == TrxResult::Done {

@@ -130,6 +130,7 @@ pub struct Judge {
     /// By their rows.
     parsed: BTreeMap<Vec<u8>, (Value, Arc<Rule>)>,
     spent: u64,
+    parsing: u64,
 }
 
 /// A key that a trx writes, and the rules for it.
@@ -144,6 +145,12 @@ impl Judge {
     /// The units of all that it has judged and parsed.
     #[must_use]
     pub const fn spent(&self) -> u64 {
+        self.spent + self.parsing
+    }
+
+    /// The units that trxs have paid from their own budgets: all but those for parsing.
+    #[must_use]
+    pub const fn charged(&self) -> u64 {
         self.spent
     }
 
@@ -238,7 +245,7 @@ impl Judge {
         }
         let rule = rule_expression(value).and_then(|source| Rule::parse(source).ok());
         let rule = Arc::new(rule.expect("the executor stores only rules that parse"));
-        self.spent += rule.source().len() as u64 * PARSED_BYTE;
+        self.parsing += rule.source().len() as u64 * PARSED_BYTE;
         self.parsed.insert(row.to_vec(), (Value::clone(value), Arc::clone(&rule)));
         rule
     }

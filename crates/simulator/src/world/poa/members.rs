@@ -263,7 +263,12 @@ impl<C: ObservedCore> PoaWorld<C> {
                 }
                 Output::Reply(
                     _,
-                    Ok(Reply::ChangeStarted { .. } | Reply::Drafted(_) | Reply::Left),
+                    Ok(
+                        Reply::AcceptedAll { .. }
+                        | Reply::ChangeStarted { .. }
+                        | Reply::Drafted(_)
+                        | Reply::Left,
+                    ),
                 ) => {}
                 Output::Reply(ticket, Err(error)) => {
                     if self.play.groups[place.group].refusable.remove(&ticket) {

@@ -1,0 +1,124 @@
+//! Makes batches of this node's member. Only groups of block format 5 take them.
+
+use prost::Message as _;
+use quorate_crypto::cipher::COMMITTED_OVERHEAD;
+use quorate_crypto::limits::MAX_RECIPIENTS;
+use quorate_ledger::batch::{BatchDraft, BatchError, BatchTag, MAX_BATCH_ITEMS};
+use quorate_ledger::ids::{Day, TrxId};
+use quorate_ledger::keyring::Generations as _;
+use quorate_ledger::trx::{self, TrxType};
+use rand_core::CryptoRng;
+
+use super::Author;
+use crate::blocks::api::CommandError;
+use crate::executor::{CheckedTrx, Refusal};
+use crate::limits::{BATCH_BYTES, MAX_BATCH_WRITES};
+
+/// More bytes than an age file adds to a post, for any number of readers.
+const AGE_OVERHEAD: usize = 98 * MAX_RECIPIENTS + 1024;
+
+/// Reads only how many writes a `MapWriteBatch` has.
+#[derive(prost::Message)]
+struct CountedWrites {
+    #[prost(message, repeated, tag = "1")]
+    entries: Vec<()>,
+}
+
+/// How many of the first items make the next batch: at least one. Each has its stored length, and its number of writes.
+fn cut(items: &[(usize, usize)]) -> usize {
+    let (mut bytes, mut writes) = (0, 0);
+    let fits = |(length, count): &&(usize, usize)| {
+        (bytes, writes) = (bytes + 4 + length, writes + count);
+        bytes <= BATCH_BYTES && writes <= MAX_BATCH_WRITES
+    };
+    items.iter().take(MAX_BATCH_ITEMS).take_while(fits).count().max(1)
+}
+
+impl Author {
+    /// The id of batch number `part` of a request with an idempotency key.
+    #[must_use]
+    pub fn batch_id(&self, part: u32, key: &[u8]) -> TrxId {
+        let tag = BatchTag::of_key(&self.descriptor.cipher_key, part, key);
+        tag.id(self.descriptor.id, &self.member.public(), Day::NEVER)
+    }
+
+    /// Seals and signs posts or writes to maps, in as many batches as they need. A block keeps the order of those that it
+    /// takes. `readers` are those of [`Self::draft`]. With an idempotency `key`, the same payloads get the same
+    /// [ids](CheckedTrx::item_ids) at any time.
+    ///
+    /// # Errors
+    /// As [`Self::draft`].
+    #[expect(clippy::too_many_arguments, reason = "those of `draft`, and the key")]
+    pub fn batches(
+        &self,
+        rng: &mut impl CryptoRng,
+        now_ns: i64,
+        kind: TrxType,
+        payloads: &[impl AsRef<[u8]>],
+        readers: &[String],
+        key: Option<&[u8]>,
+    ) -> Result<Vec<CheckedTrx>, CommandError> {
+        let (keys, plain) = (self.key_ring(), payloads.iter().map(AsRef::as_ref));
+        let encrypt = |payload| self.encrypt_to(readers, payload);
+        let files = self.is_private(kind).then(|| plain.clone().map(encrypt).collect());
+        let files: Option<Vec<_>> = files.transpose()?;
+        let size = |(index, payload): (usize, &[u8])| match &files {
+            // The cuts make the ids, so they must not depend on who reads the group today.
+            Some(_) if key.is_some() => (payload.len() + AGE_OVERHEAD, 0),
+            Some(files) => (files[index].len(), 0),
+            None if kind == TrxType::Post => (payload.len() + COMMITTED_OVERHEAD, 0),
+            None => {
+                let writes = CountedWrites::decode(payload).map_or(0, |it| it.entries.len());
+                (payload.len() + COMMITTED_OVERHEAD, writes)
+            }
+        };
+        let sizes: Vec<_> = plain.enumerate().map(size).collect();
+        let (mut batches, mut first) = (Vec::new(), 0);
+        while first < sizes.len() {
+            let part = first..first + cut(&sizes[first..]);
+            let draft =
+                self.batch_draft(rng, now_ns, kind, key.map(|key| (batches.len() as u32, key)));
+            let made = match &files {
+                Some(files) => {
+                    draft.with_files(&self.member, keys.in_force(), rng, &files[part.clone()])
+                }
+                None => draft.seal(&self.member, &keys, rng, &payloads[part.clone()]),
+            };
+            let batch = CheckedTrx::assume(made.map_err(|error| match error {
+                BatchError::Key(generation) => Refusal::NoKey(generation).into(),
+                BatchError::Item(index) => {
+                    CommandError::Invalid(BatchError::Item(first + index).to_string())
+                }
+                other => CommandError::Invalid(other.to_string()),
+            })?);
+            batch.prepare(&self.descriptor, &keys);
+            batches.push(batch);
+            first = part.end;
+        }
+        Ok(batches)
+    }
+
+    fn batch_draft(
+        &self,
+        rng: &mut impl CryptoRng,
+        now_ns: i64,
+        kind: TrxType,
+        keyed: Option<(u32, &[u8])>,
+    ) -> BatchDraft {
+        let time = self.stamp(now_ns);
+        let (tag, last_day) = match keyed {
+            Some((part, key)) => {
+                (BatchTag::of_key(&self.descriptor.cipher_key, part, key), Day::NEVER)
+            }
+            None => (BatchTag::random(rng), self.last_day(time).unwrap_or(Day::NEVER)),
+        };
+        BatchDraft {
+            group: self.descriptor.id,
+            kind,
+            tag,
+            last_day,
+            time,
+            expiry: trx::expiry(time),
+        }
+    }
+}
