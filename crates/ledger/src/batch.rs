@@ -9,7 +9,7 @@ mod draft;
 mod head;
 mod item;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberSignature;

@@ -71,6 +71,8 @@ pub struct GroupFixture {
     pub write_root: (Digest, u32),
     /// Whether the next blocks are taken over: only the first producer votes, and the founder signs.
     pub taken_over: bool,
+    /// What precedes the result in the block of the next change, in place of a post.
+    pub before_change: Option<Trx>,
     next_id: u8,
 }
 
@@ -159,6 +161,7 @@ impl GroupFixture {
             state_root: Digest::default(),
             write_root: (MerkleTree::from_leaf_hashes(Vec::new()).root(), 0),
             taken_over: false,
+            before_change: None,
             owner,
             cipher,
             documents,
@@ -200,6 +203,13 @@ impl GroupFixture {
         trx::build(key, self.group, kind, data, id, NOW, NOW + trx::EXPIRY_NS)
     }
 
+    /// The envelope of a batch.
+    pub fn batch(&mut self, key: &MemberKey, kind: TrxType, payloads: &[impl AsRef<[u8]>]) -> Trx {
+        let tag = self.fresh_id().as_bytes()[15];
+        let draft = crate::batch::tests::draft(self.group, kind, tag);
+        draft.seal(key, &self.cipher, &mut rng(tag.into()), payloads).unwrap()
+    }
+
     /// The next block, certified by the current committee. The condition of every second trx fails.
     pub fn block(&mut self, trxs: Vec<Trx>) -> (Block, Certificate) {
         self.block_before(trxs, None)
@@ -210,7 +220,8 @@ impl GroupFixture {
         let failed = |place: usize| TrxResult::ConditionFailed { write: place as u16 };
         let of = |place| if place % 2 == 0 { TrxResult::Done } else { failed(place) };
         let format = self.view().format;
-        let count = if format == Format::FIRST { 0 } else { trxs.len() };
+        let count =
+            if format == Format::FIRST { 0 } else { trxs.iter().map(Trx::item_count).sum() };
         let results: Vec<_> = (0..count).map(of).collect();
         self.block_with(trxs, results, next)
     }
@@ -371,6 +382,7 @@ impl GroupFixture {
         let payload = prost::Message::encode_to_vec(&bundle);
         let trx = self.trx(&owner, TrxType::Consensus, &payload);
         let post = self.trx(&member(77), TrxType::Post, b"{}");
+        let post = self.before_change.take().unwrap_or(post);
         let id = trx.id().unwrap();
         let verified = change::verify_bundle(&bundle, &owner.public(), self.group).unwrap();
         let unknown = (BlockId(0), Digest::default());

@@ -1,4 +1,5 @@
 mod bases;
+mod batches;
 mod cases;
 mod claims;
 mod histories;
@@ -54,6 +55,13 @@ fn all_cases() -> Cases {
     past::values(&mut cases);
     past::histories(&mut cases);
     past::upgraded(&mut cases);
+    let parts = [
+        batches::of_a_node,
+        batches::of_a_sender_or_committee,
+        batches::receipts,
+        batches::private,
+    ];
+    parts.iter().for_each(|add| add(story, &mut cases));
     cases
 }
 
@@ -98,7 +106,9 @@ fn check(proof: &Proof, trust: &Trust) -> Result<ProvedClaim, ProofError> {
 fn no_changed_byte_changes_what_a_proof_shows() {
     let (now, anchor) = (STORY.now(), STORY.anchor(4));
     let write = now.written((3, 2), "orders", "1002");
+    let batches = batches::world(&STORY);
     for proof in [
+        batches.certified(Some(&anchor), 8, Claim::Item(Box::new(batches.item(8, 5)))),
         now.certified(Some(&anchor), 3, Claim::Item(Box::new(now.item(3, 2)))),
         now.fixed(&anchor, 3, Claim::Write(Box::new(write))),
         now.fixed(&anchor, 4, STORY.after[4].map("orders")),
@@ -116,6 +126,14 @@ fn no_changed_byte_changes_what_a_proof_shows() {
             }
         }
     }
+}
+
+#[test]
+fn a_follower_finds_the_item_and_the_sender_of_each_write() {
+    let (block, writes) = &batches::world(&STORY).blocks[&8];
+    let authors =
+        [4, 6].map(|at| crate::changes::Author::of(&block.item_at(at).unwrap().stored_trx()));
+    assert_eq!(crate::changes::log_of_records(block, writes).authors, authors);
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::state::Leaf;
 use crate::state::entry::{Entry, MAPS};
 use crate::test_support::{NOW, member};
 
-fn about(world: &World, block: u64, claim: Claim) -> Case {
+pub fn about(world: &World, block: u64, claim: Claim) -> Case {
     Case::of(&world.fixed(&world.anchor(), block, claim)).anchor(&world.anchor())
 }
 

@@ -93,7 +93,7 @@ impl World {
         self.commit(vec![trx], &[]);
     }
 
-    /// Executes a block. The conditions of the trxs at the places `failed` do not hold.
+    /// Executes a block. The conditions of the items at the places `failed` do not hold.
     pub fn commit(&mut self, trxs: Vec<Trx>, failed: &[usize]) {
         let (id, cipher) = (self.group.head.0.next(), self.group.cipher.clone());
         let secret =
@@ -104,10 +104,10 @@ impl World {
             (is_salted && !self.state.has_entries()).then(|| recorder.convert(&self.state));
         let base = converted.as_ref().unwrap_or(&self.state);
         let (mut view, mut ends, mut results) = (StateView::logged(base), Vec::new(), Vec::new());
-        for (place, trx) in trxs.iter().enumerate() {
+        for (place, item) in trxs.iter().flat_map(Trx::items).enumerate() {
             let (mark, has_failed) = (view.mark(), failed.contains(&place));
-            if trx.trx_type() == Some(TrxType::MapWrite) && !has_failed {
-                let payload = crate::trx::decrypt_payload(&cipher, &trx.data).unwrap();
+            if item.kind() == Some(TrxType::MapWrite) && !has_failed {
+                let payload = item.open(&cipher).unwrap();
                 for write in crate::trx::read_map_writes(&payload).unwrap().entries {
                     match write.op() {
                         MapWriteOp::Delete => view.delete(&write.map, &write.key).unwrap(),
@@ -115,10 +115,7 @@ impl World {
                     }
                 }
             }
-            view.attribute(mark, || Author {
-                trx: trx.trx_id.clone(),
-                sender: trx.sender_pubkey.clone(),
-            });
+            view.attribute(mark, || Author::of(&item.stored_trx()));
             ends.push(view.mark());
             results.push(if has_failed {
                 TrxResult::ConditionFailed { write: 0 }
