@@ -7,6 +7,7 @@ mod blocks;
 mod cft;
 mod error;
 mod govern;
+mod items;
 mod keys;
 mod past;
 mod position;

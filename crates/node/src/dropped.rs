@@ -21,9 +21,10 @@ impl Drops {
     pub(crate) fn report(&self, dropped: Arc<Dropped>) {
         let Dropped { trx, reason, .. } = &*dropped;
         let (group, code) = (trx.group_id.clone(), code(&dropped));
-        tracing::warn!(%group, trx = %trx.trx_id, reason, "an accepted trx is dropped");
+        let items = trx.item_count();
+        tracing::warn!(%group, trx = %trx.trx_id, items, reason, "an accepted trx is dropped");
         metrics::counter!("quorate_trxs_dropped_total", "group" => group, "code" => code)
-            .increment(1);
+            .increment(items as u64);
         // There may be no watcher.
         let _ = self.0.send(dropped);
     }

@@ -28,6 +28,7 @@ use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::state::entry::Discloser;
 use quorate_ledger::state::{State, WriteSet};
+use quorate_ledger::stored;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::ledger::Stored;
@@ -292,7 +293,7 @@ fn damaged(number: u64, error: impl std::fmt::Display) -> AskError {
 }
 
 fn decode_block(group: &GroupDescriptor, stored: Stored) -> Result<FinalEntry, AskError> {
-    let block = Block::from_bytes(&stored.block).map_err(|error| damaged(stored.id.0, error))?;
+    let block = stored::block(&stored.block).map_err(|error| damaged(stored.id.0, error))?;
     let writes = stored.writes.as_deref().map(BlockWrites::from_bytes).transpose();
     let writes = writes.map_err(|error| damaged(stored.id.0, error))?.map(|all| {
         if all.keys.len() == all.writes.len() {

@@ -2,12 +2,13 @@
 //! before and after.
 
 use std::borrow::Cow;
+use std::cell::LazyCell;
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::recipient::EncryptKey;
-use quorate_ledger::block::Block;
+use quorate_ledger::block::{Block, Item};
 use quorate_ledger::ccf::Transaction;
 use quorate_ledger::cft::stamp::Stamp;
 use quorate_ledger::changes::{Author, Before, BlockWrites, KeyChange};
@@ -21,20 +22,19 @@ use super::data::{Origin, Post, Write};
 use super::{Event, EventKind, Filter, Offset, is_hidden};
 use crate::answers::consortium::name_in;
 
+/// The event of a post, which is `trx` or an item of it.
 fn post_event(
-    block: &Block,
     offset: Offset,
-    trx: &Trx,
-    opener: Option<&Opener>,
-    names: &dyn Maps,
+    (trx, item): (&Trx, &Item<'_>),
+    sender_name: Option<String>,
+    plain: Option<&[u8]>,
 ) -> Event {
-    let plain = opener.and_then(|opener| opener.open(Some(block.header.id), &trx.data));
-    let content = plain.as_deref().and_then(post::json);
-    let bytes = || STANDARD.encode(plain.as_deref().unwrap_or(&trx.data));
+    let content = plain.and_then(post::json);
+    let bytes = || STANDARD.encode(plain.unwrap_or(item.stored()));
     let post = Post {
-        trx_id: trx.trx_id.clone(),
+        trx_id: item.id.to_string(),
         sender: trx.sender_pubkey.clone(),
-        sender_name: name_in(names, &trx.sender_pubkey),
+        sender_name,
         time: trx.time_stamp.to_string(),
         content,
         content_base64: content.is_none().then(bytes),
@@ -48,6 +48,7 @@ fn post_event(
     event
 }
 
+/// The single posts and the batches of posts.
 fn posts_of(block: &Block) -> impl Iterator<Item = &Trx> {
     block.trxs.iter().filter(|trx| trx.trx_type() == Some(TrxType::Post))
 }
@@ -55,7 +56,7 @@ fn posts_of(block: &Block) -> impl Iterator<Item = &Trx> {
 /// How many posts a block has.
 #[must_use]
 pub fn count_posts(block: &Block) -> u32 {
-    u32::try_from(posts_of(block).count()).unwrap_or(u32::MAX)
+    u32::try_from(posts_of(block).map(Trx::item_count).sum::<usize>()).unwrap_or(u32::MAX)
 }
 
 /// The events of a block's posts after `from`. `opener` decrypts the posts. Without it the events
@@ -68,12 +69,19 @@ pub fn posts(
     filter: &Filter,
     from: Offset,
 ) -> Vec<Event> {
-    let offsets = (1..).map(|event| Offset::new(block.header.id.0, event));
-    let posts = offsets.zip(posts_of(block));
-    posts
-        .filter(|(offset, _)| *offset > from && filter.wants(EventKind::Post))
-        .map(|(offset, trx)| post_event(block, offset, trx, opener, names))
-        .collect()
+    let (id, mut count, mut events) = (block.header.id, 0, Vec::new());
+    for trx in posts_of(block).filter(|_| filter.wants(EventKind::Post)) {
+        let name = LazyCell::new(|| name_in(names, &trx.sender_pubkey));
+        for item in trx.items() {
+            count += 1;
+            let offset = Offset::new(id.0, count);
+            if offset > from {
+                let plain = opener.and_then(|opener| opener.content(Some(id), &item));
+                events.push(post_event(offset, (trx, &item), (*name).clone(), plain.as_deref()));
+            }
+        }
+    }
+    events
 }
 
 /// One write to a key, with the values as the ledger stores them.

@@ -149,12 +149,12 @@ impl BlockEnd {
     #[must_use]
     pub fn of(block: &Block) -> Self {
         let failed =
-            block.trxs.iter().zip(&block.results).filter(|(_, result)| **result != TrxResult::Done);
-        let failed = failed.map(|(trx, result)| Failed {
-            result: json!(result),
-            sender: trx.sender_pubkey.clone(),
+            block.items().filter(|item| item.result.is_some_and(|it| it != TrxResult::Done));
+        let failed = failed.map(|item| Failed {
+            result: json!(item.result),
+            sender: item.sender_text().into_owned(),
             sender_name: None,
-            trx_id: trx.trx_id.clone(),
+            trx_id: item.id.to_string(),
         });
         let (block_id, hash) = (Some(block.header.id.0), Some(block.hash().to_string()));
         Self { block_id, hash, failed: failed.collect(), ..Self::default() }

@@ -36,6 +36,7 @@ use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::heads::{Heads, Nonce};
 use quorate_ledger::ids::{GroupId, TrxId, ViewNumber};
 use quorate_ledger::invitation::InvitationTicket;
+use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::proto::{ActionType, AnnounceItem, AnnounceType, Trx};
 use quorate_ledger::stored;
 use quorate_ledger::trx::TrxType;
@@ -84,6 +85,8 @@ pub struct Committed {
     pub block: Arc<Block>,
     /// Its certificate.
     pub certificate: Arc<Certificate>,
+    /// The group's keys, which show the items of its batches as trxs.
+    pub keys: KeyRing,
 }
 
 /// The state of a group that can be read at any time without its thread.

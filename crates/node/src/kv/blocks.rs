@@ -8,10 +8,10 @@ mod values;
 use std::sync::Arc;
 
 use prost::Message as _;
-use quorate_ledger::block::Block;
+use quorate_ledger::block::{Block, Item};
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
 use quorate_ledger::state::SYSTEM;
 use quorate_ledger::trx::MARKERS;
 use quorate_replica::blocks::api::CommandError;
@@ -199,8 +199,12 @@ async fn write(
     })?;
     let replayed = earlier.is_some();
     let sent = Submission { group, id, plain, payload: sealed.payload, replayed };
-    if let Some(Progress::Waiting(trx)) = &earlier {
-        sent.compare(trx).await.map_err(|error| error.unconfirmed(id))?;
+    let waiting = match &earlier {
+        Some(Progress::Waiting(trx)) => trx.items().find(|item| item.id == id),
+        _ => None,
+    };
+    if let Some(item) = waiting {
+        sent.compare(&item).await.map_err(|error| error.unconfirmed(id))?;
     }
     let end = match earlier {
         None | Some(Progress::Waiting(_)) if wait != Wait::Response => {
@@ -246,8 +250,8 @@ impl Submission<'_> {
     }
 
     /// Checks that a trx with this id has the caller's writes. Any member can send one with others.
-    async fn compare(&self, trx: &Trx) -> Result<(), Error> {
-        let same = match values::payload_of(self.group, trx) {
+    async fn compare(&self, item: &Item<'_>) -> Result<(), Error> {
+        let same = match values::payload_of(self.group, item) {
             Some(payload) if payload == self.payload => true,
             Some(payload) => values::opens_to(self.group, payload, &self.plain).await?,
             None => false,
@@ -256,11 +260,11 @@ impl Submission<'_> {
     }
 
     async fn ordered(&self, ops: &[Op], block: &Block, place: usize) -> Result<Answer, Error> {
-        let (group, trx) = (self.group, &block.trxs[place]);
-        self.compare(trx).await?;
+        let (group, item) = (self.group, outcome::item_at(block, place));
+        self.compare(&item).await?;
         outcome::require_effect(group, ops, self.id, block, place).await?;
         let replayed =
-            self.replayed || trx.sender_pubkey != group.keys().member.public().to_string();
+            self.replayed || item.sender_text() != group.keys().member.public().to_string();
         let id = block.header.id;
         let version = results::version(block, place).filter(|_| results::puts_a_value(&self.plain));
         let results = if replayed && !results::are_repeated(ops) {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::Block;
+use quorate_ledger::block::{Block, Item};
 use quorate_ledger::ccf::maps::IDEMPOTENCY;
 use quorate_ledger::ids::{BlockId, GroupId, TrxId};
 use quorate_ledger::keyring::KeyRing;
-use quorate_ledger::proto::{Trx, TrxType};
+use quorate_ledger::proto::TrxType;
 use quorate_ledger::witness::{Head, RECORDS, Record, record_key};
 use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::cft::api::{Caller, Command, TxStatus};
@@ -61,11 +61,11 @@ impl News {
         }
     }
 
-    fn of_trx(keys: &KeyRing, block: &Block, trx: &Trx) -> Self {
-        match trx.trx_type() {
+    fn of_item(keys: &KeyRing, block: &Block, item: &Item<'_>) -> Self {
+        match item.kind() {
             Some(TrxType::Committee) => Self::Nothing,
-            Some(TrxType::Post) => keys
-                .open(block.header.id, &trx.data)
+            Some(TrxType::Post) => item
+                .open(&keys.at(block.header.id))
                 .map_or(Self::Content, |post| Self::of_value(&post)),
             _ => Self::Content,
         }
@@ -74,7 +74,14 @@ impl News {
     fn of_entry(keys: &KeyRing, entry: &FinalEntry) -> Self {
         let most = match entry {
             FinalEntry::Block { block, .. } => {
-                block.trxs.iter().map(|trx| Self::of_trx(keys, block, trx)).max()
+                let mut most = None;
+                for item in block.items() {
+                    most = most.max(Some(Self::of_item(keys, block, &item)));
+                    if most == Some(Self::Content) {
+                        break;
+                    }
+                }
+                most
             }
             FinalEntry::Transaction { transaction, .. } => {
                 let of_write = transaction.writes.iter().map(|(map, _, value)| match value {

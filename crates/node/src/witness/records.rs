@@ -3,9 +3,12 @@
 use std::collections::BTreeSet;
 
 use quorate_crypto::hash::{Digest, sha256};
+use quorate_ledger::block::Block;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::{BlockId, GroupId};
-use quorate_ledger::stored::posts;
+use quorate_ledger::keyring::KeyRing;
+use quorate_ledger::proto::TrxType;
+use quorate_ledger::stored;
 use quorate_ledger::witness::{RECORDS, Record};
 
 use super::height;
@@ -18,6 +21,21 @@ use crate::limits::{
 
 /// A post shorter than this, in bytes, has no room for a header and its certificate.
 const SHORTEST_RECORD: usize = 512;
+
+/// The contents of those posts of a stored block that are long enough for a record.
+fn long_posts(keys: &KeyRing, id: BlockId, bytes: &[u8]) -> Vec<Vec<u8>> {
+    // Decoding a whole block of an earlier format would hash all its trxs.
+    if !Block::peek(bytes).is_ok_and(|header| header.format().has_history()) {
+        let posts = stored::posts(bytes).unwrap_or_default();
+        let trxs = posts.iter().filter_map(|post| post.trx().ok());
+        let long = trxs.filter(|trx| trx.data.len() >= SHORTEST_RECORD);
+        return long.filter_map(|trx| keys.open(id, &trx.data)).collect();
+    }
+    let Ok(block) = stored::block(bytes) else { return Vec::new() };
+    let posts = block.items().filter(|item| item.kind() == Some(TrxType::Post));
+    let long = posts.filter(|post| post.stored().len() >= SHORTEST_RECORD);
+    long.filter_map(|post| post.open(&keys.at(id))).collect()
+}
 
 /// How far the lookout has read one group.
 #[derive(Default)]
@@ -60,13 +78,8 @@ impl RecordReader {
             read += blocks.len() as u64;
             let keys = group.key_ring();
             let found = tokio::task::spawn_blocking(move || {
-                let all = blocks.iter().flat_map(|stored| {
-                    let posts = posts(&stored.block).unwrap_or_default().into_iter();
-                    posts.filter_map(|post| Some((stored.id, post.trx().ok()?)))
-                });
-                let long = all.filter(|(_, trx)| trx.data.len() >= SHORTEST_RECORD);
-                long.filter_map(|(block, trx)| Record::read(&keys.open(block, &trx.data)?))
-                    .collect::<Vec<_>>()
+                let posts = blocks.iter().flat_map(|it| long_posts(&keys, it.id, &it.block));
+                posts.filter_map(|post| Record::read(&post)).collect::<Vec<_>>()
             });
             records.extend(found.await.map_err(|_| AskError::Stopped)?);
         }

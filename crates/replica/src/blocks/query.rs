@@ -20,7 +20,7 @@ use std::sync::Arc;
 use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::view::ViewPublicKey;
 use quorate_ledger::announce::OWNER_PRODUCER_MEMO;
-use quorate_ledger::block::Block;
+use quorate_ledger::block::{Block, ItemForm};
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::change::GENESIS_TICK_MS;
 use quorate_ledger::changes::BlockWrites;
@@ -37,6 +37,7 @@ use quorate_ledger::proto::{
 use quorate_ledger::receipt::Receipt;
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{State, check_write};
+use quorate_ledger::stored;
 use quorate_ledger::value_proof::ValueProof;
 use quorate_ledger::view::{Link, Producer, Succession, View, ViewChain, ViewLink};
 use quorate_ledger::written::Written;
@@ -60,7 +61,7 @@ fn block<J: Journal<Error: Display>>(
     head: BlockId,
     id: BlockId,
 ) -> Result<Block, QueryError> {
-    Block::from_bytes(&block_bytes(journal, head, id)?).map_err(storage)
+    stored::block(&block_bytes(journal, head, id)?).map_err(storage)
 }
 
 fn block_bytes<J: Journal<Error: Display>>(
@@ -90,6 +91,16 @@ fn certificate<J: Journal<Error: Display>>(
     let bytes = journal.certificate(id).map_err(storage)?;
     let bytes = bytes.ok_or(QueryError::NotFound("certificate"))?;
     Certificate::from_bytes(&bytes).map_err(storage)
+}
+
+/// Where the ledger has an item.
+#[derive(Clone, Copy, Debug)]
+struct Location {
+    block: BlockId,
+    /// The position of its trx or batch among those of the block.
+    trx: usize,
+    /// Its index in the batch; 0 for a single trx.
+    index: usize,
 }
 
 /// A block with what proves it.
@@ -178,7 +189,7 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     }
 
     /// The oldest trxs of this node's clients that wait for their block, each with how often this
-    /// node has sent it again.
+    /// node has sent it again. A batch is there as its envelope.
     pub fn waiting(&self) -> Result<Vec<(CheckedTrx, u32)>, QueryError> {
         self.chain()?;
         let unstored = self.unstored_trxs();
@@ -187,31 +198,60 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
         Ok(waiting.take(MAX_CONTENT).map(|(own, sent)| (own.clone(), sent)).collect())
     }
 
-    /// The dropped trx of this id, or without an id the latest ones, newest first.
+    /// The dropped trx or batch with the item of this id, or without an id the latest ones, newest first.
     pub fn dropped(&self, id: Option<TrxId>) -> Result<Vec<Arc<Dropped>>, QueryError> {
         self.chain()?;
         let log = self.replica.pool.dropped();
         let mut found: Vec<_> = match id {
-            Some(id) => log.get(&id).into_iter().cloned().collect(),
+            Some(id) => {
+                let known = id.index_keys().filter_map(|key| log.get(&key));
+                known.filter(|dropped| dropped.trx.index_of(id).is_some()).cloned().collect()
+            }
             None => log.latest().take(MAX_CONTENT).cloned().collect(),
         };
         found.retain(|dropped| dropped.number < self.drops);
         Ok(found)
     }
 
-    /// The id of the block that has a trx, and the trx's place there.
-    fn place(&self, id: TrxId) -> Result<(BlockId, usize), QueryError> {
-        let head = self.head()?;
-        let found = self.journal.find_trx(id.0.as_bytes()).map_err(storage)?;
-        let found = found.filter(|(block, _)| *block <= head);
-        found.map(|(block, place)| (block, place as usize)).ok_or(QueryError::NotFound("trx"))
+    /// Where the index has the item of this id.
+    fn locate(&self, id: TrxId) -> Result<Location, QueryError> {
+        let (chain, head) = (self.chain()?, self.head()?);
+        for key in id.index_keys() {
+            let found = self.journal.find_trx(key.0.as_bytes()).map_err(storage)?;
+            let Some((block, trx)) = found.filter(|(block, _)| *block <= head) else { continue };
+            let index = match id.in_batch() {
+                Some((_, index)) if key != id => index.into(),
+                _ => 0,
+            };
+            // In earlier formats an id that looks like a batch's is that of a single trx.
+            if index == 0 || chain.view_of(block).format.has_history() {
+                return Ok(Location { block, trx: trx as usize, index });
+            }
+        }
+        Err(QueryError::NotFound("trx"))
     }
 
-    /// A trx and the block that has it.
+    /// The block that has a trx, or the batch that an item's id names. It reads no block, so the batch may end before
+    /// that item.
+    pub fn block_of(&self, id: TrxId) -> Result<BlockId, QueryError> {
+        Ok(self.locate(id)?.block)
+    }
+
+    /// An item as the trx that readers see, its block, and its result.
+    fn shown(&self, id: TrxId) -> Result<(Trx, BlockId, Option<TrxResult>), QueryError> {
+        let found = self.block_of(id)?;
+        let block = block(self.journal, self.head()?, found)?;
+        let item = block.item(id).ok_or(QueryError::NotFound("trx"))?;
+        let trx = match item.form {
+            ItemForm::Single(trx) => trx.clone(),
+            ItemForm::InBatch(item) => item.opened_trx(self.key_ring()?).0,
+        };
+        Ok((trx, found, item.result))
+    }
+
+    /// A trx or an item of a batch, and the block that has it.
     pub fn trx(&self, id: TrxId) -> Result<(Trx, BlockId), QueryError> {
-        let (found, place) = self.place(id)?;
-        let trx = block(self.journal, self.head()?, found)?.trxs.into_iter().nth(place);
-        Ok((trx.ok_or(QueryError::NotFound("trx"))?, found))
+        self.shown(id).map(|(trx, block, _)| (trx, block))
     }
 
     /// A block with an id from 1. The group's descriptor has the genesis block.
@@ -230,21 +270,18 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
         let certificate = certificate(self.journal, id)?;
         let view = Arc::clone(self.chain()?.view_of(id));
         Ok(move || {
-            Ok(Certified { block: Block::from_bytes(&bytes).map_err(storage)?, certificate, view })
+            Ok(Certified { block: stored::block(&bytes).map_err(storage)?, certificate, view })
         })
     }
 
     /// A trx and its result, which blocks of format 1 do not record.
     pub fn trx_with_result(&self, id: TrxId) -> Result<(Trx, Option<TrxResult>), QueryError> {
-        let (found, place) = self.place(id)?;
-        let block = block(self.journal, self.head()?, found)?;
-        let trx = block.trxs.into_iter().nth(place).ok_or(QueryError::NotFound("trx"))?;
-        Ok((trx, block.results.get(place).copied()))
+        self.shown(id).map(|(trx, _, result)| (trx, result))
     }
 
     /// The receipt of a trx.
     pub fn receipt(&self, id: TrxId) -> Result<Receipt, QueryError> {
-        let Certified { block, certificate, .. } = self.block(self.trx(id)?.1)?;
+        let Certified { block, certificate, .. } = self.block(self.block_of(id)?)?;
         Receipt::new(&block, &certificate, id).ok_or(QueryError::NotFound("trx"))
     }
 

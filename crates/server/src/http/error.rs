@@ -170,10 +170,10 @@ impl ApiError {
         )
     }
 
-    /// This node has dropped the trx. `is_final` tells that no block can take it any more.
-    pub fn dropped(dropped: &Dropped, is_final: bool) -> Self {
-        let Dropped { trx, block, reason, .. } = dropped;
-        let message = format!("trx {} was dropped after block {block}: {reason}", trx.trx_id);
+    /// This node has dropped the trx of this id, or its batch. `is_final` tells that no block can take it any more.
+    pub fn dropped(id: TrxId, dropped: &Dropped, is_final: bool) -> Self {
+        let Dropped { block, reason, .. } = dropped;
+        let message = format!("trx {id} was dropped after block {block}: {reason}");
         let hint = if is_final {
             "no block can take it any more; send a new transaction"
         } else if dropped.expired {

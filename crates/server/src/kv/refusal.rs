@@ -247,7 +247,7 @@ impl From<Error> for Refusal {
             Error::NoEffect { id, block, reason: Reason::NotANumber } => in_block(Self::of(Code::NotANumber, message), id, block),
             Error::NoEffect { id, block, .. } => in_block(Self::lost(message), id, block),
             Error::Dropped { id, dropped } => {
-                let (_, message, hint) = ApiError::dropped(&dropped, false).parts();
+                let (_, message, hint) = ApiError::dropped(id, &dropped, false).parts();
                 Self::lost(message).hint(hint).seen(Position::Trx(id))
             }
             Error::Lost(tx) => Self::lost(message).seen(tx),

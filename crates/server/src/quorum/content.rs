@@ -70,7 +70,10 @@ async fn check_repetition(
     let earlier = idempotency::earlier_trx(group, id, error).await;
     let (block, trx) = match earlier.map_err(|error| ApiError::of_submission(error, id))? {
         Progress::Waiting(trx) => (None, *trx),
-        Progress::Ordered(block, place) => (Some(block.header.id), block.trxs[place].clone()),
+        Progress::Ordered(block, place) => {
+            let item = block.item_at(place as u32).expect("the place is that of an item");
+            (Some(block.header.id), item.trx(&group.key_ring()).into_owned())
+        }
         _ => return Err(missing::pruned_trx(group, id).key_reused(id)),
     };
     let opener = Opener::new(group.descriptor(), group.key_ring(), &group.keys().encrypt);

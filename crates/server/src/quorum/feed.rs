@@ -10,7 +10,7 @@ use std::sync::Arc;
 use axum::extract::ws::Utf8Bytes;
 use parking_lot::Mutex;
 use quorate_client::answers::quorum::ShownTrx;
-use quorate_ledger::proto::Trx;
+use quorate_ledger::block::Item;
 use quorate_node::groups::blocks::Committed;
 use quorate_p2p::budget::{ByteBudget, Purpose, Share};
 use tokio::sync::broadcast::{self, error::RecvError};
@@ -18,7 +18,7 @@ use tokio::sync::{Semaphore, watch};
 
 use crate::limits::MIN_FEED_BYTES;
 
-/// The trxs of one block, one text each.
+/// The items of one block, one text each.
 #[derive(Debug)]
 pub struct Texts {
     /// The texts.
@@ -158,11 +158,11 @@ impl Feed {
 }
 
 fn texts(committed: &Committed) -> Option<Vec<Utf8Bytes>> {
-    let text = |(place, trx): (usize, &Trx)| {
-        let shown = ShownTrx::new(trx.clone(), committed.block.results.get(place).copied());
+    let text = |item: Item<'_>| {
+        let shown = ShownTrx::new(item.trx(&committed.keys).into_owned(), item.result);
         serde_json::to_string(&shown).ok().map(Utf8Bytes::from)
     };
-    committed.block.trxs.iter().enumerate().map(text).collect()
+    committed.block.items().map(text).collect()
 }
 
 /// A place in a [`Feed`].

@@ -62,5 +62,8 @@ pub async fn block(
     }
     let Certified { block, certificate, view } = find_block(&group, id).await?;
     let info = Some(BlockInfo::new(&block.header, &certificate));
-    Ok(Json(ShownBlock { block: block.to_proto(&certificate, &view, &group.key_ring()), info }))
+    // Each item of a batch is encrypted anew, and a block has thousands.
+    let shown = move || block.to_proto(&certificate, &view, &group.key_ring());
+    let block = tokio::task::spawn_blocking(shown).await.map_err(|_| AskError::Stopped)?;
+    Ok(Json(ShownBlock { block, info }))
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use axum::Json;
+use axum::extract::ws::Utf8Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use futures::stream;
@@ -12,12 +13,14 @@ use parking_lot::Mutex;
 use quorate_client::answers::quorum::QueueState::{self, Fail, Pending, Success};
 use quorate_client::answers::quorum::{Queue, QueuedTrx};
 use quorate_ledger::ids::TrxId;
+use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::result::{Reason, TrxResult};
 use quorate_node::groups::blocks::Group;
 use quorate_node::groups::{AskError, Hosted};
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::dropped::Dropped;
+use quorate_replica::limits::MAX_CONTENT;
 use serde::Deserialize as _;
 use serde::de::value::{self, StrDeserializer};
 use tokio::sync::broadcast;
@@ -64,8 +67,8 @@ impl Acknowledged {
         true
     }
 
-    fn has(&self, trx: &Trx, state: QueueState) -> bool {
-        trx.id().is_some_and(|id| self.0.lock().0.contains(&(id, state)))
+    fn has(&self, id: Option<TrxId>, state: QueueState) -> bool {
+        id.is_some_and(|id| self.0.lock().0.contains(&(id, state)))
     }
 }
 
@@ -75,15 +78,15 @@ fn item(trx: Trx, state: QueueState) -> QueuedTrx {
     QueuedTrx { group_id, state, update_at, trx, storage_type, ..QueuedTrx::default() }
 }
 
-/// The item of a dropped trx.
-fn failed_item(dropped: &Dropped, is_final: Option<bool>) -> QueuedTrx {
+/// The item of a trx that was dropped, alone or with its batch.
+fn failed_item(trx: Trx, dropped: &Dropped, is_final: Option<bool>) -> QueuedTrx {
     QueuedTrx {
         update_at: dropped.at.0.saturating_mul(1_000_000).to_string(),
         code: Some(quorate_node::dropped::code(dropped).to_owned()),
         reason: Some(dropped.reason.clone()),
         block: Some(dropped.block.0),
         r#final: is_final,
-        ..item(dropped.trx.clone(), Fail)
+        ..item(trx, Fail)
     }
 }
 
@@ -102,26 +105,30 @@ async fn failed(group: &Group, id: Option<TrxId>) -> Result<Vec<(Arc<Dropped>, b
 }
 
 /// The trxs that this node drops from now on, for a websocket.
-pub struct Failures(Option<broadcast::Receiver<Arc<Dropped>>>);
+pub struct Failures(Option<(Context, broadcast::Receiver<Arc<Dropped>>)>);
 
 impl Failures {
     /// Unless the client has asked for them (`wanted`), there are never any.
     pub fn new(ctx: &Context, wanted: bool) -> Self {
-        Self(wanted.then(|| ctx.node.drops().subscribe()))
+        Self(wanted.then(|| (ctx.clone(), ctx.node.drops().subscribe())))
     }
 
-    /// The next one as an item of the list, in JSON; `None` if the reader was too slow and has missed some.
-    pub async fn next(&mut self) -> Option<String> {
-        let Some(drops) = &mut self.0 else { return std::future::pending().await };
+    /// The next trx, or all of the next batch, as items of the list in JSON; `None` if the reader was too slow and has
+    /// missed some.
+    pub async fn next(&mut self) -> Option<Vec<Utf8Bytes>> {
+        let Some((ctx, drops)) = &mut self.0 else { return std::future::pending().await };
         let dropped = drops.recv().await.ok()?;
-        serde_json::to_string(&failed_item(&dropped, None)).ok()
+        let keys = ctx.group(&dropped.trx.group_id).map(|it| it.key_ring()).unwrap_or_default();
+        let trxs = dropped.trx.items().map(|item| item.trx(&keys).into_owned());
+        let texts = trxs.map(|trx| serde_json::to_string(&failed_item(trx, &dropped, None)));
+        texts.map(|text| text.ok().map(Utf8Bytes::from)).collect()
     }
 }
 
 /// The error for a trx that this node has dropped; `None` if it has not.
 pub async fn why_dropped(group: &Group, id: TrxId) -> Option<ApiError> {
     match failed(group, Some(id)).await.as_deref() {
-        Ok([(dropped, is_final), ..]) => Some(ApiError::dropped(dropped, *is_final)),
+        Ok([(dropped, is_final), ..]) => Some(ApiError::dropped(id, dropped, *is_final)),
         Ok([]) => None,
         Err(error) => Some(error.clone()),
     }
@@ -139,8 +146,40 @@ async fn arrived(group: &Group, id: TrxId) -> Result<Option<(Trx, Option<Reason>
     }
 }
 
-/// An item of the list. It becomes JSON only when the client is ready for it, because all can have 100 MB.
-type Item = Box<dyn FnOnce() -> QueuedTrx + Send>;
+/// The items of the list that one trx or batch gives. They become JSON only when the client is ready for them, because
+/// all can have 100 MB.
+type Part = Box<dyn FnOnce() -> Vec<QueuedTrx> + Send>;
+
+/// Chooses what one state of the list shows of trxs and batches, without decrypting any.
+struct Choice<'a> {
+    /// The request's `trx`.
+    only: Option<&'a str>,
+    /// How many further items may be chosen.
+    room: usize,
+}
+
+impl Choice<'_> {
+    /// The ids of the chosen items of a trx.
+    fn among(&mut self, trx: &Trx, is_shown: impl Fn(TrxId) -> bool) -> BTreeSet<TrxId> {
+        let chosen: BTreeSet<_> = match self.only {
+            Some(text) => {
+                let id = TrxId::from_canonical(text).filter(|id| trx.index_of(*id).is_some());
+                id.into_iter().filter(|id| is_shown(*id)).collect()
+            }
+            None => {
+                trx.items().map(|it| it.id).filter(|id| is_shown(*id)).take(self.room).collect()
+            }
+        };
+        self.room = self.room.saturating_sub(chosen.len());
+        chosen
+    }
+}
+
+/// These items of a trx, as readers see them.
+fn shown(trx: &Trx, chosen: &BTreeSet<TrxId>, keys: &KeyRing) -> impl Iterator<Item = Trx> {
+    let items = trx.items().filter(|item| chosen.contains(&item.id)).take(chosen.len());
+    items.map(|item| item.trx(keys).into_owned())
+}
 
 /// `GET /api/v1/group/:gid/pubqueue`
 async fn list(
@@ -152,14 +191,13 @@ async fn list(
     let named = |text| QueueState::deserialize(StrDeserializer::<value::Error>::new(text)).ok();
     let wanted = |state| params.get("status").is_none_or(|text| named(text) == Some(state));
     let only = params.get("trx");
-    let mut items: Vec<Item> = Vec::new();
+    let mut parts: Vec<Part> = Vec::new();
     if wanted(Pending) {
-        let waiting = group.read(|ledger| ledger.waiting()).await?;
-        for (own, retry_count) in waiting {
-            if only.is_none_or(|id| id == own.trx.trx_id) {
-                let waiting = move || QueuedTrx { retry_count, ..item(own.trx.clone(), Pending) };
-                items.push(Box::new(waiting));
-            }
+        let mut choice = Choice { only, room: MAX_CONTENT };
+        for (own, retry_count) in group.read(|ledger| ledger.waiting()).await? {
+            let (chosen, keys) = (choice.among(&own.trx, |_| true), group.key_ring());
+            let waiting = move |trx| QueuedTrx { retry_count, ..item(trx, Pending) };
+            parts.push(Box::new(move || shown(&own.trx, &chosen, &keys).map(waiting).collect()));
         }
     }
     let asked = match only.and_then(TrxId::from_canonical) {
@@ -168,23 +206,25 @@ async fn list(
     };
     if wanted(Fail) {
         if let Some((trx, Some(reason))) = &asked
-            && !ctx.acknowledged.has(trx, Fail)
+            && !ctx.acknowledged.has(trx.id(), Fail)
         {
             let item = refused_item(trx.clone(), *reason);
-            items.push(Box::new(|| item));
+            parts.push(Box::new(|| vec![item]));
         }
+        let mut choice = Choice { only, room: MAX_CONTENT };
         for (dropped, is_final) in failed(&group, only.and_then(TrxId::from_canonical)).await? {
-            if only.is_none_or(|id| id == dropped.trx.trx_id)
-                && !ctx.acknowledged.has(&dropped.trx, Fail)
-            {
-                items.push(Box::new(move || failed_item(&dropped, Some(is_final))));
-            }
+            let chosen = choice.among(&dropped.trx, |id| !ctx.acknowledged.has(Some(id), Fail));
+            let keys = group.key_ring();
+            parts.push(Box::new(move || {
+                let failed = |trx| failed_item(trx, &dropped, Some(is_final));
+                shown(&dropped.trx, &chosen, &keys).map(failed).collect()
+            }));
         }
     }
     if wanted(Success) {
         let mut add = |trx: Trx| {
-            if !ctx.acknowledged.has(&trx, Success) {
-                items.push(Box::new(move || item(trx, Success)));
+            if !ctx.acknowledged.has(trx.id(), Success) {
+                parts.push(Box::new(move || vec![item(trx, Success)]));
             }
         };
         if let Some((trx, None)) = asked {
@@ -198,9 +238,9 @@ async fn list(
             }
         }
     }
-    let items = items.into_iter().enumerate().map(|(place, item)| {
+    let items = parts.into_iter().flat_map(|part| part()).enumerate().map(|(place, item)| {
         let comma = if place == 0 { "" } else { "," };
-        format!("{comma}{}", serde_json::to_string(&item()).expect("an item is JSON"))
+        format!("{comma}{}", serde_json::to_string(&item).expect("an item is JSON"))
     });
     let (start, end) = (r#"{"Data":["#.to_owned(), format!(r#"],"GroupId":"{}"}}"#, group.id()));
     let parts = [start].into_iter().chain(items).chain([end]);

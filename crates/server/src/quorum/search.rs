@@ -10,7 +10,7 @@ use axum::response::{IntoResponse as _, Response};
 use futures::{Stream, StreamExt as _, stream};
 use quorate_client::answers::quorum::ShownTrx;
 use quorate_ledger::ids::BlockId;
-use quorate_ledger::stored::posts;
+use quorate_ledger::stored::transactions;
 use quorate_node::govern::Governance;
 use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
@@ -166,8 +166,8 @@ fn run(search: &Search, disk: RealDisk, tail: &Tail) -> Result<Found, QueryError
     Ok(Found { page, is_cut, has_looked })
 }
 
-/// The senders of the posts in a block of the store.
+/// The senders of the posts in a block of the store, once for each batch.
 fn senders_of(block: &[u8]) -> Vec<String> {
-    let posts = posts(block).unwrap_or_default();
-    posts.into_iter().map(|post| post.sender).collect()
+    let trxs = transactions(block).unwrap_or_default();
+    trxs.into_iter().filter(|trx| trx.is_post).map(|trx| trx.sender).collect()
 }

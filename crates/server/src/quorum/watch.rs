@@ -96,16 +96,14 @@ async fn follow(
     }
 }
 
-/// The next messages for a websocket: trxs that have become final, or one that the node has dropped.
+/// The next messages for a websocket: trxs that have become final, or a trx or batch that the node has dropped.
 async fn next_texts(
     reader: &mut FeedCursor,
     failures: &mut Failures,
 ) -> Result<Arc<Texts>, Missed> {
     tokio::select! {
         texts = reader.next() => texts,
-        item = failures.next() => {
-            item.map(|item| reader.texts(vec![item.into()])).ok_or(Missed)
-        }
+        items = failures.next() => items.map(|items| reader.texts(items)).ok_or(Missed),
     }
 }
 

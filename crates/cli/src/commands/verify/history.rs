@@ -125,8 +125,8 @@ impl Comparison {
         }
         let blocks = witness.blocks(|block, _, keys| {
             let since = output::utc(block.header.timestamp);
-            let posts = block.trxs.iter().filter(|trx| trx.trx_type() == Some(TrxType::Post));
-            let opened = posts.filter_map(|trx| keys.open(block.header.id, &trx.data));
+            let posts = block.items().filter(|item| item.kind() == Some(TrxType::Post));
+            let opened = posts.filter_map(|post| post.open(&keys.at(block.header.id)));
             for record in opened.filter_map(|post| read(&post)) {
                 found.add(ledger, record, Some(&since), block.header.id.0);
             }

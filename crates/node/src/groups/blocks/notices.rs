@@ -23,7 +23,7 @@ impl BlockWorker {
             Notice::Committed { block, certificate } => {
                 metrics::counter!("quorate_blocks_total", "group" => label()).increment(1);
                 metrics::counter!("quorate_trxs_total", "group" => label())
-                    .increment(block.trxs.len() as u64);
+                    .increment(block.item_count() as u64);
                 let behind = self.timer.env.now.0 as f64 - block.header.timestamp as f64 / 1e6;
                 metrics::histogram!("quorate_commit_delay_seconds", "group" => label())
                     .record(behind.max(0.0) / 1e3);

@@ -29,9 +29,14 @@ impl BlockWorker {
         if self.untold.is_some() || self.port.holds_back() {
             self.untold.get_or_insert(Untold { first: block.header.id, due: Instant::now() });
         } else {
-            // There may be no watcher.
-            let _ = self.events.send(Committed { group: self.group, block, certificate });
+            self.tell_now(block, certificate);
         }
+    }
+
+    fn tell_now(&self, block: Arc<Block>, certificate: Arc<Certificate>) {
+        let keys = self.port.author.key_ring();
+        // There may be no watcher.
+        let _ = self.events.send(Committed { group: self.group, block, certificate, keys });
     }
 
     /// How long it is until [`Self::tell_untold`] has something to do.
@@ -49,10 +54,7 @@ impl BlockWorker {
         let mut ids = (first.max(status.first).0..=status.head.0).map(BlockId);
         for id in ids.by_ref().take(count) {
             match self.driver.ledger().block(id) {
-                Ok(found) => {
-                    let (block, certificate) = (found.block.into(), found.certificate.into());
-                    let _ = self.events.send(Committed { group: self.group, block, certificate });
-                }
+                Ok(found) => self.tell_now(found.block.into(), found.certificate.into()),
                 Err(error) => {
                     tracing::error!(group = %self.group, block = id.0, %error, "watchers miss a block");
                 }

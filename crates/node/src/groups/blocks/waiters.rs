@@ -1,11 +1,12 @@
 //! Callers that wait for a block, or for the end of a trx.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorate_ledger::block::Block;
+use quorate_ledger::block::{Block, with_places};
 use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::proto::Trx;
 use quorate_replica::blocks::dropped::Dropped;
 use quorate_replica::blocks::query::progress::Progress;
 use tokio::sync::watch;
@@ -15,11 +16,30 @@ use super::Group;
 use crate::groups::AskError;
 use crate::limits::MAX_AWAITED_TRXS;
 
+/// An id as its batch and index, so that the callers of one batch are neighbours. Any other id has the index 0.
+type Key = (TrxId, u16);
+type Callers = watch::Sender<Option<Progress>>;
+
+fn key_of(id: TrxId) -> Key {
+    id.in_batch().unwrap_or((id, 0))
+}
+
+/// The callers that wait for items of a trx, each with the index of its item. Other items cost nothing.
+fn callers_of<'a>(
+    waiting: &'a BTreeMap<Key, Callers>,
+    trx: &Trx,
+) -> impl Iterator<Item = (usize, &'a Callers)> {
+    let found = trx.id().map(key_of).map(|(whole, first)| {
+        let items = waiting.range((whole, first)..(whole, first + trx.item_count() as u16));
+        items.map(move |((_, index), callers)| (usize::from(index - first), callers))
+    });
+    found.into_iter().flatten()
+}
+
 /// The channels by which a group's thread wakes waiting callers.
 #[derive(Default)]
 pub(super) struct Waiters {
-    /// By the text of the id, so that the group's thread parses none.
-    trxs: Mutex<HashMap<String, watch::Sender<Option<Progress>>>>,
+    trxs: Mutex<BTreeMap<Key, Callers>>,
     /// Changes after the group has published a new head.
     head: watch::Sender<()>,
 }
@@ -27,15 +47,19 @@ pub(super) struct Waiters {
 impl Waiters {
     pub(super) fn ordered(&self, block: &Arc<Block>) {
         let waiting = self.trxs.lock();
-        for (place, trx) in block.trxs.iter().enumerate() {
-            if let Some(callers) = waiting.get(&trx.trx_id) {
+        if waiting.is_empty() {
+            return;
+        }
+        for (first, trx) in with_places(&block.trxs) {
+            for (index, callers) in callers_of(&waiting, trx) {
+                let place = first as usize + index;
                 callers.send_replace(Some(Progress::Ordered(Arc::clone(block), place)));
             }
         }
     }
 
     pub(super) fn dropped(&self, dropped: &Arc<Dropped>) {
-        if let Some(callers) = self.trxs.lock().get(&dropped.trx.trx_id) {
+        for (_, callers) in callers_of(&self.trxs.lock(), &dropped.trx) {
             callers.send_replace(Some(Progress::Dropped(Arc::clone(dropped))));
         }
     }
@@ -53,7 +77,7 @@ impl Waiters {
 /// A caller's registration for the end of one trx.
 pub(crate) struct Awaited<'a> {
     waiters: &'a Waiters,
-    id: String,
+    key: Key,
     /// `None` only during the drop.
     end: Option<watch::Receiver<Option<Progress>>>,
 }
@@ -71,22 +95,22 @@ impl Drop for Awaited<'_> {
     fn drop(&mut self) {
         self.end = None;
         let mut waiting = self.waiters.trxs.lock();
-        if waiting.get(&self.id).is_some_and(watch::Sender::is_closed) {
-            waiting.remove(&self.id);
+        if waiting.get(&self.key).is_some_and(watch::Sender::is_closed) {
+            waiting.remove(&self.key);
         }
     }
 }
 
 impl Group {
-    /// Registers for a later end of a trx. Register before you submit the trx or look it up.
+    /// Registers for a later end of a trx or of a batch's item. Register before you submit it or look it up.
     pub(crate) fn await_trx(&self, id: TrxId) -> Result<Awaited<'_>, AskError> {
-        let (waiters, id) = (&self.port.waiters, id.to_string());
+        let (waiters, key) = (&self.port.waiters, key_of(id));
         let mut waiting = waiters.trxs.lock();
         if waiting.len() >= MAX_AWAITED_TRXS {
             return Err(AskError::Busy);
         }
-        let end = Some(waiting.entry(id.clone()).or_default().subscribe());
-        Ok(Awaited { waiters, id, end })
+        let end = Some(waiting.entry(key).or_default().subscribe());
+        Ok(Awaited { waiters, key, end })
     }
 
     /// How far a trx has come when it ends, or else at the deadline.

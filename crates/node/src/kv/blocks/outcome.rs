@@ -27,6 +27,11 @@ enum Effect {
     RefusedByRule(Breach),
 }
 
+/// The item of a [`Progress::Ordered`]. Finding it walks through its batch.
+pub fn item_at(block: &Block, place: usize) -> Item<'_> {
+    block.item_at(place as u32).expect("the place is that of an item")
+}
+
 async fn effect(group: &Group, id: TrxId, block: &Block, place: usize) -> Result<Effect, Error> {
     match block.results.get(place) {
         Some(TrxResult::Done) => return Ok(Effect::Done),
@@ -38,14 +43,15 @@ async fn effect(group: &Group, id: TrxId, block: &Block, place: usize) -> Result
         None => {}
     }
     // A block of format 1 has no results, but this node has noted which trxs have written.
-    let trx = &block.trxs[place];
-    let batch = values::payload_of(group, trx).and_then(|payload| read_map_writes(&payload).ok());
+    let payload = values::payload_of(group, &item_at(block, place));
+    let batch = payload.and_then(|payload| read_map_writes(&payload).ok());
     if batch.unwrap_or_default().entries.iter().all(|entry| entry.op() != MapWriteOp::CompareAndSet)
     {
         return Ok(Effect::Done);
     }
     let writes = group.writes_of(block.header.id).await?.ok_or(Error::NoResult(id))?;
-    let wrote = writes.authors.iter().any(|author| author.trx == trx.trx_id);
+    let trx = id.to_string();
+    let wrote = writes.authors.iter().any(|author| author.trx == trx);
     Ok(if wrote { Effect::Done } else { Effect::ConditionFailed(None) })
 }
 
@@ -57,7 +63,7 @@ pub async fn require_effect(
     block: &Block,
     place: usize,
 ) -> Result<(), Error> {
-    let sender = block.trxs[place].sender_pubkey.parse().ok();
+    let sender = || item_at(block, place).sender_text().parse().ok();
     let (effect, block) = (effect(group, id, block, place).await?, block.header.id);
     match effect {
         Effect::Done => Ok(()),
@@ -69,7 +75,7 @@ pub async fn require_effect(
         }
         Effect::Refused(reason) => Err(Error::NoEffect { id, block, reason }),
         Effect::RefusedByRule(breach) => {
-            let refused = rules::explain(group, sender, values::entries(ops)?, breach).await;
+            let refused = rules::explain(group, sender(), values::entries(ops)?, breach).await;
             Err(Error::Rule(Box::new(Refused { ordered: Some((id, block)), ..refused })))
         }
         Effect::ConditionFailed(entry) => {
@@ -132,12 +138,10 @@ pub async fn status(group: &Group, id: TrxId, wait: Wait) -> Result<TransactionS
             match effect(group, id, &block, place).await? {
                 Effect::Done => found.status = TxStatus::Committed,
                 Effect::ConditionFailed(_) => found.reason = Some("condition_failed".to_owned()),
-                Effect::RefusedByRule(breach) => {
-                    let result = Some(TrxResult::RefusedByRule(breach));
-                    let item = block.item_at(place as u32).map(|item| Item { result, ..item });
-                    let item = item.map(|item| ProvedItem::of_item(&block.header, &item, None));
+                Effect::RefusedByRule(_) => {
+                    let item = ProvedItem::of_item(&block.header, &item_at(&block, place), None);
                     found.reason = Some("refused_by_rule".to_owned());
-                    found.refused = item.and_then(|item| rules::refusal_of(group, item));
+                    found.refused = rules::refusal_of(group, item);
                 }
                 // Only its serialized form has the name of a reason.
                 Effect::Refused(reason) => {

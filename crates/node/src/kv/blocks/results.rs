@@ -14,6 +14,7 @@ use quorate_ledger::state::entry::Version;
 use quorate_replica::cft::limits::MAX_RESULTS;
 use quorate_replica::kv::Op;
 
+use super::outcome::item_at;
 use super::values;
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
@@ -140,10 +141,10 @@ async fn stored_before(
         }
         last = head;
     }
-    let (trx, own) = (&block.trxs[place].trx_id, version(block, place));
+    let (trx, own) = (item_at(block, place).id.to_string(), version(block, place));
     for id in (block.header.id.0..=last.0).rev() {
         let Some(writes) = group.writes_of(BlockId(id)).await? else { return Ok(None) };
-        if undo(&mut values, &writes, trx).is_none() {
+        if undo(&mut values, &writes, &trx).is_none() {
             return Ok(None);
         }
         undo_versions(&mut values, &writes, own.unwrap_or_default());

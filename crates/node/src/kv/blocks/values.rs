@@ -9,8 +9,9 @@ use std::sync::Arc;
 use prost::Message as _;
 use quorate_crypto::cipher::OVERHEAD;
 use quorate_crypto::recipient::{EncryptKey, EncryptPublicKey};
+use quorate_ledger::block::{Item, ItemForm};
 use quorate_ledger::group::Encryption;
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
 use quorate_ledger::sealed::{self, is_encrypted};
 use quorate_ledger::state::entry::Version;
 use quorate_ledger::state::{Maps as _, State, Value};
@@ -303,9 +304,12 @@ pub async fn match_conditions(
 }
 
 /// The payload of a MAP_WRITE trx; `None` for other trxs.
-pub fn payload_of(group: &Group, trx: &Trx) -> Option<Vec<u8>> {
-    trx.trx_type().filter(|kind| *kind == TrxType::MapWrite)?;
-    group.key_ring().open_any(&trx.data).map(|(_, payload)| payload)
+pub fn payload_of(group: &Group, item: &Item<'_>) -> Option<Vec<u8>> {
+    item.kind().filter(|kind| *kind == TrxType::MapWrite)?;
+    match &item.form {
+        ItemForm::Single(trx) => group.key_ring().open_any(&trx.data).map(|(_, payload)| payload),
+        ItemForm::InBatch(item) => item.open(&group.key_ring()),
+    }
 }
 
 /// Whether a payload has these entries when its values are decrypted.

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::Block;
+use quorate_ledger::block::{Block, with_places};
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::format::Format;
 use quorate_ledger::ids::BlockId;
@@ -111,7 +111,7 @@ impl<C: Core> Replica<C> {
         };
         let point = Point { block: block.header.id.0, hash: block.hash() };
         let (mut busy, mut trxs, mut taken) = (false, Vec::new(), Vec::new());
-        for (place, trx) in (0u32..).zip(&block.trxs) {
+        for (place, trx) in with_places(&block.trxs) {
             match item(trx) {
                 Some(Item::Commit(..)) => {}
                 Some(item) => {

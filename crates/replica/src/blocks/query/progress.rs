@@ -18,30 +18,37 @@ use crate::executor::CheckedTrx;
 pub enum Progress {
     /// The node has no trx with this id.
     Unknown,
-    /// The trx is in the pool.
+    /// The trx is in the pool. For an item of a batch this is the envelope.
     Waiting(Box<Trx>),
-    /// The node has accepted the trx and dropped it.
+    /// The node has accepted the trx or its batch, and dropped it.
     Dropped(Arc<Dropped>),
-    /// The trx is at this place of a certified block.
+    /// The trx is the [item at this place](Block::item_at) of a certified block.
     Ordered(Arc<Block>, usize),
     /// The trx is in a block before the first one of this node.
     Pruned,
 }
 
 impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
-    /// A trx of the pool, without what the disk refuses.
-    fn pooled(&self, id: &TrxId) -> Option<&CheckedTrx> {
-        self.unstored_trxs().get(id).map_or_else(|| self.replica.pool.get(id), Option::as_ref)
+    /// The trx or batch of the pool with this item, without what the disk refuses.
+    fn pooled(&self, id: TrxId) -> Option<&CheckedTrx> {
+        let get = |key| {
+            self.unstored_trxs()
+                .get(&key)
+                .map_or_else(|| self.replica.pool.get(&key), Option::as_ref)
+        };
+        id.index_keys().filter_map(get).find(|pooled| pooled.trx.index_of(id).is_some())
     }
 
-    /// How far a trx has come.
+    /// How far a trx or an item of a batch has come.
     pub fn progress(&self, id: TrxId) -> Result<Progress, QueryError> {
-        match self.place(id) {
-            Ok((found, _)) if found < self.status.first => Ok(Progress::Pruned),
-            Ok((found, place)) => {
-                Ok(Progress::Ordered(Arc::new(block(self.journal, self.head()?, found)?), place))
+        match self.block_of(id) {
+            Ok(found) if found < self.status.first => Ok(Progress::Pruned),
+            Ok(found) => {
+                let block = Arc::new(block(self.journal, self.head()?, found)?);
+                let place = block.item(id).map(|item| item.place as usize);
+                Ok(place.map_or(Progress::Unknown, |place| Progress::Ordered(block, place)))
             }
-            Err(QueryError::NotFound(_)) => Ok(match self.pooled(&id) {
+            Err(QueryError::NotFound(_)) => Ok(match self.pooled(id) {
                 Some(waiting) => Progress::Waiting(Box::new(Trx::clone(&waiting.trx))),
                 None => self.dropped(Some(id))?.pop().map_or(Progress::Unknown, Progress::Dropped),
             }),

@@ -12,9 +12,9 @@ use quorate_consensus::core::{Core, Journal};
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::post::Opener;
 use quorate_ledger::proto::Trx;
-use quorate_ledger::stored::posts;
+use quorate_ledger::stored::{StoredTrx, transactions};
 
-use super::{BlockLedger, storage};
+use super::{BlockLedger, Location, storage};
 use crate::api::QueryError;
 use crate::limits::{MAX_CONTENT, MAX_CONTENT_BLOCKS};
 
@@ -43,8 +43,8 @@ pub struct SearchCriteria {
 #[derive(Clone, Debug)]
 pub struct Search {
     wanted: SearchCriteria,
-    /// The block that has [`SearchCriteria::start`], and the place of that trx in it.
-    start: Option<(BlockId, usize)>,
+    /// Where the ledger has [`SearchCriteria::start`].
+    start: Option<Location>,
     /// The first block in the ledger of this node.
     first: BlockId,
     head: BlockId,
@@ -60,7 +60,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         let keys = self.key_ring()?.clone();
         let config = &self.replica.config;
         Ok(Search {
-            start: wanted.start.map(|trx| self.place(trx)).transpose()?,
+            start: wanted.start.map(|trx| self.locate(trx)).transpose()?,
             wanted: SearchCriteria { num: wanted.num.min(MAX_CONTENT), ..wanted },
             first: self.status.first,
             head: self.status.head,
@@ -93,43 +93,64 @@ impl Search {
     /// have a wanted post, or `None` to end the search.
     ///
     /// # Errors
-    /// [`QueryError::Storage`] if `next` fails or returns something that is not a block.
+    /// [`QueryError::Storage`] if `next` fails or returns something that is not a block. [`QueryError::NotFound`] if the
+    /// start lies behind the end of its batch.
     pub fn posts<E: Display>(
         &self,
         mut next: impl FnMut(BlockId, usize) -> Result<Option<StoredBlock>, E>,
     ) -> Result<Vec<(BlockId, FoundPost)>, QueryError> {
-        let SearchCriteria { num, include_start, reverse, ref senders, .. } = self.wanted;
+        let SearchCriteria { num, reverse, .. } = self.wanted;
         let end = if reverse { self.head } else { self.first };
-        let mut id = self.start.map_or(end, |(block, _)| block);
+        let mut id = self.start.map_or(end, |start| start.block);
         let mut found = Vec::new();
         for _ in 0..MAX_CONTENT_BLOCKS {
             if found.len() >= num || id < self.first || id > self.head {
                 break;
             }
             let Some((at, block)) = next(id, found.len()).map_err(storage)? else { break };
-            let start = self.start.filter(|(block, _)| *block == at);
-            let mut posts = posts(&block).map_err(storage)?;
-            posts.retain(|post| {
-                let due = start.is_none_or(|(_, place)| match post.place.cmp(&place) {
-                    std::cmp::Ordering::Equal => include_start,
-                    order => order.is_lt() == reverse,
-                });
-                due && (senders.is_empty() || senders.contains(&post.sender))
-            });
-            if reverse {
-                posts.reverse();
-            }
-            for post in posts {
-                if found.len() >= num {
-                    break;
-                }
-                // Posts for others count, too. Otherwise a member who can read none would search the
-                // whole ledger for each page.
-                found.push((at, post.read(&self.opener, at).map_err(storage)?));
-            }
+            self.collect(at, transactions(&block).map_err(storage)?, &mut found)?;
             id = if reverse { BlockId(at.0 - 1) } else { at.next() };
         }
         Ok(found)
+    }
+
+    /// Adds the wanted posts among the trxs of a block, until there are enough. It decrypts no others.
+    fn collect(
+        &self,
+        block: BlockId,
+        mut trxs: Vec<StoredTrx<'_>>,
+        found: &mut Vec<(BlockId, FoundPost)>,
+    ) -> Result<(), QueryError> {
+        let SearchCriteria { num, include_start, reverse, ref senders, .. } = self.wanted;
+        let mut places = 0..usize::MAX;
+        if let Some(Location { trx, index, .. }) = self.start.filter(|start| start.block == block) {
+            let trx = trxs.get(trx).filter(|trx| index < trx.count);
+            let place = trx.ok_or(QueryError::NotFound("trx"))?.place + index;
+            if reverse {
+                places.end = place + usize::from(include_start);
+            } else {
+                places.start = place + usize::from(!include_start);
+            }
+        }
+        trxs.retain(|trx| {
+            let is_due = trx.place < places.end && trx.place + trx.count > places.start;
+            is_due && (senders.is_empty() || senders.contains(&trx.sender))
+        });
+        if reverse {
+            trxs.reverse();
+        }
+        let posts = trxs.iter().flat_map(|trx| {
+            let mut posts = trx.posts();
+            if reverse {
+                posts.reverse();
+            }
+            posts
+        });
+        // Posts for others count, too. Otherwise a member who can read none would search the whole ledger for each page.
+        for post in posts.filter(|post| places.contains(&post.place)).take(num - found.len()) {
+            found.push((block, post.read(&self.opener, block).map_err(storage)?));
+        }
+        Ok(())
     }
 
     /// Like [`Search::posts`], but without an index: reads block after block from a journal.

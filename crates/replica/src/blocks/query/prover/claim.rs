@@ -18,6 +18,7 @@ use quorate_ledger::receipt::Receipt;
 use quorate_ledger::sealed;
 use quorate_ledger::state::entry::{Discloser, Version};
 use quorate_ledger::state::{SYSTEM, State, StateTree, check_write};
+use quorate_ledger::stored;
 use quorate_ledger::trx::read_map_writes;
 
 use super::super::{BlockLedger, block_bytes, certificate, storage};
@@ -137,9 +138,9 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     }
 
     fn material_of_trx(&self, id: TrxId) -> Result<(BlockHeader, Material), ProveError> {
-        let found = match self.place(id) {
+        let found = match self.block_of(id) {
             Err(QueryError::NotFound(_)) => return Err(ProveError::NoTrx),
-            place => place?.0,
+            found => found?,
         };
         let block = block_bytes(self.journal, self.head()?, found).map_err(lacking(found))?;
         let certificate = certificate(self.journal, found).map_err(lacking(found))?;
@@ -172,7 +173,7 @@ impl Material {
         Ok(match self {
             Self::Block => (Claim::Block, None),
             Self::Trx { id, block, certificate } => {
-                let block = Block::from_bytes(&block).map_err(storage)?;
+                let block = stored::block(&block).map_err(storage)?;
                 let claim = if block.header.format().has_history() {
                     item(&block, id, secrets).map(|item| Claim::Item(Box::new(item)))
                 } else {
