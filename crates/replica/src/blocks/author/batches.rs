@@ -2,7 +2,6 @@
 
 use prost::Message as _;
 use quorate_crypto::cipher::COMMITTED_OVERHEAD;
-use quorate_crypto::limits::MAX_RECIPIENTS;
 use quorate_ledger::batch::{BatchDraft, BatchError, BatchTag, MAX_BATCH_ITEMS};
 use quorate_ledger::ids::{Day, TrxId};
 use quorate_ledger::keyring::Generations as _;
@@ -13,9 +12,6 @@ use super::Author;
 use crate::blocks::api::CommandError;
 use crate::executor::{CheckedTrx, Refusal};
 use crate::limits::{BATCH_BYTES, MAX_BATCH_WRITES};
-
-/// More bytes than an age file adds to a post, for any number of readers.
-const AGE_OVERHEAD: usize = 98 * MAX_RECIPIENTS + 1024;
 
 /// Reads only how many writes a `MapWriteBatch` has.
 #[derive(prost::Message)]
@@ -44,7 +40,7 @@ impl Author {
 
     /// Seals and signs posts or writes to maps, in as many batches as they need. A block keeps the order of those that it
     /// takes. `readers` are those of [`Self::draft`]. With an idempotency `key`, the same payloads get the same
-    /// [ids](CheckedTrx::item_ids) at any time.
+    /// [ids](CheckedTrx::item_ids) at any time. But the number of readers can move the cuts between a private group's posts.
     ///
     /// # Errors
     /// As [`Self::draft`].
@@ -63,8 +59,6 @@ impl Author {
         let files = self.is_private(kind).then(|| plain.clone().map(encrypt).collect());
         let files: Option<Vec<_>> = files.transpose()?;
         let size = |(index, payload): (usize, &[u8])| match &files {
-            // The cuts make the ids, so they must not depend on who reads the group today.
-            Some(_) if key.is_some() => (payload.len() + AGE_OVERHEAD, 0),
             Some(files) => (files[index].len(), 0),
             None if kind == TrxType::Post => (payload.len() + COMMITTED_OVERHEAD, 0),
             None => {

@@ -6,6 +6,7 @@ mod committee;
 mod door;
 mod dropping;
 mod earlier_ids;
+mod envelopes;
 mod formats;
 mod fresh;
 mod generations;

@@ -13,6 +13,7 @@ use quorate_ledger::view::Protocol;
 use super::*;
 use crate::executor::committee::Roster;
 
+mod batches;
 mod chains;
 mod gate;
 mod members;

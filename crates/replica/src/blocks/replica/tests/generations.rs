@@ -26,11 +26,11 @@ fn admit(index: usize, role: Role) -> Act {
     Act::Admit(Member::new(own.member.public(), own.encrypt.public(), role, name))
 }
 
-fn remove(index: usize) -> Act {
+pub(super) fn remove(index: usize) -> Act {
     Act::Remove(member(index as u64).public().address())
 }
 
-fn ring(net: &Net, index: usize) -> KeyRing {
+pub(super) fn ring(net: &Net, index: usize) -> KeyRing {
     net.nodes[index].driver().replica().author().key_ring()
 }
 
@@ -74,13 +74,13 @@ fn propose(net: &mut Net, acts: Vec<Act>) -> Proposal {
     proposal
 }
 
-fn rotate(net: &mut Net, acts: Vec<Act>) {
+pub(super) fn rotate(net: &mut Net, acts: Vec<Act>) {
     let acts = with_key(net, acts);
     propose(net, acts);
 }
 
 /// A closed group on generation 1. The first `n` of its `size` members are partners and order it.
-fn closed(protocol: Protocol, size: usize, n: usize, seed: u64) -> Net {
+pub(super) fn closed(protocol: Protocol, size: usize, n: usize, seed: u64) -> Net {
     let mut net = Net::with_history(protocol, size, n, seed);
     let role = |index| if index < n { Role::Partner } else { Role::Writer };
     let members = (0..size).map(|index| admit(index, role(index)));
