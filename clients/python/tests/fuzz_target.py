@@ -10,7 +10,7 @@ import zlib
 from functools import cache
 from pathlib import Path
 
-from quorate import VerificationFailed
+from quorate import VerificationFailed, check_proof
 from quorate._options import demanding, trust_in
 from quorate.verify.anchor import read_anchor
 from quorate.verify.block import Certificate, Header, read_block, read_certificate, read_receipt, read_writes
@@ -142,6 +142,9 @@ def proof(data):
         return
     if facts["claim"] in ("values", "map"):
         agree(found.claim.values, facts["entries"])
+    if (item := found.claim.item) and item.trx.id == facts.get("trx_id"):
+        assert (item.trx.sender, item.status) == (facts["sender"], facts["result"] and facts["result"]["status"])
+        assert None in (item.content, facts.get("content")) or item.content == binary(facts, "content")
     if past and facts["claim"] == "past" and past.at.id == facts["at"]:
         agree(past.values, facts["entries"])
         assert not (past.is_whole and facts["whole"] and past.map == facts["map"]) or len(past.values) == len(
@@ -183,6 +186,21 @@ def streamed_writes(data):
 def streamed(field):
     """A part of an event `block` of format 5."""
     return binary(json.loads(Path(__file__).with_name("streamed_block.json").read_text()), field)
+
+
+def block_with_batches(data):
+    golden = binary(vectors("batches")["block"]["file"], "block")
+    keys = Keyring(bytes.fromhex(vectors("batches")["cipher_key"]))
+    assert read_items(data, keys)[0].hash != read_items(golden, keys)[0].hash or data == golden
+
+
+def member_receipt(data):
+    golden = vectors("batches")
+    file = golden["block"]["file"] | {"kind": "quorate.receipt.v1", "receipt": base64.b64encode(data).decode()}
+    proved = check_proof(file, golden["seed"])
+    true = next(one for one in golden["block"]["items"] if one["trx_id"] == proved.receipt.trx_id)
+    assert (proved.receipt.sender, proved.receipt.status) == (true["sender"], true["result"]["status"])
+    assert not proved.post or proved.post.data.hex() == true["payload"]
 
 
 def anchor(data):
@@ -237,6 +255,8 @@ CASES = [
     (anchor, [proof_cases()[0]["anchor"].encode()]),
     (checkpoint, [vectors("cosignatures")["cases"][0]["checkpoint"].encode()]),
     (dealer_log, [first_dealer_log()]),
+    (block_with_batches, [binary(vectors("batches")["block"]["file"], "block")]),
+    (member_receipt, [bytes.fromhex(item["receipt"]) for item in vectors("batches")["block"]["items"]]),
 ]
 
 

@@ -1,6 +1,6 @@
 """A client for quorate that verifies a node's answers down to the group's seed or an anchor."""
 
-from ._writes import PendingPost
+from ._posts import PendingPost
 from .client import Client
 from .errors import (
     ClientClosed,

@@ -8,11 +8,12 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 from uuid import UUID
+from weakref import WeakValueDictionary
 
 from ._block_stream import BlockStream, events_of, in_batches
 from ._changes import old_step
 from ._committees import Committees
-from ._http import Http, Query
+from ._http import Http, Query, may_pass
 from ._keys import GroupKeys
 from ._ledger import E, Frame, Ledger, Meanwhile, Step
 from ._members import Members
@@ -20,11 +21,13 @@ from ._position import Position
 from ._proved import post_of, receipt_of, values_of
 from ._prover import UPGRADE, Prover
 from ._sent import added_to, check_writes, read_sum
+from ._shared import Found, SharedProofs
 from .errors import InvalidInput, MissingHistory, NodeError, NotFinal, StaleAnswer
 from .results import Post, Receipt, Value
 from .signer import Signer
 from .verify.anchor import Anchor, Kind
 from .verify.basis import Basis, weaknesses
+from .verify.batch import batch_and_index
 from .verify.block import (
     FORMAT_WITH_HISTORY,
     Certificate,
@@ -35,7 +38,7 @@ from .verify.block import (
     read_receipt,
 )
 from .verify.claim import Claim, opened
-from .verify.codec import binary, member, require
+from .verify.codec import binary, from_base64url, member, require
 from .verify.hashes import hash_fields
 from .verify.items import Item, read_items, read_records
 from .verify.keyring import Keyring
@@ -72,6 +75,10 @@ class BlockLedger(Ledger):
         self.keys = GroupKeys(http, self.path, self.trust.keys, lambda map, key: self.system_value(map, key)[0])
         self.members = Members(self.system_value)
         self._prover: Prover | None = None
+        self._member: bytes | None = None
+        """The key of the node's member, once the client has asked for it. Empty if the node does not tell."""
+        self._shared = WeakValueDictionary[str, SharedProofs]()
+        """By id, the batches for which calls of this client wait."""
         self._begin([anchor for anchor in (trust.anchor, self.seen.anchor) if anchor])
 
     def _begin(self, anchors: list[Anchor]) -> None:
@@ -123,6 +130,32 @@ class BlockLedger(Ledger):
             if view >= len(self._committees.views):
                 self._committees.fetch()
         return bool(self.prover())
+
+    def takes_batches(self) -> bool:
+        """Whether the client knows by now that the group has block format 5."""
+        return bool(self._prover and _needs_proofs(self._prover.anchor))
+
+    def sender(self) -> bytes:
+        """The key that signs what this client sends. Without a signer it is the node's word, and may be empty."""
+        if self.signer:
+            return self.signer.public
+        if (known := self._member) is None:
+            try:
+                known = from_base64url(member(self.http.get(self.path), "user_pubkey", str), "the node's key")
+            except NodeError as error:
+                if may_pass(error):
+                    raise
+                known = b""
+            self._member = known
+        return known
+
+    def forget_sender(self) -> None:
+        self._member = None
+
+    def share(self, batch: str, payloads: Sequence[bytes]) -> SharedProofs:
+        """The items of this batch share their proofs while the caller keeps the result."""
+        self._shared[batch] = proofs = SharedProofs(payloads, self.trust.keys)
+        return proofs
 
     @property
     def is_private(self) -> bool:
@@ -318,7 +351,24 @@ class BlockLedger(Ledger):
                 raise
             raise MissingHistory(error.message, error.hint) from None
 
-    def _receipt(self, trx_id: str) -> tuple[Receipt, Item]:
+    def is_known(self, trx_id: str) -> bool:
+        """The node's word that a transaction waits or is final."""
+        return self._status(trx_id) != "Unknown"
+
+    def _status(self, trx_id: str) -> str:
+        return member(self.http.get(f"{self.path}/app/tx", {"transaction_id": trx_id}), "status", str)
+
+    def _proof_of(self, trx_id: str) -> Found:
+        try:
+            proof, at = self.proof({"trx_id": trx_id})
+        except NodeError as error:
+            if error.code != "not_found":
+                raise
+            return None
+        require(proof.claim.item and proof.claim.item.trx.id == trx_id, "the receipt is of another transaction")
+        return proof, at
+
+    def _receipt(self, trx_id: str) -> tuple[Receipt, Item] | None:
         if not self.prover():
             encoded = member(self.http.get(f"{self.path}/receipt/{trx_id}"), "encoded", str)
             if not _has_history(data := binary({"encoded": encoded}, "encoded")):
@@ -330,11 +380,16 @@ class BlockLedger(Ledger):
                     trx_id, at.block, str(at), found.header.time, trx.sender, found.status, file, basis=basis
                 )
                 return receipt, Item(trx, found.status, self.trust.cipher)
-        proof, at = self.proof({"trx_id": trx_id})
-        item = proof.claim.item
-        require(item and item.trx.id == trx_id, "the receipt is of another transaction")
-        assert item
-        return receipt_of(proof, item, at), item
+        place = batch_and_index(trx_id)
+        if place and (shared := self._shared.get(place[0])):
+            proved = shared.proof(place[1], lambda: self._proof_of(trx_id))
+        else:
+            proved = self._proof_of(trx_id)
+        if not proved:
+            return None
+        proof, at = proved
+        assert proof.claim.item
+        return receipt_of(proof, proof.claim.item, at), proof.claim.item
 
     def final(self, trx_id: str, once: bool = False, meanwhile: Meanwhile = None) -> tuple[Receipt, Item]:
         """Waits until a transaction is in a certified block, or asks once. `meanwhile` runs while none has it."""
@@ -343,7 +398,8 @@ class BlockLedger(Ledger):
         def look() -> tuple[Receipt, Item] | None:
             nonlocal is_first
             try:
-                return self._receipt(trx_id)
+                if found := self._receipt(trx_id):
+                    return found
             except NodeError as error:
                 if error.code != "not_found":
                     raise
@@ -380,7 +436,7 @@ class BlockLedger(Ledger):
         is_open = check_writes(item, writes, self.is_hidden)
         if receipt.status is None and any(write.is_conditional for write in writes):
             self._no_results()
-            status = member(self.http.get(f"{self.path}/app/tx", {"transaction_id": trx_id}), "status", str)
+            status = self._status(trx_id)
             return replace(receipt, status="done" if status == "Committed" else "condition_failed", verified=False)
         if not is_open:
             self.unverifiable(

@@ -9,7 +9,7 @@ from ._http import Http, may_pass
 from .errors import NodeError
 from .verify.codec import member, require
 from .verify.keyring import KeyMissing, Keyring
-from .verify.state import commitment
+from .verify.seal import commitment
 
 T = TypeVar("T")
 

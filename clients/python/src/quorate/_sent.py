@@ -4,14 +4,15 @@ import re
 import secrets
 import time
 from base64 import b64encode
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from .signer import Signer
 from .verify.age import seal_file
-from .verify.codec import require
-from .verify.hashes import sha256
+from .verify.batch import ENVELOPE, NEVER, Batch, ItemKeys
+from .verify.codec import require, with_length
+from .verify.hashes import merkle_root, sha256
 from .verify.items import Item
 from .verify.maps import MapWrite, encode_writes, open_value, seal_for_readers, seal_value, writes_of
 from .verify.proto import field
@@ -85,11 +86,30 @@ def signed_request(
     fields: dict[int, bytes | int] = {1: trx_id.encode(), 2: kind, 3: group.encode(), 4: data, 5: now}
     fields |= {6: VERSION.encode(), 10: signer.key.encode()}
     signature = signer.sign(sha256(b"".join(field(number, value) for number, value in fields.items() if value)))
+    return _body(signer, trx_id, kind, data, now, VERSION, signature)
+
+
+def signed_batch(
+    signer: Signer, group: str, kind: int, tag: bytes, payloads: Sequence[bytes], generation: int, key: bytes
+) -> dict[str, str]:
+    """As `signed_request`, with the envelope of a batch."""
+    nonce = secrets.token_bytes(16)
+    items = ItemKeys.derive(key, signer.public, nonce).seal(payloads)
+    names = signer.public, generation, nonce, tag, NEVER
+    batch = Batch(group, kind, *names, time.time_ns(), 0, len(items), merkle_root(items))
+    signature = signer.sign(batch.digest)
+    data = bytes(batch) + signature + len(items).to_bytes(4) + b"".join(map(with_length, items))
+    return _body(signer, batch.id, kind, data, batch.time, ENVELOPE, signature)
+
+
+def _body(
+    signer: Signer, trx_id: str, kind: int, data: bytes, now: int, version: str, signature: bytes
+) -> dict[str, str]:
     return {
         "trx_id": trx_id,
         "data": b64encode(data).decode(),
         "timestamp": str(now),
-        "version": VERSION,
+        "version": version,
         "sender_pubkey": signer.key,
         "sender_sign": b64encode(signature).decode(),
     } | ({"type": "MAP_WRITE"} if kind == MAP_WRITE else {})

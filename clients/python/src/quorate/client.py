@@ -9,8 +9,8 @@ from ._http import Http
 from ._ledger import Ledger
 from ._options import Demands, demanding, is_service, trust_in
 from ._position import Position
+from ._posts import PostKeys
 from ._service import ServiceLedger
-from ._writes import PostKeys
 from .errors import InvalidInput, NodeError, NotAdmitted
 from .group import Group
 from .signer import Signer

@@ -7,31 +7,34 @@ from contextlib import closing
 from datetime import datetime
 from typing import Any, Literal, overload
 
-from . import _writes
+from . import _posts, _writes
 from ._arguments import given_bytes, given_map, given_write
 from ._blocks import BlockLedger
+from ._collector import Collector
 from ._export import exported
 from ._follow import steps
 from ._history import changes_of
 from ._ledger import Ledger, Step
 from ._listing import listed
+from ._many import ManyPosts
 from ._past import Moment, proved_at, value_at, with_proofs
 from ._position import Position, given_anchor
-from ._writes import PendingPost, PostKeys, Request, waiting
+from ._posts import PendingPost, PostKeys
+from ._request import Request, waiting
 from .errors import InvalidInput, StaleAnswer, Unverifiable
 from .governance import Governance
 from .results import ANY, Anything, Change, Post, Progress, Receipt, Value, Write
 from .rules import Rules
-from .verify.trx import POST
+from .verify.trx import MAP_WRITE, POST
 
 _SYSTEM_MAPS = ("quorate.", "public:quorate.", "public:ccf.")
 
 
-def _json(content: Mapping[str, Any]) -> bytes:
+def _json(content: Mapping[str, Any], name: str = "the post") -> bytes:
     try:
         return json.dumps({**content}, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
     except (TypeError, ValueError) as error:
-        raise InvalidInput(f"the post is not a JSON object: {error}", "pass a dict of JSON values") from None
+        raise InvalidInput(f"{name} is not a JSON object: {error}", "pass a dict of JSON values") from None
 
 
 class Group:
@@ -43,6 +46,9 @@ class Group:
     def __init__(self, ledger: Ledger, seed: str, post_keys: PostKeys) -> None:
         self._ledger = ledger
         self._post_keys = post_keys
+        self._collectors: dict[int, Collector] = {}
+        if isinstance(ledger, BlockLedger):
+            self._collectors = {kind: Collector(ledger, kind) for kind in (POST, MAP_WRITE)}
         self.id = ledger.trust.group
         self.name = ledger.trust.seed.name if ledger.trust.seed else ""
         # An invitation is a seed with a further secret.
@@ -73,13 +79,25 @@ class Group:
         """
         ledger, data, request = self._for_posts(), _json(content), Request(self._ledger, idempotency_key)
         with request.call():
-            return _writes.submit(ledger, request, data, self._post_keys).wait()
+            return _posts.submit(ledger, request, data, self._post_keys, self._collectors[POST]).wait()
 
     def submit(self, content: Mapping[str, Any], *, idempotency_key: str | None = None) -> PendingPost:
         """As `post`, without waiting for the block."""
         ledger, data, request = self._for_posts(), _json(content), Request(self._ledger, idempotency_key)
         with request.call():
-            return _writes.submit(ledger, request, data, self._post_keys)
+            return _posts.submit(ledger, request, data, self._post_keys, self._collectors[POST])
+
+    def post_many(self, contents: Iterable[Mapping[str, Any]], *, idempotency_key: str | None = None) -> list[Receipt]:
+        """Posts JSON objects with few requests, waits until all are final, and returns their receipts in order.
+
+        After an error some may be final. A repetition with the same contents and the error's `idempotency_key`, at the
+        same node, posts only the others. Each request and each receipt has the client's timeout.
+        """
+        ledger = self._for_posts()
+        if isinstance(contents, Mapping | str | bytes) or not isinstance(contents, Iterable):
+            raise InvalidInput(f"the posts are of type {type(contents).__name__}", "pass a list of dicts")
+        posts = [_json(content, f"post {index}") for index, content in enumerate(contents)]
+        return ManyPosts(ledger, idempotency_key, self._post_keys).post(posts)
 
     def get_post(self, trx_id: str) -> Post:
         """Reads a final post. Its position is the end of its block.
@@ -223,7 +241,8 @@ class Group:
         if not asked:
             raise InvalidInput("the list of writes is empty", "pass at least one Write")
         with request.call():
-            return _writes.write(request, asked, any(write.expected_version is not ANY for write in given))
+            names_versions = any(write.expected_version is not ANY for write in given)
+            return _writes.write(request, asked, names_versions, self._collectors.get(MAP_WRITE))
 
     @overload
     def follow(

@@ -20,6 +20,10 @@ _CHUNK = _PLAIN_CHUNK + 16
 _BECH32 = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
 
 
+def is_file(data: bytes) -> bool:
+    return data.startswith(_INTRO)
+
+
 def _derive(file_key: bytes, salt: bytes, purpose: bytes) -> bytes:
     """HKDF-SHA-256, of which one block is enough."""
     return hmac.digest(hmac.digest(salt, file_key, "sha256"), purpose + b"\1", "sha256")

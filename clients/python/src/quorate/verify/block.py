@@ -87,6 +87,8 @@ def read_votes(reader: Reader) -> Votes:
 class Certificate:
     def __init__(self, reader: Reader) -> None:
         self.view, self.id, self.hash = reader.number(8), reader.number(8), reader.digest()
+        is_takeover = reader.version == FORMAT_WITH_HISTORY and reader.tag("a certificate", 0, 1)
+        require(not is_takeover, f"the owners have certified block {self.id}, which only a proof of format 5 can show")
         self.votes = read_votes(reader)
         self.producer_sign = reader.raw(SIGNATURE)
 

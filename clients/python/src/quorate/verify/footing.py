@@ -11,8 +11,8 @@ from .codec import Reader, from_base64url, require
 from .hashes import Frontier, hash_in, path_root
 from .keys import SIGNATURE, key_signed
 from .link import Link, Signatures, read_signatures, require_may_end
+from .seal import commitment
 from .seed import PROTOCOLS, Seed
-from .state import commitment
 from .trust import Trust
 from .view import View, read_summary, read_view, require_passes
 from .views import GENESIS, first_view, unchecked_seed

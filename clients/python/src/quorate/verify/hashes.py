@@ -30,12 +30,23 @@ def mac(key: bytes, label: str, *parts: bytes) -> bytes:
     return hmac.digest(key, label.encode() + b"\0" + b"".join(parts), "sha256")
 
 
+class Tree:
+    """All nodes of a tree."""
+
+    def __init__(self, leaves: Sequence[bytes]) -> None:
+        self._levels = [[sha256(b"\0" + leaf) for leaf in leaves] or [sha256(b"")]]
+        while len(level := self._levels[-1]) > 1:
+            above = [sha256(b"\1" + level[at] + level[at + 1]) for at in range(0, len(level) - 1, 2)]
+            self._levels.append(above + level[2 * len(above) :])
+        self.root = level[0]
+
+    def path(self, index: int) -> list[bytes]:
+        siblings = ((level, index >> height ^ 1) for height, level in enumerate(self._levels))
+        return [level[at] for level, at in siblings if at < len(level)]
+
+
 def merkle_root(leaves: Sequence[bytes]) -> bytes:
-    level = [sha256(b"\0" + leaf) for leaf in leaves] or [sha256(b"")]
-    while len(level) > 1:
-        above = [sha256(b"\1" + level[at] + level[at + 1]) for at in range(0, len(level) - 1, 2)]
-        level = above + level[2 * len(above) :]
-    return level[0]
+    return Tree(leaves).root
 
 
 def path_root(leaf: bytes, index: int, count: int, path: Sequence[bytes]) -> bytes | None:

@@ -1,28 +1,46 @@
-"""The transactions of a block of format 5, with their results and what they have written."""
+"""The items of a block of format 5, single or in batches, with their results and what they have written."""
 
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import pairwise
+from typing import NamedTuple
 
 from .age import open_file
+from .batch import ENVELOPE, Batch, read_stored
 from .block import ZEROS, Breach, Header, Status, read_result, reader_with_history, refusal_in
 from .codec import Reader, require
 from .hashes import mac, merkle_root, path_root, sha256
 from .keyring import Keyring
 from .maps import FOR_READERS, MapWrite, is_encrypted, open_for_readers, open_value, own_writes, read_writes_in
 from .rules import Refusal, refusal_among
+from .seal import unseal
 from .state import RECORD, Record, Stored, read_record
-from .trx import MAP_WRITE, PARALLEL, POST, Trx, decrypt
+from .trx import MAP_WRITE, PARALLEL, POST, Trx, TrxFields, decrypt
 
 _SALT = 16
 _DONE = b"\0"
+_SINGLE, _BATCH = 0, 1
+_UUID_VERSION_AT = 14
+
+
+class Shown(NamedTuple):
+    """The parts of the claim of a batch's item that also hold for its siblings."""
+
+    leaf: bytes
+    """The fields before the item."""
+    run: bytes
+    """The run, with its index and path."""
+    indices: range
+    """The batch's items in that run."""
+    length: int
+    """Bytes of the whole claim."""
 
 
 @dataclass(frozen=True)
 class Item:
-    """A signed transaction of a block of any format."""
+    """A signed transaction of a block of any format, or an item of a signed batch."""
 
-    trx: Trx
+    trx: TrxFields
     status: Status | None
     cipher: bytes = field(repr=False)
     disclosed: bytes | None = None
@@ -37,6 +55,8 @@ class Item:
     breach: Breach | None = None
     place: int | None = None
     """Its place in the block, if it is from a proof of format 5."""
+    batch: Batch | None = None
+    shown: Shown | None = field(default=None, repr=False)
 
     @cached_property
     def content(self) -> bytes | None:
@@ -90,33 +110,80 @@ def _disclosed(trx: Trx, content: bytes, status: Status, parts: list[bytes], key
     if plain not in (signed := [one for _, one in keys.plaintexts(trx.data)]):
         keys.missing("the transaction has another content than the group's keys open")
         require(not signed, "the transaction has another content")
+    return Item(trx, status, cipher, plain, _opened_files(trx, plain, file_keys))
+
+
+def _opened_files(trx: TrxFields, plain: bytes, file_keys: list[bytes]) -> dict[tuple[str, bytes, bytes], bytes]:
     writes = read_writes_in(plain) if file_keys and trx.type == MAP_WRITE else []
     files = [(one.map, one.key, one.value) for one in writes if is_encrypted(one.map) and one.value]
     files = [file for file in files if file[2].startswith(FOR_READERS)]
     require(len(file_keys) <= len(files), "a disclosed key opens no value of the transaction")
-    opened = {file: open_for_readers(key, *file) for key, file in zip(file_keys, files, strict=False) if key}
-    return Item(trx, status, cipher, plain, opened)
+    return {file: open_for_readers(key, *file) for key, file in zip(file_keys, files, strict=False) if key}
 
 
-def read_item(reader: Reader, header: Header, keys: Keyring) -> Item:
-    """Reads the claim that a block has a transaction."""
-    index, leaf, path = reader.number(4), reader.string(), reader.many(reader.digest)
-    require(path_root(leaf, index, header.trx_count, path) == header.trx_root, "the transaction is not in the block")
-    fields = Reader(leaf, "the transaction")
-    _, place, trx, content = fields.tag("a transaction", 0), fields.number(4), Trx(fields.string()), fields.digest()
-    fields.finish()
+def _disclosed_in(batch: Batch, index: int, stored: bytes, status: Status, parts: list[bytes], keys: Keyring) -> Item:
+    trx, (key, *file_keys) = batch.fields(index, stored), parts or [b""]
+    if batch.has_file(stored) and not file_keys:
+        plain = open_file(stored, key) if key else None
+    else:
+        # Producers do not open posts, so a sender can seal one under a key that no member derives.
+        derived = own.of(index) if (own := batch.keys(keys)) else key
+        plain = unseal(derived, stored)
+        require(not key or (key == derived and plain is not None), "the disclosed key does not open the item")
+    opened = _opened_files(trx, plain or b"", file_keys)
+    return Item(trx, status, keys.first, plain, opened, is_closed=plain is None, batch=batch)
+
+
+def _read_single(reader: Reader, header: Header) -> tuple[Trx, bytes]:
+    """A transaction, and the hash of its content."""
+    trx, content = Trx(reader.string()), reader.digest()
+    is_reserved = trx.version == ENVELOPE.encode() or trx.id[_UUID_VERSION_AT:].startswith("8")
+    require(not is_reserved, "a single transaction has the version or the id of a batch")
     trx.check(header.group, header.format)
-    reader.require(
-        (reader.number(2), reader.string(), reader.number(4)) == (0, b"", 0), "a single transaction has an item"
-    )
+    return trx, content
+
+
+def read_item(reader: Reader, header: Header, keys: Keyring, *, may_disclose: bool = True) -> Item:
+    """Reads the claim that a block has an item."""
+    start = reader.at
+    position, leaf, path = reader.number(4), reader.string(), reader.many(reader.digest)
+    holds = path_root(leaf, position, header.trx_count, path) == header.trx_root
+    require(holds, "the transaction is not in the block")
+    before, fields = reader.since(start), Reader(leaf, "the transaction")
+    kind, first_place = fields.tag("a transaction", _SINGLE, _BATCH), fields.number(4)
+    signed = Batch.read(fields, header.group) if kind == _BATCH else _read_single(fields, header)
+    fields.finish()
+    index, stored, path = reader.number(2), read_stored(reader), reader.many(reader.digest)
+    if isinstance(signed, Batch):
+        count = signed.count
+        require(path_root(stored, index, count, path) == signed.root, "the item is not in its batch")
+    else:
+        count = 1
+        reader.require((index, stored, path) == (0, b"", []), "a single transaction has an item")
+    require(first_place + count <= header.items, "the transaction has a place beyond the block's items")
+    run_start, place = reader.at, first_place + index
+    status, result, places = _read_run(reader, header)
+    require(place in places, "the result is not that of the block")
+    run, parts = reader.since(run_start), reader.many(reader.string)
+    reader.require(may_disclose or not parts, "it discloses a key")
+    if isinstance(signed, Batch):
+        indices = range(max(places.start - first_place, 0), min(places.stop - first_place, count))
+        shown = Shown(before, run, indices, reader.at - start)
+        item = replace(_disclosed_in(signed, index, stored, status, parts, keys), shown=shown)
+    else:
+        item = _disclosed(*signed, status, parts, keys)
+    reason, breach = refusal_in(result)
+    return replace(item, may_be_disclosed=may_disclose, reason=reason, breach=breach, place=place)
+
+
+def _read_run(reader: Reader, header: Header) -> tuple[Status, bytes, range]:
+    """A result, and the places that have it."""
     index, start = reader.number(4), reader.at
     _salt, first, last, (status, result) = reader.raw(_SALT), reader.number(4), reader.number(4), read_result(reader)
     run = reader.since(start)
     holds = path_root(run, index, header.runs, reader.many(reader.digest)) == header.result_root
-    require(holds and first <= place <= last, "the result is not that of the block")
-    item = _disclosed(trx, content, status, reader.many(reader.string), keys)
-    reason, breach = refusal_in(result)
-    return replace(item, may_be_disclosed=True, reason=reason, breach=breach, place=place)
+    require(holds, "the result is not that of the block")
+    return status, result, range(first, last + 1)
 
 
 def _runs(secret: bytes, items: int, failed: dict[int, bytes]) -> list[bytes]:
@@ -141,29 +208,53 @@ def _opened(trx: Trx, status: Status, secret: bytes, place: int, content: bytes,
     return Item(trx, status, keys.first, is_closed=True)
 
 
+def _opened_batch(batch: Batch, stored: list[bytes], statuses: list[Status], keys: Keyring) -> list[Item]:
+    """A post that the derived key does not open stays closed: producers have not looked at it."""
+    own = None if all(map(batch.has_file, stored)) else batch.keys(keys)
+    plain = (unseal(own.of(index), one) if own else None for index, one in enumerate(stored))
+    return [
+        Item(batch.fields(index, stored[index]), statuses[index], keys.first, one, is_closed=one is None, batch=batch)
+        for index, one in enumerate(plain)
+    ]
+
+
+_Entry = tuple[Trx, bytes] | tuple[Batch, list[bytes]]
+"""A single transaction with the hash of its content, or a batch with its stored items."""
+
+
+def _read_entries(reader: Reader, header: Header) -> dict[int, _Entry]:
+    """The transactions of a block, by the place of their first items."""
+    leaves, entries, place = [], dict[int, _Entry](), 0
+    for _ in range(reader.number(4)):
+        kind, start = reader.tag("a transaction", _SINGLE, _BATCH), reader.at
+        signed = Batch.read(reader, header.group) if kind == _BATCH else _read_single(reader, header)
+        leaves.append(bytes([kind]) + place.to_bytes(4) + reader.since(start))
+        entries[place] = (signed, signed.read_items(reader)) if isinstance(signed, Batch) else signed
+        place += signed.count if isinstance(signed, Batch) else 1
+    holds = (len(leaves), place) == (header.trx_count, header.items) and merkle_root(leaves) == header.trx_root
+    require(holds, "the block's transactions are not those of its header")
+    return entries
+
+
 def read_items(data: bytes, keys: Keyring) -> tuple[Header, list[Item]]:
-    """Reads a whole block."""
+    """Reads a whole block. Its items are in the order of their places."""
     reader = reader_with_history(data, "the block")
     header = Header(reader)
-    secret, leaves, trxs = reader.digest(), [], []
-    for place in range(reader.number(4)):
-        reader.tag("a transaction", 0)
-        start = reader.at
-        trxs.append((reader.string(), reader.digest()))
-        leaves.append(b"\0" + place.to_bytes(4) + reader.since(start))
-    holds = len(leaves) == header.trx_count == header.items and merkle_root(leaves) == header.trx_root
-    require(holds, "the block's transactions are not those of its header")
+    secret, entries = reader.digest(), _read_entries(reader, header)
     failed = dict(listed := reader.many(lambda: (reader.number(4), read_result(reader))))
     reader.finish()
     places = [place for place, (status, _) in listed if status != "done" and place < header.items]
     runs = _runs(secret, header.items, {place: failed[place][1] for place in places})
     holds = len(places) == len(listed) and places == sorted(failed) and len(runs) == header.runs
     require(holds and merkle_root(runs) == header.result_root, "the block's results are not those of its header")
-    items = []
-    for place, (encoded, content) in enumerate(trxs):
-        trx = Trx(encoded)
-        trx.check(header.group, header.format)
-        items.append(_opened(trx, failed[place][0] if place in failed else "done", secret, place, content, keys))
+    statuses: list[Status] = [failed[place][0] if place in failed else "done" for place in range(header.items)]
+    items: list[Item] = []
+    for place, entry in entries.items():
+        match entry:
+            case Batch() as batch, list(stored):
+                items += _opened_batch(batch, stored, statuses[place : place + batch.count], keys)
+            case Trx() as trx, bytes(content):
+                items.append(_opened(trx, statuses[place], secret, place, content, keys))
     return header, items
 
 

@@ -16,6 +16,10 @@ from .codec import from_base64url, to_base64url
 SIGNATURE = 65
 """Bytes of a member's signature: R, S, V."""
 
+_REMEMBERED = 256
+"""Signatures whose check is remembered, because the items of a batch and the transactions of a request share one."""
+_LONGEST_NAME = 128
+"""Characters that bound what is remembered. A key has 44, or 87 without compression."""
 _SECP_PRIME = 2**256 - 2**32 - 977
 _SECP_ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
 _ED_PRIME = 2**255 - 19
@@ -74,8 +78,13 @@ def address_of(member: str) -> bytes:
 
 def member_signed(member: str, digest: bytes, signature: bytes) -> bool:
     """Whether a member, named by its key or its Ethereum address, has signed a digest with a low S."""
+    return len(signature) == SIGNATURE and len(member) <= _LONGEST_NAME and _member_signed(member, digest, signature)
+
+
+@lru_cache(maxsize=_REMEMBERED)
+def _member_signed(member: str, digest: bytes, signature: bytes) -> bool:
     r, s = int.from_bytes(signature[:32]), int.from_bytes(signature[32:64])
-    if len(signature) != SIGNATURE or s > _SECP_ORDER // 2:
+    if s > _SECP_ORDER // 2:
         return False
     try:
         if member.lower().startswith("0x"):
@@ -96,6 +105,7 @@ def _parity(key: ec.EllipticCurvePublicKey, digest: bytes, r: int, s: int) -> in
     return int(not _sum(even.x, even.y, offset.public_key().public_numbers()).startswith(wanted))
 
 
+@lru_cache(maxsize=_REMEMBERED)
 def key_signed(key: bytes, digest: bytes, signature: bytes) -> bool:
     """As `member_signed`, and V recovers the key, as block format 5 demands outside of transactions."""
     r, s = int.from_bytes(signature[:32]), int.from_bytes(signature[32:64])

@@ -10,7 +10,7 @@ from .age import open_file, seal_file
 from .codec import Reader, require
 from .hashes import hash_fields
 from .proto import Payload, field
-from .trx import MAP_WRITE, PARALLEL, Trx, decrypt
+from .trx import MAP_WRITE, PARALLEL, TrxFields, decrypt
 from .version import NO_VERSION, Version
 
 _FOR_GROUP, FOR_READERS = b"\0qv\1", b"\0qv\2"
@@ -109,12 +109,12 @@ def read_writes_in(payload: bytes) -> list[MapWrite]:
     return _entries(Payload(payload))
 
 
-def writes_of(trx: Trx, plain: bytes | None) -> list[MapWrite]:
+def writes_of(trx: TrxFields, plain: bytes | None) -> list[MapWrite]:
     """The writes that a MAP_WRITE transaction asks for, with values as stored. Other types have none."""
     return read_writes_in((plain if trx.type == MAP_WRITE else None) or b"")
 
 
-def own_writes(trx: Trx, plain: bytes | None, *, at_once: bool = False) -> list[MapWrite]:
+def own_writes(trx: TrxFields, plain: bytes | None, *, at_once: bool = False) -> list[MapWrite]:
     """What a transaction writes to the group's maps, if it takes effect. `at_once`: only if it waits for no chain."""
     if trx.type != PARALLEL:
         return writes_of(trx, plain)

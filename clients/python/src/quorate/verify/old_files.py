@@ -1,4 +1,4 @@
-"""The proof files of block formats 1 to 4 and of `cft` groups, checked from a seed or an anchor."""
+"""The proof files with a view chain, and those of `cft` groups, checked from a seed or an anchor."""
 
 from dataclasses import replace
 from typing import Any
@@ -6,10 +6,12 @@ from typing import Any
 from ..errors import VerificationFailed
 from .anchor import Kind
 from .basis import ONE_NODE, OWNER, Basis
-from .block import Row, read_receipt
+from .block import FORMAT_WITH_HISTORY, Certificate, Header, Row, read_receipt, reader_with_history
 from .claim import Claim, opened
 from .codec import binary, member, require
 from .items import Item
+from .keyring import Keyring
+from .member_receipt import MemberReceipt
 from .proof import Proof
 from .service import Entry, check_receipt, fingerprint, hands_over, is_founded
 from .trust import Trust
@@ -21,19 +23,30 @@ WITH_VIEWS = (_VALUE, _RECEIPT)
 _MAX_RECOVERIES = 100
 
 
+def _read_receipt(data: bytes, cipher: bytes, has_history: bool) -> tuple[Header, Certificate, Item]:
+    if not has_history:
+        old = read_receipt(data)
+        return old.header, old.certificate, Item(old.trx, old.status, cipher)
+    reader = reader_with_history(data, "the receipt")
+    receipt = MemberReceipt(reader, Keyring(cipher))
+    reader.finish()
+    return receipt.header, receipt.certificate, receipt.item
+
+
 def read_with_views(file: dict[str, Any], trust: Trust) -> Proof:
     trust.require_no_witnesses()
-    anchor, chain = trust.anchor, read_chain(binary(file, "views"), trust.seed)
+    encoded = binary(file, "proof" if file["kind"] == _VALUE else "receipt")
+    has_history = encoded[:1] == bytes([FORMAT_WITH_HISTORY])
+    anchor, chain = trust.anchor, read_chain(binary(file, "views"), trust.seed, is_whole=has_history)
     views, cipher = chain.views, chain.cipher
     if file["kind"] == _VALUE:
-        value = ValueProof(binary(file, "proof"))
+        value = ValueProof(encoded)
         header, certificate = value.header, value.certificate
         claim = Claim([opened(Row(value.map, value.key, value.value), cipher)])
     else:
-        receipt = read_receipt(binary(file, "receipt"))
-        header, certificate = receipt.header, receipt.certificate
-        claim = Claim(item=Item(receipt.trx, receipt.status, cipher))
-        require(file.get("trx_id") in (None, receipt.trx.id), "the file names another transaction than its receipt")
+        header, certificate, item = _read_receipt(encoded, cipher, has_history)
+        claim = Claim(item=item)
+        require(file.get("trx_id") in (None, item.trx.id), "the file names another transaction than its receipt")
     require(header.group == trust.group, f"block {header.id} belongs to another group")
     require(file.get("group_id") in (None, header.group), "the file names another group than its proof")
     if anchor:

@@ -8,7 +8,7 @@ from .codec import Reader, require, with_length
 from .hashes import mac, sha256
 from .keyring import Keyring
 from .maps import open_for_readers
-from .trx import decrypt
+from .seal import unseal
 from .version import Version
 
 # These spellings are those of the Jellyfish Merkle tree.
@@ -29,10 +29,6 @@ def leaf_hash(key: bytes, value: bytes) -> bytes:
 
 def node_hash(left: bytes, right: bytes) -> bytes:
     return sha256(_NODE + left + right)
-
-
-def commitment(key: bytes) -> bytes:
-    return sha256(b"quorate.key.v5" + key)
 
 
 def count_in(value: bytes | None) -> int:
@@ -70,12 +66,12 @@ class _Entry:
         salt, version, _payer = reader.raw(16), Version.read(reader), reader.raw(20)
         kind, key = reader.tag("an entry", _TOMBSTONE, _PLAIN, _SEALED, _FOR_READERS), self._disclosed
         if kind == _SEALED:
-            generation, committed, text = reader.number(4), reader.digest(), reader.raw(reader.left)
+            generation, sealed = reader.number(4), reader.digest() + reader.raw(reader.left)
             if not key and keys.get(generation):
                 key = mac(keys.get(generation), "value", self.key_hash, salt)
             if not key:
                 keys.missing(f"the node withholds the group's key of generation {generation}")
-            value = decrypt(key, bytes(12) + text) if len(key) == 32 and commitment(key) == committed else None
+            value = unseal(key, sealed)
             require(value is not None or not key, "the disclosed key does not open the value")
             return Stored(self.map, self.key, value, value is None, version)
         rest = reader.raw(reader.left)

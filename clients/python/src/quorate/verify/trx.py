@@ -1,5 +1,7 @@
 """Transactions of `poa` and `bft` groups."""
 
+from dataclasses import dataclass
+
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
@@ -14,15 +16,29 @@ _MAX_BATCH = 64
 _FORMAT_WITH_BATCHES = 4
 
 
-class Trx:
+@dataclass(eq=False)
+class TrxFields:
+    """What a single transaction and an item of a batch both have."""
+
+    id: str
+    type: int
+    group: str
+    data: bytes
+    time: int
+    sender: str
+
+
+class Trx(TrxFields):
+    """A single transaction."""
+
     def __init__(self, encoded: bytes) -> None:
         self._message = message = Message(encoded, "a transaction")
-        self.id = message.text(1)
-        self.type = message.number(2)
-        self.group = message.text(3)
-        self.data = message.data(4)
-        self.time = message.number(5)
-        self.sender = message.text(10)
+        content = message.data(4), message.number(5), message.text(10)
+        super().__init__(message.text(1), message.number(2), message.text(3), *content)
+
+    @property
+    def version(self) -> bytes:
+        return self._message.data(6)
 
     def check(self, group: str, block_format: int) -> None:
         """Checks that the sender has signed the transaction for this group, alone or in a batch."""

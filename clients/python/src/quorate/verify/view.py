@@ -126,7 +126,7 @@ class View:
         return members
 
     def certify(self, header: Header, certificate: Certificate) -> tuple[str, ...]:
-        """As `voters`, for a certificate of formats 1 to 4."""
+        """As `voters`, for a certificate as nodes store it."""
         self.require_own(header)
         same = (certificate.view, certificate.id, certificate.hash) == (header.view, header.id, header.hash)
         require(same, f"block {header.id}: the certificate is of another block")

@@ -12,7 +12,9 @@ from .block import FORMAT_WITH_HISTORY, ZEROS, Certificate, Header, Inclusion
 from .codec import Reader, require, to_base64url, to_text, uuid_bytes
 from .hashes import hash_fields, sha256
 from .joint_key import joint_key
+from .keyring import Keyring
 from .keys import is_view_key, member_signed
+from .member_receipt import MemberReceipt
 from .proto import Message, Payload
 from .seed import Seed, hash_of_genesis
 from .trx import CONSENSUS, Trx, decrypt
@@ -105,7 +107,8 @@ class OwnersLink:
     """A change by the owner, with the receipt of its transaction."""
 
     def __init__(self, reader: Reader) -> None:
-        self._bundle, self._receipt = reader.string(), Inclusion(reader)
+        self._bundle = reader.string()
+        self._receipt = MemberReceipt(reader, Keyring()) if reader.version == FORMAT_WITH_HISTORY else Inclusion(reader)
         self.header = self._receipt.header
 
     def view(self, before: View) -> View:
@@ -140,7 +143,7 @@ def _after_succession(reader: Reader, before: View) -> View:
 
 
 def _after_link(reader: Reader, before: View, seed: Seed) -> View:
-    is_succession = reader.version == _WITH_SUCCESSIONS and reader.tag("a link", 0, 1)
+    is_succession = reader.version >= _WITH_SUCCESSIONS and reader.tag("a link", 0, 1)
     return _after_succession(reader, before) if is_succession else OwnersLink(reader).checked(before, seed)
 
 
@@ -165,8 +168,11 @@ class Chain(NamedTuple):
     cipher: bytes
 
 
-def read_chain(data: bytes, seed: Seed | None, known: Chain | None = None) -> Chain:
-    """Checks a view chain up to its first view of format 5, from which proofs lead on. It skips the known links."""
+def read_chain(data: bytes, seed: Seed | None, known: Chain | None = None, *, is_whole: bool = False) -> Chain:
+    """Checks a view chain: all of it, or up to its first view of format 5, from which proofs lead on.
+
+    It skips the known links.
+    """
     reader = Reader(data, "the view chain", FORMAT_WITH_HISTORY)
     reader.require(reader.version != 4, "this client does not know encoding 4")
     genesis, proof, cipher = reader.raw(GENESIS), reader.string(), reader.digest()
@@ -177,9 +183,11 @@ def read_chain(data: bytes, seed: Seed | None, known: Chain | None = None) -> Ch
     if known and (known.version, known.views[0]) == (reader.version, views[0]) and data.startswith(known.links, start):
         views = list(known.views)
         reader.require(count >= len(views) - 1 and reader.raw(len(known.links)) == known.links, "its count is wrong")
-    while len(views) <= count and not views[-1].has_history:
+    while len(views) <= count and (is_whole or not views[-1].has_history):
         if reader.version == FORMAT_WITH_HISTORY:
-            link = Reader(reader.string(), "a link", _WITH_SUCCESSIONS)
+            link = Reader(
+                reader.string(), "a link", FORMAT_WITH_HISTORY if views[-1].has_history else _WITH_SUCCESSIONS
+            )
             views.append(_after_link(link, views[-1], seed))
             link.finish()
         else:

@@ -1,0 +1,188 @@
+"""Collects the calls that threads make while a request is under way, and sends them as one batch.
+
+Each call keeps its promise: its error has a key with which any process repeats this call alone, and nothing is done
+twice. That key names the batch and the call's item. A repetition offers the item as a batch of its own under the same
+id, of which a ledger takes one. Only if the final batch lacks the item is the call sent under another id.
+"""
+
+import copy
+import re
+import secrets
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from uuid import UUID
+
+from ._blocks import BlockLedger
+from ._deadline import left
+from ._http import may_pass
+from ._own_batch import Line, OwnBatch
+from ._process import PerProcess
+from ._request import Request
+from .errors import InvalidInput, NodeError, NotFinal, QuorateError, Rejected
+from .verify.batch import batch_and_index, item_id
+from .verify.codec import require
+from .verify.items import Item
+
+_MAX_CALLS, _MAX_BYTES = 1024, 160 * 1024
+"""Of one request. With 52 further bytes for each item, it stays within the 216 KiB of which a node makes one batch."""
+_LINGER = 0.02
+"""Most seconds for which calls wait for the request before them, so that a slow one holds up no other."""
+_PAUSE = 60.0
+"""Seconds for which calls go alone after the node has said that it makes no batch of them."""
+_KEY = re.compile("item:([0-9a-f]{32}):([0-9a-f]{26})")
+"""The key of a collected call: its id, and the key of its batch."""
+
+
+@dataclass
+class _Gathering:
+    """The calls that share a request. The thread of the first one sends it."""
+
+    batch: OwnBatch
+    lines: dict[bytes, Line] = field(default_factory=dict)
+    """By payload. A repetition knows its item by the payload, so no two are equal."""
+    size: int = 0
+    is_over: threading.Event = field(default_factory=threading.Event)
+    request: Request | None = None
+    """None unless the lines were sent together."""
+    is_accepted: bool = False
+    failure: QuorateError | None = None
+
+
+@dataclass
+class _Lane:
+    changed: threading.Condition = field(default_factory=threading.Condition)
+    under_way: int = 0
+    open: _Gathering | None = None
+    paused_until: float = 0.0
+
+
+class Collector:
+    """For the posts, or the writes, of one group. Its calls need an enclosing `Request.call`."""
+
+    def __init__(self, ledger: BlockLedger, kind: int) -> None:
+        self._ledger, self._kind = ledger, kind
+        self._lane = PerProcess(_Lane)
+
+    @contextmanager
+    def turn(self, request: Request, line: Callable[[], Line], is_own: Callable[[Item], bool]) -> Iterator[bool]:
+        """Yields True if a batch has the call, whose names `request` then has. Otherwise the caller sends it."""
+        if self._settle(request, line(), is_own) if _KEY.fullmatch(request.key) else self._join(request, line, is_own):
+            yield True
+            return
+        with self._under_way():
+            yield False
+
+    @contextmanager
+    def _under_way(self) -> Iterator[None]:
+        lane = self._lane()
+        with lane.changed:
+            lane.under_way += 1
+        try:
+            yield
+        finally:
+            with lane.changed:
+                lane.under_way -= 1
+                lane.changed.notify_all()
+
+    def _join(self, request: Request, make_line: Callable[[], Line], is_own: Callable[[Item], bool]) -> bool:
+        ledger, lane = self._ledger, self._lane()
+        # The id of a call with the caller's key must be the same in each run and at each node.
+        if request.is_key_given or not (lane.under_way or lane.open) or time.monotonic() < lane.paused_until:
+            return False
+        if not ledger.takes_batches() or ledger.is_private or not (sender := ledger.sender()):
+            return False
+        line, alone = make_line(), request.key
+        if not (place := self._enter(lane, sender, line)):
+            return False
+        gathering, index = place
+        request.trx_id = item_id(gathering.batch.id, index)
+        request.key = f"item:{UUID(request.trx_id).hex}:{gathering.batch.key}"
+        if index == 0:
+            self._lead(lane, gathering)
+        elif not gathering.is_over.wait(min(left(), threading.TIMEOUT_MAX)):
+            raise NotFinal(f"the node has not accepted transaction {request.trx_id} in time")
+        sent, failure = gathering.request, gathering.failure
+        if sent and gathering.is_accepted:
+            request.meanwhile, request.proofs = sent.meanwhile, sent.proofs
+            return True
+        if failure and (may_pass(failure) or not isinstance(failure, NodeError | Rejected)):
+            raise copy.copy(failure) from failure.__cause__
+        # A node could keep a signed batch that it has refused, and have both that and the single transactions final.
+        is_refused = isinstance(failure, NodeError) and 400 <= failure.status < 500 and not ledger.signer
+        if sent and (sent.is_in_doubt or not is_refused):
+            return self._settle(request, line, is_own)
+        request.rename(alone)
+        return False
+
+    def _enter(self, lane: _Lane, sender: bytes, line: Line) -> tuple[_Gathering, int] | None:
+        """The call's gathering and its index there; None if it goes alone."""
+        size = max(len(line.text), len(line.payload))
+        with lane.changed:
+            gathering = lane.open
+            if size > _MAX_BYTES or gathering and line.payload in gathering.lines:
+                return None
+            if not gathering or len(gathering.lines) == _MAX_CALLS or gathering.size + size > _MAX_BYTES:
+                lane.open = gathering = _Gathering(OwnBatch(self._ledger, self._kind, sender, secrets.token_hex(13)))
+                lane.changed.notify_all()
+            gathering.lines[line.payload], gathering.size = line, gathering.size + size
+            return gathering, len(gathering.lines) - 1
+
+    def _close(self, lane: _Lane, gathering: _Gathering) -> None:
+        """Lets further calls join while a request is under way."""
+        with lane.changed:
+            try:
+                lane.changed.wait_for(lambda: not lane.under_way or lane.open is not gathering, min(_LINGER, left()))
+            finally:
+                if lane.open is gathering:
+                    lane.open = None
+
+    def _lead(self, lane: _Lane, gathering: _Gathering) -> None:
+        try:
+            self._close(lane, gathering)
+            if len(lines := list(gathering.lines.values())) > 1:
+                gathering.request = request = gathering.batch.request()
+                request.proofs = [self._ledger.share(request.trx_id, [line.payload for line in lines])]
+                with self._under_way():
+                    gathering.batch.send(request, lines)
+                gathering.is_accepted = True
+        except QuorateError as error:
+            gathering.failure = error
+            if isinstance(error, NodeError) and (error.status == 404 or error.cause in ("not_a_batch", "other_sender")):
+                lane.paused_until = time.monotonic() + _PAUSE
+                self._ledger.forget_sender()
+        finally:
+            gathering.is_over.set()
+
+    def _settle(self, request: Request, line: Line, is_own: Callable[[Item], bool]) -> bool:
+        """Waits until the batch that the request's key names is final. False if it lacks the call, for ever."""
+        ledger, named = self._ledger, _KEY.fullmatch(request.key)
+        place = batch_and_index(own_id := str(UUID(named[1]))) if named else None
+        if not named or not place or not ledger.has_proofs():
+            raise InvalidInput("the idempotency key names no item of this group", "pass the key of an error unchanged")
+        first, request.trx_id = place[0], own_id
+        batch = OwnBatch(ledger, self._kind, ledger.sender() or b"", named[2])
+        offer = batch.request()
+        if batch.id == first and not ledger.is_final(first):
+            try:
+                batch.send(offer, [line])
+            except NodeError as error:
+                # The node has another batch with this id: the first one, or that of a neighbour.
+                if error.code not in ("idempotency_key_reused", "IdempotencyKeyReused"):
+                    raise
+        try:
+            _, item = ledger.own_final(first, meanwhile=offer.meanwhile)
+        except NotFinal as error:
+            if batch.id != first:
+                error.hint = "only the node and signer of the first call can send it again: repeat it there"
+            raise
+        require(item.batch, "the receipt is of no batch")
+        if item.batch and item.batch.count > 1:
+            return True
+        if is_own(item):
+            request.trx_id = first
+            return True
+        request.rename(request.key)
+        return False

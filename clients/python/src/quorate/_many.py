@@ -1,0 +1,158 @@
+"""Many posts in few requests."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from ._blocks import BlockLedger
+from ._own_batch import OTHER_IDS, Line, OwnBatch
+from ._posts import PendingPost, PostKeys, confirmed, submit_alone
+from ._request import Request
+from .errors import InvalidInput, NodeError, QuorateError
+from .results import Receipt
+from .verify.batch import MAX_ITEM, MAX_ITEMS, batch_and_index, item_id, tag_of
+from .verify.codec import member, require, to_base64url
+from .verify.hashes import hash_fields
+from .verify.seal import OVERHEAD
+from .verify.trx import POST
+
+_MAX_BYTES = 380 * 1024
+"""Of the stored items of one request, with their lengths. A node takes 384 KiB of a signed batch."""
+_LENGTH = 4
+
+
+def _parts(posts: Sequence[bytes]) -> Iterator[range]:
+    """The posts of each request. A repetition must cut at the same places, so these depend on nothing else."""
+    start, size = 0, 0
+    for index, post in enumerate(posts):
+        stored = _LENGTH + OVERHEAD + len(post)
+        if index - start == MAX_ITEMS or size + stored > _MAX_BYTES:
+            yield range(start, index)
+            start, size = index, 0
+        size += stored
+    if posts:
+        yield range(start, len(posts))
+
+
+def _derived(key: str, what: str, index: int) -> str:
+    return hash_fields(f"quorate.many.{what}", key.encode(), index).hex()
+
+
+class _Expected(NamedTuple):
+    """What the receipt of a post must show."""
+
+    trx_id: str
+    batch: tuple[bytes, int] | None
+    """The tag and the count of its batch."""
+
+
+def _expected(ledger: BlockLedger, request: Request, ids: list[str], posts: Sequence[bytes]) -> list[_Expected]:
+    """Checks the node's ids as far as the request's key determines them without the sender."""
+    require(len(ids) == len(posts), OTHER_IDS)
+    if not batch_and_index(ids[0]):
+        require(ids == [ledger.id_of(f"{request.key} {index}") for index in range(len(ids))], OTHER_IDS)
+        return [_Expected(one, None) for one in ids]
+    starts = [index for index, one in enumerate(ids) if batch_and_index(one) == (one, 0)]
+    found: list[_Expected] = []
+    for part, (start, end) in enumerate(zip(starts, [*starts[1:], len(ids)], strict=False)):
+        batch = tag_of(ledger.trust.cipher, request.key, part), end - start
+        found += (_Expected(item_id(ids[start], index), batch) for index in range(end - start))
+        request.proofs.append(ledger.share(ids[start], posts[start:end]))
+    require([one.trx_id for one in found] == ids, OTHER_IDS)
+    return found
+
+
+class ManyPosts:
+    """One call. Each request, and each receipt, has the client's timeout."""
+
+    def __init__(self, ledger: BlockLedger, key: str | None, post_keys: PostKeys) -> None:
+        self._ledger, self._post_keys, self._call = ledger, post_keys, Request(ledger, key)
+        self._trx_id = ""
+        """The post that the client waits for, if its id is known."""
+
+    def post(self, posts: Sequence[bytes]) -> list[Receipt]:
+        for index, post in enumerate(posts):
+            if len(post) > MAX_ITEM - OVERHEAD:
+                raise InvalidInput(f"post {index} has {len(post)} bytes", f"keep it within {MAX_ITEM - OVERHEAD}")
+        receipts: list[Receipt] = []
+        try:
+            for part in _parts(posts):
+                receipts += self._part(posts[part.start : part.stop], part.start)
+        except QuorateError as error:
+            error.trx_id, error.idempotency_key = self._trx_id, self._call.key if self._call.is_keyed else None
+            if receipts or isinstance(error, NodeError) and error.details:
+                error.message += f"; the request begins with post {len(receipts)}, and all before it are final"
+            raise
+        return [replace(one, idempotency_key=one.idempotency_key and self._call.key) for one in receipts]
+
+    def _part(self, posts: Sequence[bytes], first: int) -> list[Receipt]:
+        ledger, key, self._trx_id = self._ledger, self._call.key, ""
+        request = Request(ledger, _derived(key, "request", first) if first else key)
+        with ledger.http.call(outlasts_restarts=True):
+            ledger.require_readable_posts()
+            ledger.before_write()
+            # An earlier run may have sent single posts: before an upgrade of the node, or of the group.
+            was_single = self._call.is_key_given and ledger.is_known(ledger.id_of(_derived(key, "post", first)))
+            expected = None if was_single else self._send(request, posts)
+        if expected is None:
+            return self._one_by_one(posts, first)
+        receipts = []
+        for one, post in zip(expected, posts, strict=True):
+            self._trx_id = one.trx_id
+            with ledger.http.call(outlasts_restarts=True):
+                receipt, item = confirmed(ledger, one.trx_id, post, meanwhile=request.meanwhile)
+            require(one.batch == (item.batch and (item.batch.tag, item.batch.count)), OTHER_IDS)
+            receipts.append(replace(receipt, idempotency_key=key))
+        return receipts
+
+    def _send(self, request: Request, posts: Sequence[bytes]) -> list[_Expected] | None:
+        """None if no request takes these posts together."""
+        ledger = self._ledger
+        if not ledger.signer:
+            ids = self._send_to_node(request, posts)
+        elif ledger.has_proofs() and not ledger.is_private:
+            batch = OwnBatch(ledger, POST, ledger.signer.public, request.key)
+            request.trx_id = self._trx_id = batch.id
+            batch.send(request, [Line(post, post) for post in posts])
+            ids = [item_id(batch.id, index) for index in range(len(posts))]
+        else:
+            return None
+        return None if ids is None else _expected(ledger, request, ids, posts)
+
+    def _send_to_node(self, request: Request, posts: Sequence[bytes]) -> list[str] | None:
+        """The ids that the node names; None if it lacks the path."""
+        ledger, failure = self._ledger, None
+        for _ in ledger.http.attempts():
+            # Another node behind the same address would make a second batch of a repetition.
+            sender = ledger.sender() if ledger.has_proofs() else None
+            try:
+                answer = request.send_lines(
+                    f"{ledger.path}/posts", posts, {"sender": to_base64url(sender)} if sender else {}
+                )
+            except NodeError as error:
+                if error.status == 404 and not request.is_in_doubt:
+                    return None
+                if error.cause != "other_sender" or request.is_in_doubt:
+                    raise
+                failure = error
+                ledger.forget_sender()
+                continue
+            return [request.answered_id({"id": one}, "id") for one in member(answer, "trx_ids", list)]
+        assert failure
+        raise failure
+
+    def _one_by_one(self, posts: Sequence[bytes], first: int) -> list[Receipt]:
+        ledger, pending = self._ledger, list[PendingPost]()
+        for index, post in enumerate(posts, first):
+            request = Request(ledger, _derived(self._call.key, "post", index))
+            request.is_key_given = self._call.is_key_given
+            try:
+                with request.call():
+                    pending.append(submit_alone(ledger, request, post, ledger.seen.block, self._post_keys))
+            finally:
+                self._trx_id, self._call.is_keyed = request.trx_id, self._call.is_keyed and request.is_keyed
+        receipts = []
+        for one in pending:
+            self._trx_id = one.trx_id
+            receipts.append(one.wait())
+        return receipts

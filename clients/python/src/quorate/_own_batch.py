@@ -1,0 +1,72 @@
+"""Sends posts or writes as one batch: signed by the application, or else by the node."""
+
+from collections.abc import Sequence
+from functools import partial
+from typing import NamedTuple
+
+from ._blocks import BlockLedger
+from ._request import Request, Signed
+from ._sent import signed_batch
+from .errors import NodeError
+from .verify.batch import batch_id, item_id, tag_of
+from .verify.codec import member, require, to_base64url
+from .verify.trx import POST
+
+OTHER_IDS = "the node names other transactions than those of the request's idempotency key"
+
+
+class Line(NamedTuple):
+    """One post, or the writes of one call."""
+
+    text: bytes
+    """Its JSON in a request."""
+    payload: bytes
+    """The plaintext of its item."""
+
+
+def _written_ids(answer: object) -> list[object]:
+    """The id of each line. Raises the error of a line that the node has not surely accepted."""
+    ids: list[object] = []
+    for line in member(answer, "writes", list):
+        error = line.get("error") if isinstance(line, dict) else None
+        if error is None:
+            ids.append(member(line, "transaction_id", str))
+            continue
+        status, details = member(error, "status", int), error.get("details")
+        named = details.get("transaction_id") if isinstance(details, dict) else None
+        if not named or status == 503:
+            message, hint, code = (member(error, name, str) for name in ("message", "hint", "code"))
+            raise NodeError(message, hint, status, code, str(error.get("cause", "")))
+        # A block has refused the line, which its receipt proves.
+        ids.append(named)
+    return ids
+
+
+class OwnBatch:
+    """A batch whose ids follow from its sender and a key. A ledger takes only one batch with these."""
+
+    def __init__(self, ledger: BlockLedger, kind: int, sender: bytes, key: str) -> None:
+        self._ledger, self._kind, self._sender = ledger, kind, sender
+        self.key, self._tag = key, tag_of(ledger.trust.cipher, key)
+        self.id = batch_id(ledger.trust.group, sender, self._tag)
+
+    def request(self) -> Request:
+        request = Request(self._ledger, self.key)
+        request.trx_id = self.id
+        return request
+
+    def send(self, request: Request, lines: Sequence[Line]) -> None:
+        """Returns when the node has the batch. With a signer that can be another batch with this id."""
+        ledger, payloads = self._ledger, [line.payload for line in lines]
+        if signer := ledger.signer:
+            sign = partial(signed_batch, signer, ledger.trust.group, self._kind, self._tag, payloads)
+            Signed(ledger, request, self._kind, sign).submit()
+            return
+        # Another node behind the same address would make a second batch of a repetition.
+        texts, query = [line.text for line in lines], {"sender": to_base64url(self._sender)}
+        if self._kind == POST:
+            ids = member(request.send_lines(f"{ledger.path}/posts", texts, query), "trx_ids", list)
+        else:
+            query |= {"batch": "true", "wait": "response"}
+            ids = request.send_lines(f"{ledger.path}/app/writes", texts, query, _written_ids)
+        require(ids == [item_id(self.id, index) for index in range(len(lines))], OTHER_IDS)

@@ -1,0 +1,186 @@
+"""A request that writes. Its idempotency key lets the client repeat it and know its receipt."""
+
+import math
+import re
+import secrets
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Any
+
+from ._blocks import BlockLedger
+from ._http import Http, Query, checked_timeout, did_nothing, may_pass
+from ._ledger import Ledger, Meanwhile
+from ._process import PerProcess
+from ._sent import signed_request
+from ._shared import SharedProofs
+from .errors import InvalidInput, NodeError, QuorateError, Unreachable
+from .verify.codec import member, require
+from .verify.trx import MAP_WRITE, POST
+
+_SHORTEST_WAIT = 1.0
+"""Seconds that a `wait` has at least, so that its first request can end."""
+_KNOWN_ID = "trx is on the ledger already", "another trx has this id"
+"""The messages of the cause `trx_id_taken`. Nodes before 0.4.0 name no cause."""
+_KEY_CHECK = 1.0
+"""Seconds between two questions whether the group's key has changed under a signed transaction that waits."""
+
+
+class Request:
+    """The names of one write."""
+
+    def __init__(self, ledger: Ledger, key: str | None) -> None:
+        if key is not None and not (isinstance(key, str) and re.fullmatch("[!-~]{1,64}", key)):
+            raise InvalidInput("the idempotency key is not valid", "use 1 to 64 visible ASCII characters")
+        with ledger.http.call(outlasts_restarts=True):
+            ledger.require_keys()
+        self.ledger = ledger
+        self.key = key or secrets.token_hex(16)
+        self.is_key_given = key is not None
+        self.is_keyed = True
+        """False if the node ignores the key, and chooses the id."""
+        self.trx_id = ledger.id_of(self.key)
+        self.meanwhile: Meanwhile = None
+        self.is_in_doubt = False
+        """Whether an attempt that has failed may have reached the node."""
+        self.proofs: list[SharedProofs] = []
+        """Those of its batches, which the ledger knows only while a request keeps them."""
+
+    def rename(self, key: str) -> None:
+        """Makes it a single transaction with this key."""
+        self.key, self.trx_id, self.meanwhile = key, self.ledger.id_of(key), None
+
+    @contextmanager
+    def call(self, seconds: float | None = None) -> Iterator[None]:
+        """Sets the deadline, and gives the write's names to any error."""
+        try:
+            with self.ledger.http.call(seconds, outlasts_restarts=True):
+                yield
+        except QuorateError as error:
+            error.trx_id, error.idempotency_key = self.trx_id, self.key if self.is_keyed else None
+            raise
+
+    def send(self, path: str, body: object, query: Callable[[], Query], is_safe: Callable[[], bool]) -> Any:
+        """Repeats the request until the node decides. `is_safe` must allow that once the node may have the write."""
+        # A transaction that the client has signed has its id already, and that path refuses a key.
+        is_signed = isinstance(self.ledger, BlockLedger) and self.ledger.signer
+        headers = {} if is_signed else {"Idempotency-Key": self.key}
+        return self._repeat(lambda: self.ledger.http.post(path, body, query(), headers), is_safe)
+
+    def send_lines(
+        self, path: str, lines: Sequence[bytes], query: Query, read: Callable[[Any], Any] = lambda answer: answer
+    ) -> Any:
+        """As `send`, with a JSON object on each line. `read` can raise an error that the answer contains."""
+        body, headers = b"\n".join(lines), {"Idempotency-Key": self.key, "Content-Type": "application/jsonl"}
+        return self._repeat(lambda: read(self.ledger.http.post(path, body, query, headers)), lambda: True)
+
+    def _repeat(self, attempt: Callable[[], Any], is_safe: Callable[[], bool]) -> Any:
+        http, self.is_in_doubt = self.ledger.http, False
+        failure: QuorateError | None = None
+        for _ in http.attempts():
+            if failure and self.is_in_doubt and not is_safe():
+                failure.hint = "this node ignores the keys of posts: look for the post before you send it again"
+                break
+            try:
+                return attempt()
+            except (NodeError, Unreachable) as error:
+                if self.is_in_doubt:
+                    error.message += "; an earlier attempt may have reached the node"
+                if not may_pass(error) and not self._is_undone(error) and not self._is_misrouted(error):
+                    raise
+                self.is_in_doubt |= not did_nothing(error)
+                failure = error
+                http.pause(error.retry_after if isinstance(error, NodeError) else 0)
+        assert failure
+        raise failure
+
+    def _is_misrouted(self, error: QuorateError) -> bool:
+        """Whether the repetition of a batch has reached another node behind the address than the first attempt."""
+        return self.is_in_doubt and isinstance(error, NodeError) and error.cause == "other_sender"
+
+    def _is_undone(self, error: QuorateError) -> bool:
+        """Whether an election in a `cft` group has undone the write, and with it the row of its key."""
+        is_service = not isinstance(self.ledger, BlockLedger)
+        return is_service and isinstance(error, NodeError) and error.code == "TransactionInvalid"
+
+    def answered_id(self, answer: object, name: str) -> str:
+        trx_id = member(answer, name, str)
+        require(self.ledger.id_pattern.fullmatch(trx_id), "the answer has no valid transaction id")
+        return trx_id
+
+
+def waiting(http: Http, timeout: float | None) -> tuple[float, bool]:
+    """The seconds that a `wait` has, and whether it asks only once. One request may take the client's timeout."""
+    seconds = http.timeout if timeout is None else checked_timeout(timeout, least=-math.inf)
+    return (max(seconds, min(_SHORTEST_WAIT, http.timeout)), False) if seconds > 0 else (http.timeout, True)
+
+
+def readers_of(ledger: BlockLedger) -> list[str] | None:
+    """The encryption keys of a private group's readers, as the node names them."""
+    if not ledger.is_private:
+        return None
+    keys = member(ledger.http.get(f"/api/v1/node/{ledger.trust.group}/encryptpubkeys"), "keys", list)
+    return [str(key) for key in keys]
+
+
+class Signed:
+    """A transaction with the application's signature. No node can encrypt it again when the group's key changes."""
+
+    def __init__(
+        self, ledger: BlockLedger, request: Request, kind: int, sign: Callable[[int, bytes], dict[str, str]]
+    ) -> None:
+        """`sign` makes the body of the request under a generation and its key."""
+        self._ledger, self._kind, self._sign = ledger, kind, sign
+        self._request, self._trx_id = request, request.trx_id
+        self._accepted_under, self._sent_at = 0, 0.0
+        self._renewing = PerProcess(threading.Lock)
+
+    def submit(self) -> None:
+        if self._ledger.prover():
+            self._ledger.keys.refresh(max_age=math.inf)
+        self._send()
+        self._request.meanwhile = self._renew
+
+    def _send(self) -> None:
+        ledger, request, group = self._ledger, self._request, self._ledger.trust.group
+        (generation, key), self._sent_at = ledger.keys.in_force(), time.monotonic()
+        body = self._sign(generation, key)
+        try:
+            answer = request.send(f"/api/v1/node/{group}/trx", body, dict, lambda: True)
+        except NodeError as error:
+            if error.cause == "trx_id_taken" or (error.status == 400 and error.message.startswith(_KNOWN_ID)):
+                # This is a repetition, or another party has taken the id. The receipt tells which.
+                return None
+            if error.cause == "old_key_generation":
+                ledger.keys.refresh()
+                if ledger.keys.generation > generation:
+                    return self._send()
+            if self._kind == MAP_WRITE and error.status == 400 and "signature" in error.message:
+                error.hint = "nodes before 0.4.0 take only posts that an application has signed: upgrade the node"
+            raise
+        require(request.answered_id(answer, "trx_id") == self._trx_id, "the transaction has another idempotency key")
+        self._accepted_under = generation
+
+    def _renew(self) -> None:
+        """Sends it again if the key has changed while it has waited. One of the threads that wait does so."""
+        is_due = self._ledger.prover() and time.monotonic() - self._sent_at > _KEY_CHECK
+        if not is_due or not (turn := self._renewing()).acquire(blocking=False):
+            return
+        try:
+            self._ledger.keys.refresh(max_age=_KEY_CHECK)
+            if self._ledger.keys.generation > self._accepted_under:
+                self._send()
+        finally:
+            turn.release()
+
+
+def submit_signed(ledger: BlockLedger, request: Request, kind: int, payload: bytes) -> None:
+    """Sends a single transaction."""
+    signer, readers = ledger.signer, readers_of(ledger) if kind == POST else None
+    assert signer
+
+    def sign(_: int, key: bytes) -> dict[str, str]:
+        return signed_request(signer, ledger.trust.group, key, request.trx_id, kind, payload, readers)
+
+    Signed(ledger, request, kind, sign).submit()
