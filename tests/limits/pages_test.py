@@ -69,7 +69,7 @@ NOT_TRIED = [
     ("wire-format.md", "10 s to open, 30 s to write, 8 streams", OUTGOING),
 ]
 EXEMPT_PAGES = {
-    "ledger-format-5.md": "most of its limits are of parts that are not built; crates/ledger tests the others",
+    "ledger-format-5.md": "they are limits of the format, which the tests of crates/ledger and crates/replica try",
 }
 
 

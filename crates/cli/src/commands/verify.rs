@@ -141,10 +141,10 @@ fn name_of(bytes: &[u8]) -> String {
 fn block(trust: &Trust, file: Value) -> Result<Report> {
     let report = |footing: &Footing<'_>, trxs: &str, transactions: Value| {
         let block = footing.block;
-        let value =
-            json!({ "kind": "block", "trxs": block.trx_count, "transactions": transactions });
+        let items = block.commitments().map_or(block.trx_count, |named| named.items);
+        let value = json!({ "kind": "block", "trxs": items, "transactions": transactions });
         let (id, group, hash, count) =
-            (block.id, block.group, block.hash(), output::count(block.trx_count.into(), "trx"));
+            (block.id, block.group, block.hash(), output::count(items.into(), "trx"));
         footing.finish(Report::new(
             value,
             format!("block {id} of group {group} holds\n  hash {hash}\n  {count}, {trxs}"),

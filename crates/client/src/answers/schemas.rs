@@ -202,6 +202,18 @@ pub struct Receipt {
     pub run_salt: Option<String>,
     pub run_first: Option<u32>,
     pub run_last: Option<u32>,
+    /// The item's place in the block, if it is in or behind a batch. Otherwise that is `index`.
+    pub place: Option<u32>,
+    pub batch: Option<BatchPath>,
+}
+
+/// Shows that an item is in a batch. The `Data` of its receipt's `trx` is the stored item.
+#[derive(ToSchema)]
+pub struct BatchPath {
+    /// The fields that the sender has signed, in hexadecimal.
+    pub head: String,
+    pub index: u16,
+    pub path: Vec<Digest>,
 }
 
 /// One server-sent event.

@@ -9,7 +9,7 @@ use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::heads::Heads;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proofs::proof::{Facts, Proof, ProvedClaim, Relation};
-use quorate_ledger::proofs::{Content, Encoded, Level, ProofFile, Trust};
+use quorate_ledger::proofs::{Content, Encoded, Level, ProofFile, ProvedItem, Trust};
 use quorate_ledger::seed::Seed;
 use serde_json::Value;
 
@@ -25,6 +25,8 @@ struct Golden {
     blocks: BTreeMap<(Digest, BlockId), Digest>,
     /// What a key has in a block, by the key's version if it has one.
     values: BTreeMap<Place, Content>,
+    /// What a block has at a place.
+    items: BTreeMap<(Digest, u32), ProvedItem>,
     /// Two anchors of one history.
     pair: Vec<Anchor>,
 }
@@ -63,6 +65,9 @@ static GOLDEN: LazyLock<Golden> = LazyLock::new(|| {
         let file: ProofFile = serde_json::from_value(case["file"].clone()).expect("a file");
         if let (Ok(proved), Some(anchor)) = (file.check(&trust), trust.anchor) {
             found.values.extend(values(&proved).map(|(place, content)| (place, content.clone())));
+            if let Facts::Item(item) = &proved.facts {
+                found.items.entry((proved.block.hash(), item.place)).or_insert((**item).clone());
+            }
             if proved.standing.level == Level::Fixed {
                 found.blocks.insert((anchor.head_hash, proved.block.id), proved.block.hash());
             }
@@ -97,6 +102,13 @@ pub fn check(input: &[u8]) {
     if let (Level::Fixed, Some(anchor)) = (proved.standing.level, trust.anchor) {
         let genuine = GOLDEN.blocks.get(&(anchor.head_hash, proved.block.id));
         assert!(genuine.is_none_or(|hash| *hash == proved.block.hash()), "another block is fixed");
+    }
+    if let Facts::Item(item) = &proved.facts
+        && let Some(genuine) = GOLDEN.items.get(&(proved.block.hash(), item.place))
+    {
+        assert_eq!((&item.trx, item.result), (&genuine.trx, genuine.result), "another item holds");
+        let texts = item.plaintext.as_ref().zip(genuine.plaintext.as_ref());
+        assert!(texts.is_none_or(|(text, genuine)| text == genuine), "an item has another text");
     }
     for (place, content) in values(&proved) {
         let genuine = GOLDEN.values.get(&place);

@@ -3,6 +3,7 @@
 mod anchored;
 mod archive;
 mod backup;
+mod batches;
 mod ccf;
 mod cel;
 mod codec;
@@ -42,6 +43,7 @@ targets! {
     "views": proofs::views, proofs::view_seeds;
     "anchored": anchored::check, anchored::seeds;
     "salted": salted::values, salted::seeds;
+    "batches": batches::check, batches::seeds;
     "govern": govern::check, govern::seeds;
     "cel": cel::check, cel::seeds;
     "tlog": tlog::check, tlog::seeds;

@@ -8,11 +8,12 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::announce::{self, Announcement};
+use quorate_ledger::batch::{BatchDraft, BatchTag};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::format::Format;
 use quorate_ledger::govern::{self, Message};
 use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::ids::{BlockId, Epoch, TrxId};
+use quorate_ledger::ids::{BlockId, Day, Epoch, TrxId};
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AnnounceType, AppConfigItem, ChainConfigItem, ChainConfigType,
     ChainSendTrxRuleListItem, CommitteeAction, CommitteeItem, MapWrite, MapWriteBatch, MapWriteOp,
@@ -38,6 +39,10 @@ use crate::input::{join, parts};
 const NOW_NS: i64 = START_MS as i64 * 1_000_000;
 /// The bit of an input's first byte for block format 5.
 const WITH_HISTORY: u8 = 16;
+/// The bit that sends posts and writes in batches.
+const IN_BATCHES: u8 = 32;
+/// Divides a payload into the items of a batch.
+const NEXT_ITEM: u8 = 0xfd;
 
 thread_local! {
     /// The view and the state of a `poa` and a `bft` group of four.
@@ -68,7 +73,8 @@ fn state_after(input: &[u8]) -> Option<State> {
         view.format = Format::WITH_HISTORY;
     }
     for (number, part) in (0..).zip(parts(trxs)) {
-        let Some(trx) = transaction(&descriptor, number, part) else { continue };
+        let batch = (kind & IN_BATCHES != 0).then(|| batch(&descriptor, number, part)).flatten();
+        let Some(trx) = batch.or_else(|| transaction(&descriptor, number, part)) else { continue };
         let ground =
             RuleContext { descriptor: &descriptor, state: &state, keys: &descriptor.cipher_key };
         let ledger = LedgerLookup::<Infallible> { pooled: &|_| None, packaged: &|_| Ok(false) };
@@ -114,6 +120,16 @@ fn transaction(descriptor: &GroupDescriptor, number: u8, part: &[u8]) -> Option<
     let payload = signed(&key, kind, payload).unwrap_or_else(|| payload.to_vec());
     let data = trx::encrypt_payload(&descriptor.cipher_key, &mut rng(0), &payload);
     Some(trx::build(&key, GROUP, kind, data, trx_id(number), NOW_NS, 0).encode_to_vec())
+}
+
+/// The envelope of a part whose type has batches.
+fn batch(descriptor: &GroupDescriptor, number: u8, part: &[u8]) -> Option<Vec<u8>> {
+    let (&[sender, kind], payload) = part.split_first_chunk()?;
+    let (key, kind) = (member_key(sender.into()), TrxType::try_from(i32::from(kind)).ok()?);
+    let (tag, last_day) = (BatchTag([number; 16]), Day::NEVER);
+    let draft = BatchDraft { group: GROUP, kind, tag, last_day, time: NOW_NS, expiry: 0 };
+    let items = Vec::from_iter(payload.split(|byte| *byte == NEXT_ITEM));
+    Some(draft.seal(&key, &descriptor.cipher_key, &mut rng(0), &items).ok()?.encode_to_vec())
 }
 
 /// Signs the payloads that have a signature of their own.
@@ -295,6 +311,16 @@ fn ruled() -> Vec<u8> {
     join(&story.into_iter().chain(chain).collect::<Vec<_>>())
 }
 
+/// Two posts, and three writes of which the second is refused.
+fn batches() -> Vec<u8> {
+    let add = |amount| MapWriteBatch { entries: vec![MapWrite::add("stock", b"key", amount)] };
+    let writes = [1, i64::MAX, 2].map(|amount| add(amount).encode_to_vec()).join(&NEXT_ITEM);
+    let posts = [b"{}", b"[]"].map(Vec::from).join(&NEXT_ITEM);
+    let part = |kind: TrxType, items: Vec<u8>| [vec![1, kind as u8], items].concat();
+    let story = [part(TrxType::Post, posts), part(TrxType::MapWrite, writes)];
+    [vec![WITH_HISTORY | IN_BATCHES | 1], join(&story)].concat()
+}
+
 pub fn seeds() -> Vec<Vec<u8>> {
     let _signatures = signatures::stand_in();
     let items: Vec<_> =
@@ -304,5 +330,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         [join(&items[..8]), join(&items), part(0, TrxType::Consensus, &proofs[0]), ruled()];
     let stories: Vec<_> = committee().into_iter().chain(settings()).chain(others).collect();
     let kinds = [0, 1, 2, 12, WITH_HISTORY | 1].into_iter();
-    kinds.flat_map(|kind| stories.iter().map(move |story| [&[kind], &story[..]].concat())).collect()
+    let all =
+        kinds.flat_map(|kind| stories.iter().map(move |story| [&[kind], &story[..]].concat()));
+    all.chain([batches(), [vec![WITH_HISTORY | IN_BATCHES], ruled()].concat()]).collect()
 }

@@ -18,7 +18,7 @@ use quorate_ledger::trx;
 use serde_json::{Value, json};
 
 use super::name_of;
-use crate::output::{one_line, utc};
+use crate::output::{self, one_line, utc};
 
 /// Replaces the number of an enumeration's member by its name. An item's JSON omits the number 0, so
 /// that an approval would not say that it is one. An unknown number stays.
@@ -54,6 +54,12 @@ pub fn describe(proved: &ProvedItem, genesis: Option<&GenesisBlock>) -> (Value, 
         "result": result,
     });
     let mut lines = vec![format!("{name}, sent at {time} by its sender's clock")];
+    if let Some((head, index)) = &proved.batch {
+        let (id, count) = (head.id(proved.block().group), head.count);
+        value["batch"] = json!({ "id": id, "index": index, "items": count });
+        let items = output::count(count.into(), "item");
+        lines.push(format!("at index {index} of a batch of {items}, which has one signature"));
+    }
     match (proved.plaintext.as_deref(), kind) {
         (Some(post), Some(TrxType::Post)) => {
             // A string keeps the numbers and escapes that a JSON value would change.

@@ -280,6 +280,30 @@ fn a_proof_of_format_5_passes_only_for_what_the_flags_demand() {
 }
 
 #[test]
+fn the_items_of_batches_are_shown_and_proved_one_by_one() {
+    let (done, lost) = ("batch: the write behind it", "batch: a write that has failed");
+    let proves = |name, key| of_case("receipt", name, &["--map", "orders", "--key", key]).is_ok();
+    assert!(proves(done, "c") && !proves(done, "a") && !proves(lost, "b"));
+    for name in ["batch: a post, with the seed", "batch: the receipt of a post"] {
+        let report = of_case("receipt", name, &[]).expect(name).value;
+        let facts = json!({ "content": r#"{"n":2}"#, "batch": { "index": 1, "items": 3 } });
+        assert!(has(&report["transaction"], &facts), "{report:#}");
+    }
+
+    let all = read(&folder().join("../batches.json")).expect("the vectors");
+    let vector = Vector { name: String::new(), all: json!({ "check": "block" }) };
+    let report = vector.run_with(&all["block"]["file"], &all, &[]).expect("it holds").value;
+    let shown = items(&all["block"]["items"]).iter().map(
+        |item| json!({ "trx_id": item["trx_id"], "sender": item["sender"], "result": item["result"] }),
+    );
+    let facts = json!({ "trxs": 6, "transactions": Value::from_iter(shown) });
+    assert!(has(&report, &facts), "{report:#}");
+    for forged in items(&all["refused_blocks"]) {
+        assert!(vector.run_with(&forged["file"], &all, &[]).is_err(), "{}", forged["name"]);
+    }
+}
+
+#[test]
 fn two_anchors_are_one_history_only_if_a_file_shows_it() {
     let all = read(&folder().join("../proofs-5.json")).expect("the vectors");
     let case =
