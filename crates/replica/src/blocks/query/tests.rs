@@ -1,10 +1,13 @@
 //! Content, blocks, errors.
 
 use quorate_ledger::proto::{AnnounceType, TrxType};
+use quorate_ledger::trx::{self, decrypt_payload, encrypt_payload};
 
+use super::progress::Progress;
 use super::search::SearchCriteria;
 use super::*;
-use crate::testing::Net;
+use crate::blocks::api::Command;
+use crate::testing::{Net, env, member};
 
 fn content(
     net: &Net,
@@ -54,6 +57,67 @@ fn content_is_walked_both_ways_from_any_start() {
         .cloned()
         .collect();
     assert_eq!(content(&net, 100, None, false, false, &[sender]), of_one);
+}
+
+#[test]
+fn each_item_of_a_block_with_batches_is_found_by_its_id_and_starts_a_search() {
+    let mut net = Net::with_format(Format::WITH_HISTORY, 1, 5);
+    let first = net.post(0, "first");
+    net.run_until("ordered", |net| net.everywhere(&first));
+    let (author, rng) = (net.nodes[0].driver().replica().author(), &mut env(5, net.now).rng);
+    let now = net.now.0 as i64 * 1_000_000;
+    let early = author.batches(rng, now, TrxType::Post, &["0", "1", "2"], &[], None);
+    let single = author.draft(rng, now + 1, TrxType::Post, b"3", &[]).expect("short");
+    let single = author.sign_together(vec![single]);
+    let late = author.batches(rng, now + 2, TrxType::Post, &["4", "5"], &[], None);
+    let trxs = [early.expect("short"), single, late.expect("short")].concat();
+    let ids = Vec::from_iter(trxs.iter().flat_map(CheckedTrx::item_ids));
+    let beyond = ids[0].item(3);
+    net.command(0, Command::SubmitAll(trxs));
+    assert!(matches!(net.nodes[0].ledger().progress(ids[2]), Ok(Progress::Waiting(_))));
+    assert!(matches!(net.nodes[0].ledger().progress(beyond), Ok(Progress::Unknown)));
+    net.run_until("ordered", |net| net.everywhere(&ids[5]));
+
+    let (ledger, texts) = (net.nodes[0].ledger(), ["first", "0", "1", "2", "3", "4", "5"]);
+    let cipher = &net.nodes[0].config.descriptor.cipher_key;
+    for (place, id) in ids.iter().copied().enumerate() {
+        assert!(matches!(ledger.progress(id), Ok(Progress::Ordered(_, at)) if at == place));
+        let (trx, _) = ledger.trx(id).expect("readable");
+        assert_eq!(decrypt_payload(cipher, &trx.data).ok(), Some(texts[place + 1].into()));
+        let receipt = ledger.receipt(id).expect("readable");
+        assert_eq!((receipt.trx.id(), receipt.verify_inclusion()), (Some(id), Ok(())));
+        for own in [0, 1] {
+            let from = |reverse| content(&net, 3, Some(id), reverse, own == 1, &[]);
+            let (later, earlier) = (&texts[place + 2 - own..], &texts[..place + 1 + own]);
+            assert_eq!(from(false), Vec::from_iter(later.iter().copied().take(3)), "{place}");
+            assert_eq!(
+                from(true),
+                Vec::from_iter(earlier.iter().copied().rev().take(3)),
+                "{place}"
+            );
+        }
+    }
+    assert!(matches!(ledger.progress(beyond), Ok(Progress::Unknown)));
+    assert_eq!(ledger.receipt(beyond).err(), Some(QueryError::NotFound("trx")));
+    let wanted = SearchCriteria { num: 9, start: Some(beyond), ..SearchCriteria::default() };
+    let found = ledger.search(wanted).and_then(|it| it.posts_in(net.nodes[0].driver().journal()));
+    assert_eq!(found.err(), Some(QueryError::NotFound("trx")));
+}
+
+#[test]
+fn before_format_5_ids_that_look_like_those_of_a_batch_are_those_of_single_trxs() {
+    let mut net = Net::new(1, 6);
+    let whole = TrxId(uuid::Builder::from_custom_bytes([7; 16]).into_uuid());
+    assert_eq!(whole.item(1).in_batch(), Some((whole, 1)));
+    for (id, text) in [(whole, "0"), (whole.item(1), "1")] {
+        let group = &net.nodes[0].config.descriptor;
+        let data = encrypt_payload(&group.cipher_key, &mut env(6, net.now).rng, text.as_bytes());
+        let now = net.now.0 as i64 * 1_000_000;
+        let trx = trx::build(&member(9), group.id, TrxType::Post, data, id, now, 0);
+        net.command(0, Command::SubmitSigned(Box::new(trx)));
+        net.run_until("ordered", |net| net.everywhere(&id));
+        assert_eq!(content(&net, 9, Some(id), false, true, &[]), [text]);
+    }
 }
 
 /// A search may take long, so the group's thread must leave the reading to whoever searches.

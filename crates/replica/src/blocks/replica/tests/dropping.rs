@@ -213,6 +213,21 @@ fn a_trx_that_expires_on_its_way_ends_everywhere() {
 }
 
 #[test]
+fn each_item_of_a_dropped_batch_is_dropped() {
+    let mut net = led_in(Format::WITH_HISTORY, 5, 4, 88);
+    net.muted.insert(USER);
+    let (author, now) = (net.nodes[USER].driver().replica().author(), net.now.0 as i64 * 1_000_000);
+    let rng = &mut crate::testing::env(88, net.now).rng;
+    let batches = author.batches(rng, now, TrxType::Post, &["{}"; 3], &[], None).expect("short");
+    let id = batches[0].id;
+    net.command(USER, Command::SubmitAll(batches));
+    deny_posts(&mut net, ActionType::Add);
+    net.run_until("dropped", |net| dropped(net, USER, id).is_some());
+    assert!(dropped(&net, USER, id.item(2)).is_some());
+    assert_eq!(dropped(&net, USER, id.item(3)), None);
+}
+
+#[test]
 fn a_node_reports_no_drop_before_its_record_is_durable() {
     let mut net = led(5, 4, 86);
     net.muted.insert(USER);
