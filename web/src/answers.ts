@@ -175,19 +175,10 @@ export interface Writers {
   votes_needed: number | null;
 }
 
-export interface Block {
-  BlockId?: number;
-  Epoch?: number;
+export interface Genesis {
   BlockHash: string;
   ProducerPubkey: string;
   TimeStamp: string;
-  Trxs?: Trx[];
-  /** Not of the genesis block. */
-  Quorate?: {
-    hash: string;
-    header: { view: number; epoch: number; trx_count: number; previous: string };
-    certificate: { signatures: { producer: number }[] };
-  };
 }
 
 export interface Consensus {

@@ -1,11 +1,16 @@
-/** Opens the transactions of a block with the group's keys. */
+/** Fetches blocks, and opens their transactions with the group's keys. */
 import type { Group } from "./answers";
 import { get, path } from "./api";
 import { maybe } from "./search";
-import { readBlock, type Header } from "./verify/block";
+import type { Batch, LedgerTrx } from "./verify/batch";
+import type { Header } from "./verify/block";
+import { plaintextAt, readBlock } from "./verify/body";
 import { fromBase64, fromHex } from "./verify/bytes";
-import { contentOf, disclosedContent, trxReport, type TrxReport } from "./verify/content";
+import { readWholeCertificate } from "./verify/certificate";
+import { openedItem } from "./verify/claim";
+import { contentOf, trxReport, type Content, type TrxReport } from "./verify/content";
 import { Keyring } from "./verify/keyring";
+import { refuse } from "./verify/refused";
 
 /** The keys that the reader's token may have. */
 async function keysOf(group: Group, first: Uint8Array, signal: AbortSignal): Promise<Keyring> {
@@ -16,26 +21,52 @@ async function keysOf(group: Group, first: Uint8Array, signal: AbortSignal): Pro
   return ring;
 }
 
-/** Reads the block's canonical bytes, because its JSON lacks the results and the hashes of the plaintexts. */
-export async function readTrxs(
-  group: Group,
+/** The canonical bytes of a block. Its JSON lacks the results, and is many times as long if it has batches. */
+export async function fetchBlock(
+  group: string,
   id: number,
   signal: AbortSignal,
-): Promise<{ header: Header; trxs: TrxReport[] }> {
-  const { block } = await get<{ block: string }>(
-    path`api/v1/group/${group.group_id}/certified/${id}`,
+): Promise<{ bytes: Uint8Array; signers: number[] }> {
+  const { block, certificate } = await get<{ block: string; certificate: string }>(
+    path`api/v1/group/${group}/certified/${id}`,
     signal,
   );
-  const { header, trxs, results, contents } = readBlock(fromBase64(block, "the block"));
+  const { signatures } = readWholeCertificate(fromBase64(certificate, "the certificate"));
+  return { bytes: fromBase64(block, "the block"), signers: signatures.map(({ place }) => place) };
+}
+
+/** A transaction in a list. A block has thousands, so the page decrypts only those that it shows. */
+export interface Listed extends Pick<TrxReport, "id" | "result"> {
+  open: () => TrxReport;
+}
+
+export interface OpenedBlock {
+  header: Header;
+  signers: number[];
+  trxs: (Listed & { stored: LedgerTrx })[];
+  batches: Batch[];
+}
+
+export async function openBlock(group: Group, id: number, signal: AbortSignal): Promise<OpenedBlock> {
+  const { bytes, signers } = await fetchBlock(group.group_id, id, signal);
+  const block = readBlock(bytes);
+  const { header, results } = block;
+  if (Number(header.id) !== id) refuse("The node has sent another block.");
   const first = fromHex(group.cipher_key, "the cipher key");
   const ring = header.commitments && (await keysOf(group, first, signal));
-  const reports = trxs.map((trx, place) => {
-    const named = contents[place];
-    const plaintext = named && ring?.open(trx.data, named);
-    const content = plaintext
-      ? disclosedContent(trx.type, plaintext, first)
-      : contentOf(trx.type, trx.data, ring ? undefined : first);
-    return trxReport(trx, results[place], content);
+  const trxs = block.trxs.map((trx, place) => {
+    const result = results[place];
+    const contentIn = (): Content =>
+      ring
+        ? openedItem({ trx, place, result, plaintext: plaintextAt(block, place, ring) }, first).content
+        : contentOf(trx.type, trx.data, first);
+    let report: TrxReport | undefined;
+    return {
+      id: trx.trxId,
+      result,
+      stored: trx,
+      open: () => (report ??= trxReport(trx, result, contentIn())),
+    };
   });
-  return { header, trxs: reports };
+  return { header, signers, trxs, batches: [...block.batches.keys()] };
 }

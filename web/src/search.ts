@@ -46,7 +46,9 @@ export async function maybe<T>(asked: Promise<T>): Promise<T | undefined> {
 type Finder = (found: Results, text: string, signal: AbortSignal) => Promise<void>;
 
 const inLedger: Finder = async ({ group: { group_id: id }, links }, text, signal) => {
-  if (/^\d+$/.test(text) && (await maybe(get(path`api/v1/block/${id}/${text}`, signal)))) {
+  // Only the genesis block has no certificate. The JSON of a block with batches has megabytes.
+  const block = Number(text) > 0 ? path`api/v1/group/${id}/certified/${text}` : path`api/v1/block/${id}/0`;
+  if (/^\d+$/.test(text) && (await maybe(get(block, signal)))) {
     links.push({ to: blockLink(id, Number(text)), text: `Block ${number(Number(text))}` });
   }
   if (!UUID.test(text)) return;

@@ -1,31 +1,62 @@
 /** One block: who agreed to it, and what is in it. */
 import type { JSX } from "preact";
 
-import type { Block, Group } from "../answers";
-import { readTrxs } from "../keys";
-import { Asking, Facts, Key, Part, Trouble, When, Whole } from "../parts/basics";
-import { blockPath } from "../parts/blocks";
+import type { Genesis, Group } from "../answers";
+import { path } from "../api";
+import { openBlock } from "../keys";
+import { Asking, Facts, Key, Part, When, Whole } from "../parts/basics";
 import { Trxs } from "../parts/payload";
 import { Prove } from "../parts/prove";
 import { milliseconds, number, plural } from "../format";
 import { useApi, usePoll } from "../use";
+import { timeOf } from "../verify/block";
 import { fromBase64, toHex } from "../verify/bytes";
-import { refuse } from "../verify/refused";
+import { ofBlock } from "../verify/covered";
 import type { GroupProps } from "./group";
 
-function Contents({ group, id, hash }: { group: Group; id: number; hash: string }): JSX.Element {
-  const { data, problem } = usePoll(hash, 0, async (signal) => {
-    const { header, trxs } = await readTrxs(group, id, signal);
-    return toHex(header.hash) === hash
-      ? trxs
-      : refuse("The node has sent the transactions of another block.");
-  });
-  return data ? <Trxs trxs={data} group={group.group_id} /> : <Asking problem={problem} />;
+function GenesisBlock({ group }: { group: Group }): JSX.Element {
+  const { data: block, problem } = useApi<Genesis>(path`api/v1/block/${group.group_id}/0`);
+  if (!block) return <Asking problem={problem} />;
+  return (
+    <Facts
+      rows={[
+        ["Hash", <Whole key="hash" value={toHex(fromBase64(block.BlockHash, "the hash"))} />],
+        ["Made", <When key="at" at={milliseconds(block.TimeStamp)} />],
+        ["Signed by", <Key key="owner" value={block.ProducerPubkey} />],
+      ]}
+    />
+  );
+}
+
+function CertifiedBlock({ group, id }: { group: Group; id: number }): JSX.Element {
+  const { data, problem } = usePoll(`${group.group_id} ${id}`, 0, (signal) => openBlock(group, id, signal));
+  if (!data) return <Asking problem={problem} />;
+  const { header, signers, trxs, batches } = data;
+  const items = batches.reduce((sum, { count }) => sum + count, 0);
+  return (
+    <>
+      <Facts
+        rows={[
+          ["Hash", <Whole key="hash" value={toHex(header.hash)} />],
+          ["Made", <When key="at" at={timeOf(header)} />],
+          ["Epoch", number(Number(header.epoch))],
+          ["View", number(Number(header.view))],
+          [
+            "Signed by",
+            `${plural(signers.length, "producer")} of its view (place ${signers.map((place) => place + 1).join(", ")})`,
+          ],
+          items > 0 && ["Batches", `${number(batches.length)}, with ${plural(items, "item")}`],
+        ]}
+      />
+      <Prove group={group} what={{ block: id }} fields={{ ...ofBlock(header), signers }} />
+      <Part title={plural(trxs.length, "transaction")}>
+        <Trxs trxs={trxs} group={group.group_id} />
+      </Part>
+    </>
+  );
 }
 
 export function BlockPage({ group, status, id }: GroupProps & { id: number }): JSX.Element {
-  const { data: block, problem } = useApi<Block>(blockPath(group.group_id, id));
-  const hash = toHex(fromBase64(block?.BlockHash ?? "", "the hash"));
   const to = (other: number): string => `#/group/${group.group_id}/block/${other}`;
   return (
     <>
@@ -34,43 +65,7 @@ export function BlockPage({ group, status, id }: GroupProps & { id: number }): J
         {id > 0 && <a href={to(id - 1)}>Previous block</a>}
         {id < status.head && <a href={to(id + 1)}>Next block</a>}
       </p>
-      {problem && <Trouble problem={problem} />}
-      {block && (
-        <>
-          <Facts
-            rows={[
-              ["Hash", <Whole key="hash" value={hash} />],
-              ["Made", <When key="at" at={milliseconds(block.TimeStamp)} />],
-              block.Epoch !== undefined && ["Epoch", number(block.Epoch)],
-              block.Quorate && ["View", number(block.Quorate.header.view)],
-              block.Quorate
-                ? [
-                    "Signed by",
-                    `${plural(block.Quorate.certificate.signatures.length, "producer")} of its view (place ${block.Quorate.certificate.signatures.map(({ producer }) => producer + 1).join(", ")})`,
-                  ]
-                : ["Signed by", <Key key="owner" value={block.ProducerPubkey} />],
-            ]}
-          />
-          {id > 0 && (
-            <Prove
-              group={group}
-              what={{ block: id }}
-              fields={{
-                hash,
-                blockTime: block.TimeStamp,
-                epoch: block.Epoch,
-                view: block.Quorate?.header.view,
-                signers: block.Quorate?.certificate.signatures.map(({ producer }) => producer),
-              }}
-            />
-          )}
-          {id > 0 && (
-            <Part title={plural(block.Trxs?.length ?? 0, "transaction")}>
-              <Contents group={group} id={id} hash={hash} />
-            </Part>
-          )}
-        </>
-      )}
+      {id === 0 ? <GenesisBlock group={group} /> : <CertifiedBlock key={id} group={group} id={id} />}
     </>
   );
 }

@@ -13,7 +13,9 @@ import { KeyName, MapName } from "../parts/value";
 import { keyLink, rulesLink } from "../links";
 import { milliseconds } from "../format";
 import { useApi } from "../use";
+import { itemText } from "../verify/batch";
 import { describeResult, type TrxResult } from "../verify/block";
+import { toBase64 } from "../verify/bytes";
 import { refusalIn } from "../verify/content";
 import type { GroupProps } from "./group";
 
@@ -67,7 +69,8 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
   );
   const { header, result } = proof?.receipt ?? {};
   const block = header?.history === undefined ? undefined : header.id;
-  const { data: content, problem: closed } = useContent(proof || unproved ? trx : undefined, group, block);
+  const { data: opened, problem: closed } = useContent(proof || unproved ? trx : undefined, group, block);
+  const { content, stored } = opened ?? {};
   const refusal = content && refusalIn(result, content);
   const names = useContext(Names);
   return (
@@ -111,6 +114,7 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
                   {header.id}
                 </a>,
               ],
+              stored?.item && ["Batch", itemText(stored.item)],
               result?.status === "done" && ["Result", describeResult(result)],
               refusal && [
                 "Refused key",
@@ -127,18 +131,21 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
               refusal && ["Because", CAUSES[refusal.cause]],
             ]}
           />
-          <Prove
-            group={group}
-            what={{ trx: trx.TrxId }}
-            fields={{
-              type: trx.Type ?? 0,
-              sender: trx.SenderPubkey,
-              senderTime: trx.TimeStamp ?? "0",
-              data: trx.Data ?? "",
-              block: header?.id,
-              result: result?.status,
-            }}
-          />
+          {(opened || closed) && (
+            <Prove
+              group={group}
+              what={{ trx: trx.TrxId }}
+              fields={{
+                type: trx.Type ?? 0,
+                sender: trx.SenderPubkey,
+                senderTime: trx.TimeStamp ?? "0",
+                // The JSON of an item has other data than the ledger. The page shows the content of the block.
+                data: stored ? toBase64(stored.data) : (trx.Data ?? ""),
+                block: header?.id,
+                result: result?.status,
+              }}
+            />
+          )}
           <Part title="Content">
             {content ? <Payload trx={trx} group={group} content={content} /> : <Asking problem={closed} />}
           </Part>

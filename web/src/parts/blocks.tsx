@@ -2,16 +2,16 @@
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
-import type { Block } from "../answers";
-import { get, path, Problem } from "../api";
-import { milliseconds, number, plural } from "../format";
-import { TRX_TYPES } from "../verify/trx";
+import { problemOf, type Problem } from "../api";
+import { number, plural } from "../format";
+import { fetchBlock } from "../keys";
+import { timeOf } from "../verify/block";
+import { readUncheckedBlock } from "../verify/body";
 import { Ago, Table, Trouble } from "./basics";
+import { typeName } from "./payload";
 
 /** Blocks can be large, so that only so many are read. */
 const SHOWN = 12;
-
-export const blockPath = (group: string, id: number): string => path`api/v1/block/${group}/${id}`;
 
 /** What the list needs of a block; the rest is not kept. */
 interface Row {
@@ -23,18 +23,18 @@ interface Row {
   signers: number;
 }
 
-function rowOf(block: Block): Row {
-  const trxs = block.Trxs ?? [];
+async function rowOf(group: string, id: number, signal: AbortSignal): Promise<Row> {
+  const { bytes, signers } = await fetchBlock(group, id, signal);
+  const { header, trxs } = readUncheckedBlock(bytes);
   const types: Record<string, number> = {};
-  for (const { Type: type = 0 } of trxs)
-    types[TRX_TYPES[type] ?? `type ${type}`] = (types[TRX_TYPES[type] ?? `type ${type}`] ?? 0) + 1;
+  for (const { type } of trxs) types[typeName(type)] = (types[typeName(type)] ?? 0) + 1;
   return {
-    id: block.BlockId ?? 0,
-    epoch: block.Epoch ?? 0,
-    at: milliseconds(block.TimeStamp),
+    id,
+    epoch: Number(header.epoch),
+    at: timeOf(header),
     trxs: types,
-    senders: new Set(trxs.map((trx) => trx.SenderPubkey)).size,
-    signers: block.Quorate?.certificate.signatures.length ?? 0,
+    senders: new Set(trxs.map((trx) => trx.senderPubkey)).size,
+    signers: signers.length,
   };
 }
 
@@ -50,17 +50,17 @@ function useBlocks(group: string, head: number): { rows: Row[]; problem: Problem
   useEffect(() => {
     if (next === undefined) return undefined;
     const stop = new AbortController();
-    get<Block>(blockPath(group, next), stop.signal).then(
-      (block) => {
+    rowOf(group, next, stop.signal).then(
+      (found) => {
         setProblem(undefined);
         setKnown((before) => {
           const others = before.group === group ? before.rows : [];
-          const all = [...others.filter((row) => row.id !== next), rowOf(block)];
+          const all = [...others.filter((row) => row.id !== next), found];
           return { group, rows: all.sort((one, other) => other.id - one.id).slice(0, SHOWN) };
         });
       },
       (error: unknown) => {
-        if (!stop.signal.aborted && error instanceof Problem) setProblem(error);
+        if (!stop.signal.aborted) setProblem(problemOf(error));
       },
     );
     return () => stop.abort();

@@ -3,16 +3,19 @@
  * do not open: one of a private group, or any post if the reader's token may not have the keys.
  */
 import type { JSX } from "preact";
+import { useMemo, useState } from "preact/hooks";
 
 import type { Group, Trx } from "../answers";
 import { path } from "../api";
-import { bytes, plural, short } from "../format";
-import { readTrxs } from "../keys";
+import { bytes, number, plural, short } from "../format";
+import { openBlock, type Listed } from "../keys";
 import { keyLink, proposalLink, trxLink } from "../links";
 import { useApi, usePoll, type Polled } from "../use";
+import type { LedgerTrx } from "../verify/batch";
 import { describeResult } from "../verify/block";
 import { fromBase64, fromHex } from "../verify/bytes";
-import { contentOf, type Content, type TrxReport, type Write } from "../verify/content";
+import { contentOf, type Content, type Write } from "../verify/content";
+import { refuse } from "../verify/refused";
 import { GOVERN, TRX_TYPES } from "../verify/trx";
 import { Asking, Foreign, Key, Prose, Short, State, Table, When } from "./basics";
 import { Pager, usePages } from "./pager";
@@ -147,9 +150,48 @@ export function WholeContent({ content, group }: { content: Content } & Linked):
   );
 }
 
-/** The transactions of a block. */
-export function Trxs({ trxs, group }: { trxs: readonly TrxReport[] } & Linked): JSX.Element {
-  const [shown, pager] = usePage(trxs, "transactions");
+type TrxsProps = { trxs: readonly Listed[] } & Linked;
+
+const hasNoEffect = ({ result }: Listed): boolean => result !== undefined && result.status !== "done";
+
+/** The transactions of a block. A filter finds one among more than a page. */
+export function Trxs({ trxs, group }: TrxsProps): JSX.Element {
+  const [typed, setTyped] = useState("");
+  const [onlyFailed, setOnlyFailed] = useState(false);
+  const wanted = typed.trim().toLowerCase();
+  const failed = useMemo(() => trxs.filter(hasNoEffect), [trxs]);
+  const among = onlyFailed ? failed : trxs;
+  const found = useMemo(() => among.filter(({ id }) => id.includes(wanted)), [among, wanted]);
+  return (
+    <>
+      {trxs.length > PAGE && (
+        <div class="toolbar">
+          <input
+            aria-label="Filter transactions by id"
+            placeholder="Filter by id"
+            spellcheck={false}
+            value={typed}
+            onInput={(event) => setTyped(event.currentTarget.value)}
+          />
+          <label class="check">
+            <input
+              type="checkbox"
+              checked={onlyFailed}
+              onChange={(event) => setOnlyFailed(event.currentTarget.checked)}
+            />
+            Only the {number(failed.length)} without effect
+          </label>
+        </div>
+      )}
+      <TrxPage key={`${onlyFailed} ${wanted}`} trxs={found} group={group} />
+      {found.length === 0 && trxs.length > 0 && <p class="empty">No transaction matches.</p>}
+    </>
+  );
+}
+
+function TrxPage({ trxs, group }: TrxsProps): JSX.Element {
+  const [listed, pager] = usePage(trxs, "transactions");
+  const shown = listed.map(({ open }) => open());
   return (
     <>
       <ul class="feed">
@@ -192,21 +234,25 @@ function PostFromNode({ trx }: { trx: Trx }): JSX.Element {
   return <WholeValue value={fromBase64(post.Data ?? "", "the data")} />;
 }
 
-/** `block` is the one that has the transaction, if it has format 5: it tells which key was in force. */
+/** `block` is the one that has the transaction, if it has format 5. The content is then that of `stored`, which is in it. */
 export function useContent(
   trx: Trx | undefined,
   group: Group,
   block: number | undefined,
-): Polled<Content | undefined> {
-  return usePoll(trx && `${trx.TrxId} ${block}`, 0, async (signal) =>
-    block === undefined
-      ? contentOf(
-          trx?.Type ?? 0,
-          fromBase64(trx?.Data ?? "", "the data"),
-          fromHex(group.cipher_key, "the cipher key"),
-        )
-      : (await readTrxs(group, block, signal)).trxs.find(({ id }) => id === trx?.TrxId)?.content,
-  );
+): Polled<{ content: Content; stored?: LedgerTrx }> {
+  return usePoll(trx && `${trx.TrxId} ${block}`, 0, async (signal) => {
+    if (block === undefined) {
+      const [data, cipher] = [
+        fromBase64(trx?.Data ?? "", "the data"),
+        fromHex(group.cipher_key, "the cipher key"),
+      ];
+      return { content: contentOf(trx?.Type ?? 0, data, cipher) };
+    }
+    const { open, stored } =
+      (await openBlock(group, block, signal)).trxs.find(({ id }) => id === trx?.TrxId) ??
+      refuse("The node has named a block that lacks the transaction.");
+    return { content: open().content, stored };
+  });
 }
 
 export function Payload({ trx, group, content }: { trx: Trx; group: Group; content: Content }): JSX.Element {

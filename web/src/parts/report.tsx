@@ -128,7 +128,11 @@ export function Proved({
   return (
     <div class="proved">
       <h3>What the {kind === "block" ? "block" : "transaction"} holds</h3>
-      {kind === "block" ? <Trxs trxs={trxs} /> : <WholeContent content={trxs[0].content} />}
+      {kind === "block" ? (
+        <Trxs trxs={trxs.map((trx) => ({ ...trx, open: () => trx }))} />
+      ) : (
+        <WholeContent content={trxs[0].content} />
+      )}
     </div>
   );
 }

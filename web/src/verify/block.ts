@@ -1,16 +1,9 @@
-/** Blocks: their headers, transactions and results. */
-import { concatBytes, same, toUuid } from "./bytes";
-import { Reader, string, u32, VERSION } from "./codec";
-import { hashFields, hashIn, leafHash, mac, merkleRoot, sha256 } from "./hash";
-import type { ContentHash } from "./keyring";
-import type { Trx } from "./proto";
+/** The headers of blocks, and the results of transactions. */
+import { toUuid } from "./bytes";
+import { VERSION, type Reader } from "./codec";
+import { hashFields, hashIn, sha256 } from "./hash";
 import REASONS from "./reasons.json";
-import { refuse } from "./refused";
 import { describeRefusal, readBreach, type Breach, type Refusal } from "./rules";
-import { MAX_TRX, readTrx } from "./trx";
-
-const MAX_TRXS = 8192;
-const MAX_CONTENT = 900 * 1024;
 
 /** The first block format whose headers fix all earlier blocks, and whose proofs need no secret. */
 export const FORMAT_WITH_HISTORY = 5;
@@ -160,94 +153,4 @@ export function describeResult(result: TrxResult, refusal?: Refusal): string {
     case "refused_by_rule":
       return `it was refused: ${refusal ? describeRefusal(refusal) : `a rule does not accept its write ${result.write}`}`;
   }
-}
-
-export interface Block {
-  header: Header;
-  trxs: Trx[];
-  /** One for each trx; none in format 1. */
-  results: TrxResult[];
-  /** One for each trx; none before format 5. */
-  contents: ContentHash[];
-}
-
-/** Reads the tag of a transaction of format 5. The other tag is that of batches. */
-export function readSingleTag(reader: Reader): void {
-  if (reader.u8() !== 0) reader.wrong("it has a kind of transaction that this release does not know");
-}
-
-/** A single transaction as a leaf of format 5. `content` is the salted hash of its plaintext. */
-export const trxLeaf = (place: number, trx: Uint8Array, content: Uint8Array): Uint8Array =>
-  concatBytes(Uint8Array.of(0), u32(place), string(trx), content);
-
-/** The items from `first` to `last`, which have one result, as a leaf of format 5. */
-export const runLeaf = (salt: Uint8Array, first: number, last: number, result: Uint8Array): Uint8Array =>
-  concatBytes(salt, u32(first), u32(last), result);
-
-type ReadResult = ReturnType<typeof readResult>;
-
-/** What follows a header, with the leaves under its roots. */
-interface Body {
-  encoded: Uint8Array[];
-  leaves: Uint8Array[];
-  results: ReadResult[];
-  resultLeaves: Uint8Array[];
-  contents: ContentHash[];
-}
-
-function readPlainBody(reader: Reader, header: Header): Body {
-  const encoded = reader.list("trxs", MAX_TRXS, () => reader.string("trx", MAX_TRX));
-  const results = header.resultRoot ? reader.list("results", MAX_TRXS, () => readResult(reader)) : [];
-  return { encoded, leaves: encoded, results, resultLeaves: results.map(({ leaf }) => leaf), contents: [] };
-}
-
-function readSaltedBody(reader: Reader): Body {
-  const secret = reader.raw(32);
-  const leaves: Uint8Array[] = [];
-  const contents: ContentHash[] = [];
-  const encoded = reader.list("trxs", MAX_TRXS, () => {
-    readSingleTag(reader);
-    const trx = reader.string("trx", MAX_TRX);
-    const [place, hash] = [leaves.length, reader.raw(32)];
-    leaves.push(trxLeaf(place, trx, hash));
-    contents.push({ hash, secret, place });
-    return trx;
-  });
-  const done: ReadResult = { status: "done", leaf: Uint8Array.of(0) };
-  const results = encoded.map((): ReadResult => done);
-  for (let [left, next] = [reader.count("results", encoded.length), 0]; left > 0; left -= 1) {
-    const [place, result] = [reader.u32(), readResult(reader)];
-    if (place < next || place >= encoded.length || result.status === "done") reader.wrong("wrong results");
-    [results[place], next] = [result, place + 1];
-  }
-  const resultLeaves: Uint8Array[] = [];
-  let first = 0;
-  for (const [place, result] of results.entries()) {
-    if (result === done && results[place + 1] === done) continue;
-    resultLeaves.push(runLeaf(mac(secret, "run", u32(first)).subarray(0, 16), first, place, result.leaf));
-    first = place + 1;
-  }
-  return { encoded, leaves, results, resultLeaves, contents };
-}
-
-export function readBlock(bytes: Uint8Array): Block {
-  const reader = Reader.versioned(bytes, "the block", VERSION.history);
-  const header = readHeader(reader);
-  const { encoded, leaves, results, resultLeaves, contents } = header.commitments
-    ? readSaltedBody(reader)
-    : readPlainBody(reader, header);
-  if (encoded.reduce((sum, trx) => sum + trx.length, 0) > MAX_CONTENT) reader.wrong("too long");
-  if (encoded.length !== header.trxCount || !same(merkleRoot(leaves.map(leafHash)), header.trxRoot)) {
-    refuse("the block's trxs are not those of its header: a trx was changed, added or removed");
-  }
-  if (header.resultRoot) {
-    if (
-      results.length !== encoded.length ||
-      !same(merkleRoot(resultLeaves.map(leafHash)), header.resultRoot)
-    ) {
-      refuse("the block's results are not those of its header");
-    }
-  }
-  reader.finish(versionOf(header));
-  return { header, trxs: encoded.map(readTrx), results, contents };
 }

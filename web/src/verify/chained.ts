@@ -112,7 +112,7 @@ export function checkValueFile(file: Json, passage: Passage): Proven {
 
 export function checkReceiptFile(file: Json, passage: Passage): Proven {
   const receipt = readWholeReceipt(bytesIn(file, "receipt"));
-  const { header: block, certificate: votes, trx, index, result } = receipt;
+  const { header: block, certificate: votes, trx, place, result } = receipt;
   const { view, next } = viewOf(passage, block);
   checkReceipt(receipt, view);
   withinView(block, view, next);
@@ -124,6 +124,6 @@ export function checkReceiptFile(file: Json, passage: Passage): Proven {
     checkWritten(written, view, next);
     if (!same(written.header.hash, block.hash)) refuse("the write set is of another block than the receipt");
   }
-  const claim = itemOf(trx, index, result, passage.chain.cipher);
+  const claim = itemOf(trx, place, result, passage.chain.cipher);
   return { block, votes, standing: standingIn(passage, block, votes), claim };
 }

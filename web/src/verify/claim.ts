@@ -1,27 +1,28 @@
 /** What a proof of block format 5 says about its block. */
 import { openAge } from "./age";
-import { readResult, readSingleTag, type Header, type TrxResult } from "./block";
+import { isAgePost, keyOfItem, openItem, type BatchItem, type LedgerTrx } from "./batch";
+import type { Header, TrxResult } from "./block";
 import { same } from "./bytes";
-import { Reader, UNBOUNDED } from "./codec";
+import { UNBOUNDED, type Reader } from "./codec";
 import { contentOf, disclosedContent, POST, type Content } from "./content";
-import { readPath, ZEROS } from "./hash";
-import { contentHash, type Keyring } from "./keyring";
+import { ZEROS } from "./hash";
+import { contentHash, Keyring } from "./keyring";
 import { StatePart, type KeyFact } from "./part";
 import { checkHistory, checkPast, checkWrite, type History, type Past, type ProvedWrite } from "./past";
 import type { Trx } from "./proto";
-import { checkIncluded, readRun, readWholeReceipt } from "./receipt";
+import { checkIncluded, readIncluded, readWholeReceipt } from "./receipt";
 import { readName } from "./records";
 import { refuse } from "./refused";
-import { openValue } from "./sealed";
+import { openCommitted, openValue } from "./sealed";
 import { MAX_MAP_NAME } from "./tree";
-import { MAX_TRX, openPayload, readTrx } from "./trx";
+import { openPayload } from "./trx";
 import { checkValuePath, readValueProof, type ValueProof } from "./value";
 import { readWritten } from "./written";
 
-/** A transaction of the block. */
+/** A single transaction of the block, or an item of one of its batches. */
 export interface Item {
   kind: "item";
-  trx: Trx;
+  trx: LedgerTrx;
   place: number;
   /** Blocks of format 1 have no results. */
   result: TrxResult | undefined;
@@ -41,12 +42,26 @@ export type Claim =
 
 type Cipher = Uint8Array | undefined;
 
+/** An item with what its plaintext says. `fileKeys` open its values for members. */
+export function openedItem(
+  item: Omit<Item, "kind" | "content">,
+  cipher: Cipher,
+  fileKeys: Uint8Array[] = [],
+): Item {
+  const { trx, plaintext } = item;
+  const content = plaintext
+    ? disclosedContent(trx.type, plaintext, cipher, fileKeys)
+    : contentOf(trx.type, trx.data, undefined);
+  return { kind: "item", ...item, content };
+}
+
 /** A transaction as far as the group's cipher key opens it. */
-export const itemOf = (trx: Trx, place: number, result: TrxResult | undefined, cipher: Cipher): Item => ({
-  ...{ kind: "item", trx, place, result },
-  plaintext: cipher && openPayload(cipher, trx.data),
-  content: contentOf(trx.type, trx.data, cipher),
-});
+export function itemOf(trx: LedgerTrx, place: number, result: TrxResult | undefined, cipher: Cipher): Item {
+  const plaintext = trx.item
+    ? openItem(new Keyring(cipher), trx, trx.item)
+    : cipher && openPayload(cipher, trx.data);
+  return openedItem({ trx, place, result, plaintext }, cipher);
+}
 
 const opened = (map: string, key: Uint8Array, stored: Uint8Array | undefined, cipher: Cipher): KeyFact => ({
   ...{ map, key },
@@ -68,18 +83,34 @@ function requireSigned(trx: Trx, plaintext: Uint8Array, keys: Keyring): void {
   if (opened.length > 0) refuse(why);
 }
 
+/** The payload of an item, as the disclosed key or the reader's own open it. */
+function payloadOf(
+  trx: Trx,
+  item: BatchItem,
+  key: Uint8Array | undefined,
+  keys: Keyring,
+): Uint8Array | undefined {
+  if (!key?.length) return openItem(keys, trx, item);
+  // A sender can seal a post under a key of its choice. Members read nothing then, and so must this reader.
+  const own = isAgePost(trx) ? undefined : keyOfItem(keys, item);
+  if (own && !same(own, key)) refuse("the disclosed key is not that of the item");
+  return (
+    (isAgePost(trx) ? openAge(trx.data, key) : openCommitted(key, trx.data)) ??
+    refuse("the disclosed key does not open the item")
+  );
+}
+
 function checkItem(reader: Reader, header: Header, keys: Keyring): Item {
-  const [index, leaf, path] = [reader.u32(), reader.string("a transaction", UNBOUNDED), readPath(reader)];
-  const inner = Reader.plain(leaf, "a transaction");
-  readSingleTag(inner);
-  const [place, trx, hash] = [inner.u32(), readTrx(inner.string("trx", MAX_TRX)), inner.raw(32)];
-  inner.finish();
-  // Only a batch has an index, bytes and a path of an item.
-  if (reader.raw(2 + 4 + 4).some((byte) => byte > 0)) reader.wrong("a single transaction has no items");
-  const [run, leafWith, result] = [reader.u32(), readRun(reader, place), readResult(reader)];
-  const proven = { ...result, leaf: leafWith(result.leaf), index: run, path: readPath(reader) };
-  checkIncluded({ trx, leaf, index, path, result: proven }, header);
+  const included = readIncluded(reader, header.group);
+  checkIncluded(included, header);
+  const { trx, place, result, content: hash = ZEROS } = included;
   const disclosed = reader.list("disclosed keys", UNBOUNDED, () => reader.string("a key", UNBOUNDED));
+  if (trx.item) {
+    const [key, ...fileKeys] = disclosed;
+    const plaintext = payloadOf(trx, trx.item, key, keys);
+    if (!plaintext && fileKeys.length > 0) refuse("a disclosed key opens no value of the transaction");
+    return openedItem({ trx, place, result, plaintext }, keys.first, fileKeys);
+  }
   const [first, second, ...fileKeys] = disclosed;
   const isAgeFile = trx.type === POST && same(hash, ZEROS);
   if (!first || (isAgeFile && !second && first.length === 0)) {
@@ -93,8 +124,7 @@ function checkItem(reader: Reader, header: Header, keys: Keyring): Item {
       : second && first.length === 16 && same(contentHash(first, second), hash) && second) ||
     refuse("the disclosed content is not that of the transaction");
   if (!isAgeFile) requireSigned(trx, plaintext, keys);
-  const content = disclosedContent(trx.type, plaintext, keys.first, fileKeys);
-  return { kind: "item", trx, place, result, plaintext, content };
+  return openedItem({ trx, place, result, plaintext }, keys.first, fileKeys);
 }
 
 /** The claims about a block of formats 1 to 4. They have its header again, and a certificate that does not count. */
@@ -106,7 +136,7 @@ function checkOld(tag: number, bytes: Uint8Array, block: Header, cipher: Cipher)
     const receipt = readWholeReceipt(bytes);
     requireBlock(receipt);
     checkIncluded(receipt, block);
-    return itemOf(receipt.trx, receipt.index, receipt.result, cipher);
+    return itemOf(receipt.trx, receipt.place, receipt.result, cipher);
   }
   if (tag === 5) {
     const proof = readValueProof(bytes);

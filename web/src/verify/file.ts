@@ -2,7 +2,8 @@
  * Checks a file that a node gave away: proofs of block format 5, blocks, receipts, view chains, proofs of values, changes
  * and final heights. Without an anchor or seed the report names the owner and the group for the reader to compare.
  */
-import { readBlock, type Header } from "./block";
+import type { Header } from "./block";
+import { checkSenders, readBlock } from "./body";
 import { toBase64, toHex } from "./bytes";
 import { certifies, readWholeCertificate, withinView, type Votes } from "./certificate";
 import {
@@ -16,7 +17,8 @@ import {
   type Progress,
   type Views,
 } from "./chained";
-import { contentOf, trxReport } from "./content";
+import { itemOf } from "./claim";
+import { trxReport } from "./content";
 import { bytesIn, readJson, textIn, type Json } from "./json";
 import { serviceOf } from "./lineage";
 import { readPolicy } from "./note";
@@ -34,7 +36,6 @@ import {
 import { checkRequestFile } from "./request";
 import { checkServiceReceipt, isServiceReceipt, type ServiceReceipt } from "./service";
 import { checkGroup, checkSeed, readTrust, standingAt, warningsOf, type Standing, type Trust } from "./trust";
-import { checkTrx } from "./trx";
 import { checkServiceWrite, isServiceWrite, readStamp, type ServiceWrite, type Stamp } from "./write";
 import { checkWritten, finalHeight, readWritten } from "./written";
 
@@ -68,24 +69,27 @@ function passageIn(file: Json, trust: Trust, progress?: Progress): Passage {
 }
 
 function checkBlock(file: Json, passage: Passage): Found {
-  const { header: block, trxs, results } = readBlock(bytesIn(file, "block"));
+  const whole = readBlock(bytesIn(file, "block"));
+  const { header: block, trxs, results } = whole;
   const votes = readWholeCertificate(bytesIn(file, "certificate"));
   const { view, next } = viewOf(passage, block);
   certifies(votes, block, view);
   withinView(block, view, next);
-  for (const trx of trxs) checkTrx(trx, block.group);
+  checkSenders(whole);
   const standing = standingIn(passage, block, votes);
   const signed = `: ${standing.signers.length} of ${standing.producers} producers signed it`;
+  const items = trxs.filter(({ item }) => item).length;
+  const batches = items > 0 ? `; ${items} of them as items of batches` : "";
   const finding: Finding = {
     kind: "block",
     covered: {},
     trxs: trxs.map((trx, place) =>
-      trxReport(trx, results[place], contentOf(trx.type, trx.data, passage.chain.cipher)),
+      trxReport(trx, results[place], itemOf(trx, place, results[place], passage.chain.cipher).content),
     ),
     says: `Block ${block.id} holds${standing.producers > 0 ? signed : ""}.`,
     facts: [
       ["Epoch", String(block.epoch)],
-      ["Transactions", `${trxs.length}, each signed by its sender`],
+      ["Transactions", `${trxs.length}, each signed by its sender${batches}`],
     ],
   };
   return { finding, block, votes, standing };

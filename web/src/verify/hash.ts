@@ -36,10 +36,10 @@ export const leafHash = (leaf: Uint8Array): Uint8Array => sha256(concatBytes(Uin
 const nodeHash = (left: Uint8Array, right: Uint8Array): Uint8Array =>
   sha256(concatBytes(Uint8Array.of(1), left, right));
 
-/** Root over leaf hashes; the last node of an odd level goes up unchanged. */
-export function merkleRoot(leaves: readonly Uint8Array[]): Uint8Array {
-  let level = [...leaves];
-  while (level.length > 1) {
+/** The levels of the tree over leaf hashes, from these to the root. The last node of an odd level goes up unchanged. */
+export function merkleLevels(leaves: readonly Uint8Array[]): (readonly Uint8Array[])[] {
+  const levels = [leaves];
+  for (let level = leaves; level.length > 1; levels.push(level)) {
     const above: Uint8Array[] = [];
     for (let at = 0; at < level.length; at += 2) {
       const [left, right] = [level[at], level[at + 1]];
@@ -47,8 +47,17 @@ export function merkleRoot(leaves: readonly Uint8Array[]): Uint8Array {
     }
     level = above;
   }
-  return level[0] ?? sha256(new Uint8Array());
+  return levels;
 }
+
+export type Tree = ReturnType<typeof merkleLevels>;
+
+export const rootOf = (tree: Tree): Uint8Array => tree.at(-1)?.[0] ?? sha256(new Uint8Array());
+export const merkleRoot = (leaves: readonly Uint8Array[]): Uint8Array => rootOf(merkleLevels(leaves));
+
+/** The path of a leaf, deepest first. */
+export const pathIn = (tree: Tree, index: number): Uint8Array[] =>
+  tree.flatMap((level, depth) => level[(index >> depth) ^ 1] ?? []);
 
 /** Whether `leaf` is leaf number `index` of `count`. The path must have the length that this place has. */
 export function inTree(

@@ -19,6 +19,8 @@ export const PROOF_KIND = "quorate.proof.v5";
 
 export interface Proven extends Ground {
   claim: Claim;
+  /** The bytes of a proof of format 5 before its claim. They hold for any claim about the same block. */
+  basisBytes?: Uint8Array;
 }
 
 const readerOf = (file: Json, name: string): Reader => {
@@ -73,7 +75,7 @@ export function checkProof(file: Json, trust: Trust): Proven {
   if (file["kind"] !== PROOF_KIND) refuse(`the file is not of the kind ${PROOF_KIND}`);
   const reader = readerOf(file, "proof");
   const ground = checkBasis(reader, trust);
-  const { block, standing } = ground;
+  const [{ block, standing }, basisBytes] = [ground, reader.since(0)];
   const claim = checkClaim(reader, block, trust.keys ?? new Keyring(trust.seed?.cipher ?? trust.cipher));
   reader.finish(VERSION.history);
   if ((file["group_id"] ?? block.group) !== block.group)
@@ -88,5 +90,5 @@ export function checkProof(file: Json, trust: Trust): Proven {
         ? claim.writes[0]?.block
         : undefined;
   if (shown && shown.id !== block.id) requireAge(shown, trust.notBefore);
-  return { ...ground, claim };
+  return { ...ground, claim, basisBytes };
 }

@@ -1,4 +1,5 @@
 /** What a file that holds says, for people. */
+import { itemText } from "./batch";
 import { describeResult, timeOf, type Header } from "./block";
 import { toBase64, toHex } from "./bytes";
 import { ownersOf, type Votes } from "./certificate";
@@ -209,6 +210,7 @@ export function findingOf(claim: Claim, { id }: Header): Finding {
         facts: [
           ["Sender", trx.senderPubkey],
           ["Type", TRX_TYPES[trx.type] ?? String(trx.type)],
+          ...(trx.item ? [["Batch", itemText(trx.item)] satisfies [string, string]] : []),
           [
             "Result",
             result

@@ -63,6 +63,10 @@ export function openForMembers(
 /** What a sealed text of format 5 has of its key. AES-GCM alone would let one text open under two keys. */
 export const commitmentOf = (key: Uint8Array): Uint8Array => sha256(concatBytes(KEY_DOMAIN, key));
 
+/** `seal(key, plaintext)` of format 5. A key seals one plaintext only, so the nonce is fixed. */
+export const sealCommitted = (key: Uint8Array, plaintext: Uint8Array): Uint8Array =>
+  concatBytes(commitmentOf(key), gcm(key, new Uint8Array(12)).encrypt(plaintext));
+
 /** Opens `seal(key, plaintext)` of format 5. */
 export function openCommitted(key: Uint8Array, sealed: Uint8Array): Uint8Array | undefined {
   if (key.length !== 32 || !begins(sealed, commitmentOf(key))) return undefined;

@@ -1,0 +1,70 @@
+/** A block with thousands of items: its page, the page of one item, and their proofs. */
+import { join } from "node:path";
+
+import type { Browser } from "playwright-core";
+import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { checkFile, checkSizes, HOSTILE, launch, look } from "./browser";
+import { ask, create, endAll, quorate, startAlone } from "./network";
+
+let browser: Browser;
+
+beforeAll(async () => {
+  browser = await launch();
+});
+
+afterAll(async () => {
+  await Promise.all([browser.close(), endAll()]);
+});
+
+test("the page lists the items of a batch, finds one, and proves it", async () => {
+  const node = await startAlone("node");
+  const { group, seed } = await create(node, "--consensus", "bft", "--block-format", "5");
+  const base = `api/v1/group/${group}`;
+  const send = async <T>(path: string, lines: object[]): Promise<T> => {
+    const body = lines.map((line) => JSON.stringify(line)).join("\n");
+    return (await (await fetch(`${node.api}/${base}/${path}`, { method: "POST", body })).json()) as T;
+  };
+  const posts = Array.from({ length: 4096 }, (_, n) => (n === 3000 ? { text: HOSTILE.written } : { n }));
+  const id = (await send<{ trx_ids: string[] }>("posts", posts)).trx_ids[3000] ?? "";
+  const { block } = await ask<{ block: number }>(
+    node.api,
+    `${base}/app/tx?wait=committed&transaction_id=${id}`,
+  );
+  const claim = (n: number): object => ({
+    ops: [{ op: "cas", map: "seats", key: `${n % 59}`, value: "taken" }],
+  });
+  await send(
+    "app/writes",
+    Array.from({ length: 60 }, (_, n) => claim(n)),
+  );
+
+  const view = await look(browser, node.api);
+  const { page } = view;
+  const text = (wanted: string): Promise<void> => page.getByText(wanted).first().waitFor();
+  const listed = page.getByRole("link", { name: /^transaction / });
+  await view.open(`group/${group}`);
+  await text("4,096 POST");
+  await view.open(`group/${group}/block/${block}`);
+  await text("1, with 4,096 items");
+  expect(await listed.count()).toBe(50);
+  await page.getByRole("button", { name: "Check its proof" }).click();
+  await text(`Block ${block} is in the group's ledger.`);
+  await page.getByLabel("Filter transactions by id").fill(id);
+  await text(HOSTILE.shown);
+  await checkSizes(view);
+  await listed.click();
+  await text("item 3001 of 4096");
+  await page.getByRole("button", { name: "Check its proof" }).click();
+  await text(`Transaction ${id} is in block ${block}.`);
+
+  await view.open(`group/${group}/block/${block + 1}`);
+  await page.getByLabel("Only the 1 without effect").check();
+  await text("the condition of its write 0 did not hold");
+  expect(await listed.count()).toBe(1);
+
+  const bundle = join(node.dir, "block.json");
+  await quorate("block", "get", group, String(block), "--bundle", bundle, "--api", node.api);
+  expect(await checkFile(view, bundle, seed)).toMatch(/4096 of them as items of batches.*"n": 49/s);
+  expect(view.faults).toEqual([]);
+});
