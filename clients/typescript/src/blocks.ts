@@ -1,6 +1,7 @@
 /** Verified answers of `poa` and `bft` groups. The view chain proves them in formats 1 to 4, and the anchor in format 5. */
 import { KIND, namesSummary, type Anchor } from "#verify/anchor";
-import { FORMAT_WITH_HISTORY, readBlock, readHeader, type Block, type Header } from "#verify/block";
+import { FORMAT_WITH_HISTORY, readHeader, type Header } from "#verify/block";
+import { checkSenders, plaintextAt, readBlock, type Block } from "#verify/body";
 import { fromBase64Url, same, toHex, toUuid, utf8ToBytes } from "#verify/bytes";
 import { certifies, readWholeCertificate } from "#verify/certificate";
 import { itemOf, type Item } from "#verify/claim";
@@ -14,7 +15,7 @@ import { checkReceipt, readWholeReceipt } from "#verify/receipt";
 import { readWholeRecords } from "#verify/records";
 import { isEncrypted, openValue } from "#verify/sealed";
 import type { Trust } from "#verify/trust";
-import { checkTrx, openPayload } from "#verify/trx";
+import { openPayload } from "#verify/trx";
 import { checkValueProof, readValueProof } from "#verify/value";
 import { versionText } from "#verify/version";
 import { endsView } from "#verify/view";
@@ -27,6 +28,7 @@ import { ViewChain, type Certified } from "./chain.js";
 import { changesOfSet } from "./changes.js";
 import { InvalidInput, NotFinal, StaleAnswer, Unverifiable } from "./errors.js";
 import type { Headers, Http, Query } from "./http.js";
+import { KeptBlocks } from "./kept.js";
 import { GroupKeys, type SystemReader } from "./keys.js";
 import {
   Ledger,
@@ -42,6 +44,7 @@ import { Members, systemValue } from "./members.js";
 import { placed, positionAt, textOf, type Position } from "./position.js";
 import { Prover, type Proved } from "./prover.js";
 import { changesIn, factIn, itemOf as provedItem, keyValueOf } from "./records.js";
+import { NodeMember } from "./sender.js";
 import { spelledOut } from "./signed.js";
 import type { Change, GroupOptions, KeyValue, Post, Receipt, Value } from "./types.js";
 
@@ -55,6 +58,8 @@ export interface Final {
   block: Verified;
   /** Whether its block has format 5, whose proofs disclose what the node can decrypt. */
   discloses: boolean;
+  /** The proof, if it is one of format 5. */
+  proved?: Proved;
 }
 
 export type Meanwhile = (call: Call) => Promise<void>;
@@ -104,6 +109,8 @@ export class BlockLedger extends Ledger {
   readonly prover: Prover;
   readonly keys: GroupKeys;
   readonly members: Members;
+  readonly kept = new KeptBlocks(this.path);
+  readonly nodeMember = new NodeMember(this.path);
   readonly #chain: ViewChain;
 
   constructor(http: Http, given: Trust, options: GroupOptions) {
@@ -336,6 +343,7 @@ export class BlockLedger extends Ledger {
         item: proved.claim,
         block: proved,
         discloses,
+        proved,
       };
     }
     const found = verifying(() => readWholeReceipt(answer.bytes("encoded")));
@@ -365,7 +373,11 @@ export class BlockLedger extends Ledger {
     _key: string,
     meanwhile?: Meanwhile,
   ): Promise<Confirmed> {
-    const { receipt, item } = await this.final(call, trxId, meanwhile);
+    return this.confirmed(call, await this.final(call, trxId, meanwhile), writes);
+  }
+
+  async confirmed(call: Call, { receipt, item }: Final, writes: AskedWrite[]): Promise<Confirmed> {
+    const { trxId } = receipt;
     const left: Confirmed["left"] = async ({ map, key }) => {
       const proved = await this.prover.ask(call, { map, key, version: receipt.version ?? "" });
       const [{ claim }, { value }] = [proved, factIn(proved, map, key)];
@@ -477,14 +489,9 @@ export class BlockLedger extends Ledger {
     return async (call, frame, later = []) => {
       const block = await this.#block(call, frame.block, later, proved);
       const { header, trxs, at } = block;
-      for (const trx of trxs) verifying(() => checkTrx(trx, header.group));
+      verifying(() => checkSenders(block));
       const { keys } = this;
-      const plaintexts = await keys.opening(call, () =>
-        trxs.map(({ data }, place) => {
-          const content = block.contents[place];
-          return content && keys.ring.open(data, content);
-        }),
-      );
+      const plaintexts = await keys.opening(call, () => trxs.map((_, place) => plaintextAt(block, place, keys.ring)));
       // Format 5 numbers the events by the places of the items.
       const events: Step["events"] = [];
       for (const [place, trx] of trxs.entries()) {

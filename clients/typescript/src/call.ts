@@ -49,6 +49,10 @@ export class Call implements Waiter {
     return this.#deadline - performance.now();
   }
 
+  get isOnce(): boolean {
+    return this.options.once === true;
+  }
+
   /** Gives the call its whole timeout again. */
   renew(): void {
     this.#deadline = performance.now() + this.#timeoutMs;

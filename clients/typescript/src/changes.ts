@@ -2,7 +2,7 @@
  * The changes of a block of formats 1 to 4. Its write set has each key's last value. The authors, and the writes that later
  * transactions of the block have overwritten, follow from its transactions and their results.
  */
-import type { Block } from "#verify/block";
+import type { Block } from "#verify/body";
 import { immediateWrites } from "#verify/content";
 import type { Trx } from "#verify/proto";
 

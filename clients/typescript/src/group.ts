@@ -8,11 +8,13 @@ import { InvalidInput, MissingHistory, StaleAnswer } from "./errors.js";
 import { requireWrites, steps } from "./follow.js";
 import { Governance } from "./governance.js";
 import { askedWrite, bytesOf, conditionIn, keyIn } from "./input.js";
-import type { Ledger, Step } from "./ledger.js";
+import { SYSTEM_MAP, type Ledger, type Step } from "./ledger.js";
+import { postMany } from "./many.js";
 import { momentIn, valueAt } from "./past.js";
 import { placed, textOf } from "./position.js";
 import { entriesOf, exportedProof, historyOf, startsWith } from "./reads.js";
 import { Rules } from "./rules.js";
+import { Together } from "./together.js";
 import type {
   Add,
   Bytes,
@@ -32,13 +34,12 @@ import type {
   Write,
   WriteOptions,
 } from "./types.js";
-import { naming, submit, write } from "./writes.js";
+import { naming, write, type Submitted } from "./writes.js";
 
 /** The shortest wait for a receipt, in milliseconds. Verifying one takes requests of its own. */
 const MIN_WAIT_MS = 1000;
-const SYSTEM_MAP = /^(quorate|public:quorate|public:ccf)\./;
 
-function jsonOf(content: object): string {
+function jsonOf(content: object, name = "the post"): string {
   let cause: unknown;
   try {
     const json = JSON.stringify(content);
@@ -46,7 +47,7 @@ function jsonOf(content: object): string {
   } catch (error) {
     cause = error;
   }
-  throw new InvalidInput("the post is not a JSON object", "pass an object of JSON values", { cause });
+  throw new InvalidInput(`${name} is not a JSON object`, "pass an object of JSON values", { cause });
 }
 
 /**
@@ -64,6 +65,7 @@ export class Group {
   /** The rules that the writes to its maps must satisfy. */
   readonly rules: Rules;
   readonly #ledger: Ledger;
+  #together: Together | undefined;
 
   /** @internal */
   constructor(ledger: Ledger, seed: string) {
@@ -94,13 +96,25 @@ export class Group {
   /** Posts a JSON object and waits until it is final. Throws `NotFinal` after the client's timeout. */
   async post(content: object, options: WriteOptions = {}): Promise<Receipt> {
     const call = this.#persistent();
-    return (await submit(await this.#forPosts(call), call, jsonOf(content), keyIn(options))).confirm(call);
+    return (await this.#submit(call, content, options)).confirm(call);
+  }
+
+  /**
+   * Posts any number of JSON objects in few requests, waits until all are final, and returns their receipts in order. After
+   * an error some may be posted: repeat the call at the same node, with the same list and the error's `idempotencyKey`.
+   */
+  async postMany(contents: Iterable<object>, options: WriteOptions = {}): Promise<Receipt[]> {
+    if (typeof (contents as Partial<Iterable<object>> | undefined)?.[Symbol.iterator] !== "function")
+      throw new InvalidInput("the posts are not a list", "pass an array of objects");
+    const posts = Array.from(contents, (content, at) => jsonOf(content, `the post at index ${at}`));
+    const call = this.#persistent();
+    return postMany(await this.#forPosts(call), call, posts, keyIn(options));
   }
 
   /** Posts a JSON object without waiting for its block. */
   async submit(content: object, options: WriteOptions = {}): Promise<PendingPost> {
     const call = this.#persistent();
-    const { confirm, ...identity } = await submit(await this.#forPosts(call), call, jsonOf(content), keyIn(options));
+    const { confirm, ...identity } = await this.#submit(call, content, options);
     return { ...identity, wait: async (timeoutMs) => confirm(this.#waiting(timeoutMs)) };
   }
 
@@ -188,7 +202,10 @@ export class Group {
    */
   async write(writes: readonly (Write | Add)[], options: WriteOptions = {}): Promise<Receipt> {
     if (writes.length === 0) throw new InvalidInput("the list of writes is empty", "pass at least one write");
-    return write(this.#ledger, writes.map(askedWrite), keyIn(options));
+    const [ledger, call, asked, key] = [this.#ledger, this.#persistent(), writes.map(askedWrite), keyIn(options)];
+    return ledger instanceof BlockLedger
+      ? this.#sender(ledger).write(call, asked, key)
+      : write(ledger, call, asked, key);
   }
 
   /**
@@ -247,6 +264,14 @@ export class Group {
         yield (whole.kind === "progress" ? whole : await this.#ledger.named(call, whole)) as T;
       }
     }
+  }
+
+  #sender(ledger: BlockLedger): Together {
+    return (this.#together ??= new Together(ledger));
+  }
+
+  async #submit(call: Call, content: object, options: WriteOptions): Promise<Submitted> {
+    return this.#sender(await this.#forPosts(call)).submit(call, jsonOf(content), keyIn(options));
   }
 
   #persistent(): Call {

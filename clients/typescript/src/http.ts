@@ -98,34 +98,38 @@ function refusedByRule(message: string, details: Answer): RefusedByRule {
   return Object.assign(error, { isOrdered: details.has("block") });
 }
 
+/** The exception for the JSON of a node's error. */
+export function errorIn(error: Answer, status: number): QuorateError {
+  const [message, cause] = [error.text("message"), error.has("cause") ? error.text("cause") : ""];
+  if (cause === "pruned") return new MissingHistory(message);
+  if (cause === "over_quota") return new QuotaExceeded(message, false);
+  const hint = status === 401 ? TOKEN_HINT : error.text("hint");
+  if (cause === "refused_by_rule") return refusedByRule(message, error.object("details"));
+  return new NodeError(message, hint, status, error.text("code"), cause ? { cause } : {});
+}
+
 function refusal({ status, headers, type }: Response, body: Uint8Array): QuorateError {
   const location = type === "opaqueredirect" ? "another node" : headers.get("location");
   if (location) return new NodeError(`the node redirects to ${location}`, "connect to that node", status);
-  let refused: NodeError;
+  let refused: QuorateError;
   try {
     const answer = Answer.parse(body);
-    const error = answer.has("error") ? answer.object("error") : answer;
-    const [message, cause] = [error.text("message"), error.has("cause") ? error.text("cause") : ""];
-    if (cause === "pruned") return new MissingHistory(message);
-    if (cause === "over_quota") return new QuotaExceeded(message, false);
-    const hint = status === 401 ? TOKEN_HINT : error.text("hint");
-    if (cause === "refused_by_rule") return refusedByRule(message, error.object("details"));
-    refused = new NodeError(message, hint, status, error.text("code"), cause ? { cause } : {});
+    refused = errorIn(answer.has("error") ? answer.object("error") : answer, status);
   } catch {
     const hint = "check the URL, and any proxy before the node";
     refused = new NodeError(`the server answers with status ${status}`, hint, status);
   }
-  refused.retryAfterMs = 1000 * (Number(headers.get("retry-after")) || 0);
+  if (refused instanceof NodeError) refused.retryAfterMs = 1000 * (Number(headers.get("retry-after")) || 0);
   return refused;
 }
 
 export class Http {
   readonly timeoutMs: number;
+  readonly url: string;
   readonly host: string;
   /** What `close` must run. An `AbortSignal` would warn of a leak from eleven listeners on. */
   readonly closers = new Set<() => void>();
   isClosed = false;
-  readonly #url: string;
   readonly #headers: Headers = { "Accept-Encoding": "identity" };
 
   constructor(url: string, { token, timeoutMs = 30_000 }: ClientOptions) {
@@ -138,7 +142,7 @@ export class Http {
       throw new InvalidInput("the token is not valid", "pass the one line that `quorate token create` prints");
     }
     if (token) this.#headers["Authorization"] = `Bearer ${token.trim()}`;
-    [this.#url, this.host, this.timeoutMs] = [url.replace(/\/$/, ""), new URL(url).host, timeoutMs];
+    [this.url, this.host, this.timeoutMs] = [url.replace(/\/$/, ""), new URL(url).host, timeoutMs];
   }
 
   close(): void {
@@ -148,7 +152,7 @@ export class Http {
 
   async #open(call: Waiter, { path, query, headers, body, heard }: Request, signal: AbortSignal): Promise<Response> {
     const pairs = Object.entries(query).map(([name, value]) => `${name}=${escaped(value)}`);
-    const url = this.#url + path + (pairs.length > 0 ? `?${pairs.join("&")}` : "");
+    const url = this.url + path + (pairs.length > 0 ? `?${pairs.join("&")}` : "");
     const init: RequestInit = {
       ...(body !== undefined && { method: "POST", body }),
       headers: { ...this.#headers, ...headers },

@@ -14,6 +14,7 @@ import { isSameBlock, parsePosition, type Position } from "./position.js";
 import type { Change, GroupOptions, Post, Receipt, Value } from "./types.js";
 
 export const UPGRADE = "let the owner run `quorate group upgrade GROUP`";
+export const SYSTEM_MAP = /^(quorate|public:quorate|public:ccf)\./;
 
 /** What a stream says of one block, not yet verified. */
 export interface Frame {

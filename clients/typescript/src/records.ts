@@ -1,5 +1,5 @@
 /** The changes of block format 5, whose blocks record each write with the version that it replaces. */
-import type { Block } from "#verify/block";
+import type { Block } from "#verify/body";
 import { same, toHex, utf8ToBytes } from "#verify/bytes";
 import type { Item } from "#verify/claim";
 import { writesIn, type StoredWrite } from "#verify/content";

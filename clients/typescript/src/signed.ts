@@ -1,12 +1,13 @@
 /** Transactions that the application encrypts and signs itself. The node only passes them on. */
 import { gcm } from "@noble/ciphers/aes.js";
 
-import { concatBytes, toBase64 } from "#verify/bytes";
-import { u64 } from "#verify/codec";
+import { batchDigest, batchId, itemKey } from "#verify/batch";
+import { concatBytes, fromBase64Url, toBase64 } from "#verify/bytes";
+import { string, u16, u32, u64 } from "#verify/codec";
 import { ADD, canFail, COMPARE_AND_SET, DELETE, SET_IF_VERSION } from "#verify/content";
-import { sha256 } from "#verify/hash";
+import { leafHash, merkleRoot, sha256 } from "#verify/hash";
 import { encode, MAP_WRITES } from "#verify/proto";
-import { FOR_MEMBERS, isEncrypted, looksEncrypted, placeOf, sealValue } from "#verify/sealed";
+import { FOR_MEMBERS, isEncrypted, looksEncrypted, placeOf, sealCommitted, sealValue } from "#verify/sealed";
 import { encodeTrx, TRX_TYPES } from "#verify/trx";
 import { versionBytes } from "#verify/version";
 
@@ -65,15 +66,24 @@ export interface Unsigned {
   readers?: Uint8Array[] | undefined;
 }
 
-/** The JSON of a signed transaction, for `POST /api/v1/node/:gid/trx`. `key` is the generation in force. A post of a private group has `readers`. */
+/** The group, and its key in force. */
+export interface Sealing {
+  group: string;
+  generation: number;
+  key: Uint8Array;
+}
+
+const now = (): bigint => BigInt(Date.now()) * 1_000_000n;
+
+/** The JSON of a signed transaction, for `POST /api/v1/node/:gid/trx`. A post of a private group has `readers`. */
 export async function signedTrx(
-  { group, key }: { group: string; key: Uint8Array },
+  { group, key }: Sealing,
   signer: Signer,
   { trxId, type, payload, readers }: Unsigned,
 ): Promise<object> {
   const nonce = await randomBytes(12);
   const data = readers ? await sealFile(readers, payload) : concatBytes(nonce, gcm(key, nonce).encrypt(payload));
-  const [timeStamp, version] = [BigInt(Date.now()) * 1_000_000n, "2.0.0"];
+  const [timeStamp, version] = [now(), "2.0.0"];
   const unsigned = encodeTrx({
     ...{ trxId, type, groupId: group, data, timeStamp, version, senderPubkey: signer.key },
     ...{ expired: 0n, resendCount: 0n, nonce: 0n, senderSign: EMPTY, storageType: 0 },
@@ -81,5 +91,28 @@ export async function signedTrx(
   return {
     ...{ trx_id: trxId, type: TRX_TYPES[type], data: toBase64(data), timestamp: String(timeStamp), version },
     ...{ sender_pubkey: signer.key, sender_sign: toBase64(signer.sign(sha256(unsigned))) },
+  };
+}
+
+/** The last day of a batch whose id follows from an idempotency key, which holds for ever. */
+export const NO_LAST_DAY = Uint8Array.of(0xff, 0xff);
+
+/** As `signedTrx`, for the envelope of a batch. */
+export async function signedBatch(
+  { group, generation, key }: Sealing,
+  signer: Signer,
+  { type, tag, payloads }: { type: number; tag: Uint8Array; payloads: readonly Uint8Array[] },
+): Promise<object> {
+  const [batch, time] = [{ sender: fromBase64Url(signer.key, "the key"), nonce: await randomBytes(16) }, now()];
+  const items = payloads.map((payload, index) => sealCommitted(itemKey(key, batch, index), payload));
+  const head = concatBytes(
+    ...[Uint8Array.of(type), batch.sender, u32(generation), batch.nonce, tag, NO_LAST_DAY],
+    ...[u64(time), u64(0), u16(items.length), merkleRoot(items.map(leafHash))],
+  );
+  const signature = signer.sign(batchDigest(group, head));
+  const data = concatBytes(head, signature, u32(items.length), ...items.map(string));
+  return {
+    ...{ trx_id: batchId(group, batch.sender, tag, NO_LAST_DAY), type: TRX_TYPES[type], data: toBase64(data) },
+    ...{ timestamp: String(time), version: "batch.5", sender_pubkey: signer.key, sender_sign: toBase64(signature) },
   };
 }

@@ -42,6 +42,8 @@ export interface GroupOptions extends CheckOptions {
   serviceCertificate?: string;
   /** Signs posts and writes, in place of the node. */
   signer?: Signer | undefined;
+  /** `false`: concurrent posts and writes never share a request. */
+  collect?: boolean | undefined;
 }
 
 /** A group that does not exist yet has no anchor, position or certificate. */

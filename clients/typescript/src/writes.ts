@@ -6,7 +6,7 @@ import { describeRefusal } from "#verify/rules";
 import { isEncrypted } from "#verify/sealed";
 
 import { Answer, ensure, equal } from "./answer.js";
-import { BlockLedger, UPGRADE_TO_HISTORY, type Meanwhile } from "./blocks.js";
+import { BlockLedger, UPGRADE_TO_HISTORY, type Final, type Meanwhile } from "./blocks.js";
 import { Call, mayPass, Shared } from "./call.js";
 import {
   ConditionFailed,
@@ -22,12 +22,11 @@ import {
   Unreachable,
   VerificationFailed,
 } from "./errors.js";
-import { wasNotSent, type Http } from "./http.js";
+import { wasNotSent, type Http, type Query } from "./http.js";
 import type { AskedWrite, Confirmed, Ledger } from "./ledger.js";
 import { randomBytes } from "./random.js";
 import { readersOf } from "./readers.js";
-import { payloadOf, signedTrx, type Unsigned } from "./signed.js";
-import type { Signer } from "./signer.js";
+import { payloadOf, signedTrx, type Sealing } from "./signed.js";
 import { sumsOf } from "./sums.js";
 import type { Receipt } from "./types.js";
 
@@ -50,7 +49,7 @@ export interface Identity {
 }
 
 /** Runs a step of a request, and puts the request's identity, as it is then, into each error. */
-export async function naming<T>(identity: Identity, step: () => Promise<T>): Promise<T> {
+export async function naming<T>(identity: Partial<Identity>, step: () => Promise<T>): Promise<T> {
   try {
     return await step();
   } catch (error) {
@@ -59,7 +58,7 @@ export async function naming<T>(identity: Identity, step: () => Promise<T>): Pro
 }
 
 /** The caller's idempotency key, or a random one. */
-async function keyOf(given: string | undefined): Promise<string> {
+export async function keyOf(given: string | undefined): Promise<string> {
   if (given !== undefined) {
     if (typeof given === "string" && /^[!-~]{1,64}$/.test(given)) return given;
     throw new InvalidInput("the idempotency key is not valid", "use 1 to 64 visible ASCII characters");
@@ -68,8 +67,8 @@ async function keyOf(given: string | undefined): Promise<string> {
 }
 
 /** The key is not enumerable, so that all receipts of one transaction compare as equal. */
-const keyed = (receipt: Receipt, value: string | undefined): Receipt =>
-  Object.defineProperty(receipt, "idempotencyKey", { value });
+export const keyed = (receipt: Receipt, value: string | undefined): Receipt =>
+  Object.defineProperty(receipt, "idempotencyKey", { value, configurable: true });
 
 export function answeredId(ledger: Ledger, answer: Answer, name: string): string {
   ensure(ledger.idPattern.test(answer.text(name)), "the answer has no valid transaction id");
@@ -94,6 +93,16 @@ function operation({ map, key, value, expected, expectedVersion: version, amount
   return sent === null ? { op: "delete", ...name } : { op: "put", ...name, value: sent };
 }
 
+/** The JSON of one transaction's writes. */
+export const bodyOf = (asked: readonly AskedWrite[]): string =>
+  JSON.stringify({ ops: asked.map(operation), encoding: "base64" });
+
+/** The parameters with which the node answers when a write is final, or else well before the call's deadline. */
+export const nodeWait = ({ left }: Call): Query => ({
+  wait: "committed",
+  timeout_ms: Math.max(0, Math.min(left / 2, NODE_WAIT_MS)).toFixed(),
+});
+
 /** Whether the group has lost the transaction, so that the same request can go out again. */
 const isUndone = (error: unknown): boolean =>
   error instanceof NodeError ? error.code === "TransactionInvalid" : error instanceof Rejected && error.isUndone;
@@ -102,12 +111,16 @@ const isUndone = (error: unknown): boolean =>
  * Hands a transaction with the application's own signature to the node. A repetition has the same id, so it counts once.
  * No node can encrypt it again, so the result does that if the group's key changes before a block has it.
  */
-async function sendSigned(ledger: BlockLedger, call: Call, signer: Signer, content: Unsigned): Promise<Meanwhile> {
+export async function sendSigned(
+  ledger: BlockLedger,
+  call: Call,
+  sign: (sealing: Sealing) => Promise<object>,
+): Promise<Meanwhile> {
   const { keys } = ledger;
   let [acceptedUnder, sentAt] = [-1, 0];
   const send = async (call: Call): Promise<void> => {
     const { generation } = keys;
-    const trx = await signedTrx({ group: ledger.id, key: keys.inForce }, signer, content);
+    const trx = await sign({ group: ledger.id, generation, key: keys.inForce });
     try {
       await call.repeat(() => call.post(`/api/v1/node/${ledger.id}/trx`, trx), mayPass);
       acceptedUnder = generation;
@@ -166,9 +179,24 @@ async function isFinal(ledger: Ledger, call: Call, trxId: string): Promise<boole
   }
 }
 
-/** Does all writes or none, and waits until that is final. */
-export async function write(ledger: Ledger, asked: AskedWrite[], givenKey: string | undefined): Promise<Receipt> {
-  const call = new Call(ledger.http, { persistent: true });
+/** The result of a write that has taken effect. `results` are the node's, where no proof shows the sums. */
+export async function outcomeOf(
+  { receipt, left }: Confirmed,
+  asked: readonly AskedWrite[],
+  key: string | undefined,
+  results?: Answer[],
+): Promise<Receipt> {
+  const [shown, sums] = [keyed(receipt, key), await sumsOf(asked, left, results)];
+  return sums.length > 0 ? Object.defineProperty(shown, "sums", { value: sums }) : shown;
+}
+
+/** Does all writes or none in a request of their own, and waits until that is final. */
+export async function write(
+  ledger: Ledger,
+  call: Call,
+  asked: AskedWrite[],
+  givenKey: string | undefined,
+): Promise<Receipt> {
   const key = await keyOf(givenKey);
   await ledger.requireKeys(call, "writes");
   const [{ isPrivate }, { signer }] = [ledger, ledger.options];
@@ -202,19 +230,20 @@ export async function write(ledger: Ledger, asked: AskedWrite[], givenKey: strin
     let [said, results]: [string?, Answer[]?] = [];
     const outcome = async ({ receipt, left }: Confirmed): Promise<Receipt> => {
       requireEffect(receipt, said);
-      const shown = keyed(hides ? { ...receipt, verified: false, basis: null } : receipt, key);
-      const sums = await sumsOf(asked, left, results);
-      return sums.length > 0 ? Object.defineProperty(shown, "sums", { value: sums }) : shown;
+      const shown = hides ? { ...receipt, verified: false, basis: null } : receipt;
+      return outcomeOf({ receipt: shown, left }, asked, key, results);
     };
     if (signer && ownId && ledger instanceof BlockLedger) {
       const readers = closed.length > 0 ? await readersOf(call, ledger.id) : undefined;
       const payload = await payloadOf(asked, { cipher: ledger.cipher, nodesSeal: ledger.hasHistory, readers });
-      const meanwhile = await sendSigned(ledger, call, signer, { trxId: ownId, type: MAP_WRITE, payload });
+      const meanwhile = await sendSigned(ledger, call, (sealing) =>
+        signedTrx(sealing, signer, { trxId: ownId, type: MAP_WRITE, payload }),
+      );
       return outcome(await accepted(ownId, ledger.confirm(call, ownId, asked, key, meanwhile)));
     }
     // After this time the group may have forgotten the key, and would execute a repetition again.
     const sending = call.lasting(Math.min(call.left, ledger.keepsKeysMs));
-    const body = JSON.stringify({ ops: asked.map(operation), encoding: "base64" });
+    const body = bodyOf(asked);
     const refused = async (error: unknown): Promise<undefined> => {
       if (error instanceof RefusedByRule && ownId && (error.isOrdered || (await isFinal(ledger, sending, ownId)))) {
         said = error.bare;
@@ -230,8 +259,7 @@ export async function write(ledger: Ledger, asked: AskedWrite[], givenKey: strin
     };
     const attempt = async (): Promise<Confirmed> => {
       identity.trxId = ownId ?? "";
-      const timeout = Math.max(0, Math.min(sending.left / 2, NODE_WAIT_MS)).toFixed();
-      const wait = byReceipt ? { wait: "response" } : { wait: "committed", timeout_ms: timeout };
+      const wait = byReceipt ? { wait: "response" } : nodeWait(sending);
       const headers = { "Idempotency-Key": key };
       const answer = await sending.post(`${ledger.path}/app/batch`, body, wait, headers).catch(refused);
       // A refusal in a block has a receipt where the id follows from the key, and then that receipt decides.
@@ -247,7 +275,7 @@ export async function write(ledger: Ledger, asked: AskedWrite[], givenKey: strin
 }
 
 /** Whether a node obeys the idempotency keys of posts. Earlier releases ignore them, and would post a repetition twice. */
-class PostKeys {
+export class PostKeys {
   static readonly #ofNodes = new WeakMap<Http, PostKeys>();
   readonly #shared = new Shared();
   #obeys = false;
@@ -286,7 +314,7 @@ class PostKeys {
   }
 }
 
-const isNotAccepted = (error: unknown): boolean =>
+export const isNotAccepted = (error: unknown): boolean =>
   error instanceof NodeError
     ? error.status === 429 || NOT_ACCEPTED.includes(error.code)
     : error instanceof Unreachable && wasNotSent(error);
@@ -296,7 +324,17 @@ export interface Submitted extends Identity {
   confirm: (call: Call) => Promise<Receipt>;
 }
 
-/** Hands a post to the node. */
+/** Checks that a final transaction is a post with this content. */
+export function postReceipt(ledger: BlockLedger, { receipt, item, block }: Final, json: string): Receipt {
+  const { data, verified } = ledger.post(item, block);
+  ledger.requireOwn(item.trx);
+  if (!verified) ledger.hiddenPosts();
+  const isSame = item.trx.type === POST && (!verified || equal(data, utf8ToBytes(json)));
+  ensure(isSame, "the transaction has other content than the client has sent");
+  return verified ? receipt : { ...receipt, verified, basis: null };
+}
+
+/** Hands a post to the node in a request of its own. */
 export async function submit(ledger: BlockLedger, call: Call, json: string, givenKey?: string): Promise<Submitted> {
   const key = await keyOf(givenKey);
   await ledger.requireKeys(call, "posts");
@@ -307,7 +345,8 @@ export async function submit(ledger: BlockLedger, call: Call, json: string, give
     await ledger.beforeWrite(call);
     if (signer) {
       const readers = ledger.isPrivate ? await readersOf(call, ledger.id) : undefined;
-      return sendSigned(ledger, call, signer, { trxId: ownId, type: POST, payload: utf8ToBytes(json), readers });
+      const content = { trxId: ownId, type: POST, payload: utf8ToBytes(json), readers };
+      return sendSigned(ledger, call, (sealing) => signedTrx(sealing, signer, content));
     }
     let isInDoubt = false;
     const attempt = async (): Promise<void> => {
@@ -335,18 +374,14 @@ export async function submit(ledger: BlockLedger, call: Call, json: string, give
   });
   const confirm = (call: Call): Promise<Receipt> =>
     naming(identity, async () => {
-      const { receipt, item, block } = await accepted(identity.trxId, ledger.final(call, identity.trxId, meanwhile));
-      const { data, verified } = ledger.post(item, block);
-      ledger.requireOwn(item.trx);
-      if (!verified) ledger.hiddenPosts();
-      const isSame = item.trx.type === POST && (!verified || equal(data, utf8ToBytes(json)));
-      ensure(isSame, "the transaction has other content than the client has sent");
+      const final = await accepted(identity.trxId, ledger.final(call, identity.trxId, meanwhile));
+      const receipt = postReceipt(ledger, final, json);
       // Under an id that the node has chosen, the receipt could be that of an equal post of another caller.
       const isOwn = identity.trxId === ownId;
       if (!isOwn && receipt.block <= floor) {
         throw new StaleAnswer(`the receipt is of block ${receipt.block}, which was final before the request`);
       }
-      return keyed(verified && isOwn ? receipt : { ...receipt, verified: false, basis: null }, identity.idempotencyKey);
+      return keyed(isOwn ? receipt : { ...receipt, verified: false, basis: null }, identity.idempotencyKey);
     });
   return { ...identity, confirm };
 }

@@ -1,0 +1,109 @@
+/** Posts a list of any length in as few requests as the node and the group allow. */
+import { MAX_BATCH_ITEMS, MAX_ITEM } from "#verify/batch";
+import { toHex, utf8ToBytes } from "#verify/bytes";
+import { POST } from "#verify/content";
+import { sha256 } from "#verify/hash";
+
+import type { BlockLedger } from "./blocks.js";
+import { BulkRequest, finalLine, ITEM_OVERHEAD, MAX_REQUEST, postLine } from "./bulk.js";
+import type { Call } from "./call.js";
+import { InvalidInput, NodeError } from "./errors.js";
+import type { Receipt } from "./types.js";
+import { keyed, keyOf, naming, PostKeys, postReceipt, submit, type Identity } from "./writes.js";
+
+/** Requests at a time, where each post needs one. */
+const CONCURRENCY = 16;
+
+type Confirm = (call: Call) => Promise<Receipt>;
+
+/** The key of a request or post that is part of a call. */
+const keyOfPart = (key: string, part: string): string => toHex(sha256(utf8ToBytes(`${key} ${part}`)).subarray(0, 16));
+
+/** The places at which requests begin. They depend only on the posts, so a repetition has the same. */
+function startsOf(posts: readonly string[]): number[] {
+  const starts: number[] = [];
+  let size = Infinity;
+  for (const [at, json] of posts.entries()) {
+    const own = utf8ToBytes(json).length + ITEM_OVERHEAD;
+    // The length before an item does not count.
+    if (own - 4 > MAX_ITEM) throw new InvalidInput(`the post at index ${at} is too long`, "a post has at most 300 KiB");
+    if (size + own > MAX_REQUEST || at - (starts.at(-1) ?? 0) === MAX_BATCH_ITEMS) {
+      starts.push(at);
+      size = 0;
+    }
+    size += own;
+  }
+  return starts;
+}
+
+/** Runs a step for each item, a few at a time. Each step that ends renews the deadline, and the first error ends all. */
+async function eachOf<T, R>(call: Call, items: readonly T[], step: (item: T, at: number) => Promise<R>): Promise<R[]> {
+  const [results, errors, queue] = [new Array<R>(items.length), new Array<unknown>(), items.entries()];
+  const work = async (): Promise<void> => {
+    for (const [at, item] of queue) {
+      if (errors.length > 0) return;
+      results[at] = await step(item, at);
+      call.renew();
+    }
+  };
+  await Promise.all(Array.from({ length: CONCURRENCY }, () => work().catch((error: unknown) => errors.push(error))));
+  if (errors.length > 0) throw errors[0];
+  return results;
+}
+
+/** `undefined`: the node lacks the path. It answers 403 instead of 404 to some tokens. */
+async function sendInBulk(
+  ledger: BlockLedger,
+  call: Call,
+  { posts, starts, key }: { posts: readonly string[]; starts: number[]; key: string },
+): Promise<Confirm[] | undefined> {
+  const confirms: Confirm[] = [];
+  for (const [part, start] of starts.entries()) {
+    const lines = posts.slice(start, starts[part + 1]).map(postLine);
+    const request = new BulkRequest(POST, lines, keyOfPart(key, `request ${part}`));
+    const sent = await request.send(ledger, call).catch((error: unknown) => {
+      if (!(error instanceof NodeError)) throw error;
+      if (part === 0 && !request.isInDoubt && (error.code === "no_such_path" || error.status === 403)) return;
+      if (part > 0) error.message = `after the node has taken the first ${start} posts: ${error.message}`;
+      throw error;
+    });
+    if (!sent) return undefined;
+    for (const [line, outcome] of sent.outcomes.entries()) {
+      if ("error" in outcome) throw outcome.error;
+      const [{ trxId }, json = ""] = [outcome, posts[start + line]];
+      const place = { key: request.key, line, trxId };
+      confirms.push(async (call) =>
+        postReceipt(ledger, await finalLine(ledger, place, sent.finals.of(call, trxId)), json),
+      );
+    }
+    call.renew();
+  }
+  return confirms;
+}
+
+/** Waits until all posts are final, and returns their receipts in order. */
+export async function postMany(
+  ledger: BlockLedger,
+  call: Call,
+  posts: readonly string[],
+  givenKey: string | undefined,
+): Promise<Receipt[]> {
+  const [key, starts] = [await keyOf(givenKey), startsOf(posts)];
+  if (posts.length === 0) return [];
+  await ledger.requireKeys(call, "posts");
+  const identity: Pick<Identity, "idempotencyKey"> = { idempotencyKey: key };
+  const oneByOne = async (): Promise<Confirm[]> => {
+    const isKeyed = ledger.options.signer ?? givenKey ?? (await PostKeys.of(ledger.http).areObeyed(call));
+    if (!isKeyed) identity.idempotencyKey = undefined;
+    const keyAt = (at: number): string | undefined => (isKeyed ? keyOfPart(key, `post ${at}`) : undefined);
+    return eachOf(call, posts, async (json, at) => (await submit(ledger, call, json, keyAt(at))).confirm);
+  };
+  return naming(identity, async () => {
+    await ledger.beforeWrite(call);
+    const signsEach = ledger.options.signer && (!ledger.hasHistory || ledger.isPrivate);
+    const confirms =
+      (signsEach ? undefined : await sendInBulk(ledger, call, { posts, starts, key })) ?? (await oneByOne());
+    const receipts = await eachOf(call, confirms, (confirm) => confirm(call));
+    return receipts.map((receipt) => keyed(receipt, identity.idempotencyKey));
+  });
+}

@@ -1,0 +1,284 @@
+/** Many posts and writes in one request: each call keeps its own result, also at a node that lies. */
+import { deepEqual, equal, fail, match, ok, rejects } from "node:assert/strict";
+import { test } from "node:test";
+
+import { checkProof, Client, Signer, text, type Group, type GroupOptions, type QuorateError } from "quorate";
+
+import { all, ask, M, node, ONCE, otherNode, setting, WITH_HISTORY } from "./servers.js";
+import { json, proxy, refusal, type Request } from "./stand-ins.js";
+
+type Handler = Parameters<typeof proxy>[0];
+
+const create = (): Promise<Group> => node.createGroup("a test", WITH_HISTORY);
+const numbered = (count: number): { n: number }[] => Array.from({ length: count }, (_, n) => ({ n }));
+const posted = async (group: Group): Promise<string[]> =>
+  (await all(group.posts(ONCE))).map(({ data }) => String(text(data)));
+const texts = (posts: object[]): string[] => posts.map((post) => JSON.stringify(post));
+const isBulk = ({ path }: Request): boolean => /\/(posts|app\/writes)\?/.test(path);
+const away = (): Response => refusal(503, "timeout", {}, { "Retry-After": "3600" });
+
+/** The group behind a proxy. `sent` gives the last parts of the paths of the requests with a body since its last call. */
+async function through(group: Group, handler: Handler, options?: GroupOptions) {
+  const asked: Request[] = [];
+  const url = await proxy((request, pass) => (asked.push(request), handler(request, pass)));
+  const sent = (): string[] =>
+    asked.splice(0).flatMap(({ path, body }) => (body ? path.replace(/\?.*/, "").split("/").slice(-1) : []));
+  return { victim: new Client(url).group(group.seed, options), url, asked, sent };
+}
+
+/** The errors of calls that must all fail. */
+async function failures(calls: Promise<unknown>[]): Promise<QuorateError[]> {
+  return (await Promise.allSettled(calls)).map((result) => {
+    ok(result.status === "rejected", "a call has succeeded");
+    return result.reason as QuorateError;
+  });
+}
+
+/** The status of each call's receipt, or the name of its error. */
+const outcomes = async (calls: Promise<{ status: string | null }>[]): Promise<(string | null)[]> =>
+  (await Promise.allSettled(calls)).map((one) =>
+    one.status === "fulfilled" ? one.value.status : (one.reason as Error).name,
+  );
+
+for (const signer of [undefined, await Signer.generate()]) {
+  const who = signer ? "an application" : "a node";
+
+  test(`concurrent posts share a request and a proof, and ${who} signs them`, async () => {
+    const [group, posts] = [await create(), [...numbered(40), { n: 0 }]];
+    const { victim, asked, sent } = await through(group, (_, pass) => pass(), { signer });
+    const lone = await victim.post({ alone: true });
+    deepEqual(sent(), [signer ? "trx" : "content"]);
+    const receipts = await Promise.all(posts.map((post) => victim.post(post)));
+    equal(new Set(asked.flatMap(({ path }) => /trx_id=([\w-]+)/.exec(path)?.[1] ?? [])).size, 1);
+    deepEqual(sent(), [signer ? "trx" : "posts"]);
+    const streamed = await all(group.posts({ after: lone.position, live: false }));
+    deepEqual(
+      streamed.map(({ trxId, sender, data }) => [trxId, sender, text(data)]),
+      receipts.map(({ trxId }, at) => [trxId, lone.sender, texts(posts)[at]]),
+    );
+    // The client's own file is the node's, and opens this post to a stranger.
+    const { trxId, proof, basis } = receipts[33] ?? lone;
+    const anchor = basis?.anchor ?? "";
+    equal(text(checkProof(JSON.stringify(proof), anchor).post?.data ?? null), '{"n":33}');
+    equal(proof["proof"], (await group.exportProof({ trxId }, { anchor }))["proof"]);
+  });
+
+  test(`a refused write does not fail its neighbours in the batch of ${who}`, async () => {
+    const group = await create();
+    await group.put(M, "taken", "text");
+    const { victim, sent } = await through(group, (_, pass) => pass(), { signer });
+    const sum = victim.add("counts", "n", 5);
+    const calls = [
+      victim.put(M, "a", "1", { expected: null }),
+      victim.put(M, "taken", "2", { expected: null }),
+      victim.add(M, "taken", 1),
+      victim.put("secret", "b", "3"),
+    ];
+    deepEqual(await outcomes([sum, ...calls]), ["done", "done", "ConditionFailed", "NotANumber", "done"]);
+    deepEqual([(await sum).sum, sent()], [5n, [signer ? "trx" : "writes"]]);
+    const { value, version } = await group.get("secret", "b");
+    deepEqual([text(value), version], ["3", (await calls[3])?.version]);
+    const changes = await all(group.watch("secret", ONCE));
+    deepEqual(
+      changes.map(({ sender }) => sender),
+      [(await sum).sender],
+    );
+
+    await group.rules.set("stock", "new >= 0");
+    const mixed = [
+      victim.put("stock", "a", "1"),
+      victim.put("stock", "b", "-1"),
+      victim.put("", "k", "v"),
+      victim.put(M, "c", "v"),
+    ];
+    deepEqual(await outcomes(mixed), ["done", "RefusedByRule", "NodeError", "done"]);
+  });
+
+  test(`the batch of ${who} counts once, however it is repeated`, async () => {
+    const [group, posts] = [await create(), numbered(3)];
+    let faults: (Response | "unsent" | undefined)[] = [refusal(429, "pool_full"), undefined];
+    const handler: Handler = async ({ body }, pass) => {
+      if (!body || faults.length === 0) return pass();
+      const fault = faults.shift();
+      if (fault === "unsent") return away();
+      await pass();
+      return fault;
+    };
+    const { victim, url } = await through(group, handler, { signer });
+    const [first] = await Promise.all(posts.map((post) => victim.post(post)));
+    equal((await victim.post({ n: 0 }, { idempotencyKey: first?.idempotencyKey })).trxId, first?.trxId);
+    await rejects(victim.post({ n: 1 }, { idempotencyKey: first?.idempotencyKey }), /other content/);
+    for (const fault of [away(), "unsent"] as const) {
+      faults = [fault];
+      const errors = await failures(posts.map((post) => victim.post(post)));
+      const other = new Client(url).group(group.seed, { signer });
+      for (const [n, { idempotencyKey }] of errors.entries())
+        ok((await other.post({ n }, { idempotencyKey })).verified);
+      const [{ trxId, idempotencyKey } = fail()] = errors;
+      equal((await node.group(group.seed, { signer }).post({ n: 0 }, { idempotencyKey })).trxId, trxId);
+    }
+    faults = [away()];
+    const [lost] = await failures([victim.postMany(posts)]);
+    await victim.postMany(posts, { idempotencyKey: lost?.idempotencyKey });
+    deepEqual(await posted(group), texts([...posts, ...posts, ...posts, ...posts]));
+  });
+}
+
+test("a node that keeps a refused batch of an application gets no second signature", async () => {
+  const [group, signer] = [await create(), await Signer.generate()];
+  const { victim, sent } = await through(
+    group,
+    async ({ body }, pass) => {
+      const answer = await pass();
+      return body ? refusal(400, "invalid_body") : answer;
+    },
+    { signer },
+  );
+  const errors = await failures(numbered(2).map((post) => victim.post(post)));
+  deepEqual(sent(), ["trx"]);
+  for (const { trxId } of errors) equal((await group.wait(trxId)).sender, signer.key);
+});
+
+test("a repetition that reaches another node makes no second batch", async () => {
+  const group = await create();
+  await otherNode.joinGroup(group.seed);
+  const statuses: number[] = [];
+  const { victim } = await through(group, async (request, pass) => {
+    if (!isBulk(request)) return pass();
+    const { path, body, key = "" } = request;
+    const elsewhere = { method: "POST", body, headers: { "Idempotency-Key": key } };
+    const answer = await (statuses.length === 1 ? fetch(setting("TEST_OTHER_NODE") + path, elsewhere) : pass());
+    return statuses.push(answer.status) === 1 ? undefined : answer;
+  });
+  await Promise.all(numbered(2).map((post) => victim.post(post)));
+  deepEqual([statuses, await posted(group)], [[200, 409, 200], texts(numbered(2))]);
+});
+
+test("a post that the node refuses fails alone", async () => {
+  const group = await create();
+  const deep = numbered(200).reduce((inner: object) => ({ inner }), {});
+  deepEqual(await outcomes([group.post({ n: 0 }), group.post(deep), group.post({ n: 1 })]), [
+    "done",
+    "NodeError",
+    "done",
+  ]);
+  await rejects(group.postMany([{ n: 2 }, []]), /InvalidInput: the post at index 1 is not a JSON object/);
+  await rejects(
+    group.postMany([{ n: 2 }, { long: "x".repeat(400_000) }]),
+    /InvalidInput: the post at index 1 is too long/,
+  );
+  deepEqual([await group.postMany([]), (await posted(group)).sort()], [[], texts(numbered(2))]);
+});
+
+test("postMany splits a long list, and serves every kind of group and node", async () => {
+  const long = numbered(5).map(({ n }) => ({ n, filler: "x".repeat(100_000) }));
+  const signer = await Signer.generate();
+  for (const [creation, options, isOld, posts, paths] of [
+    [WITH_HISTORY, {}, false, long, ["posts", "posts", "posts"]],
+    [WITH_HISTORY, { signer }, false, long, ["trx", "trx", "trx"]],
+    [{ ...WITH_HISTORY, private: true }, {}, false, numbered(2), ["posts"]],
+    [{}, {}, false, numbered(2), ["posts"]],
+    [{}, { signer }, false, numbered(2), ["trx", "trx"]],
+    [{}, {}, true, numbered(2), ["posts", "content", "content"]],
+  ] as const) {
+    const group = await node.createGroup("a test", creation);
+    const handler: Handler = (request, pass) => (isOld && isBulk(request) ? refusal(404, "no_such_path") : pass());
+    const { victim, sent } = await through(group, handler, options);
+    const receipts = await victim.postMany(posts, { idempotencyKey: "list" });
+    deepEqual(sent(), paths);
+    const again = await victim.postMany(posts, { idempotencyKey: "list" });
+    const streamed = new Map((await all(group.posts(ONCE))).map(({ trxId, data }) => [trxId, text(data)]));
+    for (const list of [receipts, again]) {
+      deepEqual(
+        [streamed.size, list.map(({ trxId, verified }) => verified && streamed.get(trxId))],
+        [posts.length, texts(posts)],
+      );
+    }
+  }
+});
+
+test("calls go alone in earlier formats, with a key, and if the application asks", async () => {
+  for (const [creation, options, key] of [
+    [{}, {}],
+    [WITH_HISTORY, { collect: false }],
+    [WITH_HISTORY, {}, "key"],
+  ] as const) {
+    const { victim, sent } = await through(await node.createGroup("a test", creation), (_, pass) => pass(), options);
+    await Promise.all(numbered(2).map(({ n }) => victim.post({ n }, { idempotencyKey: key && `${key}${n}` })));
+    deepEqual(sent(), ["content", "content"]);
+  }
+});
+
+test("a node cannot answer with other items than the caller's", async () => {
+  const [group, posts] = [await create(), numbered(3)];
+  const earlier = (await group.postMany(posts)).map(({ trxId }) => trxId);
+  type Lie = [lines: (lines: string[]) => string[], ids: (ids: string[]) => string[], errors: (RegExp | null)[]];
+  const honest = (list: string[]): string[] => list;
+  const thrice = (why: RegExp): RegExp[] => [why, why, why];
+  const beyond = ([id = "", ...others]: string[]): string[] => [
+    id,
+    ...others,
+    (parseInt(id.slice(0, 4), 16) ^ 2).toString(16).padStart(4, "0") + id.slice(4),
+  ];
+  const lies: Record<string, Lie> = {
+    "swaps two posts": [([a = "", b = "", c = ""]) => [a, c, b], honest, [null, /other content/, /other content/]],
+    "leaves a post out": [(lines) => lines.slice(0, 2), beyond, [null, null, /left an item out/]],
+    "leaves an id out": [honest, (ids) => ids.slice(1), thrice(/another number of lines/)],
+    "gives an id twice": [honest, ([a = "", b = ""]) => [a, b, b], thrice(/not in the order/)],
+    "names an equal batch": [honest, () => earlier, thrice(/another idempotency key/)],
+  };
+  for (const [name, [lines, ids, errors]] of Object.entries(lies)) {
+    const { victim } = await through(group, async (request, pass) => {
+      if (!isBulk(request)) return pass();
+      const answer = await pass({ body: lines(request.body.split("\n")).join("\n") });
+      return json({ trx_ids: ids(((await answer.json()) as { trx_ids: string[] }).trx_ids) });
+    });
+    for (const [at, result] of (await Promise.allSettled(posts.map((post) => victim.post(post)))).entries()) {
+      const said = result.status === "rejected" ? String(result.reason) : "final";
+      match(said, errors[at] ? new RegExp(`^VerificationFailed.*${errors[at].source}`) : /^final$/, name);
+    }
+  }
+});
+
+test("a node cannot change an item or a result in the block", async () => {
+  const group = await create();
+  const { block: other } = await group.put(M, "taken", "v");
+  const edits: [edit: (block: Buffer) => Buffer | Promise<Buffer>, why: RegExp][] = [
+    // The block ends with its one result: count(4), place(4), `01` and the write(2).
+    [(block) => block.fill(2, block.length - 4, block.length - 3), /results are not those/],
+    [(block) => Buffer.concat([block.subarray(0, -11), Buffer.alloc(4)]), /results are not those/],
+    [(block) => block.fill(0, block.length - 27, block.length - 11), /trxs are not those/],
+    [
+      async () => Buffer.from(String((await ask(`group/${group.id}/certified/${other}`))["block"]), "base64"),
+      /another block/,
+    ],
+  ];
+  for (const [edit, why] of edits) {
+    const { victim } = await through(group, async ({ path }, pass) => {
+      if (!path.includes("/certified/")) return pass();
+      const { block } = (await (await pass()).json()) as { block: string };
+      return json({ block: (await edit(Buffer.from(block, "base64"))).toString("base64") });
+    });
+    const calls = [victim.put(M, "a", "1"), victim.put(M, "taken", "2", { expected: null }), victim.put(M, "b", "3")];
+    for (const error of await failures(calls)) match(String(error), why);
+  }
+});
+
+test("the block decides a write, and not the line of the node's answer", async () => {
+  const group = await create();
+  await group.put(M, "taken", "v");
+  const { victim } = await through(group, async (request, pass) => {
+    if (!isBulk(request)) return pass();
+    type Said = { transaction_id?: string; error?: { details: { transaction_id: string } } };
+    const [done, failed] = ((await (await pass()).json()) as { writes: Said[] }).writes;
+    const details = { ...failed?.error?.details, transaction_id: done?.transaction_id };
+    return json({
+      writes: [
+        { error: { ...failed?.error, details } },
+        { ...done, transaction_id: failed?.error?.details.transaction_id },
+      ],
+    });
+  });
+  const calls = ["free", "taken"].map((key) => victim.put(M, key, "mine", { expected: null }));
+  deepEqual(await outcomes(calls), ["done", "ConditionFailed"]);
+});
