@@ -147,6 +147,7 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
         }
         Cause::EmptyChange => "name nodes by their ids; `quorate member list` shows them",
         Cause::NoChange => "`quorate member list` shows the members",
+        Cause::NotABatch | Cause::OtherSender => return None,
     })
 }
 

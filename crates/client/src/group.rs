@@ -4,6 +4,7 @@
 //! [`Error::Unverifiable`]; [`KvApi`](crate::KvApi) makes the same calls without checks.
 
 mod blocks;
+mod bulk;
 mod cft;
 mod error;
 mod govern;
@@ -13,7 +14,9 @@ mod past;
 mod position;
 mod roll;
 mod rules;
+mod shared;
 mod signed;
+mod signed_batch;
 mod signer;
 mod trail;
 mod trxs;
@@ -40,6 +43,7 @@ use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+pub use self::bulk::Outcomes;
 pub use self::error::Error;
 use self::error::require;
 pub use self::govern::ProvedProposal;
@@ -48,6 +52,7 @@ pub use self::past::{Revisions, begins_at, older};
 pub use self::position::Position;
 pub(crate) use self::roll::Roll;
 pub use self::rules::{ProposedRule, RefusedByRule};
+pub use self::shared::SharedGroup;
 pub use self::signer::Signer;
 pub(crate) use self::trail::Trail;
 pub use self::write::Write;

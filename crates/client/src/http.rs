@@ -13,7 +13,7 @@ use crate::tls;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// Why a request has failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum ApiError {
     /// The connection failed or timed out.
     #[error("no node answers at {url}: {reason}")]
@@ -50,6 +50,11 @@ pub enum ApiError {
 }
 
 impl ApiError {
+    pub(crate) fn of_body(status: u16, body: ErrorBody) -> Self {
+        let ErrorBody { code, message, hint, cause, details, .. } = body;
+        Self::Refused { status, message, code, cause, hint, details: details.map(Box::new) }
+    }
+
     /// Whether the node has dropped the trx that was asked for, so that waiting does not help.
     #[must_use]
     pub fn is_dropped(&self) -> bool {
@@ -89,13 +94,11 @@ pub(crate) fn if_found<T>(answer: Result<T, ApiError>) -> Result<Option<T>, ApiE
 /// The error in a node's answer.
 pub fn refusal(path: &str, status: reqwest::StatusCode, body: &[u8]) -> ApiError {
     let nested = serde_json::from_slice(body).map(|NestedError { error }| error);
-    let ErrorBody { code, message, hint, cause, details, .. } =
-        nested.or_else(|_| serde_json::from_slice(body)).unwrap_or_else(|_| ErrorBody {
-            message: format!("{path} answered {status}"),
-            ..ErrorBody::default()
-        });
-    let details = details.map(Box::new);
-    ApiError::Refused { status: status.as_u16(), message, code, cause, hint, details }
+    let body = nested.or_else(|_| serde_json::from_slice(body)).unwrap_or_else(|_| ErrorBody {
+        message: format!("{path} answered {status}"),
+        ..ErrorBody::default()
+    });
+    ApiError::of_body(status.as_u16(), body)
 }
 
 /// Header with a transaction id, in every response that has read or written the store of a service.

@@ -15,7 +15,7 @@ pub mod at;
 pub mod calls;
 pub mod group;
 pub mod http;
-mod limits;
+pub mod limits;
 pub mod stream;
 pub mod tls;
 

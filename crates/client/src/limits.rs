@@ -24,3 +24,18 @@ pub const MAX_HELD_BLOCKS: usize = 256;
 
 /// See [`MAX_HELD_BLOCKS`].
 pub const MAX_HELD_BYTES: usize = 16 * 1024 * 1024;
+
+/// Posts in one request that a client makes. They fit into one batch, and leave room for others in a block.
+pub const MAX_POSTS_AT_ONCE: usize = 1024;
+
+/// Writes in one request that a client makes. A node takes twice as many.
+pub const MAX_WRITES_AT_ONCE: usize = 512;
+
+/// Bytes of the lines of such a request, unless it has only one.
+pub const MAX_BYTES_AT_ONCE: usize = 512 * 1024;
+
+/// The same for a verifying client. Sealed and signed, so many posts or writes fit into the 384 KiB of a signed trx.
+pub const MAX_SIGNED_BYTES: usize = 256 * 1024;
+
+/// Calls that wait for a shared client. Further callers wait until there is room.
+pub const MAX_COLLECTED_CALLS: usize = 4096;

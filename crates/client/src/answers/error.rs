@@ -120,4 +120,8 @@ pub enum Cause {
     RefusedByRule,
     /// The expression of a rule has a mistake, or no rule can cover these keys.
     InvalidRule,
+    /// The request asks for a batch, and its writes would be single trxs.
+    NotABatch,
+    /// The request names another sender than this node's member.
+    OtherSender,
 }

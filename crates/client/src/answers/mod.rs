@@ -1,6 +1,7 @@
 //! The answers of the HTTP API. The server writes these types, clients read them, and
 //! `/openapi.json` describes them.
 
+pub mod bulk;
 pub mod cft;
 pub mod consortium;
 pub mod error;

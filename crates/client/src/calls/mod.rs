@@ -1,6 +1,7 @@
 //! One method for each call of the HTTP API, on [`Api`](crate::Api) or [`KvApi`](crate::KvApi), and the
 //! types of their parameters.
 
+pub mod bulk;
 mod cft;
 pub mod consortium;
 pub mod kv;

@@ -9,7 +9,7 @@ use crate::ApiError;
 use crate::answers::error::Cause;
 
 /// Why a verifying call has failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
     /// The seed or anchor is malformed, or the owner has not signed the seed.
     #[error(transparent)]

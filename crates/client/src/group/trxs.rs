@@ -146,7 +146,7 @@ impl Group {
     }
 
     /// Checks that a receipt will prove the trx with this idempotency key, and returns its id.
-    async fn prepare(&mut self, key: &str, has_condition: bool) -> Result<TrxId, Error> {
+    pub(super) async fn prepare(&mut self, key: &str, has_condition: bool) -> Result<TrxId, Error> {
         let cipher = self.keys.first()?.clone();
         let shows_result = |views: &VerifiedViews| {
             !has_condition || views.all.last().is_some_and(|view| view.format > Format::FIRST)
@@ -247,7 +247,7 @@ pub(super) fn outcome(
 }
 
 /// Encrypts the values of an entry with the group's key, or to the `readers` of a private group.
-fn encrypted(
+pub(super) fn encrypted(
     entry: MapWrite,
     cipher: &SymmetricKey,
     readers: Option<&[EncryptPublicKey]>,
@@ -264,7 +264,7 @@ fn encrypted(
 }
 
 /// Checks that a trx has exactly these writes and conditions.
-fn check_writes(
+pub(super) fn check_writes(
     item: &ProvedItem,
     writes: &[Write],
     cipher: &SymmetricKey,

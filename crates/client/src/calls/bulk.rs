@@ -1,0 +1,142 @@
+//! Requests with many posts or writes, one on each line.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use reqwest::Method;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::kv::{Condition, Consistency, level};
+use crate::answers::bulk::{AcceptedPosts, WrittenLine, WrittenLines};
+use crate::answers::kv::Written;
+use crate::limits::MAX_BYTES_AT_ONCE;
+use crate::{Api, ApiError, KvApi};
+
+/// Cuts lines into the parts that each fit into one request, of `most` lines at most.
+pub fn parts<T: AsRef<str>>(lines: &[T], most: usize) -> impl Iterator<Item = &[T]> {
+    parts_of(lines, most, MAX_BYTES_AT_ONCE)
+}
+
+/// As [`parts`], with another limit of bytes.
+pub(crate) fn parts_of<T: AsRef<str>>(
+    mut lines: &[T],
+    most: usize,
+    limit: usize,
+) -> impl Iterator<Item = &[T]> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let fitting = lines.iter().take(most).take_while(|line| {
+            bytes += line.as_ref().len() + 1;
+            bytes <= limit
+        });
+        let part;
+        (part, lines) = lines.split_at_checked(fitting.count().max(1))?;
+        Some(part)
+    })
+}
+
+/// A line for [`KvApi::write_all`] that gives a key a value on a condition.
+#[must_use]
+pub fn put_line(map: &str, key: &[u8], value: &[u8], condition: &Condition) -> String {
+    line_of(vec![condition.operation(map, key, Some(value))])
+}
+
+/// The line of operations in base64.
+pub(crate) fn line_of(ops: Vec<Value>) -> String {
+    json!({ "ops": ops, "encoding": "base64" }).to_string()
+}
+
+impl Api {
+    /// Posts JSON objects, all or none, and returns when they are durable on the node. No text may have a line break.
+    ///
+    /// # Errors
+    /// [`ApiError`]; status 404 from a node of an earlier release.
+    pub async fn post_all(
+        &self,
+        group: &str,
+        posts: &[impl AsRef<str>],
+        idempotency_key: Option<&str>,
+    ) -> Result<AcceptedPosts, ApiError> {
+        let path = format!("/api/v1/group/{group}/posts");
+        let (AcceptedPosts { trx_ids, .. }, replayed) =
+            self.send_lines(&path, posts, idempotency_key).await?;
+        Ok(AcceptedPosts { trx_ids: one_for_each(path, trx_ids, posts.len())?, replayed })
+    }
+
+    async fn send_lines<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        lines: &[impl AsRef<str>],
+        key: Option<&str>,
+    ) -> Result<(T, bool), ApiError> {
+        let mut body = Vec::new();
+        for line in lines {
+            body.extend_from_slice(line.as_ref().as_bytes());
+            body.push(b'\n');
+        }
+        let header = key.map(|key| ("idempotency-key", key));
+        let answer = self.call(Method::POST, path, body, header.as_slice()).await?;
+        Ok((parse(path, &answer.body)?, answer.replayed))
+    }
+}
+
+impl KvApi {
+    /// Sends independent writes, each the body of a batch on one line, and waits so long for their commit.
+    ///
+    /// # Errors
+    /// [`ApiError`] of the request as a whole; status 404 from a node of an earlier release.
+    pub async fn write_all(
+        &self,
+        lines: &[impl AsRef<str>],
+        wait: Duration,
+        idempotency_key: Option<&str>,
+    ) -> Result<Vec<WrittenLine>, ApiError> {
+        let wait = wait.as_millis();
+        let path = format!("{}/app/writes?wait=committed&timeout_ms={wait}", self.root());
+        let (WrittenLines { writes }, _) =
+            self.api().send_lines(&path, lines, idempotency_key).await?;
+        one_for_each(path, writes, lines.len())
+    }
+
+    /// Reads keys of a map in one state. The results have the values in base64.
+    pub async fn read_all(
+        &self,
+        map: &str,
+        keys: &[impl AsRef<[u8]>],
+        consistency: Consistency,
+    ) -> Result<Written, ApiError> {
+        let get = |key: &[u8]| json!({ "op": "get", "map": map, "key": STANDARD.encode(key) });
+        let body = line_of(keys.iter().map(|key| get(key.as_ref())).collect());
+        let path = format!("/app/batch?{}", level(Some(consistency)));
+        let answer = self.call(Method::POST, &path, body.into(), &[]).await?;
+        let read: Written = parse(&path, &answer.body)?;
+        Ok(Written { results: one_for_each(path, read.results, keys.len())?, ..read })
+    }
+}
+
+fn parse<T: DeserializeOwned>(path: &str, body: &[u8]) -> Result<T, ApiError> {
+    serde_json::from_slice(body)
+        .map_err(|error| ApiError::Unexpected { path: path.to_owned(), reason: error.to_string() })
+}
+
+fn one_for_each<T>(path: String, answers: Vec<T>, sent: usize) -> Result<Vec<T>, ApiError> {
+    if answers.len() == sent {
+        return Ok(answers);
+    }
+    Err(ApiError::Unexpected { path, reason: format!("{} answers for {sent}", answers.len()) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{MAX_BYTES_AT_ONCE, parts};
+
+    #[test]
+    fn parts_have_all_lines_and_keep_both_limits() {
+        let sizes = [1, 1, 1, MAX_BYTES_AT_ONCE, MAX_BYTES_AT_ONCE / 2, MAX_BYTES_AT_ONCE / 2, 1];
+        let lines = sizes.map(|size| "x".repeat(size));
+        assert_eq!(Vec::from_iter(parts(&lines, 2).map(<[_]>::len)), [2, 1, 1, 1, 2]);
+        assert_eq!(parts(&lines[..0], 2).count(), 0);
+    }
+}

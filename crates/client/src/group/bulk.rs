@@ -1,0 +1,269 @@
+//! Many independent posts or writes in few requests, each proved by its own item.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use prost::Message as _;
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::hash::Hasher;
+use quorate_ledger::batch::BatchTag;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::proofs::ProvedItem;
+use quorate_ledger::proto::{MapWriteBatch, TrxType};
+use serde_json::Value;
+
+use super::rules::{self, RefusedByRule};
+use super::trxs::{PATIENCE, check_writes, encrypted, outcome};
+use super::{BreachCause, Committed, Error, Group, OTHER_REQUEST, Write, key_or_random, require};
+use crate::KvApi;
+use crate::answers::bulk::WrittenLine;
+use crate::calls::bulk::{line_of, parts_of};
+use crate::calls::kv::Condition;
+use crate::limits::{MAX_POSTS_AT_ONCE, MAX_SIGNED_BYTES, MAX_WRITES_AT_ONCE};
+
+/// What has become of each post or write, in order.
+pub type Outcomes = Vec<Result<Committed, Error>>;
+
+/// Derives the idempotency keys of a call's requests from its own.
+struct RequestKeys(String);
+
+impl RequestKeys {
+    fn new(idempotency_key: Option<&str>) -> Self {
+        let hasher = Hasher::new("quorate.many-calls.v1");
+        let digest = hasher.field(key_or_random(idempotency_key).as_bytes()).finish();
+        Self(hex::encode(&digest.0[..16]))
+    }
+
+    /// Of the request that begins with this post or write.
+    fn of_part(&self, first: usize) -> String {
+        format!("{}+{first}", self.0)
+    }
+
+    /// Of a post or write that goes alone.
+    fn of_one(&self, index: usize) -> String {
+        format!("{}-{index}", self.0)
+    }
+}
+
+/// Checks that proved items are the lines of the request with a key, and that none stands for two.
+struct Request<'a> {
+    cipher: SymmetricKey,
+    key: &'a str,
+    /// The batch of the last item.
+    part: u32,
+    seen: BTreeSet<TrxId>,
+}
+
+impl Request<'_> {
+    fn require(&mut self, line: usize, item: &ProvedItem) -> Result<(), Error> {
+        let (key, id) = (self.key, item.trx.id().ok_or(Error::False(OTHER_REQUEST))?);
+        let is_own = match &item.batch {
+            None => id == TrxId::of_key(&self.cipher, format!("{key} {line}").as_bytes()),
+            Some((head, _)) => {
+                let has_tag =
+                    |part: &u32| head.tag == BatchTag::of_key(&self.cipher, *part, key.as_bytes());
+                (self.part..=self.part + 1).find(has_tag).map(|part| self.part = part).is_some()
+            }
+        };
+        require(is_own && self.seen.insert(id), OTHER_REQUEST)
+    }
+}
+
+/// Whether the node has done nothing, and may take the lines one by one. An earlier release lacks the path.
+fn goes_alone(error: &Error) -> bool {
+    matches!(error, Error::Node(error) if matches!(error.status(), Some(400 | 404 | 413)))
+}
+
+impl Group {
+    /// Posts JSON objects, and returns for each what [`Self::post`] would. A caller that repeats the call passes the same
+    /// objects and `idempotency_key` to the same node.
+    pub async fn post_all(
+        &mut self,
+        contents: &[Value],
+        idempotency_key: Option<&str>,
+    ) -> Outcomes {
+        let (keys, mut outcomes) = (RequestKeys::new(idempotency_key), Vec::new());
+        let texts = Vec::from_iter(contents.iter().map(Value::to_string));
+        for part in parts_of(&texts, MAX_POSTS_AT_ONCE, MAX_SIGNED_BYTES) {
+            let first = outcomes.len();
+            match self.post_together(part, &keys.of_part(first)).await {
+                Ok(Some(posted)) => outcomes.extend(posted),
+                Ok(None) => {
+                    for (index, content) in contents.iter().enumerate().skip(first).take(part.len())
+                    {
+                        outcomes.push(self.post(content, Some(&keys.of_one(index))).await);
+                    }
+                }
+                Err(error) => outcomes.resize(first + part.len(), Err(error)),
+            }
+        }
+        outcomes
+    }
+
+    /// Carries out each list of writes as [`Self::batch`] does, in any order. `idempotency_key` is as for [`Self::post_all`].
+    pub async fn write_all(
+        &mut self,
+        batches: &[Vec<Write>],
+        idempotency_key: Option<&str>,
+    ) -> Outcomes {
+        let (keys, mut outcomes) = (RequestKeys::new(idempotency_key), Vec::new());
+        let lines =
+            batches.iter().map(|writes| line_of(writes.iter().map(Write::to_json).collect()));
+        for part in parts_of(&Vec::from_iter(lines), MAX_WRITES_AT_ONCE, MAX_SIGNED_BYTES) {
+            let first = outcomes.len();
+            let batches = &batches[first..][..part.len()];
+            let written = match self.write_together(batches, part, &keys.of_part(first)).await {
+                Ok(written) => written,
+                Err(error) => Some(vec![Err(error); part.len()]),
+            };
+            let mut written = written.into_iter().flatten();
+            for (index, writes) in (first..).zip(batches) {
+                outcomes.push(match written.next().filter(|it| !has_lacked_budget(it)) {
+                    Some(outcome) => outcome.map_err(|error| rules::typed(error, writes)),
+                    None => self.batch(writes, Some(&keys.of_one(index))).await,
+                });
+            }
+        }
+        outcomes
+    }
+
+    /// The checker of a request with so many lines; `None` if they must go one by one.
+    async fn begin<'a>(
+        &mut self,
+        key: &'a str,
+        lines: usize,
+    ) -> Result<Option<Request<'a>>, Error> {
+        if self.is_service || lines == 1 {
+            return Ok(None);
+        }
+        self.keys.unlock(&self.api, &mut self.trail).await?;
+        if self.keys.is_private() || (self.signer.is_some() && !self.has_history().await) {
+            return Ok(None);
+        }
+        self.match_seen().await?;
+        Ok(Some(Request {
+            cipher: self.keys.first()?.clone(),
+            key,
+            part: 0,
+            seen: BTreeSet::new(),
+        }))
+    }
+
+    async fn post_together(
+        &mut self,
+        texts: &[String],
+        key: &str,
+    ) -> Result<Option<Outcomes>, Error> {
+        // The single call refuses what is no object.
+        let fits = texts.iter().all(|text| text.starts_with('{'));
+        let Some(mut request) = self.begin(key, texts.len()).await?.filter(|_| fits) else {
+            return Ok(None);
+        };
+        let items = if let Some(signer) = self.signer.clone() {
+            self.final_batch(&signer, TrxType::Post, texts, key).await?
+        } else {
+            match self
+                .api
+                .post_all(&self.id.to_string(), texts, Some(key))
+                .await
+                .map_err(Error::from)
+            {
+                Err(error) if goes_alone(&error) => return Ok(None),
+                accepted => self.final_items(&accepted?.trx_ids, PATIENCE).await?,
+            }
+        };
+        let check =
+            |(line, ((item, committed), text)): (usize, ((ProvedItem, Committed), &String))| {
+                request.require(line, &item)?;
+                let is_post = item.trx.trx_type() == Some(TrxType::Post);
+                require(
+                    is_post && item.plaintext.as_deref() == Some(text.as_bytes()),
+                    OTHER_REQUEST,
+                )?;
+                outcome(item.result, false, committed)
+            };
+        Ok(Some(items.into_iter().zip(texts).enumerate().map(check).collect()))
+    }
+
+    async fn write_together(
+        &mut self,
+        batches: &[Vec<Write>],
+        lines: &[String],
+        key: &str,
+    ) -> Result<Option<Outcomes>, Error> {
+        let are_valid = batches.iter().all(|writes| {
+            !writes.is_empty() && writes.iter().all(|write| write.check(true).is_ok())
+        });
+        let Some(mut request) = self.begin(key, lines.len()).await?.filter(|_| are_valid) else {
+            return Ok(None);
+        };
+        let has_condition =
+            |writes: &[Write]| writes.iter().any(|it| it.condition != Condition::None);
+        // A receipt must be able to show whether a condition has held.
+        match self.prepare(key, batches.iter().any(|writes| has_condition(writes))).await {
+            Err(Error::Unverifiable(_)) => return Ok(None),
+            prepared => prepared?,
+        };
+        let items = if let Some(signer) = self.signer.clone() {
+            let payload = |writes: &Vec<Write>| {
+                let entries = writes.iter().flat_map(Write::entries);
+                let entries = entries.map(|entry| encrypted(entry, &request.cipher, None));
+                Ok(MapWriteBatch { entries: entries.collect::<Result<_, Error>>()? }
+                    .encode_to_vec())
+            };
+            let payloads = batches.iter().map(payload).collect::<Result<Vec<_>, Error>>()?;
+            let items = self.final_batch(&signer, TrxType::MapWrite, &payloads, key).await?;
+            items.into_iter().map(Ok).collect()
+        } else {
+            let kv = KvApi::new(self.api.clone(), Some(&self.id.to_string()));
+            match kv.write_all(lines, PATIENCE, Some(key)).await.map_err(Error::from) {
+                Err(error) if goes_alone(&error) => return Ok(None),
+                answers => self.items_of(answers?).await?,
+            }
+        };
+        let mut outcomes = Vec::new();
+        for (line, (found, writes)) in items.into_iter().zip(batches).enumerate() {
+            outcomes.push(found.and_then(|(item, committed)| {
+                request.require(line, &item)?;
+                check_writes(&item, writes, &request.cipher, false)?;
+                match item.refusal() {
+                    Some(refusal) => Err(RefusedByRule::proved(refusal, committed)),
+                    None => outcome(item.result, has_condition(writes), committed),
+                }
+            }));
+        }
+        Ok(Some(outcomes))
+    }
+
+    /// The proved item of each line that the node has in a block. The item decides, whatever the node says of it.
+    async fn items_of(
+        &mut self,
+        answers: Vec<WrittenLine>,
+    ) -> Result<Vec<Result<(ProvedItem, Committed), Error>>, Error> {
+        let id_of = |mut answer: WrittenLine| {
+            let details = answer.error.as_ref().and_then(|error| error.body.details.as_ref());
+            let is_ordered =
+                answer.block.is_some() || details.is_some_and(|it| it.get("block").is_some());
+            let id = answer.transaction_id.as_deref().and_then(TrxId::from_canonical);
+            match (id.filter(|_| is_ordered), answer.take_error().map(Error::from)) {
+                (Some(id), _) => Ok(id),
+                // These have a receipt or have not happened.
+                (None, Some(error)) if !error.is_condition_failed() && !error.is_not_a_number() => {
+                    Err(error)
+                }
+                (None, _) => Err(Error::NotFinal),
+            }
+        };
+        let ids = Vec::from_iter(answers.into_iter().map(id_of));
+        let ordered = Vec::from_iter(ids.iter().flatten().copied());
+        let mut items = self.final_items(&ordered, Duration::ZERO).await?.into_iter();
+        Ok(ids.into_iter().map(|id| id.and_then(|_| items.next().ok_or(Error::NotFinal))).collect())
+    }
+}
+
+/// Whether a receipt shows that the rules have run out of a budget that the items of a batch share. Alone the write has its own.
+fn has_lacked_budget(outcome: &Result<Committed, Error>) -> bool {
+    let Err(Error::RefusedByRule(refused)) = outcome else { return false };
+    let id = refused.receipt.as_ref().and_then(|it| TrxId::from_canonical(&it.transaction_id));
+    refused.refusal.cause == BreachCause::Budget && id.is_some_and(|id| id.is_reserved())
+}

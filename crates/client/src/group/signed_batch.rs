@@ -1,0 +1,75 @@
+//! Batches that the application seals and signs itself.
+
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::batch::{BatchDraft, BatchTag};
+use quorate_ledger::ids::Day;
+use quorate_ledger::keyring::{Generation, Generations};
+use quorate_ledger::proofs::ProvedItem;
+use quorate_ledger::proto::TrxType;
+
+use super::trail::now_ns;
+use super::trxs::PATIENCE;
+use super::{Committed, Error, Group, Signer, require};
+use crate::ApiError;
+use crate::answers::error::Cause;
+
+/// The key under which the node takes trxs now.
+#[derive(Debug)]
+struct InForce<'a>(Generation, &'a SymmetricKey);
+
+impl Generations for InForce<'_> {
+    fn key(&self, generation: Generation) -> Option<&SymmetricKey> {
+        (generation == self.0).then_some(self.1)
+    }
+
+    fn in_force(&self) -> Generation {
+        self.0
+    }
+}
+
+impl Group {
+    /// Sends payloads as one batch with the tag of an idempotency key, and returns its proved items. If the group's key
+    /// changes meanwhile, it seals them again under the same id.
+    pub(super) async fn final_batch(
+        &mut self,
+        signer: &Signer,
+        kind: TrxType,
+        payloads: &[impl AsRef<[u8]>],
+        key: &str,
+    ) -> Result<Vec<(ProvedItem, Committed)>, Error> {
+        self.keys.look(&self.api, &mut self.trail, true).await?;
+        let tag = BatchTag::of_key(self.keys.first()?, 0, key.as_bytes());
+        let id = tag.id(self.id, &signer.0.public(), Day::NEVER);
+        let ids = Vec::from_iter((0..).zip(payloads).map(|(index, _)| id.item(index)));
+        let items = loop {
+            let (generation, sealing) = self.keys.in_force()?;
+            let (group, last_day, time) = (self.id, Day::NEVER, now_ns());
+            let draft = BatchDraft { group, kind, tag, last_day, time, expiry: 0 };
+            let envelope =
+                draft.seal(&signer.0, &InForce(generation, sealing), &mut rand::rng(), payloads);
+            let envelope =
+                envelope.map_err(|_| Error::Invalid("the payloads do not fit into a batch"))?;
+            let error = match self.api.send_signed(&envelope).await {
+                // A repetition has other bytes than the batch that the node has under this id. The items decide.
+                Ok(_) | Err(ApiError::Refused { cause: Some(Cause::TrxIdTaken), .. }) => {
+                    match self.final_items(&ids, PATIENCE).await {
+                        Err(error @ (Error::NotFinal | Error::Node(_))) => error,
+                        items => break items?,
+                    }
+                }
+                Err(error @ ApiError::Refused { cause: Some(Cause::OldKeyGeneration), .. }) => {
+                    error.into()
+                }
+                Err(error) => return Err(error.into()),
+            };
+            self.keys.look(&self.api, &mut self.trail, false).await?;
+            if self.keys.in_force()?.0 == generation {
+                return Err(error);
+            }
+        };
+        let sender = signer.key();
+        let are_own = items.iter().all(|(item, _)| item.trx.sender_pubkey == sender);
+        require(are_own, "another key than the application's has signed the transaction")?;
+        Ok(items)
+    }
+}
