@@ -58,6 +58,7 @@ class Document(unittest.TestCase):
         for kind, block_format in (("poa", 1), ("bft", 4), ("bft", 5)):
             self.create(kind, block_format=block_format)
             self.names |= self.call(f"{GROUP}/content", {"data": {"n": 1}})
+            self.call(f"{GROUP}/posts", {"n": 2})
             self.wait(GROUP + "/receipt/{trx_id}")
             for path in (
                 "",
@@ -85,6 +86,8 @@ class Document(unittest.TestCase):
             wait_for("a write", lambda: self.call(f"{GROUP}/app/kv", "v", "put", wait="committed", **key))
             operations = [key | {"op": "get"}, key | {"op": "put", "value": "w"}]
             batch = self.call(f"{GROUP}/app/batch", {"ops": operations}, wait="committed")
+            for operation in (operations[1], operations[1] | {"absent": True}):
+                self.call(f"{GROUP}/app/writes", {"ops": [operation]}, wait="committed")
             self.call(f"{GROUP}/app/tx", transaction_id=batch["transaction_id"])
             self.call(f"{GROUP}/app/kv", "v", "put", status=412, absent=True, **key)
             self.call(f"{GROUP}/app/kv", prove=True, **key)

@@ -52,6 +52,17 @@ class Bodies(Case):
                 connection.sendall(body.ljust(limit + 1))
                 self.refused(lambda: answer_of(connection), *TOO_LARGE)
 
+    @tries("api-bulk.md", "| at most 4,096 |")
+    @tries("api-bulk.md", "| at most 1,024 |")
+    @tries("api-bulk.md", "more than 307,152 bytes")
+    def test_lines(self, posts, writes, size):
+        blocks, service = self.node.group(), self.node.group("cft")
+        write = b'{"ops":[{"op":"put","map":"m","key":"k","value":""}]}\n'
+        self.bounded(posts, lambda n: self.api.raw("POST", f"{blocks.path}/posts", b"{}\n" * n), *TOO_LARGE)
+        self.bounded(writes, lambda n: self.api.raw("POST", f"{service.path}/app/writes", write * n), *TOO_LARGE)
+        path = f"{self.node.group().path}/posts"
+        self.bounded(size, lambda n: self.api.raw("POST", path, post_of(n)), "invalid_body", *TOO_LARGE)
+
     @tries("api.md", "at most 65,536 values")
     def test_values(self, limit):
         """As a tree, JSON takes up to a hundred times the memory of its text."""

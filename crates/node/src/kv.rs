@@ -33,6 +33,7 @@
 
 mod anchor;
 mod blocks;
+mod bulk;
 mod call;
 mod error;
 pub mod idempotency;

@@ -206,3 +206,13 @@ pub const MAX_LISTED_TOKENS: usize = 10_000;
 
 /// Longest accepted token, in bytes.
 pub const MAX_TOKEN: usize = 4096;
+
+/// KiB of a group's posts on their way from requests with many posts to its thread. A request that does not fit is
+/// refused as busy. Each post counts as one at least, because a single trx takes about so much.
+pub const MAX_UNSUBMITTED_KIB: usize = 64 * 1024;
+
+/// Bytes of the posts of several requests that are sealed and stored together. Further requests wait for the next round.
+pub const MAX_COLLECTED_BYTES: usize = 512 * 1024;
+
+/// Writes of one pipeline that share a batch. So many are sent without waiting for further ones.
+pub const MAX_GATHERED_WRITES: usize = 1024;

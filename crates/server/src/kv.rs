@@ -12,6 +12,7 @@
 //! | [`policy`] | which path obeys which term of a request, for all paths of the API |
 //! | [`terms`] | conditions, sessions, consistency, idempotency keys and waits |
 //! | [`stream`] | many requests on one connection |
+//! | [`writes`] | many writes in one request |
 //! | [`ops`] | operations and results in JSON |
 //! | [`names`] | maps and keys in a query |
 //! | [`past`] | the parameter `at` |
@@ -30,6 +31,7 @@ pub mod stream;
 pub mod target;
 pub mod terms;
 mod version;
+pub mod writes;
 
 use std::fmt::Write as _;
 

@@ -171,3 +171,10 @@ pub const MAX_STREAM_PARTS: usize = 1;
 
 /// Longest wait of one request for a proposal, in milliseconds. It ends before the request's own 30 s.
 pub const MAX_PROPOSAL_WAIT_MS: usize = 25_000;
+
+/// Most posts in one request: as many as a batch has. A request with more is answered with 413.
+pub const MAX_POSTED_LINES: usize = 4096;
+
+/// Most independent writes in one request. A request with more is answered with 413. Before block format 5 each waits
+/// for its signature, and two such requests fill that queue.
+pub const MAX_WRITTEN_LINES: usize = 1024;

@@ -11,6 +11,7 @@ pub mod ledger;
 pub mod missing;
 pub mod parallel;
 pub mod peers;
+pub mod posts;
 pub mod proofs;
 pub mod status;
 pub mod stream;

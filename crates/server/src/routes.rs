@@ -2,6 +2,7 @@
 
 mod line;
 
+use quorate_client::answers::bulk::AcceptedPosts;
 use quorate_client::answers::quorum::{AcceptedTrx, ShownTrx};
 use quorate_node::node::NodeKind;
 
@@ -112,6 +113,10 @@ fn of_posts() -> Vec<Endpoint> {
             [must("data", Object)];
             json::<AcceptedTrx>().post().obeys(&[Term::Session, Term::Idempotency]).refusals(&[409])
             .note("the trx is durable here and will be ordered")),
+        endpoint!(POST "/api/v1/group/{gid}/posts", Post, crate::own::posts::post,
+            "Posts many JSON objects, one on each line of the body; all or none";
+            json::<AcceptedPosts>().post().takes_lines().obeys(&[Term::Session, Term::Idempotency])
+            .query(const { &[may("sender", Text)] }).refusals(&[409]).note("the trxs are durable here and will be ordered")),
         endpoint!(GET "/app/api/v1/group/{gid}/content", Read, content::list, "Posts, decrypted",
             [may("num", Integer), may("start_trx", Text), may("reverse", Boolean),
              may("include_start_trx", Boolean), may("senders", Texts), may("with_block", Boolean)];

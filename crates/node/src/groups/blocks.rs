@@ -1,5 +1,6 @@
 //! A `poa` or `bft` group on this node: its handle, which gives commands and reads to the group's thread.
 
+mod bulk;
 mod door;
 mod generations;
 mod keeper;
@@ -55,6 +56,8 @@ use super::{AskError, Busy, SharedIndex, rng, waiting};
 use crate::clock::now_ms;
 use crate::keystore::GroupKeys;
 use crate::limits::MAX_EVENTS;
+pub use bulk::{Accepted, PostError};
+pub(crate) use bulk::{Earlier, Form, line_key};
 pub(crate) use lag::Lag;
 pub(crate) use limit::Retention;
 pub use names::with_names;
@@ -109,6 +112,7 @@ pub struct Group {
     pub key_index: SharedIndex,
     author: Arc<Author>,
     signer: Arc<BatchSigner>,
+    intake: bulk::Intake,
     sent_proposals: proposing::SentProposals,
     /// See [`Opening::batch_signatures`].
     batches_posts: bool,
@@ -291,8 +295,7 @@ impl Group {
     /// Signs and orders a trx of this node's member. With `may_batch` it shares its signature with the
     /// others that wait, if the format of the blocks allows that.
     async fn order_draft(&self, draft: Draft, may_batch: bool) -> Result<TrxId, AskError> {
-        let format = self.port.context.load().views.last().map(|view| view.format);
-        if !may_batch || format < Some(Format::WITH_REFUSALS) {
+        if !may_batch || self.format() < Some(Format::WITH_REFUSALS) {
             return self.order(Command::SubmitChecked(self.author.sign(draft))).await;
         }
         self.ask(|answer| self.signer.submit(draft, answer), |reply| reply.trx_id()).await

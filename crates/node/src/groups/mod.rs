@@ -63,7 +63,7 @@ pub(crate) fn peer_ref(peer: PeerId) -> PeerRef {
 }
 
 /// Why a request to a group has no answer.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum AskError {
     /// The command was refused.
     #[error(transparent)]

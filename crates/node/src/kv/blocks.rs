@@ -3,6 +3,7 @@
 
 mod outcome;
 mod results;
+pub mod together;
 mod values;
 
 use std::sync::Arc;

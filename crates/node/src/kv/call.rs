@@ -142,6 +142,13 @@ pub struct Call {
 }
 
 impl Call {
+    /// Whether it is a write that can be an item of any batch: no key fixes its id, and it waits for no earlier state.
+    pub(super) fn can_share_a_batch(&self) -> bool {
+        matches!(self.mode, Mode::Write { idempotency: None, .. })
+            && self.session.is_none()
+            && !self.ops.iter().any(|op| matches!(op, Op::Get { .. }))
+    }
+
     /// How long the caller of a read waits, if it says so. The command of a write has its own limit.
     pub(super) fn read_limit(&self) -> Option<Duration> {
         self.timeout_ms.filter(|_| matches!(self.mode, Mode::Read(_))).map(Duration::from_millis)

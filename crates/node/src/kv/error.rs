@@ -71,6 +71,9 @@ pub enum Error {
     /// An earlier call with other writes has used the idempotency key.
     #[error("transaction {0} has other writes than this request")]
     KeyReused(TrxId),
+    /// The caller asks for a batch, and its writes would be single trxs. This call has written nothing.
+    #[error("these writes cannot be the items of a batch")]
+    NoBatch,
     /// The write is not decided in time. [`Store::status`](super::Store::status) tells its outcome later.
     #[error("transaction {0} is not committed yet")]
     Undecided(Position),

@@ -9,20 +9,26 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::blocks::together::{self, Writes};
 use super::blocks::{self, ResultPermit};
-use super::{Answer, Call, Caller, Error, Store, Wait};
+use super::{Answer, Call, Caller, Error, Store, Wait, deadline};
 use crate::groups::Hosted;
+use crate::groups::blocks::Group;
 use crate::groups::cft::{CommandResult, ReplyChannel, patience, unanswered};
-use crate::limits::MAX_OPENED_RESULTS;
+use crate::limits::{MAX_GATHERED_WRITES, MAX_OPENED_RESULTS};
 
 /// Carries out independent calls in any order. Each has a tag `T`, which comes back with its answer.
 ///
 /// A `cft` group takes all calls of one [`flush`](Self::flush) at once, and wakes no task for a single call. That
-/// costs a fraction of as many [`Store::call`]s.
+/// costs a fraction of as many [`Store::call`]s. In block format 5, writes that arrive together share a batch.
 pub struct Pipeline<C, T> {
     store: Store<C>,
-    /// Calls to a group with blocks. Each has a task that waits for its block.
-    tasks: JoinSet<Decided<T>>,
+    /// Calls to a group with blocks. Each, or each batch, has a task that waits for its block.
+    tasks: JoinSet<Ended<T>>,
+    /// Writes with equal terms that wait for further ones to share their batch.
+    gathered: Vec<(T, Call)>,
+    /// The number of calls in these two.
+    begun: usize,
     permits: Arc<Semaphore>,
     /// Calls to a `cft` group, by the number under which the group knows them.
     under_way: HashMap<u64, Pending<T>>,
@@ -31,6 +37,13 @@ pub struct Pipeline<C, T> {
     line: ReplyChannel,
     replies: mpsc::UnboundedReceiver<Vec<(u64, CommandResult)>>,
     decided: VecDeque<Decided<T>>,
+}
+
+/// How a task has ended.
+enum Ended<T> {
+    Decided(Vec<Decided<T>>),
+    /// These writes cannot share a batch. None was sent.
+    Apart(Vec<(T, Call)>),
 }
 
 /// A call to a `cft` group that has no answer yet.
@@ -63,6 +76,8 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
         Self {
             store,
             tasks: JoinSet::new(),
+            gathered: Vec::new(),
+            begun: 0,
             permits: Arc::new(Semaphore::new(MAX_OPENED_RESULTS)),
             under_way: HashMap::new(),
             last: 0,
@@ -80,17 +95,57 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
 
     /// How many calls have no answer yet.
     pub fn in_progress(&self) -> usize {
-        self.under_way.len() + self.tasks.len()
+        self.under_way.len() + self.begun
     }
 
-    /// Adds a call that has arrived at `now`. It begins with the next [`Self::flush`] at the latest.
+    /// Adds a call that has arrived at `now`. It begins after the next [`Self::flush`], in [`Self::collect`] at the latest.
     pub fn push(&mut self, tag: T, call: Call, now: Instant) {
+        let can_share = |group: &Group| call.can_share_a_batch() && together::is_possible(group);
+        if !matches!(&self.store.group, Hosted::Group(group) if can_share(group)) {
+            return self.push_alone(tag, call, now);
+        }
+        let differs = |(_, first): &(T, Call)| first.wait() != call.wait();
+        if self.gathered.len() >= MAX_GATHERED_WRITES || self.gathered.first().is_some_and(differs)
+        {
+            self.send_gathered();
+        }
+        self.begun += 1;
+        self.gathered.push((tag, call));
+    }
+
+    fn send_gathered(&mut self) {
+        let calls = std::mem::take(&mut self.gathered);
+        let (Hosted::Group(group), [(_, first), _, ..]) = (&self.store.group, &calls[..]) else {
+            return self.send_apart(calls);
+        };
+        let (group, caller) = (Arc::clone(group), self.store.caller.clone());
+        let (wait, deadline) = (first.wait(), deadline(first.timeout_ms));
+        self.tasks.spawn(async move {
+            let (tags, calls): (Vec<T>, Vec<Call>) = calls.into_iter().unzip();
+            let lines = calls.iter().map(|call| call.ops.as_slice()).collect();
+            let writes = Writes { group: &group, caller: &caller, lines, wait, deadline };
+            let Some(answers) = writes.send(None).await else {
+                return Ended::Apart(tags.into_iter().zip(calls).collect());
+            };
+            let decided = |(tag, answer)| Decided { tag, answer, _permit: ResultPermit::default() };
+            Ended::Decided(tags.into_iter().zip(answers).map(decided).collect())
+        });
+    }
+
+    fn send_apart(&mut self, calls: Vec<(T, Call)>) {
+        self.begun -= calls.len();
+        calls.into_iter().for_each(|(tag, call)| self.push_alone(tag, call, Instant::now()));
+    }
+
+    /// As [`Self::push`], but a write is a trx of its own.
+    pub(super) fn push_alone(&mut self, tag: T, call: Call, now: Instant) {
         if let Hosted::Group(group) = &self.store.group {
             let (group, caller) = (Arc::clone(group), self.store.caller.clone());
             let mut permit = ResultPermit::of(&self.permits);
+            self.begun += 1;
             self.tasks.spawn(async move {
                 let answer = blocks::call(&group, &caller, call, &mut permit).await;
-                Decided { tag, answer, _permit: permit }
+                Ended::Decided(vec![Decided { tag, answer, _permit: permit }])
             });
             return;
         }
@@ -115,13 +170,24 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
     /// has ended without an answer, which only a panic or the end of the runtime causes.
     pub async fn collect(&mut self) -> bool {
         if self.store.has_blocks() {
+            if !self.gathered.is_empty() {
+                // A caller that has further calls at hand cancels this wait, and adds them.
+                tokio::task::yield_now().await;
+                self.send_gathered();
+            }
             let mut next = self.tasks.join_next().await;
             if next.is_none() {
                 return std::future::pending().await;
             }
             while let Some(done) = next {
-                let Ok(decided) = done else { return false };
-                self.decided.push_back(decided);
+                match done {
+                    Ok(Ended::Decided(decided)) => {
+                        self.begun -= decided.len();
+                        self.decided.extend(decided);
+                    }
+                    Ok(Ended::Apart(calls)) => self.send_apart(calls),
+                    Err(_) => return false,
+                }
                 next = self.tasks.try_join_next();
             }
             return true;

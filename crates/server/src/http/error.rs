@@ -97,6 +97,12 @@ impl ApiError {
         Self { details: Some(Box::new(json!({ "first": first }))), ..self }
     }
 
+    /// The same error with the number of the line that it concerns.
+    pub fn in_line(self, line: usize) -> Self {
+        let message = format!("line {line}: {}", self.message);
+        Self { message, details: Some(Box::new(json!({ "line": line }))), ..self }
+    }
+
     /// A rule for values refuses a write.
     pub fn refused_by_rule(message: String, names: RuleRefusal) -> Self {
         let details = Some(Box::new(json!(RefusedWrite::from(names))));
@@ -139,6 +145,12 @@ impl ApiError {
         Self::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", message)
             .hint("split the content")
             .cause(Cause::BodyTooLarge)
+    }
+
+    /// The request has more than `limit` lines, which are `what`.
+    pub fn too_many(limit: usize, what: &str) -> Self {
+        let message = format!("the request has more than {limit} {what}");
+        Self { message, ..Self::too_large(0) }.hint("split it over several requests")
     }
 
     /// This node is not a member of such a group.
@@ -285,6 +297,19 @@ impl ApiError {
         (self.status, self.message, self.hint)
     }
 
+    /// The status and the body of its answer.
+    pub fn into_body(self) -> (StatusCode, ErrorBody) {
+        let body = ErrorBody {
+            code: self.code.to_owned(),
+            message: self.message,
+            hint: self.hint.to_owned(),
+            cause: self.cause,
+            trx_id: self.trx_id,
+            details: self.details.map(|details| *details),
+        };
+        (self.status, body)
+    }
+
     fn retry(self, seconds: u64) -> Self {
         Self { retry_seconds: Some(seconds), ..self }
     }
@@ -296,16 +321,9 @@ impl ApiError {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let body = ErrorBody {
-            code: self.code.to_owned(),
-            message: self.message,
-            hint: self.hint.to_owned(),
-            cause: self.cause,
-            trx_id: self.trx_id,
-            details: self.details.map(|details| *details),
-        };
-        let mut response = (self.status, Json(body)).into_response();
-        if let Some(seconds) = self.retry_seconds {
+        let (retry_seconds, (status, body)) = (self.retry_seconds, self.into_body());
+        let mut response = (status, Json(body)).into_response();
+        if let Some(seconds) = retry_seconds {
             response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
         challenge(response)

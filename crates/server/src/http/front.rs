@@ -152,7 +152,9 @@ impl Lane {
 
 /// Whether this is the path of a post, with any group in it.
 fn is_post_path(path: &str) -> bool {
-    [("/api/v1/group/", "/content"), ("/api/v1/node/", "/trx")].iter().any(|(before, after)| {
+    let paths =
+        [("/api/v1/group/", "/content"), ("/api/v1/group/", "/posts"), ("/api/v1/node/", "/trx")];
+    paths.iter().any(|(before, after)| {
         let group = path.strip_prefix(before).and_then(|rest| rest.strip_suffix(after));
         group.is_some_and(|group| !group.is_empty() && !group.contains('/'))
     })

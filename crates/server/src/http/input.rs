@@ -115,13 +115,24 @@ pub async fn bytes_of(body: Body, limit: usize) -> Result<Bytes, ApiError> {
 }
 
 /// Reads the body as UTF-8, whatever its content type says.
-async fn body(request: Request) -> Result<Bytes, ApiError> {
+pub async fn body(request: Request) -> Result<Bytes, ApiError> {
     let bytes = bytes_of(request.into_body(), MAX_BODY).await?;
     match text::json(&bytes) {
         Ok(Cow::Borrowed(json)) => Ok(bytes.slice_ref(json)),
         Ok(Cow::Owned(json)) => Ok(json.into()),
         Err(error) => Err(ApiError::body(format!("Syntax error: {error}"))),
     }
+}
+
+/// The lines of a body that have more than white space, each with its number from 1.
+pub fn lines(body: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
+    let lines = (1..).zip(body.split(|byte| *byte == b'\n'));
+    lines.filter(|(_, line)| !line.iter().all(u8::is_ascii_whitespace))
+}
+
+/// The message of a mistake in the JSON of one such line. The parser takes each for the first.
+pub fn within_line(error: &serde_json::Error) -> String {
+    error.to_string().replace("at line 1 column", "at column")
 }
 
 /// Refuses JSON with too many values, before a parser allocates them.

@@ -206,11 +206,11 @@ fn page(results: &[Found], form: Form) -> Result<Entries, Refusal> {
 /// The body of `POST /app/batch`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Batch<'a> {
+pub(super) struct Batch<'a> {
     #[serde(borrow)]
-    ops: Vec<Operation<'a>>,
+    pub ops: Vec<Operation<'a>>,
     #[serde(default)]
-    encoding: Encoding,
+    pub encoding: Encoding,
 }
 
 /// `POST /app/batch`

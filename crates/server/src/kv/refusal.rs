@@ -81,6 +81,11 @@ impl Refusal {
         Self { details: Some(details), ..self }
     }
 
+    /// The same error, with the part of the request that it concerns before its message.
+    pub(super) fn within(self, part: &str) -> Self {
+        Self { message: format!("{part}: {}", self.message), ..self }
+    }
+
     /// The same error with the transaction on which it is based.
     pub fn seen(self, tx: impl Into<Position>) -> Self {
         Self { tx: Some(tx.into()), ..self }
@@ -226,6 +231,8 @@ impl From<Error> for Refusal {
                 refusal
             }
             Error::NoEntries => Self::new(StatusCode::CONFLICT, "old_format", message, UPGRADE).cause(Cause::OldBlockFormat),
+            Error::NoBatch => Self::new(StatusCode::CONFLICT, "NotABatch", message, "nothing was written; send them without batch=true")
+                .cause(Cause::NotABatch),
             Error::NotAWriter { id, block, .. } => {
                 in_block(AskError::from(CommandError::NotAWriter(message)).into(), id, block)
             }
@@ -332,6 +339,17 @@ pub fn refusal_of(error: ApiError) -> Refusal {
         _ => Code::NodeCannotHandleRequest.name(),
     };
     Refusal::new(status, code, message, hint).cause(cause)
+}
+
+/// An error of a path outside this API as a line of a stream, with its own code and status.
+pub fn line_of(error: ApiError, id: u64) -> StreamRefusal {
+    let (status, body) = error.into_body();
+    let transaction_id = body.trx_id.clone();
+    StreamRefusal {
+        id: Some(id),
+        transaction_id,
+        error: StreamError { status: status.as_u16(), body },
+    }
 }
 
 impl IntoResponse for Refusal {

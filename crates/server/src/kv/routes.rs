@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use axum::extract::{ConnectInfo, RawPathParams, Request, State};
 use axum::response::Response;
+use quorate_client::answers::bulk::WrittenLines;
 use quorate_client::answers::cft::NodeStatus;
 use quorate_client::answers::kv::{
     Entries, ProvedValue, ServiceReceipt, TransactionStatus, Written,
@@ -12,7 +13,7 @@ use quorate_client::calls::kv::Consistency;
 
 use super::ops::{Encoding, Operation};
 use super::terms::WaitMode;
-use super::{Policy, Term, app, history, key, stream};
+use super::{Policy, Term, app, history, key, stream, writes};
 use crate::Context;
 use crate::ccf::{files, members, state, tx};
 use crate::http::input::in_path;
@@ -78,6 +79,7 @@ const NAMED_WRITE: &[Field] = &[
     may("absent", Boolean),
 ];
 const BATCH: &[Field] = &[must("ops", ListOf(schema::<Operation<'static>>)), ENCODING];
+const WRITES: &[Field] = &[WAIT, TIMEOUT, CONSISTENCY, may("batch", Boolean), may("sender", Text)];
 const NODES: &[Field] =
     &[may("host", Text), may("port", Text), may("status", Word(schema::<NodeStatus>))];
 const SINCE: &[Field] = &[may("since", Integer)];
@@ -116,10 +118,15 @@ fn of_applications() -> Vec<Endpoint> {
             "Several operations, all or nothing; writes need the role post", BATCH;
             json::<Written>().statuses(WRITTEN).batch().query(&[WAIT, TIMEOUT, CONSISTENCY])
             .handler_obeys(&[Term::Session, Term::Consistency, Term::Idempotency, Term::Wait])),
+        endpoint!(POST "/app/writes", Post, writes::write,
+            "Many independent writes: the body of a batch on each line";
+            json::<WrittenLines>().statuses(&[200, 307]).takes_lines().query(WRITES)
+            .handler_obeys(&[Term::Session, Term::Consistency, Term::Idempotency, Term::Wait])
+            .note("a write is final only if its own status is Committed")),
         endpoint!(GET "/app/stream", KvRead, stream::open,
             "Websocket: many requests under way at once, one per line of a message; writes need the role post";
             statuses(&[101]).writes()
-            .note("for each line: id, transaction_id, status, results; or id, error")),
+            .note("for each line: id, transaction_id, status, results; or id, trx_ids; or id, error")),
         endpoint!(GET "/app/api", KvStatus, state::api, "This document"; tag(Tag::Cft)),
     ]
 }

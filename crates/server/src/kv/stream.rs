@@ -15,20 +15,28 @@ use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::http::request::Parts;
+use quorate_client::answers::bulk::StreamPosts;
 use quorate_client::answers::kv::StreamAnswer;
 use quorate_client::calls::kv::Consistency;
+use quorate_node::groups::Hosted;
+use quorate_node::groups::blocks::Accepted;
 use quorate_node::kv::{Answer, Call, Code, Error, Pipeline, Position, Terms, only_gets};
 use quorate_p2p::budget::{ByteBudget, Purpose};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::key::redirection;
 use super::ops::{Encoding, Operation, Text, json_of, operations, results};
+use super::refusal::line_of;
 use super::terms::{WaitMode, consistency, good_idempotency_key, good_timeout};
 use super::{Refusal, Served, Store};
 use crate::http::access::Authorization;
 use crate::http::download;
 use crate::limits::{MAX_BODY, MAX_UNDER_WAY, MAX_UNSENT_BYTES};
+use crate::own::posts::Posts;
 use crate::quorum::watch::{KeepAlive, close, dismiss, stopped};
 use crate::{ApiError, Context};
 
@@ -67,8 +75,13 @@ async fn serve(context: Context, store: Store, mut pulse: KeepAlive, mut socket:
     let mut stop = context.node.stop().subscribe();
     let pass = store.caller.clone();
     let calls = Pipeline::new(store);
-    let mut desk =
-        Dispatcher { calls, unread: Bytes::new(), unsaid: Vec::new(), budget: budget.clone() };
+    let mut desk = Dispatcher {
+        calls,
+        posts: JoinSet::new(),
+        unread: Bytes::new(),
+        unsaid: Vec::new(),
+        budget: budget.clone(),
+    };
     let mut look = interval(LOOK);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -78,6 +91,10 @@ async fn serve(context: Context, store: Store, mut pulse: KeepAlive, mut socket:
                 if !answered {
                     return;
                 }
+            }
+            Some(posted) = desk.posts.join_next() => {
+                let Ok(posted) = posted else { return };
+                desk.finish_posts(posted);
             }
             message = socket.recv(), if !desk.is_full() && !desk.has_backlog() => match message {
                 Some(Ok(message @ (Message::Text(_) | Message::Binary(_)))) => {
@@ -162,16 +179,50 @@ impl Request<'_> {
     }
 }
 
-/// The id in a line that is no valid request.
+/// A line with posts, which means the same as a request to `/posts`.
 #[derive(Deserialize)]
-struct Id {
+#[serde(deny_unknown_fields)]
+struct PostsRequest<'a> {
+    id: u64,
+    #[serde(borrow)]
+    posts: Vec<&'a RawValue>,
+    #[serde(borrow, default)]
+    idempotency_key: Option<Text<'a>>,
+}
+
+/// The id of a line with posts, and what has become of them.
+type Posted = (u64, Result<Accepted, ApiError>);
+
+impl PostsRequest<'_> {
+    /// Checks the posts, and returns the work that orders them.
+    fn order(self, store: &Store) -> Result<impl Future<Output = Posted> + use<>, ApiError> {
+        let Hosted::Group(group) = store.group.clone() else {
+            return Err(ApiError::wrong_protocol());
+        };
+        if !store.caller.posts_to(group.id()) {
+            return Err(ApiError::forbidden("this token may only read")
+                .hint("use a token of the role post"));
+        }
+        let key = self.idempotency_key.map(|text| good_idempotency_key(text.0.as_bytes()));
+        let key = key.transpose().map_err(Refusal::into_api)?;
+        let posts = Posts::read((1..).zip(self.posts.iter().map(|post| post.get().as_bytes())))?;
+        let (id, pass) = (self.id, store.caller.clone());
+        Ok(async move { (id, posts.order(&group, &pass, key.as_deref()).await) })
+    }
+}
+
+/// What can be read of a line that is no valid request for maps.
+#[derive(Default, Deserialize)]
+struct Outline {
     id: Option<u64>,
+    posts: Option<IgnoredAny>,
 }
 
 /// Takes the requests of a stream and collects the answers.
 struct Dispatcher {
     /// Each call has the id and the encoding of its request.
     calls: Pipeline<Authorization, (u64, Encoding)>,
+    posts: JoinSet<Posted>,
     /// The rest of the last message.
     unread: Bytes,
     /// Answers that have not been sent, one per line.
@@ -181,7 +232,7 @@ struct Dispatcher {
 
 impl Dispatcher {
     fn is_full(&self) -> bool {
-        self.calls.in_progress() >= MAX_UNDER_WAY
+        self.calls.in_progress() + self.posts.len() >= MAX_UNDER_WAY
     }
 
     fn has_backlog(&self) -> bool {
@@ -195,6 +246,12 @@ impl Dispatcher {
             && let Some(decided) = self.calls.pop()
         {
             self.finish(decided.tag, decided.answer);
+        }
+        while self.unsaid.len() < MAX_UNSENT_BYTES
+            && let Some(posted) = self.posts.try_join_next()
+        {
+            // Only the end of the runtime cancels a task.
+            posted.into_iter().for_each(|posted| self.finish_posts(posted));
         }
         if !self.unread.is_empty() {
             self.take();
@@ -222,16 +279,24 @@ impl Dispatcher {
     /// Reads a request. An invalid one is answered at once.
     fn read(&mut self, line: &[u8], now: Instant) {
         let request: Result<Request<'_>, Refusal> = json_of(line);
-        let id = match &request {
-            Ok(request) => Some(request.id),
-            Err(_) => json_of(line).map_or(None, |Id { id }| id),
+        let Outline { id, posts } = match &request {
+            Ok(request) => Outline { id: Some(request.id), posts: None },
+            Err(_) => json_of(line).unwrap_or_default(),
         };
-        let full = self.is_full();
+        if self.is_full() && (request.is_ok() || posts.is_some()) {
+            let what = format!("more than {MAX_UNDER_WAY} requests are under way here");
+            return self.say(&Refusal::of(Code::TooManyPendingTransactions, what).into_line(id));
+        }
+        if posts.is_some() {
+            return match json_of::<PostsRequest<'_>>(line) {
+                Ok(request) => match (request.id, request.order(self.calls.store())) {
+                    (_, Ok(order)) => drop(self.posts.spawn(order)),
+                    (id, Err(error)) => self.finish_posts((id, Err(error))),
+                },
+                Err(refusal) => self.say(&refusal.into_line(id)),
+            };
+        }
         let read = request.and_then(|request| {
-            if full {
-                let what = format!("more than {MAX_UNDER_WAY} requests are under way here");
-                return Err(Refusal::of(Code::TooManyPendingTransactions, what));
-            }
             Ok(((request.id, request.encoding), request.call(self.calls.store())?))
         });
         match read {
@@ -256,6 +321,13 @@ impl Dispatcher {
         }
     }
 
+    fn finish_posts(&mut self, (id, accepted): Posted) {
+        match accepted {
+            Ok(Accepted { ids, replayed }) => self.say(&StreamPosts { id, trx_ids: ids, replayed }),
+            Err(error) => self.say(&line_of(error, id)),
+        }
+    }
+
     fn say(&mut self, answer: &impl Serialize) {
         if !self.unsaid.is_empty() {
             self.unsaid.push(b'\n');
@@ -264,7 +336,7 @@ impl Dispatcher {
     }
 }
 
-fn answer_to(
+pub(super) fn answer_to(
     id: u64,
     encoding: Encoding,
     answer: &Answer,

@@ -24,7 +24,7 @@ use crate::http::input::{Params, PostRequest};
 use crate::kv::{REPLAYED, Refusal, idempotency_key};
 use crate::limits::MAX_POST;
 use crate::limits::TIMEOUT;
-use crate::own::missing;
+use crate::own::{missing, posts};
 use crate::{ApiError, Context};
 
 /// How long a post waits for the disk. It ends before the request does, so that the error has the id.
@@ -43,8 +43,14 @@ pub async fn post(
     let group = ctx.group(&gid)?;
     let key = idempotency_key(&headers).map_err(Refusal::into_api)?;
     let content = payload(posted.text()?)?;
+    let permitted = members::check_sender(&pass, &group, TrxType::Post, &[]);
+    if key.is_none() && group.collects(&content) {
+        let posted = group.post_all(vec![content], None, permitted).await;
+        let ids = posted.map_err(|error| posts::refusal(&group, error))?.ids;
+        return Ok(accepted(ids[0]).into_response());
+    }
     let id = idempotency::trx_id(&group, key.as_deref());
-    let sent = match members::check_sender(&pass, &group, TrxType::Post, &[]) {
+    let sent = match permitted {
         Ok(()) => tokio::time::timeout(PATIENCE, group.post_as(id, content))
             .await
             .map_err(|_| ApiError::timeout().about(id).hint(OPEN))?,
@@ -89,21 +95,22 @@ async fn check_repetition(
     Err(error.hint("this request has posted nothing; give each post a random key").key_reused(id))
 }
 
-/// The bytes that go to the ledger for a posted object: its text as it was posted. Only if that is
-/// too long, the node removes white space and escapes, which do not change the JSON value.
+/// The bytes that go to the ledger for a single post.
 fn payload(posted: &str) -> Result<Vec<u8>, ApiError> {
     // The encrypted form is 28 bytes longer and has the same limit.
-    let fits = |text: &str| text.len() + quorate_crypto::cipher::OVERHEAD <= MAX_POST;
-    if fits(posted) {
-        return Ok(posted.into());
+    fitting(posted, MAX_POST - quorate_crypto::cipher::OVERHEAD).ok_or_else(|| {
+        ApiError::invalid("content size over 200Kb")
+            .hint("the JSON text of data may have 300 KiB: split it over several posts")
+    })
+}
+
+/// The text of a posted object as it was posted, in `limit` bytes. Only if it is longer, the node removes white
+/// space and escapes, which do not change the JSON value.
+pub fn fitting(posted: &str, limit: usize) -> Option<Vec<u8>> {
+    if posted.len() <= limit {
+        return Some(posted.into());
     }
-    let shorter = without_spaces_and_escapes(posted);
-    if fits(&shorter) {
-        Ok(shorter.into())
-    } else {
-        Err(ApiError::invalid("content size over 200Kb")
-            .hint("the JSON text of data may have 300 KiB: split it over several posts"))
-    }
+    Some(without_spaces_and_escapes(posted).into_bytes()).filter(|shorter| shorter.len() <= limit)
 }
 
 /// The same JSON without white space between its parts, and with the characters themselves instead

@@ -115,6 +115,7 @@ pub struct Endpoint {
     pub query: &'static [Field],
     pub takes_texts: bool,
     pub takes_plain_text: bool,
+    pub takes_lines: bool,
     pub bodies: Vec<Body>,
     pub note: Option<&'static str>,
     pub statuses: &'static [u16],
@@ -151,6 +152,7 @@ impl Endpoint {
             query: if method == Method::Post { &[] } else { fields },
             takes_texts: false,
             takes_plain_text: false,
+            takes_lines: false,
             bodies: answer.into_iter().map(Body::Json).collect(),
             note: None,
             statuses: &[200],
@@ -191,6 +193,11 @@ impl Endpoint {
     /// The body of the request is a text that is not JSON.
     pub fn takes_plain_text(self) -> Self {
         Self { takes_plain_text: true, ..self }
+    }
+
+    /// The body of the request has one JSON object on each line. Generated clients can send that only as bytes.
+    pub fn takes_lines(self) -> Self {
+        Self { takes_lines: true, ..self }
     }
 
     /// A body that the handler's type does not tell.

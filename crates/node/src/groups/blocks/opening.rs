@@ -208,6 +208,7 @@ impl Group {
             dir: opening.dir,
             posts: Arc::default(),
             signer: BatchSigner::new(Arc::clone(&author), Arc::clone(&port)),
+            intake: super::bulk::Intake::default(),
             batches_posts: opening.batch_signatures,
             from_checkpoint: opening.from_checkpoint,
             invitation: opening.invitation,

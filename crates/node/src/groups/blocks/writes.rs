@@ -19,7 +19,7 @@ use crate::limits::MAX_DECODED_WRITES;
 /// block ask at the same time, so they share one decoded copy.
 pub(super) type DecodedWrites = Mutex<VecDeque<(BlockId, Arc<BlockWrites>)>>;
 
-fn now_ns() -> i64 {
+pub(super) fn now_ns() -> i64 {
     i64::try_from(now_ms().saturating_mul(1_000_000)).unwrap_or(i64::MAX)
 }
 

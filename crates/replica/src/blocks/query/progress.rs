@@ -39,6 +39,14 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         id.index_keys().filter_map(get).find(|pooled| pooled.trx.index_of(id).is_some())
     }
 
+    /// Whether the ledger or the pool has a single trx or a batch with this id. It reads no block.
+    pub fn knows(&self, id: TrxId) -> Result<bool, QueryError> {
+        match self.block_of(id) {
+            Err(QueryError::NotFound(_)) => Ok(self.pooled(id).is_some()),
+            found => found.map(|_| true),
+        }
+    }
+
     /// How far a trx or an item of a batch has come.
     pub fn progress(&self, id: TrxId) -> Result<Progress, QueryError> {
         match self.block_of(id) {

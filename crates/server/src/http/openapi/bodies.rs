@@ -52,6 +52,7 @@ pub fn parameter(field: &Field, shared: &mut Shared) -> Schema {
 pub fn request(endpoint: &Endpoint, shared: &mut Shared) -> Option<Content> {
     match endpoint.method {
         Method::Put => Some((BYTES, bytes())),
+        Method::Post if endpoint.takes_lines => Some((BYTES, bytes())),
         Method::Post if endpoint.takes_plain_text => Some(("text/plain", of(Type::String).into())),
         Method::Post if endpoint.takes_texts => Some((JSON, list(of(Type::String).into()))),
         Method::Post if !endpoint.fields.is_empty() => {

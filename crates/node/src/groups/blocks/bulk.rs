@@ -1,0 +1,153 @@
+//! Orders many posts or writes of this node's member at once: as batches in block format 5, else as single trxs.
+
+mod collector;
+mod earlier;
+mod posts;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_ledger::format::Format;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::trx::TrxType;
+use quorate_replica::blocks::api::{Command, CommandError, Reply};
+use quorate_replica::blocks::author::Author;
+use quorate_replica::executor::CheckedTrx;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, timeout_at};
+
+use self::collector::Collector;
+pub(crate) use self::earlier::{Earlier, Form};
+pub use self::posts::{Accepted, PostError};
+use super::Group;
+use super::writes::now_ns;
+use crate::groups::AskError;
+use crate::limits::MAX_UNSUBMITTED_KIB;
+
+/// How long a caller waits for the disk. It ends before a request of the API does, so that the error has an id.
+const PATIENCE: Duration = Duration::from_secs(25);
+/// The caller's thread seals so many bytes or payloads itself, because that takes no longer than waking another thread.
+const AT_ONCE: (usize, usize) = (16 * 1024, 32);
+
+/// What a group keeps for requests with many posts.
+pub(super) struct Intake {
+    /// A permit for each KiB of the posts on their way to the group's thread.
+    room: Semaphore,
+    collector: Collector,
+}
+
+impl Default for Intake {
+    fn default() -> Self {
+        Self { room: Semaphore::new(MAX_UNSUBMITTED_KIB), collector: Collector::default() }
+    }
+}
+
+impl Intake {
+    fn admit(&self, posts: &[Vec<u8>]) -> Result<SemaphorePermit<'_>, AskError> {
+        let kib: usize = posts.iter().map(|post| 1 + post.len() / 1024).sum();
+        self.room
+            .try_acquire_many(u32::try_from(kib).unwrap_or(u32::MAX))
+            .map_err(|_| AskError::Busy)
+    }
+}
+
+/// The plain payloads of a request. Threads share them.
+pub(crate) type Payloads = Arc<Vec<Vec<u8>>>;
+
+fn is_small(payloads: &[impl AsRef<[u8]>]) -> bool {
+    let bytes = payloads.iter().map(|payload| payload.as_ref().len());
+    payloads.len() <= AT_ONCE.1 && bytes.sum::<usize>() <= AT_ONCE.0
+}
+
+/// The idempotency key of one line of a request. A caller's key has no space, so it is not that of a single request.
+pub(crate) fn line_key(key: &[u8], line: usize) -> Vec<u8> {
+    [key, format!(" {line}").as_bytes()].concat()
+}
+
+/// Signed trxs that the group does not have yet.
+pub(crate) struct Sealed(Vec<CheckedTrx>);
+
+impl Sealed {
+    /// The id of each payload.
+    pub(crate) fn ids(&self) -> Vec<TrxId> {
+        self.0.iter().flat_map(CheckedTrx::item_ids).collect()
+    }
+}
+
+impl Group {
+    pub(super) fn format(&self) -> Option<Format> {
+        self.port.context.load().views.last().map(|view| view.format)
+    }
+
+    /// Whether blocks take batches. Formats never go back, so that then holds from now on.
+    pub(crate) fn takes_batches(&self) -> bool {
+        self.format().is_some_and(|format| format.has_history())
+    }
+
+    /// Seals payloads as batches. With a key the same payloads get the same ids at any time.
+    pub(crate) async fn seal_batches(
+        &self,
+        kind: TrxType,
+        payloads: &Payloads,
+        key: Option<&[u8]>,
+    ) -> Result<Sealed, AskError> {
+        let key = key.map(<[u8]>::to_vec);
+        self.seal_with(kind, payloads, move |author, payloads, readers| {
+            author.batches(&mut rand::rng(), now_ns(), kind, payloads, readers, key.as_deref())
+        })
+        .await
+    }
+
+    /// Seals posts as single trxs with these ids. They share signatures if the format allows that.
+    async fn seal_singly(&self, posts: &Payloads, ids: Vec<TrxId>) -> Result<Sealed, AskError> {
+        let shares = self.format() >= Some(Format::WITH_REFUSALS);
+        self.seal_with(TrxType::Post, posts, move |author, posts, readers| {
+            let draft = |(post, id): (&Vec<u8>, TrxId)| {
+                let draft = author.draft(&mut rand::rng(), now_ns(), TrxType::Post, post, readers);
+                draft.map(|draft| draft.with_id(id))
+            };
+            let drafts = posts.iter().zip(ids).map(draft).collect::<Result<Vec<_>, _>>()?;
+            Ok(match shares {
+                true => author.sign_together(drafts),
+                false => drafts.into_iter().map(|draft| author.sign(draft)).collect(),
+            })
+        })
+        .await
+    }
+
+    /// Runs `seal` with the readers, and on another thread unless it is quick. The API has one thread for all callers.
+    async fn seal_with(
+        &self,
+        kind: TrxType,
+        payloads: &Payloads,
+        seal: impl FnOnce(&Author, &[Vec<u8>], &[String]) -> Result<Vec<CheckedTrx>, CommandError>
+        + Send
+        + 'static,
+    ) -> Result<Sealed, AskError> {
+        self.port.check_room()?;
+        let is_private = self.author.is_private(kind);
+        if !is_private && self.takes_batches() && is_small(payloads) {
+            return Ok(Sealed(seal(&self.author, payloads, &[])?));
+        }
+        let readers =
+            if is_private { self.read(|ledger| ledger.readers()).await? } else { Vec::new() };
+        let (author, payloads) = (Arc::clone(&self.author), Arc::clone(payloads));
+        let sealed = spawn_blocking(move || seal(&author, &payloads, &readers)).await;
+        Ok(Sealed(sealed.map_err(|_| AskError::Stopped)??))
+    }
+
+    /// Gives the group all trxs or none, and returns when they are durable. `false`: it had some of their ids before,
+    /// and has left these trxs out.
+    pub(crate) async fn submit(&self, sealed: Sealed, began: Instant) -> Result<bool, AskError> {
+        let trx_id = sealed.0.first().map(|trx| trx.id);
+        let pick = |reply| match reply {
+            Reply::AcceptedAll { repeated } => Some(repeated.is_empty()),
+            _ => None,
+        };
+        let reply = timeout_at(began + PATIENCE, self.command(Command::SubmitAll(sealed.0), pick));
+        let reason = "its disk has not answered in time".to_owned();
+        let late = CommandError::Unstored { reason, trx_id };
+        reply.await.unwrap_or(Err(late.into()))
+    }
+}

@@ -1,0 +1,203 @@
+//! Independent writes as the items of batches. Each gets the answer that it would get as a trx of its own.
+
+use std::sync::Arc;
+
+use quorate_ledger::batch::MAX_ITEM_PAYLOAD;
+use quorate_ledger::govern::maps::RULES;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::proto::{MapWrite, TrxType};
+use quorate_ledger::result::TrxResult;
+use quorate_replica::blocks::api::CommandError;
+use quorate_replica::blocks::query::progress::Progress;
+use quorate_replica::cft::check_ops;
+use tokio::time::Instant;
+
+use super::{Submission, results, values};
+use crate::groups::AskError;
+use crate::groups::blocks::{Earlier, Form, Group};
+use crate::kv::{Answer, Caller, Code, Error, Found, Op, TxStatus, Wait};
+
+/// The answer to each write.
+pub type Answers = Vec<Result<Answer, Error>>;
+
+/// Whether a batch changes nothing for its writes. Its items would share one budget for rules.
+pub fn is_possible(group: &Group) -> bool {
+    group.takes_batches() && group.permissions().is_some_and(|it| it.state().len(RULES) == 0)
+}
+
+/// Writes that have no gets, with the terms that they share.
+pub struct Writes<'a> {
+    pub group: &'a Arc<Group>,
+    pub caller: &'a dyn Caller,
+    pub lines: Vec<&'a [Op]>,
+    pub wait: Wait,
+    pub deadline: Instant,
+}
+
+/// The entries of each write.
+type Entries = Vec<Arc<Vec<MapWrite>>>;
+
+impl Writes<'_> {
+    /// Carries them out. `None`: nothing was sent, and each must go as a trx of its own.
+    pub async fn send(&self, key: Option<&[u8]>) -> Option<Answers> {
+        let group = self.group;
+        if let Some(key) = key.filter(|_| group.takes_batches()) {
+            // The node may have refused any single trx of an earlier request, so it looks for all.
+            match group.earlier_form(key, self.lines.len()).await {
+                Ok(Some(Form::Batches)) => return Some(self.repeat(key).await),
+                Ok(Some(Form::Singles)) => return None,
+                Ok(None) => {}
+                Err(error) => return Some(self.all(|| error.clone().into())),
+            }
+        }
+        if !is_possible(group) {
+            return None;
+        }
+        let (entries, payloads) = self.prepare().await?;
+        let sealed = match group.seal_batches(TrxType::MapWrite, &Arc::new(payloads), key).await {
+            Ok(sealed) => sealed,
+            Err(error) => return Some(self.all(|| error.clone().into())),
+        };
+        let ids = sealed.ids();
+        let awaited = batches(&ids).map(|items| group.await_trx(items[0]));
+        let awaited = match awaited.collect::<Result<Vec<_>, _>>() {
+            Ok(awaited) => awaited,
+            Err(error) => return Some(self.all(|| error.clone().into())),
+        };
+        match (group.submit(sealed, Instant::now()).await, key) {
+            (Ok(false), Some(key)) => return Some(self.repeat(key).await),
+            (Ok(_), _) => {}
+            (Err(error), _) if error.leaves_open() => {
+                let open = |id: &TrxId| Err(Error::from(error.clone()).unconfirmed(*id));
+                return Some(ids.iter().map(open).collect());
+            }
+            // It may concern only some of the writes.
+            (Err(AskError::Command(error)), _) if is_about_content(&error) => return None,
+            (Err(error), _) => return Some(self.all(|| error.clone().into())),
+        }
+        let mut ends = Vec::new();
+        for mut awaited in awaited {
+            let waits = self.wait != Wait::Response;
+            ends.push(if waits { awaited.until(self.deadline).await } else { None });
+        }
+        Some(self.answers(&ids, entries, ends, false).await)
+    }
+
+    fn all(&self, error: impl Fn() -> Error) -> Answers {
+        self.lines.iter().map(|_| Err(error())).collect()
+    }
+
+    /// The entries and the payload of each write; `None` if one needs the path of a single write, or its error.
+    async fn prepare(&self) -> Option<(Entries, Vec<Vec<u8>>)> {
+        let (mut entries, mut payloads) = (Vec::new(), Vec::new());
+        for ops in &self.lines {
+            check_ops(ops, false, None).ok()?;
+            values::check_supported(self.group, ops).ok()?;
+            let plain = Arc::new(values::entries(ops).ok()?);
+            self.caller.may_send(self.group, TrxType::MapWrite, &plain).ok()?;
+            let sealed = values::seal(self.group, &plain).await.ok()?;
+            if sealed.must_fail || sealed.payload.len() > MAX_ITEM_PAYLOAD {
+                return None;
+            }
+            entries.push(plain);
+            payloads.push(sealed.payload);
+        }
+        Some((entries, payloads))
+    }
+
+    /// The answers to a request whose key an earlier one has used for batches.
+    async fn repeat(&self, key: &[u8]) -> Answers {
+        let (group, count) = (self.group, self.lines.len());
+        let earlier = match group.earlier_batches(TrxType::MapWrite, key, count).await {
+            Ok(earlier) => earlier,
+            Err(error) => return self.all(|| unknown(&error)),
+        };
+        let ids = Vec::from_iter(earlier.iter().map(|(id, _)| *id));
+        let Some(&id) = ids.first() else { return self.all(|| unknown(&AskError::Busy)) };
+        if earlier.iter().any(|(_, item)| matches!(item, Earlier::Pruned)) {
+            return self.all(|| Error::Pruned { id, first: group.first_block() }.unconfirmed(id));
+        }
+        let mut entries = Vec::new();
+        for (ops, (_, item)) in self.lines.iter().zip(earlier) {
+            let (Ok(plain), Earlier::Payload(payload)) = (values::entries(ops), item) else {
+                break;
+            };
+            let plain = Arc::new(plain);
+            match values::opens_to(group, payload, &plain).await {
+                Ok(true) => entries.push(plain),
+                Ok(false) => break,
+                Err(error) => return self.all(|| unknown(&error)),
+            }
+        }
+        if (ids.len(), entries.len()) != (count, count) {
+            return self.all(|| Error::KeyReused(id));
+        }
+        let deadline = if self.wait == Wait::Response { Instant::now() } else { self.deadline };
+        let mut ends = Vec::new();
+        for items in batches(&ids) {
+            ends.push(group.progress(items[0], deadline).await.ok());
+        }
+        self.answers(&ids, entries, ends, true).await
+    }
+
+    /// `ends` tells how far each batch has come.
+    async fn answers(
+        &self,
+        ids: &[TrxId],
+        entries: Entries,
+        ends: Vec<Option<Progress>>,
+        replayed: bool,
+    ) -> Answers {
+        let (group, mut answers) = (self.group, Vec::with_capacity(ids.len()));
+        let mut lines = self.lines.iter().zip(entries);
+        for (items, end) in batches(ids).zip(ends) {
+            for ((index, &id), (ops, plain)) in items.iter().enumerate().zip(&mut lines) {
+                let sent = Submission { group, id, plain, payload: Vec::new(), replayed };
+                let answer = match &end {
+                    Some(Progress::Ordered(block, first)) => {
+                        let place = first + index;
+                        let adds = ops.iter().any(|op| matches!(op, Op::Add { .. }));
+                        if adds || block.results.get(place) != Some(&TrxResult::Done) {
+                            sent.ordered(ops, block, place).await
+                        } else {
+                            // A batch's id covers its sender, so the item is this write, and need not be opened.
+                            let version = results::version(block, place);
+                            let version = version.filter(|_| results::puts_a_value(&sent.plain));
+                            let done = ops.iter().filter(|_| !replayed).map(|_| Found::Done);
+                            Ok(Answer {
+                                undecided: false,
+                                status: Some(TxStatus::Committed),
+                                block: Some(block.header.id),
+                                version: version.map(|version| version.to_string()),
+                                results: done.collect(),
+                                ..sent.pending()
+                            })
+                        }
+                    }
+                    Some(Progress::Dropped(dropped)) => {
+                        Err(Error::Dropped { id, dropped: Arc::clone(dropped) })
+                    }
+                    Some(Progress::Pruned) => Err(Error::Pruned { id, first: group.first_block() }),
+                    None | Some(Progress::Unknown | Progress::Waiting(_)) => Ok(sent.pending()),
+                };
+                answers.push(answer.map_err(|error| error.unconfirmed(id)));
+            }
+        }
+        answers
+    }
+}
+
+/// The ids of each batch's items.
+fn batches(ids: &[TrxId]) -> impl Iterator<Item = &[TrxId]> {
+    ids.chunk_by(|_, next| next.in_batch().is_some_and(|(_, index)| index > 0))
+}
+
+const fn is_about_content(error: &CommandError) -> bool {
+    use CommandError::{Forbidden, Invalid, NotAWriter, Refused};
+    matches!(error, Invalid(_) | Forbidden(_) | NotAWriter(_) | Refused(..))
+}
+
+/// The error for a repetition that the node cannot compare now. It must not read as a refusal.
+fn unknown(error: &AskError) -> Error {
+    Error::new(Code::TransactionReplicationFailed, error.to_string())
+}

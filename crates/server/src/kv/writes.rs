@@ -1,0 +1,71 @@
+//! `POST /app/writes`: many independent writes in one request, and an answer for each.
+
+use axum::Json;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::response::IntoResponse as _;
+use quorate_client::answers::bulk::{WrittenLine, WrittenLines};
+use quorate_node::groups::Hosted;
+use quorate_node::kv::Op;
+use serde_json::json;
+
+use super::app::Batch;
+use super::key::redirection;
+use super::ops::{Encoding, operations};
+use super::stream::answer_to;
+use super::terms::{parameter, terms_of};
+use super::{Refusal, Served, Store, refusal_of};
+use crate::http::input::{self, lines};
+use crate::limits::MAX_WRITTEN_LINES;
+use crate::own::posts::require_sender;
+use crate::{ApiError, Context};
+
+/// `POST /app/writes`
+pub async fn write(State(ctx): State<Context>, store: Store, request: Request) -> Served {
+    let (parts, body) = request.into_parts();
+    let group = if let Hosted::Group(group) = &store.group { Some(&**group) } else { None };
+    require_sender(group, parts.uri.query())
+        .map_err(|error| refusal_of(error).renamed(StatusCode::CONFLICT, "OtherSender"))?;
+    let body = input::body(Request::new(body)).await.map_err(refusal_of)?;
+    let (mut writes, mut encodings) = (Vec::new(), Vec::new());
+    for (number, line) in lines(&body) {
+        if writes.len() == MAX_WRITTEN_LINES {
+            return Err(refusal_of(ApiError::too_many(MAX_WRITTEN_LINES, "writes")));
+        }
+        let (ops, encoding) = read(line).map_err(|refusal| {
+            refusal.within(&format!("line {number}")).details(json!({ "line": number }))
+        })?;
+        writes.push(ops);
+        encodings.push(encoding);
+    }
+    if writes.is_empty() {
+        return Err(Refusal::input("the request has no write")
+            .hint("send the body of a batch on each line"));
+    }
+    if let Some(elsewhere) = redirection(&ctx, &store, &parts) {
+        return Ok(elsewhere);
+    }
+    let must_batch =
+        parameter(parts.uri.query().unwrap_or_default(), "batch")?.map_or(Ok(false), str::parse);
+    let must_batch =
+        must_batch.map_err(|_| Refusal::parameter("batch must be `true` or `false`"))?;
+    let answers = store.write_all(terms_of(&store, &parts)?, writes, must_batch).await?;
+    let writes = (0..).zip(answers).zip(encodings).map(|((id, answer), encoding)| {
+        match answer.map_err(Refusal::from).and_then(|answer| answer_to(id, encoding, &answer)) {
+            Ok(answer) => WrittenLine::from(answer),
+            Err(refusal) => refusal.into_line(Some(id)).into(),
+        }
+    });
+    Ok(Json(WrittenLines { writes: writes.collect() }).into_response())
+}
+
+fn read(line: &[u8]) -> Result<(Vec<Op>, Encoding), Refusal> {
+    let wrong = |error| Refusal::input(format!("JSON: {}", input::within_line(&error)));
+    let Batch { ops, encoding } = serde_json::from_slice(line).map_err(wrong)?;
+    let ops = operations(ops, encoding)?;
+    if ops.is_empty() || ops.iter().any(|op| matches!(op, Op::Get { .. })) {
+        return Err(Refusal::input("a line needs a write, and takes no get")
+            .hint("POST /app/batch and /app/stream take gets"));
+    }
+    Ok((ops, encoding))
+}
