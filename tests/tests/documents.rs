@@ -122,6 +122,7 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
         "docs/reference/ledger-format.md",
         "docs/use/backup.md",
         "docs/use/bft-groups.md",
+        "docs/use/bulk.md",
         "docs/use/cft-groups.md",
         "docs/use/consortium.md",
         "docs/use/database.md",

@@ -44,7 +44,9 @@ pub use self::group::{
 };
 pub use self::import::{ImportCommand, ImportKeysArgs, ImportPostsArgs};
 pub use self::incident::{IncidentArgs, ReplayArgs};
-pub use self::kv::{GroupFlag, KvCommand, TxCommand, WriteFlags};
+pub use self::kv::{
+    CodePage, ColumnFlags, GroupFlag, KvCommand, KvImportArgs, TxCommand, WriteFlags,
+};
 pub use self::ledger::{LedgerCommand, ShowArgs};
 pub use self::node::{
     BootstrapCommand, DoctorArgs, KeysCommand, KeystoreArgs, NodeCommand, RunArgs,

@@ -163,20 +163,22 @@ pub struct UserArgs {
 /// `quorate trx`.
 #[derive(Debug, Subcommand)]
 pub enum TrxCommand {
-    /// Post a JSON object to a group.
+    /// Post a JSON object to a group, or each line of a file. After an interruption give the same file to the same
+    /// node again: it posts nothing twice.
     Post {
         /// Id or name of the group.
         group: String,
-        /// The object, or `-` to read it from standard input.
+        /// The object; a file with one object on each line; or `-` to read either from standard input.
         data: String,
-        /// Wait until the trx is in a certified block.
+        /// Wait until each trx is in a certified block.
         #[arg(long)]
         wait: bool,
         /// How long to wait, in seconds.
         #[arg(long, default_value_t = 60)]
         timeout: u64,
         /// A key of up to 64 characters. The group orders a post with this key only once, whichever
-        /// node receives it. Default: a random one, which an error names.
+        /// node receives it. Default: a random one, which an error names. A file is posted once for each key, and
+        /// once without any.
         #[arg(long, value_name = "KEY")]
         idempotency_key: Option<String>,
     },

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use quorate_client::calls::kv::Consistency;
 
 use super::ReadFlags;
@@ -162,6 +162,9 @@ pub enum KvCommand {
         #[command(flatten)]
         flags: WriteFlags,
     },
+    /// Write the rows of a CSV file, or of a file with one JSON object on each line. After an interruption run the
+    /// same command again: it writes only what is missing.
+    Import(KvImportArgs),
     /// List the maps that have keys.
     Maps {
         /// Also list the maps that the group itself writes.
@@ -211,6 +214,51 @@ pub enum KvCommand {
         #[command(flatten)]
         target: GroupFlag,
     },
+}
+
+/// Arguments of `kv import`.
+#[derive(Args, Clone, Debug)]
+pub struct KvImportArgs {
+    /// Map.
+    pub map: String,
+    /// The file, or `-` for standard input. CSV needs a header, and has commas, semicolons, tabs or `|` between cells.
+    pub file: PathBuf,
+    /// Which parts of a row are key and value.
+    #[command(flatten)]
+    pub columns: ColumnFlags,
+    /// Encoding of a file without a byte-order mark.
+    #[arg(long, value_enum, default_value_t)]
+    pub encoding: CodePage,
+    /// How long to wait for the commit of each part of the file, in seconds.
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=600))]
+    pub timeout: u64,
+    /// Which group.
+    #[command(flatten)]
+    pub target: GroupFlag,
+}
+
+/// The flags that choose the columns of `kv import`.
+#[derive(Args, Clone, Debug)]
+pub struct ColumnFlags {
+    /// The column or field with the keys.
+    #[arg(long, value_name = "NAME", default_value = "key")]
+    pub key: String,
+    /// The column or field with the values; the others are left out. Default: `value` if rows have only that and
+    /// the key, and else the whole row as a JSON object.
+    #[arg(long, value_name = "NAME")]
+    pub value: Option<String>,
+}
+
+/// The encoding of a text file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum CodePage {
+    /// UTF-8.
+    #[default]
+    #[value(name = "utf-8")]
+    Utf8,
+    /// What Excel saves as plain CSV in western languages.
+    #[value(name = "windows-1252")]
+    Windows1252,
 }
 
 /// `quorate tx`.

@@ -70,6 +70,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             return proven(&map, &key, &answer, &file, format);
         }
         KvCommand::Batch { ops, flags } => batch(&kv(&flags.target.group), ops, &flags).await?,
+        KvCommand::Import(args) => super::bulk::import::run(api, args).await?,
         KvCommand::Maps { system, target: args } => maps(&kv(&args.group), system).await?,
         KvCommand::Rules(command) => super::rules::run(api, command).await?,
         KvCommand::Writers(command) => super::writers::run(api, command).await?,

@@ -6,6 +6,7 @@ mod application;
 mod archive;
 mod backup;
 pub(crate) mod block;
+mod bulk;
 pub mod cft_ledger;
 mod changes;
 mod checkpoint;

@@ -1,5 +1,6 @@
 //! `quorate trx`.
 
+use std::io::{Cursor, Read as _, stdin};
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,15 +12,18 @@ use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::proofs::ReceiptFile;
 use quorate_ledger::proto::TrxType;
 use quorate_ledger::result::{RuleRefusal, TrxResult};
+use quorate_node::config::text;
+use quorate_node::limits::MAX_TEXT;
 use reqwest::Method;
 use serde::{Deserialize as _, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::block::{first_block, views_file};
+use super::bulk::posts::{self, Lines};
 use super::idempotency::Key;
 use super::proof_file;
-use crate::args::{DEFAULT_API, Format, ProofFlags, TrxCommand, TrxListArgs};
+use crate::args::{CodePage, DEFAULT_API, Format, ProofFlags, TrxCommand, TrxListArgs};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, inline, one_line, spinner, table, utc};
 use crate::wait::{Polled, look, until};
@@ -30,8 +34,13 @@ const ADVICE_LIMIT: Duration = Duration::from_secs(2);
 pub async fn run(api: &Api, command: TrxCommand, format: Format) -> Result<Report> {
     match command {
         TrxCommand::Post { group, data, wait, timeout, idempotency_key } => {
-            let key = Key::new(idempotency_key.as_deref())?;
-            post(api, &group, &data, &key, wait.then(|| Duration::from_secs(timeout))).await
+            let (key, limit) = (idempotency_key.as_deref(), Duration::from_secs(timeout));
+            match input(data)? {
+                Input::One(data) => {
+                    post(api, &group, &data, &Key::new(key)?, wait.then_some(limit)).await
+                }
+                Input::Many(lines) => posts::run(api, &group, lines, key, (wait, limit)).await,
+            }
         }
         TrxCommand::Get { group, trx, receipt, proof, wait, timeout } => {
             if wait {
@@ -43,6 +52,34 @@ pub async fn run(api: &Api, command: TrxCommand, format: Format) -> Result<Repor
     }
 }
 
+/// What `trx post` sends.
+enum Input {
+    One(String),
+    Many(Lines),
+}
+
+fn input(data: String) -> Result<Input> {
+    if data != "-" {
+        let is_file = !data.trim_start().starts_with('{') && Path::new(&data).exists();
+        return Ok(match is_file {
+            true => Input::Many(Lines::open(Path::new(&data), CodePage::Utf8)?),
+            false => Input::One(data),
+        });
+    }
+    // One object may have any number of lines.
+    let mut head = Vec::new();
+    let read = stdin().take(MAX_TEXT + 1).read_to_end(&mut head);
+    read.map_err(|e| CliError::usage(format!("cannot read standard input: {e}")))?;
+    let is_one = |text: &String| serde_json::from_str::<&RawValue>(text).is_ok();
+    let has_ended = head.len() as u64 <= MAX_TEXT;
+    if let Some(data) = text::decode(&head).ok().filter(|text| has_ended && is_one(text)) {
+        return Ok(Input::One(data));
+    }
+    // A terminal would wait for a second end of the input.
+    let all = Cursor::new(head).chain(stdin().take(if has_ended { 0 } else { u64::MAX }));
+    Lines::of("standard input", all, CodePage::Utf8).map(Input::Many)
+}
+
 async fn post(
     api: &Api,
     group: &str,
@@ -50,17 +87,10 @@ async fn post(
     key: &Key,
     wait: Option<Duration>,
 ) -> Result<Report> {
-    let input;
-    let data = if data == "-" {
-        input = quorate_node::config::text::bytes(std::io::stdin())
-            .and_then(|bytes| quorate_node::config::text::decode(&bytes))
-            .map_err(|e| CliError::usage(format!("cannot read standard input: {e}")))?;
-        input.as_str()
-    } else {
-        data
-    };
-    let data: Box<RawValue> = serde_json::from_str(data)
-        .map_err(|e| CliError::usage(format!("the data is not JSON: {e}")).hint("'{\"a\": 1}'"))?;
+    let data: Box<RawValue> = serde_json::from_str(data).map_err(|e| {
+        CliError::usage(format!("the data is not JSON, and no file has this name: {e}"))
+            .hint("'{\"a\": 1}'")
+    })?;
     if !data.get().starts_with('{') {
         return Err(CliError::usage("the data is not a JSON object").hint("'{\"a\": 1}'"));
     }
@@ -125,6 +155,18 @@ async fn advice(api: &Api, group: &str, trx: &str) -> String {
 /// If the wait times out, the node drops the trx, or it is in a block without effect.
 pub async fn ordered(api: &Api, group: &str, trx: &str, limit: Duration) -> Result<ShownTrx> {
     let bar = spinner("waiting for the block");
+    let found = taken_effect(api, group, trx, limit).await;
+    bar.finish_and_clear();
+    found
+}
+
+/// [`ordered`], without a spinner.
+pub(super) async fn taken_effect(
+    api: &Api,
+    group: &str,
+    trx: &str,
+    limit: Duration,
+) -> Result<ShownTrx> {
     let found = until(&format!("trx {trx} in a block"), limit, || async {
         match look_up(api, group, trx).await {
             Err(error) if error.is_dropped() || error.is_pruned() => Polled::Done(Err(error)),
@@ -132,7 +174,6 @@ pub async fn ordered(api: &Api, group: &str, trx: &str, limit: Duration) -> Resu
         }
     })
     .await;
-    bar.finish_and_clear();
     let found = match found {
         Ok(found) => found.map_err(|error| not_shown(error, trx))?,
         Err(late) => {

@@ -6,13 +6,13 @@ use crate::args::{
     AnnounceArgs, ApplicationCommand, BlockCommand, ChangeArgs, ChangeFlags, CloseArgs, Command,
     CommitteeCommand, CommitteeSettings, ConsensusCommand, CoveredArgs, CreateTokenArgs,
     GroupCommand, HistoryArgs, ImportCommand, ImportPostsArgs, IncidentArgs, KvCommand,
-    LedgerCommand, MemberCommand, MembersCommand, NatsArgs, OwnersArgs, OwnersCommand, ParaAmount,
-    ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject,
-    PostgresArgs, ProposalCommand, RecoverArgs, RestoreArgs, RevokeTokenArgs, RuleArgs,
-    RuleTestArgs, RulesCommand, ShowArgs, SinkArgs, SinkCommand, StreamArgs, TakeoverArgs,
-    TokenCommand, TokenPlace, TrxCommand, TrxListArgs, TxCommand, UserArgs, UserCommand,
-    VerifyCommand, VerifyHistoryArgs, VoteArgs, WatchArgs, WitnessCommand, WitnessPair, WriteFlags,
-    WritersCommand,
+    KvImportArgs, LedgerCommand, MemberCommand, MembersCommand, NatsArgs, OwnersArgs,
+    OwnersCommand, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed,
+    ParaStream, ParaSubject, PostgresArgs, ProposalCommand, RecoverArgs, RestoreArgs,
+    RevokeTokenArgs, RuleArgs, RuleTestArgs, RulesCommand, ShowArgs, SinkArgs, SinkCommand,
+    StreamArgs, TakeoverArgs, TokenCommand, TokenPlace, TrxCommand, TrxListArgs, TxCommand,
+    UserArgs, UserCommand, VerifyCommand, VerifyHistoryArgs, VoteArgs, WatchArgs, WitnessCommand,
+    WitnessPair, WriteFlags, WritersCommand,
 };
 
 /// The groups that a command names at a running node. Only `token create` and `witness` can have several.
@@ -151,6 +151,7 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
             | KvCommand::Cas { flags: WriteFlags { target, .. }, .. }
             | KvCommand::Delete { flags: WriteFlags { target, .. }, .. }
             | KvCommand::Batch { flags: WriteFlags { target, .. }, .. }
+            | KvCommand::Import(KvImportArgs { target, .. })
             | KvCommand::Maps { target, .. }
             | KvCommand::List { target, .. }
             | KvCommand::Watch(WatchArgs { target, .. })

@@ -1,0 +1,64 @@
+//! Commands that send whole files: `quorate trx post` and `quorate kv import`.
+//!
+//! Both read and check all input before they send any, so a mistake in the file changes nothing. Neither keeps a
+//! state of its own: the same command goes on after an interruption, because the node knows what it already has.
+
+mod csv;
+pub mod import;
+mod lines;
+pub mod posts;
+mod rows;
+mod spool;
+
+use std::time::Duration;
+
+use quorate_client::ApiError;
+use tokio::time::{Instant, sleep};
+
+use crate::error::CliError;
+
+/// The pauses before a request is repeated double from the first to the last.
+const PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_secs(1)];
+
+/// Whether the node may take the same request later.
+fn is_passing(error: &ApiError) -> bool {
+    matches!(error.status(), Some(429 | 503))
+}
+
+/// Paces the repetitions of one request.
+struct Backoff {
+    until: Instant,
+    pause: Duration,
+}
+
+impl Backoff {
+    fn new(limit: Duration) -> Self {
+        // Far enough for any command, and near enough for the clock's type.
+        Self { until: Instant::now() + limit.min(Duration::from_secs(1 << 30)), pause: PAUSES[0] }
+    }
+
+    /// Returns `false` at once if the time is over.
+    async fn pause(&mut self) -> bool {
+        if Instant::now() >= self.until {
+            return false;
+        }
+        sleep(self.pause).await;
+        self.pause = PAUSES[1].min(2 * self.pause);
+        true
+    }
+}
+
+/// The error of a request with the lines from `first` to `last`. `resume` says how the user goes on.
+fn stopped(error: CliError, (first, last): (u64, u64), resume: &str) -> CliError {
+    let lines =
+        if first == last { format!("line {first}") } else { format!("lines {first} to {last}") };
+    let message = format!("stopped at {lines}: {}", error.message);
+    let is_older = error.partial.get("status").is_some_and(|status| status == 404);
+    let first_step = if is_older {
+        Some("update the node: its release takes no files")
+    } else {
+        error.hint.as_deref()
+    };
+    let hint = first_step.map_or(resume.to_owned(), |step| format!("{step}; then {resume}"));
+    CliError { message, ..error }.hint(hint).with(serde_json::json!({ "line": first }))
+}

@@ -1,0 +1,163 @@
+//! `quorate trx post` with a file of JSON lines.
+//!
+//! The idempotency key of each request follows from all posts of the file and from its place. So a second run makes
+//! the same requests, and the node takes only those that it lacks.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use quorate_client::answers::bulk::AcceptedPosts;
+use quorate_client::limits::MAX_POSTS_AT_ONCE;
+use quorate_client::{Api, ApiError};
+use quorate_crypto::cipher::OVERHEAD;
+use quorate_crypto::hash::{Digest, Hasher};
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::limits::MAX_POST_DEPTH;
+use quorate_ledger::post;
+use quorate_ledger::trx::MAX_TRX_DATA;
+use serde_json::json;
+use serde_json::value::RawValue;
+
+pub use super::lines::Lines;
+use super::spool::{Record, Records, Spool, span};
+use super::{Backoff, is_passing, stopped};
+use crate::commands::trx::taken_effect;
+use crate::error::{CliError, Result};
+use crate::output::{Report, count, progress};
+
+const RESUME: &str =
+    "run the same command again, with the same file and node: it posts nothing twice";
+/// The longest list of posts that a node gives.
+const LISTED: u64 = 1000;
+
+/// Checks that the line that was read last is one JSON object, and returns it without white space around it.
+pub(super) fn object<'a>(lines: &Lines, line: &'a str) -> Result<&'a str> {
+    let text = line.trim_ascii();
+    if text.starts_with('{') && post::json(text.as_bytes()).is_some() {
+        return Ok(text);
+    }
+    let what = match serde_json::from_str::<&RawValue>(line) {
+        Ok(_) if text.starts_with('{') => format!("has more than {MAX_POST_DEPTH} levels"),
+        Ok(_) => "is no JSON object".to_owned(),
+        Err(error) => {
+            format!("is no JSON: {}", error.to_string().replace("at line 1 column", "at column"))
+        }
+    };
+    let hint = "write one object on each line; `jq -c .` does that with indented objects, and `jq -c '.[]'` with a list";
+    Err(lines.mistake(lines.number, what).hint(hint))
+}
+
+/// All posts, and a digest of them and of the user's key.
+fn read(mut lines: Lines, key: Option<&str>) -> Result<(Records, Digest)> {
+    let mut hasher = Hasher::new("quorate.file-of-posts.v1").field(key.unwrap_or("").as_bytes());
+    let (mut spool, limit) = (Spool::new()?, MAX_TRX_DATA - OVERHEAD);
+    while let Some(line) = lines.next_filled()? {
+        let text = object(&lines, &line)?;
+        if text.len() > limit {
+            let what = format!("has {} bytes, and a post at most {limit}", text.len());
+            return Err(lines.mistake(lines.number, what).hint("split it over several posts"));
+        }
+        hasher = hasher.field(text.as_bytes());
+        spool.push(lines.number, "", text)?;
+    }
+    let records = spool.finish()?;
+    if records.count == 0 {
+        return Err(CliError::usage(format!("{} has no post", lines.name())));
+    }
+    Ok((records, hasher.finish()))
+}
+
+/// Posts all lines in their order. `limit` bounds the wait for each request and, with `wait`, for each block.
+pub async fn run(
+    api: &Api,
+    group: &str,
+    lines: Lines,
+    key: Option<&str>,
+    (wait, limit): (bool, Duration),
+) -> Result<Report> {
+    let (mut records, digest) = read(lines, key)?;
+    let bar = progress(records.count, "posting").with_finish(indicatif::ProgressFinish::AndClear);
+    let (mut ids, mut numbers, mut replayed) = (Vec::new(), Vec::new(), 0);
+    // Other cuts would give other keys, so a release that changes them cannot finish the run of an earlier one.
+    while let part = records.part(MAX_POSTS_AT_ONCE)?
+        && !part.is_empty()
+    {
+        let key = format!("{}-{}", hex::encode(&digest.0[..16]), ids.len());
+        let (accepted, are_repeated) = match send(api, group, &part, &key, limit).await {
+            Ok(sent) => (sent.trx_ids.into_iter().map(Some).collect(), sent.replayed),
+            // Only these very posts have this key. The node has removed their block, and their ids with it.
+            Err(error) if error.is_pruned() => (vec![None; part.len()], true),
+            Err(error) => {
+                let lines = line_in(&error, &part).map_or(span(&part), |line| (line, line));
+                return Err(
+                    stopped(error.into(), lines, RESUME).with(json!({ "posts": ids.len() }))
+                );
+            }
+        };
+        replayed += if are_repeated { part.len() as u64 } else { 0 };
+        ids.extend(accepted);
+        numbers.extend(part.iter().map(|record| record.line));
+        bar.inc(part.len() as u64);
+    }
+    if wait {
+        bar.set_message("waiting for the blocks");
+        let mut ordered = HashSet::new();
+        for (done, (id, line)) in (0..).zip(ids.iter().zip(numbers)) {
+            // The posts of a batch share their fate.
+            let Some(id) = id.map(|id| id.in_batch().map_or(id, |(batch, _)| batch)) else {
+                continue;
+            };
+            if ordered.insert(id) {
+                bar.set_position(done);
+                let ended = taken_effect(api, group, &id.to_string(), limit).await;
+                ended.map_err(|error| stopped(error, (line, line), RESUME))?;
+                ordered.extend(followers(api, group, id, records.count - done - 1).await);
+            }
+        }
+    }
+    let posts = count(records.count, "post");
+    let mut human = if wait {
+        format!("ordered: {posts}")
+    } else {
+        format!("accepted: {posts}, durable and waiting to be ordered")
+    };
+    if replayed == records.count {
+        human += "\nall were sent before, so none is new; with another --idempotency-key they are posted again";
+    } else if replayed > 0 {
+        human += &format!("\n{replayed} of them were sent before");
+    }
+    Ok(Report::new(json!({ "posts": records.count, "replayed": replayed, "trx_ids": ids }), human))
+}
+
+async fn send(
+    api: &Api,
+    group: &str,
+    part: &[Record],
+    key: &str,
+    limit: Duration,
+) -> Result<AcceptedPosts, ApiError> {
+    let posts = Vec::from_iter(part.iter().map(|record| record.text.as_str()));
+    let mut backoff = Backoff::new(limit);
+    loop {
+        match api.post_all(group, &posts, Some(key)).await {
+            Err(error) if is_passing(&error) && backoff.pause().await => {}
+            answer => return answer,
+        }
+    }
+}
+
+/// The line of the file about which the node complains.
+fn line_in(error: &ApiError, part: &[Record]) -> Option<u64> {
+    let ApiError::Refused { details: Some(details), .. } = error else { return None };
+    let index = usize::try_from(details.get("line")?.as_u64()?).ok()?.checked_sub(1)?;
+    Some(part.get(index)?.line)
+}
+
+/// Up to `most` posts that the ledger has behind a single trx. One list spares the node a search for each.
+async fn followers(api: &Api, group: &str, id: TrxId, most: u64) -> Vec<TrxId> {
+    if id.is_reserved() || most == 0 {
+        return Vec::new();
+    }
+    let listed = api.content(group, most.min(LISTED) as _, false, Some(&id.to_string())).await;
+    listed.unwrap_or_default().iter().filter_map(|post| post.trx.id()).collect()
+}

@@ -1,0 +1,86 @@
+use std::io::Cursor;
+
+use super::{Lines, read};
+use crate::args::{CodePage, ColumnFlags};
+use crate::error::Result;
+
+fn rows_in(file: &[u8], code_page: CodePage) -> Result<Vec<(String, String)>> {
+    let lines = Lines::of("the file", Cursor::new(file.to_vec()), code_page)?;
+    let mut rows = read(lines, &ColumnFlags { key: "id".to_owned(), value: None })?;
+    Ok(rows.records.part(100)?.into_iter().map(|record| (record.key, record.text)).collect())
+}
+
+fn rows(file: &str) -> Result<Vec<(String, String)>> {
+    rows_in(file.as_bytes(), CodePage::Utf8)
+}
+
+#[test]
+fn every_way_to_save_a_table_gives_the_same_rows() {
+    let expected =
+        [("007", r#"{"id":"007","name":"Zoë €"}"#), ("8", r#"{"id":"8","name":"a,;\"b\"\nc"}"#)];
+    let expected = expected.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let table = |d: &str| format!("name{d}id\nZoë €{d}007\n\"a,;\"\"b\"\"\nc\"{d}\"8\"\n");
+    for text in [
+        table(","),
+        table("\t").replace('\n', "\r"),
+        table(";").replace('\n', "\r\n"),
+        table(",").trim_end().to_owned(),
+        format!("\u{feff}sep=:\n{}", table(":")),
+        format!("Stock;\n;\n\n{};\n \n", table(";")),
+        table(",").replace("id\n", "id,,\n").replace("007\n", "007,,\n"),
+    ] {
+        assert_eq!(rows(&text).expect(&text), expected, "{text}");
+        let marked = format!("\u{feff}{}", text.trim_start_matches('\u{feff}'));
+        for bytes_of in [u16::to_le_bytes, u16::to_be_bytes] {
+            let file = Vec::from_iter(marked.encode_utf16().flat_map(bytes_of));
+            assert_eq!(rows_in(&file, CodePage::Utf8).expect(&text), expected, "{text}");
+        }
+    }
+    let western = b"name,id\nZo\xeb \x80,007\n";
+    assert_eq!(rows_in(western, CodePage::Windows1252).expect("it is named"), expected[..1]);
+    let error = rows_in(western, CodePage::Utf8).expect_err("it is not guessed");
+    assert_eq!(error.partial["line"], 2);
+}
+
+#[test]
+fn a_value_is_the_field_value_or_else_the_whole_row() {
+    for (file, key, value) in [
+        ("ID,Value\na,1.50\n", "a", "1.50"),
+        (r#"{"id": "a", "value": "x\ty"}"#, "a", "x\ty"),
+        (
+            r#"{"id": 12345678901234567890123, "value": {"n": 1.0}}"#,
+            "12345678901234567890123",
+            r#"{"n": 1.0}"#,
+        ),
+        (r#" {"id": "a", "value": 1, "n": 2} "#, "a", r#"{"id": "a", "value": 1, "n": 2}"#),
+    ] {
+        assert_eq!(rows(file).expect(file), [(key.to_owned(), value.to_owned())]);
+    }
+}
+
+#[test]
+fn whatever_would_lose_a_row_or_a_cell_is_refused_with_its_line() {
+    for (file, line, words) in [
+        ("id,n\r\n1,a\r\n\r\n2,\"b\r\n3,c\r\n", 4, "not closed"),
+        ("id,n\n1,\"a\n2,\"b\"\n", 2, "behind its closing quote"),
+        ("id,n\n1,\"a\nb\"\n2,1,5\n", 4, "column 3"),
+        ("id,n\n1\n", 2, "1 of the 2 cells"),
+        ("id,n\n1,a\n1,b\n", 3, "as line 2"),
+        ("id,n\n,a\n", 2, "empty key"),
+        ("id,n\n1 ,a\n", 2, "white space"),
+        ("id,n\n1,a\nid,n\n", 3, "repeats the header"),
+        ("id,n,n\n1,a,b\n", 1, "two columns"),
+        ("1,a\n2,b\n", 1, "no header"),
+        ("i\0d\0\n\0", 1, "no text"),
+        ("{\"id\": 1}\n\n{\"id\": 2,}\n", 3, "no JSON"),
+        ("[\n{\"id\": 1}\n]\n", 1, "no JSON"),
+        ("{\"id\": 1, \"id\": 2}\n", 1, "twice"),
+        ("{\"id\": null}\n", 1, "neither"),
+        ("{\"key\": 1}\n", 1, "no field"),
+        ("{\"id\": 1, \"value\": 1}\n{\"id\": 2, \"value\": 1, \"n\": 1}\n", 2, "other fields"),
+    ] {
+        let error = rows(file).expect_err(file);
+        assert!(error.message.contains(words), "{file}: {error}");
+        assert_eq!(error.partial["line"], line, "{file}: {error}");
+    }
+}
