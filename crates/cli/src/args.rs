@@ -30,7 +30,8 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 pub use self::backup::{BackupArgs, BackupLedgers, RestoreArgs};
 pub use self::bench::{
-    BenchCommand, KvArgs, KvSystem, KvWire, LedgerArgs, LoadArgs, RulesArgs, RulesPart, StateArgs,
+    BenchCommand, KvArgs, KvSystem, KvWire, LedgerArgs, LoadArgs, PostsArgs, PostsWay, RulesArgs,
+    RulesPart, StateArgs,
 };
 pub use self::cft::{ChangeFlags, MemberCommand, RecoverArgs};
 pub use self::committee::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};

@@ -9,6 +9,8 @@ use clap::{Args, Subcommand, ValueEnum};
 pub enum BenchCommand {
     /// Measure throughput and latency of signed posts, with all producers on this machine.
     Load(LoadArgs),
+    /// Compare the ways to post, each with this program and an earlier one.
+    Posts(PostsArgs),
     /// Compare writes and reads of a cft group and of etcd, with three nodes each on this
     /// machine.
     Kv(KvArgs),
@@ -21,6 +23,69 @@ pub enum BenchCommand {
     /// Measure what a rule costs in throughput, how long the most expensive block takes, and how
     /// long a client verifies the history of a key.
     Rules(RulesArgs),
+}
+
+/// A way to post that `bench posts` measures.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub enum PostsWay {
+    /// Many posts in a request, against the earlier program's best.
+    Many,
+    /// One post in a request, with `ledger.batch_signatures`.
+    Single,
+    /// The same in a group of block format 4.
+    Format4,
+    /// Light clients sign each post.
+    Light,
+    /// The latency of one post at a time.
+    Lone,
+}
+
+impl PostsWay {
+    /// Its name in tables.
+    pub const fn words(self) -> &'static str {
+        match self {
+            Self::Many => "many in a request",
+            Self::Single => "one in a request",
+            Self::Format4 => "the same in format 4",
+            Self::Light => "light clients",
+            Self::Lone => "a lone post",
+        }
+    }
+}
+
+/// Flags of `bench posts`.
+#[derive(Args, Clone, Debug)]
+pub struct PostsArgs {
+    /// What to measure.
+    #[arg(value_enum, default_values = ["many", "single", "format4", "light", "lone"])]
+    pub ways: Vec<PostsWay>,
+    /// The program of an earlier release, which takes its turns in groups of block format 4.
+    #[arg(long, value_name = "PROGRAM")]
+    pub against: Option<PathBuf>,
+    /// The ordering protocol.
+    #[arg(long, default_value = "bft", value_parser = ["poa", "bft"])]
+    pub protocol: String,
+    /// Number of producers.
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=16))]
+    pub nodes: u16,
+    /// Number of posts in a request of the way `many`.
+    #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u16).range(1..=4096))]
+    pub in_a_request: u16,
+    /// Size of a post's payload in bytes.
+    #[arg(long, default_value_t = 256)]
+    pub size: usize,
+    /// The load grows until a post waits so many milliseconds for its block, on average.
+    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(10..=10_000))]
+    pub wait: u64,
+    /// How often each measurement is repeated. The table has the medians.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=100))]
+    pub rounds: u16,
+    /// Length of each load in seconds.
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    pub seconds: u64,
+    /// Write the result into the section `posts-PROTOCOL` of this Markdown file.
+    #[arg(long, value_name = "FILE")]
+    pub write: Option<PathBuf>,
 }
 
 /// A measurement of `bench rules`.

@@ -26,7 +26,6 @@ use self::report::{Figures, HalfLoad, Overload, ThreadTimes, round};
 use super::document::write_section;
 use super::figures::command_line;
 use super::process_usage::{cpu_seconds, memory, named_threads_ns};
-use super::signature_limit::SignatureLimit;
 use super::traffic::SentBytes;
 
 /// Length of the idle measurement.
@@ -56,12 +55,9 @@ pub async fn run(args: &LoadArgs) -> Result<Report> {
     let pids: Vec<u32> = cluster.members().filter_map(NodeProcess::pid).collect();
     bar.set_message("measuring an idle network");
     let idle = usage(&pids, sleep(IDLE)).await?.1;
-    bar.set_message("measuring signatures");
-    let signatures = SignatureLimit::measure(args.nodes);
     bar.set_message("load");
     let mut figures = measure(&groups, &pids, args).await?;
     let capacity = figures.trx_per_second;
-    figures.signatures = signatures.reached(capacity);
     figures.idle_cpu_percent = idle;
     let at = |factor: f64| LoadArgs { rate: Some((capacity * factor) as u64), ..args.clone() };
     if args.half_load {

@@ -6,9 +6,9 @@ mod kv;
 mod ledger;
 mod load;
 mod per_post;
+mod posts;
 pub(crate) mod process_usage;
 mod rules;
-mod signature_limit;
 pub mod signed;
 mod state;
 mod traffic;
@@ -23,6 +23,7 @@ use quorate_cli::output::Report;
 pub async fn run(command: BenchCommand) -> Result<Report> {
     match command {
         BenchCommand::Load(args) => load::run(&args).await,
+        BenchCommand::Posts(args) => posts::run(&args).await,
         BenchCommand::Kv(args) => kv::run(&args).await,
         BenchCommand::State(args) => state::run(&args).await,
         BenchCommand::Rules(args) => rules::run(&args).await,

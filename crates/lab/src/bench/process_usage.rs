@@ -30,6 +30,13 @@ pub fn cpu_seconds(pid: u32) -> Result<f64> {
     }
 }
 
+/// Bytes that the process has caused to be written to disks, in whole pages.
+pub fn written_bytes(pid: u32) -> Result<u64> {
+    let io = read(pid, "io")?;
+    let bytes = io.lines().find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok());
+    bytes.ok_or_else(|| CliError::failed(format!("/proc/{pid}/io has no write_bytes")))
+}
+
 /// Processor time of a process's live threads, in nanoseconds. It is more precise than
 /// [`cpu_seconds`].
 pub fn threads_ns(pid: u32) -> Result<u64> {

@@ -1,4 +1,4 @@
-//! Reads the traffic between nodes from their metrics.
+//! Reads the traffic between nodes, and other counters, from their metrics.
 
 use quorate_cli::error::{CliError, Result};
 use quorate_client::Api;
@@ -17,8 +17,7 @@ impl SentBytes {
     pub async fn so_far(apis: &[Api]) -> Result<Self> {
         let (mut all, mut streams) = (Vec::new(), Vec::new());
         for api in apis {
-            let answer = api.call(reqwest::Method::GET, "/metrics", Vec::new(), &[]).await?;
-            let text = String::from_utf8_lossy(&answer.body).into_owned();
+            let text = metrics(api).await?;
             let missing =
                 || CliError::failed(format!("{} does not count what it sends", api.url()));
             all.push(
@@ -30,6 +29,11 @@ impl SentBytes {
         Ok(Self { all, streams })
     }
 
+    /// The bytes of all nodes over all transports.
+    pub fn total(&self) -> u64 {
+        self.all.iter().sum()
+    }
+
     /// What each sent since `before`, in Mbit/s: in all, and on streams.
     pub fn mbit_since(&self, before: &Self, seconds: f64) -> (Vec<f64>, Vec<f64>) {
         let rate = |now: &[u64], before: &[u64]| {
@@ -38,6 +42,16 @@ impl SentBytes {
         };
         (rate(&self.all, &before.all), rate(&self.streams, &before.streams))
     }
+}
+
+async fn metrics(api: &Api) -> Result<String> {
+    let answer = api.call(reqwest::Method::GET, "/metrics", Vec::new(), &[]).await?;
+    Ok(String::from_utf8_lossy(&answer.body).into_owned())
+}
+
+/// The sum of a node's counter over all labels.
+pub async fn counter(api: &Api, name: &str) -> Result<u64> {
+    Ok(sum(&metrics(api).await?, name, "").unwrap_or_default())
 }
 
 /// Sums the series of the counter `name` whose labels contain `label`; `None` if there are none.

@@ -3,7 +3,6 @@
 use serde::Serialize;
 
 use crate::bench::figures::{human_table, markdown_table};
-use crate::bench::signature_limit::SignatureLimit;
 
 const COLUMNS: [&str; 2] = ["figure", "value"];
 
@@ -40,8 +39,6 @@ pub struct Figures {
     /// The part of `sent_mbit` that is messages on streams between members.
     pub sent_on_streams_mbit: Vec<f64>,
     pub per_post_us: ThreadTimes,
-    #[serde(flatten)]
-    pub signatures: SignatureLimit,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub half: Option<HalfLoad>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -136,7 +133,6 @@ impl Figures {
             ("sent by each producer", list(&self.sent_mbit, "Mbit/s")),
             ("of that on streams", list(&self.sent_on_streams_mbit, "Mbit/s")),
         ];
-        rows.extend(self.signatures.rows());
         if let Some(half) = &self.half {
             let rate = format!("{:.0}", half.trx_per_second);
             rows.push(("at half load: committed trxs per second", rate));

@@ -303,7 +303,8 @@ fn put(number: u64) -> String {
     format!(r#"{{"op":"put","map":"{MAP}","key":"{}","value":"{}"}}"#, key(number), value())
 }
 
-async fn connect(api: &Api) -> Result<(&str, Channel)> {
+/// A connection to a node's API, and the authority for its requests.
+pub async fn connect(api: &Api) -> Result<(&str, Channel)> {
     let authority = api.url().trim_start_matches("http://").trim_end_matches('/');
     let channel = Channel::connect(authority.parse().map_err(failed)?, Transport::Http1).await;
     Ok((authority, channel.map_err(failed)?))
