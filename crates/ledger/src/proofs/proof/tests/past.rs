@@ -26,7 +26,8 @@ const STOCK: &str = "public:stock";
 /// | 8 | c deleted | bolts = 39 |
 /// | 9 | a = closed | |
 static AFTER: LazyLock<Vec<World>> = LazyLock::new(|| {
-    let blocks: [&[&[(&str, &str, &str)]]; 8] = [
+    type Item<'a> = &'a [(&'a str, &'a str, &'a str)];
+    let blocks: [&[Item<'_>]; 8] = [
         &[
             &[("orders", "a", "open"), ("orders", "b", "open"), ("orders", "c", "open")],
             &[("offers", "a", "low")],
