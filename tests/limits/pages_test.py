@@ -24,6 +24,7 @@ OF_PACKETS = "it bounds packets between nodes, which these cases do not make"
 OF_RULES = "it bounds expressions and their values; crates/cel tests it"
 NOT_TRIED = [
     ("rules.md", "more than 48 levels", OF_RULES),
+    ("rules.md", "more than 19 digits", "it is a cost, which crates/cel/golden.txt pins"),
     ("rules.md", "years 1 to 9999", "it is the range of a type of CEL, which `make test-conformance` tries"),
     ("rules.md", "at most 4,096 bytes", OF_RULES),
     ("api-bulk.md", "it holds 384 KiB", "it is the limit of a text in api.md, whose case is in requests_test.py"),

@@ -200,7 +200,7 @@ export class Group {
    * Does all writes or none, and waits until that is final. Throws `Rejected` or a subclass if nothing was
    * written, and `NotFinal` after the client's timeout.
    */
-  async write(writes: readonly (Write | Add)[], options: WriteOptions = {}): Promise<Receipt> {
+  async write(writes: readonly Write[] | readonly (Write | Add)[], options: WriteOptions = {}): Promise<Receipt> {
     if (writes.length === 0) throw new InvalidInput("the list of writes is empty", "pass at least one write");
     const [ledger, call, asked, key] = [this.#ledger, this.#persistent(), writes.map(askedWrite), keyIn(options)];
     return ledger instanceof BlockLedger
