@@ -38,3 +38,11 @@ fn no_acknowledged_post_is_lost_when_all_producers_are_killed() {
     assert!(figures["all_killed"]["acknowledged"].as_u64() > Some(0), "{figures}");
     assert_eq!([&figures["missing"], &figures["all_killed"]["lost"]], [0, 0], "{figures}");
 }
+
+#[test]
+fn the_benchmark_finds_its_posts_in_the_verified_ledger() {
+    let line = "bench posts many --nodes 1 --seconds 1 --wait 10 --in-a-request 8 --output json";
+    let figures = &json_of(&quorate(&words(line)))["ways"][0]["this"];
+    let [posts, receipts] = ["posts", "receipts"].map(|name| figures[name].as_f64().expect(name));
+    assert!(posts >= 8.0 && receipts >= posts / 1000.0, "{figures}");
+}
