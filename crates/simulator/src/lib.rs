@@ -57,6 +57,10 @@ pub const REAL_EVERY: u64 = 20;
 /// lower seeds have them, which keeps the test suite short.
 pub const ALL_CLIENTS_FROM: u64 = 10_000;
 
+/// From this seed on, the groups that have or get block format 5 have the clients of [`Plan::batches`]. The lower seeds
+/// try that format with single trxs alone.
+pub const BATCHES_FROM: u64 = 100;
+
 /// Which cryptography a run uses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Crypto {
@@ -196,6 +200,8 @@ pub fn plan(options: &Options, seed: u64) -> Plan {
         Protocol::Bft => plan_bft(options, seed),
         Protocol::Cft => return plan_cft(options, seed),
     };
+    let has_history = options.consortium || options.rules || options.audit;
+    let plan = Plan { batches: has_history && seed >= BATCHES_FROM, ..plan };
     if options.consortium || options.rules {
         return Plan {
             intrigues: options.consortium,

@@ -102,6 +102,8 @@ pub struct Plan {
     pub conflicts: bool,
     /// Whether clients also send bursts of long posts under one signature.
     pub bursts: bool,
+    /// Whether clients send batches once the group has block format 5, and traitors forge them.
+    pub batches: bool,
     /// Whether the trace is printed as it happens.
     pub trace: bool,
 }
@@ -156,6 +158,7 @@ impl Plan {
             changes: 0,
             conflicts: false,
             bursts: false,
+            batches: false,
             trace: false,
         }
     }

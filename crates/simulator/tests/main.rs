@@ -2,6 +2,7 @@
 //! once.
 
 mod audit;
+mod batches;
 mod cft;
 mod consortium;
 mod knobs;

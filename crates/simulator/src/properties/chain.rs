@@ -208,7 +208,7 @@ impl ChainVerifier {
             }
             previous = header.hash();
             self.block(&block, &certificate, views)?;
-            let Some(trx) = block.trxs.first().and_then(|trx| trx.id()) else {
+            let Some(trx) = block.trxs.first().and_then(|trx| Some(trx.items().last()?.id)) else {
                 return wrong(format!("block {id} has no trx with an id"));
             };
             let receipt =

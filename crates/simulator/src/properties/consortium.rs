@@ -247,8 +247,8 @@ impl ConsortiumModel {
         let removed = (self.in_force == self.generations).then_some(&self.seats);
         self.secrecy.ordered(block, state, removed)?;
         let mut quotas = vec![self.quotas.clone()];
-        for (trx, result) in block.trxs.iter().zip(&block.results) {
-            let payload = keys.open(id, &trx.data).unwrap_or_default();
+        for (item, result) in block.items().zip(&block.results) {
+            let (trx, payload) = (&*item.stored_trx(), item.open(&keys.at(id)).unwrap_or_default());
             let followed = match result {
                 TrxResult::Done => self.follow(block, trx, &payload, state),
                 TrxResult::Refused { reason: Reason::Quota } => usage::may_refuse(trx, &payload),

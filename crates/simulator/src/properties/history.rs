@@ -134,11 +134,11 @@ impl History {
     ) -> Result<(), Violation> {
         let id = block.header.id;
         self.hashes.insert(id, block.hash());
-        for trx in &block.trxs {
-            let Some(trx_id) = trx.id() else { continue };
+        for item in block.items() {
+            let trx_id = item.id;
             let ticket = submitted.get(&trx_id).copied();
             self.trxs.insert(trx_id, (id, ticket));
-            if trx.trx_type() == Some(TrxType::Post) {
+            if item.kind() == Some(TrxType::Post) {
                 let place = (self.log.len(), id);
                 self.log.push(trx_id);
                 if let Some(made) = ticket.and_then(|ticket| self.submissions.get_mut(&ticket)) {
@@ -164,7 +164,7 @@ impl History {
         self.frontier = self.frontier.max(id);
         let shown = self.shown.entry(node).or_default();
         *shown = id.max(*shown);
-        for trx_id in block.trxs.iter().filter_map(|trx| trx.id()) {
+        for trx_id in block.items().map(|item| item.id) {
             let ticket = self.trxs.get(&trx_id).and_then(|(_, ticket)| *ticket);
             let made = ticket.and_then(|ticket| self.submissions.get_mut(&ticket));
             if let Some(made) = made.filter(|made| made.node == node) {

@@ -71,9 +71,11 @@ impl LedgerChecker {
         }
         self.blocks.insert(id, hash);
         for trx in &block.trxs {
-            let trx_id = trx::check(trx, self.group).map_err(|error| {
+            trx::check(trx, self.group).map_err(|error| {
                 Violation::new("validity", format!("block {id}, trx {}: {error}", trx.trx_id))
             })?;
+        }
+        for trx_id in block.items().map(|item| item.id) {
             if let Some(other) = self.trxs.insert(trx_id, id) {
                 let text = format!("trx {trx_id} is in blocks {other} and {id}");
                 return Err(Violation::new("exactly_once", text));

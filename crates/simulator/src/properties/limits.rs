@@ -2,7 +2,7 @@
 
 use prost::Message as _;
 use quorate_consensus::footprint::Footprint;
-use quorate_ledger::block::{Block, MAX_CONTENT, MAX_TRXS};
+use quorate_ledger::block::{Block, MAX_CONTENT, MAX_ITEMS, MAX_TRXS};
 use quorate_ledger::certificate::Certificate;
 use quorate_replica::limits::MAX_PACKET;
 
@@ -43,6 +43,7 @@ pub fn block(block: &Block, certificate: &Certificate, producers: usize) -> Resu
     let content: usize = block.trxs.iter().map(|trx| trx.encoded_len()).sum();
     let sizes = [
         ("trxs", block.trxs.len(), MAX_TRXS),
+        ("items", block.item_count(), MAX_ITEMS),
         ("bytes of trxs", content, MAX_CONTENT),
         ("signatures", certificate.signatures.len(), producers),
     ];

@@ -13,7 +13,6 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType, WritersItem};
 use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::{Leaf, PathEnd, State};
-use quorate_ledger::trx;
 use quorate_ledger::value_proof::ValueProof;
 use quorate_ledger::view::View;
 
@@ -85,11 +84,10 @@ impl MapModel {
     /// If the block records another result for a write.
     pub fn ordered(&mut self, block: &Block) -> Result<(), Violation> {
         let rules_before = self.rules.clone();
-        for (place, trx) in block.trxs.iter().enumerate() {
-            let payload =
-                || trx::decrypt_payload(&self.descriptor.cipher_key, &trx.data).unwrap_or_default();
-            let kind = trx.trx_type();
-            let sender = || trx.sender_pubkey.parse::<MemberPublicKey>().ok();
+        for item in block.items() {
+            let payload = || item.open(&self.descriptor.cipher_key).unwrap_or_default();
+            let kind = item.kind();
+            let sender = || item.sender_text().parse::<MemberPublicKey>().ok();
             if kind == Some(TrxType::Writers) && sender() == Some(self.descriptor.owner) {
                 let rule = WritersItem::decode(payload().as_slice()).unwrap_or_default();
                 self.rules.retain(|known| known.map != rule.map || known.prefix != rule.prefix);
@@ -112,8 +110,8 @@ impl MapModel {
                 TrxResult::Refused { reason: Reason::NotAWriter }
             };
             self.results.push(result);
-            if let Some(found) = block.results.get(place).filter(|found| **found != result) {
-                let text = format!("trx {} ends as {found:?}, not {result:?}", trx.trx_id);
+            if let Some(found) = item.result.filter(|found| *found != result) {
+                let text = format!("trx {} ends as {found:?}, not {result:?}", item.id);
                 return Err(Violation::new("map_values", text));
             }
         }

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | [`ledger`] | one ledger: agreement, order, validity, certificates, nothing lost | every final block |
 //! | [`origin`] | the holder of the sender's key has submitted each ordered trx | every new block |
+//! | [`batches`] | format 5: blocks take only whole batches, and write records name their items | every new block |
 //! | [`state`] | equal states after equal blocks, also after a restart | every restart, final blocks, ends of phases |
 //! | [`maps`] | state roots, values and their proofs, against a model | every new block, every read of a map |
 //! | [`chain`] | the offline verifier, from the genesis block to the head | new views, the end |
@@ -17,6 +18,7 @@
 //! What clients may rely on is defined in `docs/reference/consistency.md`.
 
 pub mod auditor;
+pub mod batches;
 pub mod chain;
 pub mod consortium;
 pub mod history;
@@ -137,6 +139,19 @@ pub const PROPERTIES: &[Property] = &[
         source: "docs/reference/ledger-format-5.md, Header",
         text: "a header of format 5 has the root over the hashes of all earlier blocks",
         checker: "Truth::ordered",
+    },
+    Property {
+        name: "batches_whole",
+        source: "docs/reference/ledger-format-5.md, Transactions",
+        text: "a batch in a block has the id and the items that its sender has signed, under the key in \
+               force, and its writes open",
+        checker: "batches::whole",
+    },
+    Property {
+        name: "items_recorded",
+        source: "docs/reference/ledger-format-5.md, State",
+        text: "the record of a write has the id and the place of the item that has made it",
+        checker: "batches::recorded",
     },
     Property {
         name: "forgeries_fail",

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::block::Block;
+use quorate_ledger::block::{Block, Item};
 use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::{Trx, TrxType};
+use quorate_ledger::keyring::{Generation, Generations};
+use quorate_ledger::proto::TrxType;
 use quorate_ledger::trx::{self, Sender};
 use quorate_replica::blocks::api::Command;
 use quorate_replica::blocks::govern::{Intent, Request};
@@ -20,6 +21,20 @@ struct Post {
     ticket: u64,
     /// The trx that was ordered for it.
     trx: Option<TrxId>,
+}
+
+/// The key in force, whichever generation a batch names.
+#[derive(Debug)]
+struct InForce<'a>(&'a SymmetricKey);
+
+impl Generations for InForce<'_> {
+    fn key(&self, _: Generation) -> Option<&SymmetricKey> {
+        Some(self.0)
+    }
+
+    fn in_force(&self) -> Generation {
+        Generation::SEED
+    }
 }
 
 /// What members have been told to submit, and which trx came of each post.
@@ -108,9 +123,9 @@ impl Origins {
     /// If a trx was never submitted, or is the second trx of one submission.
     pub fn ordered(&mut self, block: &Block) -> Result<BTreeMap<TrxId, u64>, Violation> {
         let mut submitted = BTreeMap::new();
-        for trx in &block.trxs {
-            let found = self.trx(trx).map_err(|(property, what)| {
-                let (id, trx_id, sender) = (block.header.id, &trx.trx_id, &trx.sender_pubkey);
+        for item in block.items() {
+            let found = self.trx(&item).map_err(|(property, what)| {
+                let (id, trx_id, sender) = (block.header.id, item.id, item.sender_text());
                 let text = format!("block {id}, trx {trx_id} of {sender}: {what}");
                 Violation::new(property, text)
             })?;
@@ -120,22 +135,23 @@ impl Origins {
     }
 
     /// Checks the origin of a trx. For a client's post it returns the id and the ticket.
-    fn trx(&mut self, trx: &Trx) -> Result<Option<(TrxId, u64)>, (&'static str, String)> {
+    fn trx(&mut self, item: &Item<'_>) -> Result<Option<(TrxId, u64)>, (&'static str, String)> {
         let forged = |what: &str| Err(("integrity", what.to_owned()));
-        let Some(Sender::Key(sender)) = trx.sender() else {
-            return forged("its sender is no key");
+        let (Some(Sender::Key(sender)), Some(kind), id) = (item.sender(), item.kind(), item.id)
+        else {
+            return forged("its sender is no key, or it has no type");
         };
         // After a vote the members of the new committee publish their keys without a command.
         let voted = |(_, kind): &(MemberPublicKey, i32)| *kind == TrxType::Committee as i32;
-        let asked = self.others.contains(&(sender, trx.r#type))
-            || (trx.trx_type() == Some(TrxType::Committee) && self.others.iter().any(voted));
+        let asked = self.others.contains(&(sender, kind as i32))
+            || (kind == TrxType::Committee && self.others.iter().any(voted));
         if asked || self.traitors.contains(&sender) {
             return Ok(None);
         }
-        let (Some(id), Some(TrxType::Post)) = (trx.id(), trx.trx_type()) else {
+        if kind != TrxType::Post {
             return forged("its sender had no reason to send it");
-        };
-        let Ok(payload) = trx::decrypt_payload(&self.cipher, &trx.data) else {
+        }
+        let Some(payload) = item.open(&InForce(&self.cipher)) else {
             return forged("nobody wrote what it holds: it does not open");
         };
         let text = String::from_utf8_lossy(&payload).into_owned();

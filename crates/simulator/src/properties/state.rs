@@ -102,6 +102,7 @@ impl States {
         let ground = RuleContext { descriptor, state: &self.state, keys: &self.keys };
         let (writes, _) = executor::redo(&ground, view, block)
             .map_err(|error| Violation::new("state_digest", format!("block {id}: {error}")))?;
+        super::batches::recorded(block, &writes)?;
         self.state.apply(&writes);
         self.follow_keys();
         self.digests.insert(id, self.state.digest());

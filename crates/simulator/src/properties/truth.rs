@@ -6,17 +6,16 @@ use std::sync::Arc;
 use prost::Message as _;
 use quorate_crypto::hash::{Digest, sha256};
 use quorate_ledger::anchor::{Anchor, AnchorKind};
-use quorate_ledger::block::{Block, BlockHeader};
+use quorate_ledger::block::{Block, BlockHeader, Item};
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proofs::proof::{Facts, KeyFact, ProvedClaim, WriteFact};
 use quorate_ledger::proofs::{Content, ProvedItem};
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::entry::Version;
 use quorate_ledger::summary::Summary;
-use quorate_ledger::trx::decrypt_payload;
 use quorate_ledger::view::View;
 
 use super::Violation;
@@ -104,34 +103,34 @@ impl Truth {
         }
         self.leaves.push(block.hash());
         self.blocks.push((block.clone(), certificate.clone()));
-        for (place, trx) in (0..).zip(&block.trxs) {
-            if block.results.get(place as usize).is_none_or(|result| *result == TrxResult::Done) {
-                self.execute(trx, Version { block: id, place });
+        for item in block.items() {
+            if item.result.is_none_or(|result| result == TrxResult::Done) {
+                self.execute(&item, Version { block: id, place: item.place });
             }
         }
         Ok(())
     }
 
-    /// The write of a trx to one of [`AUDITED`].
+    /// The write of an item to one of [`AUDITED`].
     #[must_use]
-    pub fn audited_write(&self, trx: &Trx) -> Option<MapWrite> {
-        let payload = self.plaintext(trx).filter(|_| trx.trx_type() == Some(TrxType::MapWrite))?;
+    pub fn audited_write(&self, item: &Item<'_>) -> Option<MapWrite> {
+        let payload = self.plaintext(item).filter(|_| item.kind() == Some(TrxType::MapWrite))?;
         let write = MapWriteBatch::decode(payload.as_slice()).ok()?.entries.pop()?;
         AUDITED.contains(&write.map.as_str()).then_some(write)
     }
 
-    fn plaintext(&self, trx: &Trx) -> Option<Vec<u8>> {
-        decrypt_payload(&self.group.cipher_key, &trx.data).ok()
+    fn plaintext(&self, item: &Item<'_>) -> Option<Vec<u8>> {
+        item.open(&self.group.cipher_key)
     }
 
-    fn execute(&mut self, trx: &Trx, version: Version) {
-        let Some(write) = self.audited_write(trx).filter(|write| !write.is_condition()) else {
+    fn execute(&mut self, item: &Item<'_>, version: Version) {
+        let Some(write) = self.audited_write(item).filter(|write| !write.is_condition()) else {
             return;
         };
         let (op, MapWrite { map, key, value, .. }) = (write.op(), write);
         let value = (op == MapWriteOp::Put).then_some(value);
         if value.is_some() || self.before(&map, &key, version).0.is_some() {
-            self.writes.push(TrueWrite { map, key, version, value, item: trx.id() });
+            self.writes.push(TrueWrite { map, key, version, value, item: Some(item.id) });
         }
     }
 
@@ -290,13 +289,12 @@ impl Truth {
     }
 
     fn has_item(&self, id: BlockId, item: &ProvedItem) -> bool {
-        let place = item.place as usize;
         // An item of an older format stays closed for a verifier without the seed.
         let may_be_closed = item.plaintext.is_none() && !self.has_history(id);
-        self.block(id).is_some_and(|(block, _)| {
-            block.trxs.get(place) == Some(&item.trx)
-                && block.results.get(place) == item.result.as_ref()
-                && (may_be_closed || item.plaintext == self.plaintext(&item.trx))
+        self.block(id).and_then(|(block, _)| block.item_at(item.place)).is_some_and(|its| {
+            *its.stored_trx() == item.trx
+                && its.result == item.result
+                && (may_be_closed || item.plaintext == self.plaintext(&its))
         })
     }
 }

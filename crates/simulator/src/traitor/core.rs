@@ -14,7 +14,7 @@ use quorate_ledger::ids::{Epoch, GroupId};
 use quorate_ledger::view::View;
 use quorate_replica::incident::Recordable;
 
-use super::{Attack, role_of};
+use super::{Attack, batches, role_of};
 
 /// A protocol core that the simulator can observe.
 pub trait ObservedCore: Recordable + 'static {
@@ -82,7 +82,10 @@ impl<C: Core, A: Adversary<C>> Core for Traitor<C, A> {
         (this, step)
     }
 
-    fn step(&mut self, env: &mut Env, event: Event<C::Message>) -> Step<C::Message> {
+    fn step(&mut self, env: &mut Env, mut event: Event<C::Message>) -> Step<C::Message> {
+        if let Event::Propose(proposal) = &mut event {
+            batches::add_to(&self.member, proposal);
+        }
         if let Event::Receive(from, message) = &event
             && let Some(adversary) = &mut self.adversary
         {

@@ -275,12 +275,13 @@ fn fit_header(block: &mut Block) {
     block.salting.iter_mut().for_each(|salting| salting.contents.resize(count, Digest::default()));
     block.header.trx_root = block.trx_tree().root();
     block.header.trx_count = count as u32;
+    let items = block.item_count();
     let Some(roots) = &mut block.header.roots else { return };
-    block.results.resize(count, TrxResult::Done);
+    block.results.resize(items, TrxResult::Done);
     roots.result_root = result_tree(&block.results).root();
     if let Some((named, salting)) = roots.commitments.as_mut().zip(block.salting.as_ref()) {
         let runs = Run::all(&salting.secret, &block.results);
-        (named.items, named.runs) = (count as u32, runs.len() as u32);
+        (named.items, named.runs) = (items as u32, runs.len() as u32);
         roots.result_root = Run::tree(&runs).root();
     }
 }

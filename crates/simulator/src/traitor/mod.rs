@@ -12,6 +12,7 @@
 //! | `ballots` | votes for other blocks than the decided one | packets |
 //! | `echoes` | replays packets, also in other views and groups | packets |
 //! | `masks` | impersonates other members | packets |
+//! | [`batches`] | forges batches, whatever its other attack is | packets, its proposals |
 //! | `twins` | runs on two machines with the same keys and data | the world |
 //! | `amnesia` | forgets its votes at every restart | the world |
 //! | [`forger`] | false proofs, by a node, the founder or a whole committee | an auditor's files |
@@ -22,6 +23,7 @@
 
 pub mod amnesia;
 mod ballots;
+pub mod batches;
 mod core;
 mod echoes;
 mod flood;
@@ -146,6 +148,7 @@ thread_local! {
 /// Sets the traitors of this thread's simulation, from the next step on.
 pub fn cast(roles: BTreeMap<MemberPublicKey, Attack>) {
     ROLES.with(|cell| *cell.borrow_mut() = roles);
+    batches::forget();
 }
 
 /// A member's Byzantine behaviour; `None` if it is correct.

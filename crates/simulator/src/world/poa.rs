@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `alarm` | no group that makes progress reports that it stands still |
 //! | `audit` | an auditor that asks for proofs of format 5, and those who forge them |
+//! | `batches` | clients that send batches of posts and of writes |
 //! | `betrayal` | chooses and runs the Byzantine producers |
 //! | `churn` | members that announce, join and leave while the owner changes the consensus |
 //! | `conflicts` | clients whose trxs exclude each other, and how those trxs end |
@@ -21,6 +22,7 @@
 
 mod alarm;
 mod audit;
+mod batches;
 mod betrayal;
 mod bursts;
 mod churn;
@@ -78,6 +80,7 @@ pub struct Poa<C> {
     consortium: Option<consortium::Consortium>,
     /// Whether committees may vote to rotate every few blocks.
     rotates: bool,
+    batching: batches::Batching,
     recording: replays::Recording,
     core: std::marker::PhantomData<C>,
 }
@@ -89,6 +92,10 @@ pub enum PoaEvent {
         /// The group's index.
         group: usize,
     },
+    /// A node makes a batch of the writes that it has collected.
+    Writes(MemberId),
+    /// A client sends a request with many posts again.
+    Repeat(Box<batches::Request>),
     /// A client reads.
     Read {
         /// The group's index.
@@ -175,6 +182,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 twins: Vec::new(),
                 consortium,
                 rotates: true,
+                batching: batches::Batching::default(),
                 recording: replays::Recording::new(seed, machines.len()),
                 core: std::marker::PhantomData,
             }
@@ -245,6 +253,8 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
                 world.post(group);
                 world.read_soon(group);
             }
+            PoaEvent::Writes(place) => world.send_collected(place),
+            PoaEvent::Repeat(request) => world.request(*request),
             PoaEvent::Read { group } => world.read(group),
             PoaEvent::Change { protocol } => {
                 world.change_to(world.plan.producers, story::FIRST_EPOCH, Some(protocol));

@@ -1,5 +1,6 @@
 //! Tests of the checkers: they must catch each deliberate bug.
 
+mod batches;
 mod cft;
 mod consortium;
 mod modsmart;

@@ -94,11 +94,11 @@ impl Secrecy {
 impl Loot {
     fn opens(&self, block: &Block, state: &State) -> Option<&'static str> {
         let opens = |data: &[u8]| self.keys.values().any(|key| decrypt_payload(key, data).is_ok());
-        if block.trxs.iter().any(|trx| opens(&trx.data)) {
-            return Some("a trx");
-        }
         let mut ring = KeyRing::default();
         self.keys.iter().for_each(|(generation, key)| ring.add(*generation, key.clone()));
+        if block.items().any(|item| opens(&item.trx(&ring).data)) {
+            return Some("a trx");
+        }
         let mut values = state.all_entries().filter(|(.., entry)| {
             entry.version.block == block.header.id && entry.kind() == Kind::Sealed
         });

@@ -239,7 +239,8 @@ impl<C: ObservedCore> PoaWorld<C> {
         let (kind, truth) = (self.clients.random_range(0..7), &self.audit().truth);
         let id = BlockId(1 + pick % truth.head().0.max(1));
         let nth = |count: usize| (pick >> 32) as usize % count.max(1);
-        let trx = truth.block(id).and_then(|(block, _)| block.trxs[nth(block.trxs.len())].id());
+        let trx = truth.block(id).and_then(|(block, _)| block.items().nth(nth(block.item_count())));
+        let trx = trx.map(|item| item.id);
         let write = truth.writes().get(nth(truth.writes().len()));
         let subject =
             match (kind, trx, write.filter(|write| truth.has_history(write.version.block))) {
@@ -317,10 +318,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             (ProveError::Blanked(id), _) => truth.is_blanked(*id),
             (ProveError::NoBlock(id), _) => lacks(*id),
             (ProveError::NoTrx, Subject::Trx(trx)) => (1..=truth.head().0).map(BlockId).any(|id| {
-                lacks(id)
-                    && truth.block(id).is_some_and(|(block, _)| {
-                        block.trxs.iter().any(|its| its.id() == Some(*trx))
-                    })
+                lacks(id) && truth.block(id).is_some_and(|(block, _)| block.item(*trx).is_some())
             }),
             (ProveError::NoWrite(version), _) => {
                 // A node that has joined with a state has that state's block, but has not executed it.

@@ -4,7 +4,10 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use prost::Message as _;
 use quorate_ledger::ids::GroupId;
+use quorate_replica::api::Address;
+use quorate_replica::blocks::wire;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::{ChaCha8Rng, ChaCha20Rng};
 
@@ -13,6 +16,7 @@ use super::{BEGIN, MemberId, PoaEvent, PoaWorld};
 use crate::faults::{DiskDamage, Outage};
 use crate::store;
 use crate::traitor::amnesia;
+use crate::traitor::batches::{self, Workshop};
 use crate::traitor::packets::{self, AttackContext, BEAT_MS, PacketSample};
 use crate::traitor::purse::TraitorKeys;
 use crate::traitor::twins::Twins;
@@ -180,7 +184,29 @@ impl<C: ObservedCore> PoaWorld<C> {
             for (to, packet) in sent.unwrap_or_default() {
                 self.put(place, &to, &Packet::new(packet));
             }
+            self.forge_batches(place);
         }
+    }
+
+    /// Now and then a traitor forges batches, also before the group has a format that takes any.
+    fn forge_batches(&mut self, place: MemberId) {
+        if !self.plan.batches || !self.faulty || !self.clients.random_ratio(1, 3) {
+            return;
+        }
+        let (group, member) = (&self.play.groups[place.group], &self.nodes[place.node].member);
+        let workshop = Workshop {
+            group: group.descriptor.id,
+            member,
+            keys: group.checks.states.keys(),
+            seen: self.play.batching.last.as_ref(),
+            now_ns: ((BEGIN + self.now / MS) * 1_000_000) as i64,
+        };
+        let (name, trxs) = workshop.forge(&mut self.clients);
+        trxs.iter().for_each(|trx| batches::smuggle(member.public(), trx));
+        let bytes: Vec<_> = trxs.iter().map(|trx| trx.encode_to_vec().into()).collect();
+        let packet = Packet::new(wire::encode_trxs(&workshop.group, &bytes));
+        self.counts.add(name);
+        self.put(place, &Address::Everybody, &packet);
     }
 
     /// Records the owner instead, from its next turn on, if the recorded member has become Byzantine. A traitor's

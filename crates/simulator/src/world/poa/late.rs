@@ -2,6 +2,7 @@
 
 use quorate_consensus::core::Journal as _;
 use quorate_ledger::format::Format;
+use quorate_ledger::ids::TrxId;
 
 use super::PoaWorld;
 use super::conflicts::GROUP;
@@ -27,7 +28,8 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
         let journal =
             self.nodes[node].seats[GROUP].member.as_ref().expect("it has a status").journal();
-        match ids.iter().find(|id| matches!(journal.find_trx(id.0.as_bytes()), Ok(None))) {
+        let is_unknown = |id: TrxId| matches!(journal.find_trx(id.0.as_bytes()), Ok(None));
+        match ids.iter().find(|id| id.index_keys().all(is_unknown)) {
             Some(id) => self.fail("total_order", format!("node {node} would order trx {id} again")),
             None => self.counts.add("earlier_ids_checked"),
         }

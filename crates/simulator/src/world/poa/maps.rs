@@ -46,7 +46,8 @@ impl<C: ObservedCore> PoaWorld<C> {
                     );
                 }
                 4..=9 => self.name_writer(group, node, correct),
-                _ => self.write_maps(MemberId { node, group }),
+                _ => (0..self.writes_at_once())
+                    .for_each(|_| self.write_maps(MemberId { node, group })),
             }
             let pause = self.clients.random_range(0..200);
             self.pass(pause);

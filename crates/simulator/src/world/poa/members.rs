@@ -206,10 +206,12 @@ impl<C: ObservedCore> PoaWorld<C> {
         let command = Command::Submit { kind: TrxType::Post, payload };
         self.command(MemberId { node, group }, command);
         self.post_burst(MemberId { node, group });
+        self.post_batch(MemberId { node, group });
     }
 
     /// Gives a replica a command.
     pub(super) fn command(&mut self, place: MemberId, command: Command) {
+        let Some(command) = self.collect(place, command) else { return };
         self.tickets += 1;
         self.note_command(place, &command);
         self.give(place, Input::Command(Ticket(self.tickets), command));
@@ -247,6 +249,9 @@ impl<C: ObservedCore> PoaWorld<C> {
                     let result = group.checks.history.acknowledge(ticket.0, trx_id);
                     self.check(result);
                 }
+                Output::Reply(ticket, Ok(Reply::AcceptedAll { repeated })) => {
+                    self.accepted_all(place, ticket, repeated.len());
+                }
                 Output::Reply(_, Ok(Reply::Announced { trx_id, .. })) => {
                     self.play.groups[place.group].ends.accepted.insert(trx_id, place.node);
                 }
@@ -263,12 +268,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 }
                 Output::Reply(
                     _,
-                    Ok(
-                        Reply::AcceptedAll { .. }
-                        | Reply::ChangeStarted { .. }
-                        | Reply::Drafted(_)
-                        | Reply::Left,
-                    ),
+                    Ok(Reply::ChangeStarted { .. } | Reply::Drafted(_) | Reply::Left),
                 ) => {}
                 Output::Reply(ticket, Err(error)) => {
                     if self.play.groups[place.group].refusable.remove(&ticket) {

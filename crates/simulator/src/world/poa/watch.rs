@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::block::Block;
+use quorate_ledger::block::{Block, Item};
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, ViewNumber};
@@ -17,12 +17,12 @@ use quorate_replica::driver::TurnOutput;
 use rand::{Rng, RngExt};
 
 use super::{MemberId, Poa, PoaEvent, PoaWorld};
-use crate::properties::Violation;
 use crate::properties::chain::{ChainVerifier, NodeUnderTest};
 use crate::properties::history::{History, Read};
 use crate::properties::maps::MapModel;
 use crate::properties::origin::Origins;
 use crate::properties::state::States;
+use crate::properties::{Violation, batches};
 use crate::traitor::ObservedCore;
 use crate::world::{MS, Machine, WorldEvent};
 
@@ -63,6 +63,7 @@ impl Checks {
             .key_in_force()
             .into_iter()
             .for_each(|key| self.origins.rekey(key.clone()));
+        batches::whole(block, self.states.keys())?;
         let submitted = self.origins.ordered(block)?;
         self.states.ordered(view, block)?;
         self.maps.ordered(block)?;
@@ -204,6 +205,9 @@ impl<C: ObservedCore> PoaWorld<C> {
         if is_first && self.faulty && self.plan.audit.is_some() {
             self.race_for_heads();
         }
+        if is_first {
+            self.post_across_keys(place.group, block);
+        }
         let when = [self.now.to_be_bytes(), (place.node as u64).to_be_bytes()].concat();
         self.play.groups[place.group].ledger.note(&when);
         let count = block.trxs.len();
@@ -219,13 +223,13 @@ impl<C: ObservedCore> PoaWorld<C> {
         let new = !group.ledger.knows(block.header.id);
         let (mut result, mut made_by) = (group.ledger.committed(block, certificate), None);
         if result.is_ok() && new {
-            group.ends.ordered.extend(block.trxs.iter().filter_map(|trx| trx.id()));
-            let results = block.trxs.iter().zip(&block.results);
-            let is_audited = |trx| {
-                group.audit.as_ref().is_some_and(|its| its.truth.audited_write(trx).is_some())
+            group.ends.ordered.extend(block.items().map(|item| item.id));
+            let results = block.items().zip(&block.results);
+            let is_audited = |item: &Item<'_>| {
+                group.audit.as_ref().is_some_and(|its| its.truth.audited_write(item).is_some())
             };
             let claims = results
-                .filter(|(trx, _)| trx.trx_type() == Some(TrxType::MapWrite) && !is_audited(trx));
+                .filter(|(item, _)| item.kind() == Some(TrxType::MapWrite) && !is_audited(item));
             group.ends.claims.extend(claims.map(|(_, result)| *result));
             traitors.into_iter().for_each(|member| group.checks.origins.distrust(member));
             let view = group.views.iter().find(|view| view.number == block.header.view);

@@ -499,5 +499,9 @@ impl<C: ObservedCore> PoaWorld<C> {
             _ => Command::Submit { kind: TrxType::MapWrite, payload },
         };
         self.command(at(node), command);
+        for _ in 1..self.writes_at_once() {
+            let payload = self.any_write();
+            self.command(at(node), Command::Submit { kind: TrxType::MapWrite, payload });
+        }
     }
 }

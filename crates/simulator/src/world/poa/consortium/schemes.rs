@@ -60,6 +60,11 @@ impl<C: ObservedCore> PoaWorld<C> {
 
     /// A trx under the key in force, made outside any node.
     pub(super) fn trx_of(&mut self, sender: &MemberKey, kind: TrxType, payload: &[u8]) -> Trx {
+        if kind == TrxType::MapWrite
+            && let Some(batch) = self.batch_of(sender, self.now_ns(), payload)
+        {
+            return batch;
+        }
         let (mut rng, group) = (self.fresh_rng(), &self.play.groups[GROUP]);
         let key = group.checks.states.keys().key_in_force().expect("the checker has all keys");
         let (data, id) =

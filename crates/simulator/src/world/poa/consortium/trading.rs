@@ -218,8 +218,8 @@ impl<C: ObservedCore> PoaWorld<C> {
         };
         let (id, states) = (block.header.id, &self.play.groups[GROUP].checks.states);
         let mut ordered = Vec::new();
-        for ((trx, result), place) in block.trxs.iter().zip(&block.results).zip(0..) {
-            let sent = trx.sender_pubkey.parse().ok().zip(states.keys().open(id, &trx.data));
+        for (item, result) in block.items().zip(&block.results) {
+            let sent = item.sender_text().parse().ok().zip(item.open(&states.keys().at(id)));
             let Some(deal) = sent.and_then(|sent| deals.get(&sent)) else { continue };
             let verdict = match result {
                 TrxResult::Done => Verdict::Done,
@@ -232,14 +232,14 @@ impl<C: ObservedCore> PoaWorld<C> {
                     );
                     self.counts.add_many(
                         "deal_beside_a_chain",
-                        u64::from(trx.trx_type() == Some(TrxType::Parallel)),
+                        u64::from(item.kind() == Some(TrxType::Parallel)),
                     );
                     Verdict::Refused
                 }
                 // The consortium's model judges roles and quotas.
                 TrxResult::Refused { .. } => continue,
             };
-            ordered.push((deal.clone(), (id.0, place), verdict));
+            ordered.push((deal.clone(), (id.0, item.place), verdict));
         }
         let result = model.ordered(id.0, &ordered, contents(states.state(), states.keys()));
         self.check(result);

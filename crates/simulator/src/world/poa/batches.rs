@@ -1,0 +1,195 @@
+//! Clients that send batches, in groups of block format 5. The writes of all other clients pass through here too.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_crypto::member::MemberKey;
+use quorate_ledger::batch::{BatchDraft, BatchTag};
+use quorate_ledger::block::Block;
+use quorate_ledger::ids::{Day, TrxId};
+use quorate_ledger::keyring::Generations as _;
+use quorate_ledger::proto::{Trx, TrxType};
+use quorate_replica::api::Ticket;
+use quorate_replica::blocks::api::Command;
+use quorate_replica::blocks::author::Author;
+use rand::RngExt as _;
+
+use super::{MemberId, PoaEvent, PoaWorld};
+use crate::traitor::ObservedCore;
+use crate::world::WorldEvent;
+
+/// Most writes that a node collects for one batch. Each keeps a share of the rules' budget that any honest deal fits.
+const COLLECTED: usize = 16;
+/// Length of a long post, in bytes. Five of them need two batches.
+const LONG: usize = 50_000;
+
+/// A request with many posts.
+#[derive(Clone)]
+pub struct Request {
+    place: MemberId,
+    payloads: Vec<Vec<u8>>,
+    key: Option<[u8; 8]>,
+    /// The ticket of each post in the clients' history. A repetition has none.
+    tickets: Vec<u64>,
+}
+
+/// The batches on their way.
+#[derive(Default)]
+pub(super) struct Batching {
+    /// The writes that wait for their batch, by node and group.
+    collected: BTreeMap<(usize, usize), Vec<Vec<u8>>>,
+    /// The items of each command without an answer, and the tickets of those that are new posts.
+    sent: BTreeMap<Ticket, (TrxType, Vec<TrxId>, Vec<u64>)>,
+    /// The last batch of posts that a correct node has made.
+    pub(super) last: Option<Trx>,
+}
+
+impl<C: ObservedCore> PoaWorld<C> {
+    /// The author of a running member, if it makes batches.
+    fn batch_author(&self, place: MemberId) -> Option<Arc<Author>> {
+        let replica = self.seat(place).member.as_ref().filter(|_| self.plan.batches)?.replica();
+        replica.view()?.format.has_history().then(|| Arc::clone(replica.author()))
+    }
+
+    /// How many writes a client sends at once.
+    pub(super) fn writes_at_once(&mut self) -> usize {
+        if self.plan.batches { self.clients.random_range(1..6) } else { 1 }
+    }
+
+    /// Keeps most writes to maps for the node's next batch. Returns all other commands.
+    pub(super) fn collect(&mut self, place: MemberId, command: Command) -> Option<Command> {
+        let Command::Submit { kind: TrxType::MapWrite, payload } = &command else {
+            return Some(command);
+        };
+        let name = (place.node, place.group);
+        let held = self.play.batching.collected.get(&name).map_or(0, Vec::len);
+        if self.batch_author(place).is_none()
+            || held == COLLECTED
+            || self.clients.random_ratio(1, 5)
+        {
+            return Some(command);
+        }
+        if held == 0 {
+            self.in_ms(1, WorldEvent::Play(PoaEvent::Writes(place)));
+        }
+        self.play.batching.collected.entry(name).or_default().push(payload.clone());
+        None
+    }
+
+    pub(super) fn send_collected(&mut self, place: MemberId) {
+        let payloads = self.play.batching.collected.remove(&(place.node, place.group));
+        let payloads = payloads.expect("the first write has asked for this");
+        self.send_batches(
+            TrxType::MapWrite,
+            &Request { place, payloads, key: None, tickets: Vec::new() },
+        );
+    }
+
+    /// Now and then sends several posts in one request.
+    pub(super) fn post_batch(&mut self, place: MemberId) {
+        if self.batch_author(place).is_some() && self.clients.random_bool(0.4) {
+            self.post_many(place);
+        }
+    }
+
+    /// If a block has put a new key in force, all members post. Most have not heard of it yet.
+    pub(super) fn post_across_keys(&mut self, group: usize, block: &Block) {
+        let keys = self.play.groups[group].checks.states.keys();
+        if !self.plan.batches
+            || !self.faulty
+            || keys.at(block.header.id).in_force() == keys.in_force()
+        {
+            return;
+        }
+        for node in 0..self.plan.nodes() {
+            if self.is_up(node) && !self.nodes[node].traitor && !self.is_before_anchor(node) {
+                self.post_many(MemberId { node, group });
+            }
+        }
+    }
+
+    /// Half of these requests have an idempotency key, and the client repeats them whatever has become of them.
+    fn post_many(&mut self, place: MemberId) {
+        let fill = "x".repeat(if self.clients.random_ratio(1, 16) { LONG } else { 0 });
+        let (member, checks) =
+            (self.nodes[place.node].member.public(), &mut self.play.groups[place.group].checks);
+        let (mut payloads, mut tickets) = (Vec::new(), Vec::new());
+        for _ in 0..self.clients.random_range(1..8) {
+            self.tickets += 1;
+            let payload = format!(r#"{{"item":{},"fill":"{fill}"}}"#, self.tickets).into_bytes();
+            let command = Command::Submit { kind: TrxType::Post, payload: payload.clone() };
+            checks.origins.commanded(self.tickets, member, &command);
+            checks.history.submit(self.tickets, place.node, self.now);
+            payloads.push(payload);
+            tickets.push(self.tickets);
+        }
+        let key = self.clients.random_bool(0.5).then(|| self.tickets.to_be_bytes());
+        let request = Request { place, payloads, key, tickets };
+        if key.is_some() {
+            let (pause, again) = (
+                self.clients.random_range(0..2_000),
+                Request { tickets: Vec::new(), ..request.clone() },
+            );
+            self.in_ms(pause, WorldEvent::Play(PoaEvent::Repeat(Box::new(again))));
+        }
+        self.request(request);
+    }
+
+    pub(super) fn request(&mut self, request: Request) {
+        // The phases after the faults expect no further posts.
+        if self.faulty || !request.tickets.is_empty() {
+            self.send_batches(TrxType::Post, &request);
+        }
+    }
+
+    fn send_batches(&mut self, kind: TrxType, Request { place, payloads, key, tickets }: &Request) {
+        let Some(author) = self.batch_author(*place) else { return };
+        let (now, key) =
+            (self.clock(place.node).0 as i64 * 1_000_000, key.as_ref().map(|key| &key[..]));
+        // A node that lacks the key in force makes none.
+        let Ok(batches) = author.batches(&mut self.clients, now, kind, payloads, &[], key) else {
+            return;
+        };
+        let is_post = kind == TrxType::Post;
+        self.counts.add(if is_post { "batch_of_posts" } else { "batch_of_writes" });
+        if is_post {
+            self.play.batching.last = Some(batches[0].trx.clone());
+        }
+        let ids = batches.iter().flat_map(|batch| batch.item_ids()).collect();
+        self.play.batching.sent.insert(Ticket(self.tickets + 1), (kind, ids, tickets.clone()));
+        self.command(*place, Command::SubmitAll(batches));
+    }
+
+    /// Shows the checkers the items of an accepted command.
+    pub(super) fn accepted_all(&mut self, place: MemberId, ticket: Ticket, repeated: usize) {
+        let (kind, ids, tickets) = self.play.batching.sent.remove(&ticket).expect("it was sent");
+        self.counts.add_many("batch_repeated", repeated as u64);
+        let group = &mut self.play.groups[place.group];
+        if kind != TrxType::Post {
+            return group.ends.accepted.extend(ids.into_iter().map(|id| (id, place.node)));
+        }
+        ids.iter().for_each(|id| group.ledger.acknowledge(*id, place.node));
+        let mut posts = tickets.into_iter().zip(ids);
+        let result =
+            posts.try_for_each(|(ticket, id)| group.checks.history.acknowledge(ticket, id));
+        self.check(result);
+    }
+
+    /// Now and then: a batch that an application or a schemer has made of a write. During the faults it may have it twice.
+    pub(super) fn batch_of(
+        &mut self,
+        sender: &MemberKey,
+        time: i64,
+        payload: &[u8],
+    ) -> Option<Trx> {
+        if !self.plan.batches || self.clients.random() {
+            return None;
+        }
+        let payloads = vec![payload; if self.faulty { self.clients.random_range(1..3) } else { 1 }];
+        let (group, tag) = (&self.play.groups[0], BatchTag::random(&mut self.clients));
+        let (kind, last_day) = (TrxType::MapWrite, Day::NEVER);
+        let draft = BatchDraft { group: group.descriptor.id, kind, tag, last_day, time, expiry: 0 };
+        self.counts.add("batch_signed_elsewhere");
+        draft.seal(sender, group.checks.states.keys(), &mut self.clients, &payloads).ok()
+    }
+}

@@ -1,0 +1,28 @@
+//! Deliberate bugs of batches.
+
+use quorate_ledger::mutants::Mutant;
+use quorate_simulator::{BATCHES_FROM, Options, Protocol, run_seed};
+
+use super::hunt;
+
+/// Tries the seeds of a `bft` consortium that trades. Only the bugs that need a forger get one, and four partners.
+fn caught(mutant: Mutant, faulty: usize, properties: &[&str]) {
+    let plain = Options::new(Protocol::Bft, 2 + 2 * faulty, BATCHES_FROM);
+    let options = Options { faulty, consortium: true, rules: faulty == 0, ..plain };
+    hunt(mutant, 40, properties, |seed| run_seed(&options, BATCHES_FROM + seed));
+}
+
+#[test]
+fn bugs_that_let_a_forged_batch_in() {
+    use Mutant::{BatchIdUnchecked, BatchItemSkipped, BatchOldGeneration, BatchRootUnchecked};
+    for mutant in [BatchRootUnchecked, BatchIdUnchecked, BatchItemSkipped, BatchOldGeneration] {
+        caught(mutant, 1, &["batches_whole", "exactly_once"]);
+    }
+}
+
+#[test]
+fn bugs_that_mix_up_items() {
+    caught(Mutant::BatchEndsAtRefusal, 0, &["rules_decide", "trade_goes_on", "quota_holds"]);
+    caught(Mutant::BatchItemsShareId, 0, &["items_recorded"]);
+    caught(Mutant::BatchResealedAnew, 0, &["exactly_once", "no_acknowledged_loss", "trx_ends"]);
+}
