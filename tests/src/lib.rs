@@ -12,6 +12,7 @@
 //! | `auditor` | what verified proofs, lists of posts and the history of producers show |
 //! | `backup` | nodes whose disk is lost or set back: backup, restore, and no second history |
 //! | `changes` | history and watch of keys in every kind of group; stamps and proofs of `cft` writes |
+//! | `bulk` | many posts and writes in one request, and the commands that send files |
 //! | `clocks` | nodes whose clocks are wrong |
 //! | `health` | groups that stand still are reported: health checks, `waiting_for`, metrics |
 //! | `import` | keys, groups and posts of quorum move over |

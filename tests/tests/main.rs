@@ -7,6 +7,7 @@ mod archive;
 mod auditor;
 mod backup;
 mod bad_input;
+mod bulk;
 mod cft;
 mod cft_life;
 mod changes;

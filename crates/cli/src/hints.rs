@@ -129,6 +129,8 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
         | Cause::ConditionTooLarge
         | Cause::RefusedByRule
         | Cause::InvalidRule
+        | Cause::NotABatch
+        | Cause::OtherSender
         | Cause::InvalidAct => {
             return None;
         }
@@ -147,7 +149,6 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
         }
         Cause::EmptyChange => "name nodes by their ids; `quorate member list` shows them",
         Cause::NoChange => "`quorate member list` shows the members",
-        Cause::NotABatch | Cause::OtherSender => return None,
     })
 }
 

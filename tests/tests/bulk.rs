@@ -1,0 +1,254 @@
+//! Many posts and writes in one request, on real nodes.
+
+mod files;
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use futures::{SinkExt as _, StreamExt as _};
+use quorate_cli::output::text;
+use quorate_client::KvApi;
+use quorate_client::answers::bulk::WrittenLine;
+use quorate_client::answers::kv::TxStatus;
+use quorate_ledger::ids::TrxId;
+use quorate_tests::prelude::*;
+use reqwest::Method;
+
+const MAP: &str = "stock";
+
+/// The id of a new group with these flags of `group create`.
+async fn group_of(api: &Api, flags: &str) -> String {
+    let id =
+        text(&object(api, &format!("group create --name bulk {flags}")), "group_id").to_owned();
+    let kv = KvApi::new(api.clone(), Some(&id));
+    wait_ok("the group", async || kv.read(MAP, "k", None).await, |_| true).await;
+    id
+}
+
+fn numbered(count: usize, padding: usize) -> Vec<String> {
+    (0..count).map(|n| format!(r#"{{"n": {n}, "pad": "{}"}}"#, "x".repeat(padding))).collect()
+}
+
+/// The ids and texts of all posts, after one more that follows all which the node has accepted.
+async fn ledger(api: &Api, group: &str) -> Vec<(String, String)> {
+    let last = text(&object(api, &format!("trx post {group} {{}} --wait")), "trx_id").to_owned();
+    status_when(api, group, "an empty pool", |status| status["pool"] == 0).await;
+    let mut posts: Vec<(String, String)> = Vec::new();
+    loop {
+        let start = posts.last().map(|(id, _)| id.as_str());
+        let page = api.content(group, 1000, false, start).await.expect("posts");
+        if page.is_empty() {
+            return posts.into_iter().filter(|(id, _)| *id != last).collect();
+        }
+        let read = |data| String::from_utf8(data).expect("text");
+        posts.extend(page.into_iter().map(|post| (post.trx.trx_id, read(post.trx.data))));
+    }
+}
+
+/// The status, the code and the line of a refusal.
+fn refusal<T>(answer: Result<T, ApiError>) -> (u16, String, Option<u64>) {
+    let Err(ApiError::Refused { status, code, details, .. }) = answer else {
+        panic!("not refused")
+    };
+    (status, code, details.and_then(|details| details["line"].as_u64()))
+}
+
+#[test]
+fn a_request_is_posted_once_at_whatever_time_it_is_repeated() {
+    run(async {
+        let mut net = peers(2).await;
+        let (producer, api) = (net.api("p1"), net.api("p2"));
+        // The first takes two batches.
+        let cases = [("5", 40, 8000), ("5 --private", 3, 0), ("4", 70, 0), ("1", 3, 0)];
+        let mut groups = Vec::new();
+        for (format, count, padding) in cases {
+            let line = format!("group create --name bulk --consensus bft --block-format {format}");
+            let made = object(&producer, &line);
+            object(&api, &format!("group join {}", text(&made, "seed")));
+            let id = text(&made, "group_id").to_owned();
+            status_when(&api, &id, "it has joined", |status| status["ready"] == true).await;
+            groups.push((id, numbered(count, padding), format.starts_with('5')));
+        }
+        net.stop_node("p1").await;
+        let mut sent = Vec::new();
+        for (group, posts, has_batches) in &groups {
+            let first = api.post_all(group, posts, Some("key")).await.expect("accepted");
+            assert!(
+                !first.replayed && first.trx_ids.iter().all(|id| id.is_reserved() == *has_batches)
+            );
+            sent.push(first.trx_ids);
+        }
+        let repeat = async |api: Api| {
+            for ((group, posts, _), ids) in groups.iter().zip(&sent) {
+                let again = api.post_all(group, posts, Some("key")).await.expect("a repetition");
+                assert_eq!((again.replayed, &again.trx_ids), (true, ids));
+                let changed = [&posts[..posts.len() - 1], &["{}".to_owned()]].concat();
+                for other in [&posts[..1], &changed] {
+                    let refused = refusal(api.post_all(group, other, Some("key")).await);
+                    assert_eq!(refused, (409, "idempotency_key_reused".to_owned(), None));
+                }
+            }
+        };
+        // They wait in the pool of a node that was killed after its answer.
+        net.restart("p2").await;
+        repeat(net.api("p2")).await;
+        net.restart("p1").await;
+        let api = net.api("p2");
+        for ((group, posts, _), ids) in groups.iter().zip(&sent) {
+            let expected = BTreeMap::from_iter(ids.iter().map(TrxId::to_string).zip(posts.clone()));
+            let found = ledger(&api, group).await;
+            assert_eq!((found.len(), BTreeMap::from_iter(found)), (posts.len(), expected));
+        }
+        // In the new format the same lines would be a batch with other ids.
+        object(&net.api("p1"), &format!("group upgrade {}", groups[2].0));
+        status_when(&api, &groups[2].0, "format 5", |status| status["block_format"] == 5).await;
+        repeat(api).await;
+    });
+}
+
+#[test]
+fn one_wrong_line_refuses_the_request_and_a_stream_takes_posts_too() {
+    run(async {
+        let net = peers_with(1, &[("ledger.batch_signatures", "true")]).await;
+        let api = net.api("p1");
+        let group = group_of(&api, "--consensus bft --block-format 5").await;
+        let send = async |path: &str, body: &str| {
+            api.call(Method::POST, &format!("/api/v1/group/{group}/{path}"), body.into(), &[]).await
+        };
+        let deep = format!(r#"{{"a":{}{}}}"#, "[".repeat(128), "]".repeat(128));
+        for wrong in ["[1]", "{\"a\":", "{} {}", &deep] {
+            let refused = refusal(send("posts", &format!("{{}}\r\n\r\n{wrong}\r\n{{}}")).await);
+            assert_eq!(refused, (400, "invalid_body".to_owned(), Some(3)), "{wrong}");
+        }
+        assert_eq!(refusal(send("posts", " \n").await).0, 400);
+        assert_eq!(refusal(send("posts?sender=other", "{}").await).1, "other_sender");
+        let exact = r#"{"n": 12345678901234567890123, "n": 1.0}"#;
+        send("posts", &format!("\u{feff} {exact} \r\n\r\n{{\"n\":2}}")).await.expect("accepted");
+
+        let url = format!("{}/api/v1/group/{group}/app/stream", api.url().replace("http", "ws"));
+        let (mut socket, _) = tokio_tungstenite::connect_async(url).await.expect("a websocket");
+        let cas = |id: u64| json!({ "id": id, "ops": [{ "op": "cas", "map": MAP, "key": "k", "value": "v" }] });
+        let lines = [
+            json!({ "id": 0, "posts": [{ "n": 3 }, { "n": 4 }], "idempotency_key": "key" }),
+            json!({ "id": 1, "posts": [{ "n": 5 }, 6] }),
+            json!({ "id": 2, "posts": [{ "n": 7 }], "wait": "committed" }),
+            cas(3),
+            cas(4),
+        ];
+        socket.send(lines.map(|line| line.to_string()).join("\n").into()).await.expect("sent");
+        let mut answers: Vec<Value> = Vec::new();
+        while answers.len() < 5 {
+            let message = socket.next().await.expect("open").expect("a message");
+            let lines = message.to_text().expect("text").lines();
+            answers.extend(lines.map(|line| serde_json::from_str::<Value>(line).expect("JSON")));
+        }
+        answers.sort_by_key(|answer| answer["id"].as_u64());
+        assert_eq!(answers[0]["trx_ids"].as_array().map(Vec::len), Some(2), "{answers:?}");
+        assert_eq!(answers[1]["error"]["details"]["line"], 2);
+        assert_eq!(answers[2]["error"]["status"], 400);
+        assert_eq!(
+            (&answers[3]["status"], &answers[4]["error"]["status"]),
+            (&json!("Committed"), &json!(412))
+        );
+        let id =
+            |at: usize| TrxId::from_canonical(text(&answers[at], "transaction_id")).expect("an id");
+        assert_eq!(id(3).item(1), id(4), "they share a batch");
+
+        // Each caller of a shared batch gets the id of its own post.
+        let posts = Vec::from_iter((100..164).map(|n| json!({ "n": n })));
+        let ids = join_all(posts.iter().map(|post| api.post_content(&group, post))).await;
+        let found = ledger(&api, &group).await;
+        let texts = Vec::from_iter(found.iter().map(|(_, text)| text.as_str()));
+        assert_eq!(
+            (texts.len(), &texts[..4]),
+            (68, &[exact, r#"{"n":2}"#, r#"{"n":3}"#, r#"{"n":4}"#][..])
+        );
+        for (id, post) in ids.into_iter().zip(&posts) {
+            assert!(found.contains(&(id.expect("accepted"), post.to_string())));
+        }
+    });
+}
+
+#[test]
+fn each_write_has_its_own_outcome_and_a_repetition_adds_nothing() {
+    run(async {
+        let net = peers(1).await;
+        let api = net.api("p1");
+        let line = |op: Value| json!({ "ops": [op] }).to_string();
+        for flags in ["bft --block-format 5", "bft --block-format 5 --private", "bft", "cft"] {
+            let group = group_of(&api, &format!("--consensus {flags}")).await;
+            let (kv, has_batches) = (KvApi::new(api.clone(), Some(&group)), flags.contains('5'));
+            let write = async |lines: &[String], key| kv.write_all(lines, LIMIT, Some(key)).await;
+            let put =
+                |key: &str| line(json!({ "op": "put", "map": MAP, "key": key, "value": "v" }));
+            let add = line(json!({ "op": "add", "map": "public:n", "key": "n", "amount": 5 }));
+            let stale = json!({ "op": "cas", "map": "public:n", "key": "k", "expected": "x", "value": "y" });
+            let lines =
+                [put("a"), line(stale), if flags == "bft" { put("b") } else { add.clone() }];
+            let outline = |answers: Vec<WrittenLine>| {
+                let committed = |it: &WrittenLine| {
+                    it.transaction_id.clone().filter(|_| it.status == Some(TxStatus::Committed))
+                };
+                Vec::from_iter(
+                    answers
+                        .iter()
+                        .map(|it| (committed(it), it.error.as_ref().map(|error| error.status))),
+                )
+            };
+            let first = outline(write(&lines, "first").await.expect("answers"));
+            assert!(
+                matches!(first[..], [(Some(_), None), (None, Some(412)), (Some(_), None)]),
+                "{flags}: {first:?}"
+            );
+            let is_item = |(id, _): &(Option<String>, _)| {
+                id.as_deref().and_then(TrxId::from_canonical).is_some_and(|id| id.is_reserved())
+            };
+            assert_eq!(is_item(&first[0]), has_batches, "{flags}");
+            let get = line(json!({ "op": "get", "map": MAP, "key": "a" }));
+            assert_eq!(
+                refusal(write(&[put("c"), get], "wrong").await),
+                (400, "InvalidInput".to_owned(), Some(2))
+            );
+            let other = outline(
+                write(&[put("c"), lines[1].clone(), lines[2].clone()], "first")
+                    .await
+                    .expect("answers"),
+            );
+            assert_eq!(other[0], (None, Some(409)), "{flags}");
+
+            // With a rule new writes are single trxs, and without it batches again. Repetitions keep their form.
+            let mut adds = 1;
+            if flags == "bft --block-format 5" {
+                object(&api, &format!("kv rules set audit old==null --group {group} --wait"));
+                let second =
+                    outline(write(&[add.clone(), put("d")], "second").await.expect("answers"));
+                assert!(second[0].0.is_some() && !is_item(&second[0]));
+                let path = format!("{}/app/writes?batch=true", kv.root());
+                assert_eq!(
+                    refusal(api.call(Method::POST, &path, add.clone().into(), &[]).await).1,
+                    "NotABatch"
+                );
+                assert_eq!(outline(write(&lines, "first").await.expect("answers")), first);
+                object(&api, &format!("kv rules remove audit --group {group} --wait"));
+                assert_eq!(
+                    outline(write(&[add, put("d")], "second").await.expect("answers")),
+                    second
+                );
+                adds = 2;
+            }
+            let again = write(&lines, "first").await.expect("answers");
+            assert!(again[0].replayed, "{flags}");
+            assert_eq!(outline(again), first, "{flags}");
+            let value =
+                async |map, key| kv.read(map, key, None).await.expect("a read").map(|it| it.body);
+            assert_eq!((value(MAP, "a").await, value(MAP, "c").await), (Some(b"v".to_vec()), None));
+            if flags != "bft" {
+                assert_eq!(
+                    value("public:n", "n").await,
+                    Some((5 * adds).to_string().into_bytes()),
+                    "{flags}"
+                );
+            }
+        }
+    });
+}
