@@ -1,7 +1,8 @@
 //! Frames on a stream between two peers.
 //!
 //! A stream carries frames from the peer that has opened it to the one that has accepted it. In the
-//! other direction goes only one byte, [`READY`], when the acceptor begins to read. The acceptor
+//! other direction goes one byte, [`READY`], when the acceptor begins to read, and then only the
+//! acknowledgements of `links::acks`. The acceptor
 //! drops streams unread when its short queue of new streams is full. Without this byte, the first
 //! batch on such a stream would be lost without an error.
 //!
@@ -36,7 +37,8 @@ pub enum FrameKind {
     Presence = 1,
     /// Asks the receiver for the presence item of its member.
     Ask = 2,
-    /// A message for all admitted peers. Only peers that have sent a proof of the key get it: earlier releases refuse it.
+    /// A message for all admitted peers. Only peers that have sent a proof of the key, or that acknowledge streams, get it:
+    /// earlier releases refuse it.
     Gossip = 3,
 }
 

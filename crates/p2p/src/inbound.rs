@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::io::BufReader;
-use futures::{AsyncRead, AsyncWriteExt as _, StreamExt as _};
+use futures::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, StreamExt as _};
 use libp2p::{PeerId, Stream};
 use libp2p_stream::IncomingStreams;
 use metrics::Counter;
@@ -27,6 +27,7 @@ use crate::budget::{ByteBudget, Purpose, Share};
 use crate::frame::{FrameError, FrameKind, MAX_PAYLOAD, PART, READY, read_head, read_part};
 use crate::limits::{MAX_PEER_INBOUND_KIB, MAX_STREAMS};
 use crate::links::Links;
+use crate::links::acks::{Acknowledging, Arriving};
 use crate::presence::{Additions, MAX_ITEM, Presence};
 use crate::score::PeerFault;
 use crate::spread::{self, Message, Onward};
@@ -184,9 +185,10 @@ impl Budgets {
     }
 }
 
-/// Accepts streams until the network stops.
+/// Accepts the streams of one protocol until the network stops.
 pub async fn accept(
     mut incoming: IncomingStreams,
+    acknowledges: bool,
     shared: Arc<Shared>,
     links: Arc<Links>,
     commands: mpsc::Sender<SwarmCommand>,
@@ -201,6 +203,7 @@ pub async fn accept(
                 peer,
                 room,
                 shared: Arc::clone(&shared),
+                arriving: acknowledges.then(|| links.arriving(peer)),
                 links,
                 commands,
                 received,
@@ -220,6 +223,8 @@ struct InboundReader {
     peer: PeerId,
     room: Arc<Semaphore>,
     shared: Arc<Shared>,
+    /// `None` if the stream is not acknowledged.
+    arriving: Option<Arc<Mutex<Arriving>>>,
     links: Arc<Links>,
     commands: mpsc::Sender<SwarmCommand>,
     /// Counts the bytes of payloads.
@@ -235,6 +240,7 @@ impl InboundReader {
         if stream.write_all(&[READY]).await.is_err() || stream.flush().await.is_err() {
             return;
         }
+        let stream = Acknowledging::new(stream, self.arriving.clone());
         let mut stream = BufReader::with_capacity(64 * 1024, stream);
         loop {
             match self.frame(&mut stream).await {
@@ -249,7 +255,12 @@ impl InboundReader {
         }
     }
 
-    async fn frame(&self, stream: &mut BufReader<Stream>) -> Result<(), FrameError> {
+    async fn frame(&self, stream: &mut (impl AsyncRead + Unpin)) -> Result<(), FrameError> {
+        if let Some(arriving) = &self.arriving {
+            let mut prefix = [0; 2];
+            stream.read_exact(&mut prefix).await?;
+            arriving.lock().begin(Instant::now(), prefix);
+        }
         let head = read_head(stream).await?;
         let limit = match head.kind {
             FrameKind::Packet => MAX_PAYLOAD,
@@ -262,6 +273,7 @@ impl InboundReader {
         }
         let (payload, budget) = self.shared.budgets.receive(stream, head.len, &self.room).await?;
         self.received.increment(payload.len() as u64);
+        self.arriving.iter().for_each(|arriving| arriving.lock().end());
         match head.kind {
             FrameKind::Presence => self.presence(head.group, &payload).await?,
             FrameKind::Ask => {

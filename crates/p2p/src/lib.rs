@@ -21,6 +21,7 @@
 //! | other modules | what they do |
 //! |---|---|
 //! | `transport`, `behaviour`, `frame` | connections, the libp2p protocols, and the frames on a stream |
+//! | `flow` | tells the groups which bytes are under way |
 //! | `relays`, `circuits` | reach nodes that accept no connections |
 //! | `arrivals`, `score`, `refused`, [`budget`], [`limits`] | bound what peers can cost this node |
 //! | `reach`, `expected`, `reports`, [`clocks`] | who can be reached, who is missed, and what peers say of themselves |
@@ -34,6 +35,7 @@ mod circuits;
 pub mod clocks;
 mod door;
 mod expected;
+mod flow;
 mod followers;
 #[doc(hidden)]
 pub mod frame;
@@ -72,9 +74,10 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use book::Book;
 pub use book::{PeerEntry, PeerKind};
+pub use flow::UnderWay;
 use frame::{Frame, FrameKind};
 use inbound::{Budget, Budgets};
-use links::Links;
+use links::{Links, Protocols};
 pub use peers::Added;
 use presence::PresenceTable;
 use reach::Contacts;
@@ -345,7 +348,10 @@ impl Network {
         let mut swarm = swarm::build(keypair, &settings, Arc::clone(&arrivals))?;
         swarm::listen(&mut swarm, &settings, LISTEN_TIMEOUT).await?;
 
-        let stream_protocol = behaviour::protocol(&settings.name, "packets/1");
+        let protocols = Protocols {
+            acknowledged: behaviour::protocol(&settings.name, "packets/2"),
+            plain: behaviour::protocol(&settings.name, "packets/1"),
+        };
         let (commands, receiver) = mpsc::channel(MAX_COMMANDS);
         let budget = ByteBudget::default();
         let shared = Arc::new(Shared {
@@ -363,13 +369,15 @@ impl Network {
             stopped: watch::Sender::new(false),
         });
         let mut control = swarm.behaviour().streams.new_control();
-        let incoming = control
-            .accept(stream_protocol.clone())
-            .map_err(|_| NetworkError::Setup("the stream protocol is taken".to_owned()))?;
-        let links = Arc::new(Links::new(control, stream_protocol, commands.clone(), budget));
-        let accept =
-            inbound::accept(incoming, Arc::clone(&shared), links.clone(), commands.clone());
-        tokio::spawn(accept);
+        let links = Links::new(control.clone(), protocols.clone(), commands.clone(), budget);
+        let links = Arc::new(links);
+        for (protocol, acknowledges) in [(protocols.acknowledged, true), (protocols.plain, false)] {
+            let incoming = control
+                .accept(protocol)
+                .map_err(|_| NetworkError::Setup("the stream protocol is taken".to_owned()))?;
+            let (shared, links) = (Arc::clone(&shared), Arc::clone(&links));
+            tokio::spawn(inbound::accept(incoming, acknowledges, shared, links, commands.clone()));
+        }
 
         let (end, ended) = watch::channel(false);
         let (name, external) = (settings.name.as_str().into(), settings.external.as_slice().into());

@@ -44,7 +44,14 @@ pub const MAX_PEER_INBOUND_KIB: usize = 4 * 1024;
 /// Largest number of open incoming streams of one peer. A further one ends the oldest.
 pub const MAX_STREAMS: usize = 8;
 
-/// Largest sum of the bytes of queued frames, for each lane.
+/// Smallest window of the second lane, in bytes: how much may be written and not acknowledged. It fills a link of
+/// 4 Mbit/s with a round trip of 100 ms.
+pub const MIN_WINDOW: usize = 64 * 1024;
+
+/// Largest such window. It fills 1 Gbit/s with that round trip.
+pub const MAX_WINDOW: usize = 16 * 1024 * 1024;
+
+/// Largest sum of the bytes of the frames in a queue, for each lane.
 pub const MAX_QUEUED_BYTES: [usize; 2] = [8 * 1024 * 1024, 32 * 1024 * 1024];
 
 /// The same for a peer that is not connected. When it returns, it learns from statuses where the

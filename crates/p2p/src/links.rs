@@ -1,30 +1,36 @@
-//! Outgoing frames. Each peer has two lanes, and each lane has a bounded queue and one long-lived
+//! Outgoing frames. Each peer has two lanes, and each lane has bounded queues and one long-lived
 //! stream.
 //!
 //! Small frames (votes, shares) and large ones (fetched blocks) travel on different streams, so
-//! that an epoch never waits behind a download. When a writer gets its turn, it sends everything in
-//! its queue in one write. A full queue drops its oldest frame. The protocols above repeat what is
+//! that an epoch never waits behind a download. The peer acknowledges both ([`acks`]), and the second lane
+//! writes only what its [`window`] allows. A full queue drops its oldest frame. The protocols above repeat what is
 //! important, and the oldest frames are worth least. When the node's budget of bytes is used up, the longest
 //! queue drops its oldest frames, so that a peer that does not read costs the other peers none of theirs.
 
+pub mod acks;
+mod window;
+mod writer;
+
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use futures::{AsyncReadExt as _, AsyncWriteExt as _};
-use libp2p::{PeerId, Stream, StreamProtocol};
+use libp2p::{PeerId, StreamProtocol};
 use libp2p_stream::Control;
-use metrics::Counter;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, watch};
-use tokio::time::timeout;
 
 use crate::budget::{ByteBudget, Purpose, Share};
-use crate::frame::{Frame, FrameKind, READY};
+use crate::flow::UnderWay;
+use crate::frame::{Frame, FrameKind};
 use crate::limits::{
     MAX_LINKS, MAX_QUEUED_AWAY, MAX_QUEUED_BYTES, MAX_QUEUED_FRAMES, MAX_QUEUED_TIME,
 };
 use crate::swarm::SwarmCommand;
+use acks::{Arriving, UNIT};
+use window::Window;
+use writer::LinkWriter;
 
 /// Frames of at most this size, in bytes, use the first lane, except gossip.
 const SMALL: usize = 64 * 1024;
@@ -32,22 +38,28 @@ const SMALL: usize = 64 * 1024;
 /// A member that makes no progress for so long sends its status, and the others repeat what it has
 /// missed. So outdated frames would only make a returning peer handle what is over.
 const OUTDATED: Duration = Duration::from_secs(1);
-/// A writer adds no more frames to a batch that has so many bytes.
-const BATCH: usize = 256 * 1024;
 /// A link is dropped when it has had neither traffic nor a connection for this long.
 const IDLE: Duration = Duration::from_secs(60);
-/// How long a peer may take to accept a stream.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
-/// If a peer does not accept a batch within this time, it counts as disconnected.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-/// A batch is dropped after so many lost streams. On a working connection that is the peer's fault.
-const ATTEMPTS: u32 = 8;
-/// Shortest and longest pause between attempts to reach a peer.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
-/// First pause between attempts to open a stream on a connection. Each pause is twice as long as
-/// the one before. A peer may refuse a stream because others open theirs at the same moment, and
-/// accept it a moment later.
-const REOPEN: Duration = Duration::from_millis(10);
+/// Bytes that have been under way for a shorter time are not reported. No timer is that short.
+const NEGLIGIBLE: Duration = Duration::from_millis(10);
+
+/// The names of the two kinds of stream.
+#[derive(Clone)]
+pub struct Protocols {
+    /// With the additions of [`acks`].
+    pub acknowledged: StreamProtocol,
+    /// Frames alone, as earlier releases speak.
+    pub plain: StreamProtocol,
+}
+
+/// The queues of a link. The first lane has the first, the second lane the others.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Class {
+    Small,
+    Large,
+    /// Gossip can be a flood of trxs, behind which no vote may wait.
+    Gossip,
+}
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum LinkState {
@@ -101,37 +113,95 @@ impl LaneQueue {
         }
     }
 
-    fn pop(&mut self) -> Option<Arc<Queued>> {
-        let (_, frame) = self.frames.pop_front()?;
+    fn pop(&mut self) -> Option<(Instant, Arc<Queued>)> {
+        let (came, frame) = self.frames.pop_front()?;
         self.bytes -= frame.share.bytes();
-        Some(frame)
+        Some((came, frame))
     }
 }
 
-#[derive(Default)]
+/// What has left the queues of a lane and has not arrived.
+struct Sending {
+    /// When the oldest frame of the writer's batch was queued, and how many of its bytes are not written.
+    batch: Option<(Instant, usize)>,
+    window: Window,
+}
+
 struct Lane {
-    queue: Mutex<LaneQueue>,
+    /// Locked before a queue.
+    sending: Mutex<Sending>,
     wake: Notify,
+}
+
+impl Default for Lane {
+    fn default() -> Self {
+        let sending = Sending { batch: None, window: Window::new(Instant::now()) };
+        Self { sending: Mutex::new(sending), wake: Notify::new() }
+    }
 }
 
 /// Drops the oldest frames of the longest queues while the budget is used up. Each queue keeps its newest
 /// frame, and as many bytes as that of a peer that is away.
-fn make_room<'a>(lanes: &(impl Iterator<Item = &'a Lane> + Clone), budget: &ByteBudget) {
+fn make_room<'a>(
+    lanes: &(impl Iterator<Item = &'a Mutex<LaneQueue>> + Clone),
+    budget: &ByteBudget,
+) {
     while budget.is_used_up(Purpose::ToPeers) {
         let sizes = lanes.clone().filter_map(|lane| {
-            let queue = lane.queue.lock();
+            let queue = lane.lock();
             (queue.frames.len() > 1 && queue.bytes > MAX_QUEUED_AWAY).then_some((queue.bytes, lane))
         });
         let Some((_, longest)) = sizes.max_by_key(|(bytes, _)| *bytes) else { return };
-        longest.queue.lock().pop();
+        longest.lock().pop();
         dropped("no_room");
     }
 }
 
 struct Link {
+    /// One for each [`Class`].
+    queues: [Mutex<LaneQueue>; 3],
     lanes: [Lane; 2],
     state: watch::Sender<LinkState>,
     used: Mutex<Instant>,
+    /// Whether the last stream that was opened on the present connection is an acknowledged one.
+    acknowledges: AtomicBool,
+    /// The peer's acknowledged streams to this node.
+    incoming: Mutex<Vec<Weak<Mutex<Arriving>>>>,
+}
+
+impl Link {
+    /// When the oldest frame in the queues of a lane came, and the bytes of all.
+    fn waiting(&self, lane: usize) -> (Option<Instant>, usize) {
+        let queues = if lane == 0 { &self.queues[..1] } else { &self.queues[1..] };
+        queues.iter().map(Mutex::lock).fold((None, 0), |(oldest, bytes), queue| {
+            let first = queue.frames.front().map(|(came, _)| *came);
+            (first.into_iter().chain(oldest).min(), bytes + queue.bytes)
+        })
+    }
+
+    fn under_way(&self, now: Instant) -> UnderWay {
+        let ms = |age: Duration| if age < NEGLIGIBLE { 0 } else { age.as_millis() as u64 };
+        let mut all = UnderWay::default();
+        for arriving in self.incoming.lock().iter().filter_map(Weak::upgrade) {
+            all.arriving_ms = all.arriving_ms.max(ms(arriving.lock().age(now)));
+        }
+        if !self.acknowledges.load(Ordering::Relaxed) {
+            return all;
+        }
+        for (index, lane) in self.lanes.iter().enumerate() {
+            let sending = lane.sending.lock();
+            let (window, (queued, waiting)) = (&sending.window, self.waiting(index));
+            let (batched, unwritten) = sending.batch.unzip();
+            let bytes = waiting + unwritten.unwrap_or(0) + window.unacknowledged();
+            let oldest = [queued, batched, window.oldest()].into_iter().flatten().min();
+            let Some(age) = oldest.map(|at| now.saturating_duration_since(at)) else { continue };
+            if bytes >= UNIT && !window.is_silent(now, age) && ms(age) > 0 {
+                all.sending_ms = all.sending_ms.max(ms(age));
+                all.backlog_ms = all.backlog_ms.max(window.time_for(bytes));
+            }
+        }
+        all
+    }
 }
 
 /// All outgoing links.
@@ -141,7 +211,7 @@ pub struct Links {
     /// The last frame queued. A group sends a packet to its peers one after the other.
     latest: Mutex<Weak<Queued>>,
     control: Control,
-    protocol: StreamProtocol,
+    protocols: Protocols,
     commands: mpsc::Sender<SwarmCommand>,
     runtime: tokio::runtime::Handle,
 }
@@ -150,7 +220,7 @@ impl Links {
     /// Must be called in a runtime, on which the writers then run.
     pub fn new(
         control: Control,
-        protocol: StreamProtocol,
+        protocols: Protocols,
         commands: mpsc::Sender<SwarmCommand>,
         budget: ByteBudget,
     ) -> Self {
@@ -159,7 +229,7 @@ impl Links {
             budget,
             latest: Mutex::default(),
             control,
-            protocol,
+            protocols,
             commands,
             runtime: tokio::runtime::Handle::current(),
         }
@@ -167,24 +237,56 @@ impl Links {
 
     /// Queues a frame. Never blocks.
     pub fn send(&self, peer: PeerId, frame: Frame) {
+        let class = match frame.kind {
+            FrameKind::Gossip => Class::Gossip,
+            _ if frame.len() > SMALL => Class::Large,
+            _ => Class::Small,
+        };
+        self.queue(peer, class, frame);
+    }
+
+    /// Queues a frame with this class, whatever its size.
+    pub fn queue(&self, peer: PeerId, class: Class, frame: Frame) {
         let Some(link) = self.link(peer) else {
             dropped("links");
             return;
         };
         let now = Instant::now();
         *link.used.lock() = now;
-        // Gossip can be a flood of trxs, behind which no vote may wait.
-        let index = usize::from(frame.len() > SMALL || frame.kind == FrameKind::Gossip);
-        let lane = &link.lanes[index];
+        let index = usize::from(class != Class::Small);
         let away = *link.state.borrow() != LinkState::Up;
         let limit = if away { MAX_QUEUED_AWAY } else { MAX_QUEUED_BYTES[index] };
         let frame = self.queued(frame);
-        let gone = lane.queue.lock().push(now, frame, limit, away);
+        let gone = link.queues[class as usize].lock().push(now, frame, limit, away);
         (0..gone).for_each(|_| dropped("queue"));
-        lane.wake.notify_one();
+        link.lanes[index].wake.notify_one();
         if self.budget.is_used_up(Purpose::ToPeers) {
-            make_room(&self.map.lock().values().flat_map(|link| &link.lanes), &self.budget);
+            make_room(&self.map.lock().values().flat_map(|link| &link.queues), &self.budget);
         }
+    }
+
+    /// Whether a peer is known to acknowledge streams. Such a peer also takes gossip by streams.
+    pub fn acknowledges(&self, peer: &PeerId) -> bool {
+        self.map.lock().get(peer).is_some_and(|link| link.acknowledges.load(Ordering::Relaxed))
+    }
+
+    /// Begins the account of an acknowledged stream from a peer. It counts until the caller drops it.
+    pub fn arriving(&self, peer: PeerId) -> Arc<Mutex<Arriving>> {
+        let arriving = Arc::new(Mutex::new(Arriving::new(Instant::now())));
+        if let Some(link) = self.link(peer) {
+            let mut incoming = link.incoming.lock();
+            incoming.retain(|stream| stream.strong_count() > 0);
+            incoming.push(Arc::downgrade(&arriving));
+        }
+        arriving
+    }
+
+    /// The connected peers with bytes under way.
+    pub fn under_way(&self, now: Instant) -> Vec<(PeerId, UnderWay)> {
+        let map = self.map.lock();
+        let up = map.iter().filter(|(_, link)| *link.state.borrow() == LinkState::Up);
+        let all = up.map(|(peer, link)| (*peer, link.under_way(now)));
+        all.filter(|(_, load)| *load != UnderWay::default()).collect()
     }
 
     /// Counts a frame against the budget, unless it is the last one again.
@@ -204,6 +306,8 @@ impl Links {
         let map = self.map.lock();
         if let Some(link) = map.get(&peer) {
             let state = if up { LinkState::Up } else { LinkState::Down };
+            // The peer may return with another release.
+            link.acknowledges.fetch_and(up, Ordering::Relaxed);
             link.state.send_if_modified(|now| std::mem::replace(now, state) != state);
         } else if up {
             drop(map);
@@ -218,8 +322,8 @@ impl Links {
         let now = Instant::now();
         let mut queued = 0;
         self.map.lock().retain(|_, link| {
-            link.lanes.iter().for_each(|lane| lane.queue.lock().expire(now));
-            let bytes: usize = link.lanes.iter().map(|lane| lane.queue.lock().bytes).sum();
+            link.queues.iter().for_each(|queue| queue.lock().expire(now));
+            let bytes: usize = link.queues.iter().map(|queue| queue.lock().bytes).sum();
             queued += bytes;
             let idle = now.saturating_duration_since(*link.used.lock()) > IDLE;
             let keep = *link.state.borrow() == LinkState::Up || !idle;
@@ -247,9 +351,12 @@ impl Links {
             return None;
         }
         let link = Arc::new(Link {
+            queues: Default::default(),
             lanes: Default::default(),
             state: watch::Sender::new(LinkState::Down),
             used: Mutex::new(Instant::now()),
+            acknowledges: AtomicBool::new(false),
+            incoming: Mutex::default(),
         });
         for index in 0..link.lanes.len() {
             let writer = LinkWriter {
@@ -257,7 +364,7 @@ impl Links {
                 link: Arc::clone(&link),
                 index,
                 control: self.control.clone(),
-                protocol: self.protocol.clone(),
+                protocols: self.protocols.clone(),
                 commands: self.commands.clone(),
                 share: self.budget.share(Purpose::ToPeers),
                 batches: metrics::counter!("rex_success_total"),
@@ -272,129 +379,6 @@ impl Links {
 
 fn dropped(why: &'static str) {
     metrics::counter!("quorate_frames_dropped_total", "reason" => why).increment(1);
-}
-
-struct LinkWriter {
-    peer: PeerId,
-    link: Arc<Link>,
-    index: usize,
-    control: Control,
-    protocol: StreamProtocol,
-    commands: mpsc::Sender<SwarmCommand>,
-    /// Counts the batch against the budget.
-    share: Share,
-    /// Counts written batches.
-    batches: Counter,
-    /// Counts the bytes of written batches.
-    bytes: Counter,
-}
-
-impl LinkWriter {
-    async fn run(mut self) {
-        let mut state = self.link.state.subscribe();
-        let mut stream = None;
-        let mut batch = Vec::new();
-        let mut pause = BACKOFF.0;
-        let mut dialed: Option<Instant> = None;
-        let mut attempts = 0;
-        let mut filled = Instant::now();
-        loop {
-            if *state.borrow_and_update() == LinkState::Closed {
-                return;
-            }
-            if !batch.is_empty() && filled.elapsed() > MAX_QUEUED_TIME {
-                dropped("queue");
-                batch.clear();
-            }
-            if batch.is_empty() {
-                attempts = 0;
-                batch.shrink_to(BATCH);
-                let has_frames = self.fill(&mut batch);
-                self.share.resize(batch.len());
-                filled = Instant::now();
-                if !has_frames {
-                    tokio::select! {
-                        () = self.link.lanes[self.index].wake.notified() => {}
-                        _ = state.changed() => {}
-                    }
-                    continue;
-                }
-            }
-            if *state.borrow() == LinkState::Down {
-                stream = None;
-                // This pause also follows a connection that ended at once, so that a peer that
-                // always hangs up is not dialed again and again.
-                let left = dialed.map_or(Duration::ZERO, |at| pause.saturating_sub(at.elapsed()));
-                if !left.is_zero() {
-                    let _ = timeout(left, state.changed()).await;
-                    continue;
-                }
-                pause = dialed.map_or(BACKOFF.0, |_| (pause * 2).min(BACKOFF.1));
-                dialed = Some(Instant::now());
-                // A full command queue only delays the next attempt.
-                let _ = self.commands.try_send(SwarmCommand::Connect(self.peer));
-                continue;
-            }
-            match self.write(&mut stream, &batch).await {
-                Ok(()) => {
-                    self.batches.increment(1);
-                    self.bytes.increment(batch.len() as u64);
-                    batch.clear();
-                    dialed = None;
-                }
-                Err(error) => {
-                    tracing::debug!(peer = %self.peer, lane = self.index, error, "stream lost");
-                    metrics::counter!("rex_failed_total").increment(1);
-                    stream = None;
-                    attempts += 1;
-                    if attempts >= ATTEMPTS {
-                        dropped("stream");
-                        batch.clear();
-                    }
-                    // The old stream may have ended because the peer was restarted, or because it
-                    // belonged to one of two connections that were opened at the same time. So the
-                    // first new attempt follows at once.
-                    if let Some(doublings) = attempts.checked_sub(2) {
-                        let _ = timeout(REOPEN * 2_u32.pow(doublings), state.changed()).await;
-                    }
-                }
-            }
-        }
-    }
-
-    /// Moves queued frames into the batch. Returns `false` if there are none.
-    fn fill(&self, batch: &mut Vec<u8>) -> bool {
-        let mut queue = self.link.lanes[self.index].queue.lock();
-        while batch.len() < BATCH {
-            let Some(queued) = queue.pop() else { break };
-            queued.frame.encode(batch);
-        }
-        !batch.is_empty()
-    }
-
-    async fn write(&mut self, stream: &mut Option<Stream>, batch: &[u8]) -> Result<(), String> {
-        if stream.is_none() {
-            let opened = timeout(OPEN_TIMEOUT, self.open()).await;
-            *stream = Some(opened.map_err(|_| "open: timeout".to_owned())??);
-        }
-        let open = stream.as_mut().expect("just opened");
-        let write = async {
-            open.write_all(batch).await?;
-            open.flush().await
-        };
-        timeout(WRITE_TIMEOUT, write)
-            .await
-            .map_err(|_| "write: timeout".to_owned())?
-            .map_err(|error| error.to_string())
-    }
-
-    async fn open(&mut self) -> Result<Stream, String> {
-        let open = self.control.open_stream(self.peer, self.protocol.clone());
-        let mut stream = open.await.map_err(|error| error.to_string())?;
-        let mut ready = [0];
-        stream.read_exact(&mut ready).await.map_err(|error| format!("open: {error}"))?;
-        if ready[0] == READY { Ok(stream) } else { Err("open: not ready".to_owned()) }
-    }
 }
 
 #[cfg(test)]
@@ -414,7 +398,7 @@ mod tests {
     }
 
     fn left(mut queue: LaneQueue) -> Vec<u8> {
-        std::iter::from_fn(|| queue.pop()).map(|queued| queued.frame.payload[0]).collect()
+        std::iter::from_fn(|| queue.pop()).map(|(_, queued)| queued.frame.payload[0]).collect()
     }
 
     #[test]
@@ -454,7 +438,9 @@ mod tests {
         let _clients = budget.forced(Purpose::Answers, MAX_BUFFERED_BYTES);
         let control = libp2p_stream::Behaviour::new().new_control();
         // The test never yields, so no writer empties a queue.
-        let links = Links::new(control, StreamProtocol::new("/test"), commands, budget.clone());
+        let protocols =
+            Protocols { acknowledged: StreamProtocol::new("/2"), plain: StreamProtocol::new("/1") };
+        let links = Links::new(control, protocols, commands, budget.clone());
         let peers = [(); 3].map(|()| PeerId::random());
         let proposal = plain(0, MIB);
         for peer in peers {
@@ -467,8 +453,7 @@ mod tests {
             links.send(peers[1 + usize::from(byte) % 2], plain(byte, MIB));
         }
         assert!(budget.used(Purpose::ToPeers) <= RESERVE_OF_PEERS);
-        let queued =
-            |peer| left(std::mem::take(&mut *links.map.lock()[&peer].lanes[1].queue.lock()));
+        let queued = |peer| left(std::mem::take(&mut *links.map.lock()[&peer].queues[1].lock()));
         let [short, long, _] = peers.map(queued);
         assert_eq!(short, [0, 1]);
         assert!(long[0] > 2 && long.ends_with(&[38]), "{long:?}");

@@ -11,6 +11,9 @@
 //! A node checks a message, and then passes it on to those of its admitted peers that are not listed. So it travels
 //! once in a group whose members are all connected. A node with another audience than the publisher passes nothing on:
 //! it may not know yet of the removal that the message, a block, contains or follows.
+//!
+//! A group that anybody may join sends only its trxs this way, for the sake of flow control. Such a group can be large,
+//! so they go only to the producers.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -22,6 +25,7 @@ use quorate_ledger::ids::GroupId;
 
 use crate::Shared;
 use crate::behaviour::MAX_GOSSIP;
+use crate::expected::Expected;
 use crate::frame::{Frame, FrameKind};
 use crate::limits::{MAX_REACHED, MAX_SEEN};
 use crate::links::Links;
@@ -105,20 +109,42 @@ impl<C: AsRef<[u8]>> Message<C> {
         let parts: [&[u8]; 5] =
             [&self.audience, &count, marks.as_flattened(), &kind, self.content.as_ref()];
         let payload: Arc<[u8]> = parts.concat().into();
+        let is_guarded = shared.groups.read().get(&self.group)?.door.is_guarded();
         for peer in peers {
-            let payload = Arc::clone(&payload);
-            links.send(peer, Frame { kind: FrameKind::Gossip, group: self.group, payload });
+            let (kind, payload) = if is_guarded || links.acknowledges(&peer) {
+                (FrameKind::Gossip, Arc::clone(&payload))
+            } else {
+                (FrameKind::Packet, self.content.as_ref().into())
+            };
+            links.send(peer, Frame { kind, group: self.group, payload });
         }
         Some(payload.len())
     }
 
+    /// Sends a message of this node, unless it has just had the content.
+    fn publish(&self, shared: &Shared, links: &Links) {
+        if !self.is_new(shared) {
+            return;
+        }
+        match self.send(shared, links) {
+            Some(bytes) => {
+                metrics::counter!("pubsub_success_total").increment(1);
+                metrics::counter!("pubsub_out_bytes_total").increment(bytes as u64);
+            }
+            None => metrics::counter!("pubsub_failed_total").increment(1),
+        }
+    }
+
     fn unreached(&self, shared: &Shared) -> Vec<PeerId> {
-        let groups = shared.groups.read();
-        let alike = groups
-            .get(&self.group)
-            .filter(|member| member.door.is_guarded() && member.door.rule.tag == self.audience);
-        let peers = alike.into_iter().flat_map(|member| &member.peers);
-        peers.filter(|peer| !self.reached.contains(&mark(peer))).copied().collect()
+        let mut peers = match shared.groups.read().get(&self.group) {
+            Some(member) if member.door.rule.tag != self.audience => return Vec::new(),
+            Some(member) if member.door.is_guarded() => Some(Vec::from_iter(member.peers.clone())),
+            _ => None,
+        };
+        if peers.is_none() && self.kind == FrameKind::Packet {
+            peers = connected_producers(shared, self.group).map(|(peers, _)| peers);
+        }
+        peers.into_iter().flatten().filter(|peer| !self.reached.contains(&mark(peer))).collect()
     }
 
     /// Whether this node has not had the content lately.
@@ -138,6 +164,41 @@ impl<C: AsRef<[u8]>> Message<C> {
     }
 }
 
+/// The connected peers that are producers, and whether they or this node include a correct one.
+fn connected_producers(shared: &Shared, group: GroupId) -> Option<(Vec<PeerId>, bool)> {
+    let producers = match shared.expected.lock().get(&group)? {
+        Expected::AllBut(_, producers) => Arc::clone(producers),
+        Expected::At(_) => return None,
+    };
+    let groups = shared.groups.read();
+    let local = groups.get(&group)?;
+    let peers = producers.iter().filter_map(|key| Some(local.table.get(key)?.peer));
+    let peers = BTreeSet::from_iter(peers.filter(|peer| local.peers.contains(peer)));
+    let has_correct = peers.len() + usize::from(producers.contains(&local.key))
+        > producers.len().saturating_sub(1) / 3;
+    Some((Vec::from_iter(peers), has_correct))
+}
+
+/// Publishes a packet of this node, `local`, to the producers of a group that anybody may join. Returns false, and does
+/// nothing, unless the connected ones all acknowledge streams and one of them is sure to pass it on.
+pub(crate) fn publish_to_producers(
+    (shared, links): (&Shared, &Links),
+    local: &PeerId,
+    group: GroupId,
+    content: &[u8],
+) -> bool {
+    let open =
+        |member: &crate::LocalMember| (!member.door.is_guarded()).then_some(member.door.rule.tag);
+    let Some(audience) = shared.groups.read().get(&group).and_then(open) else { return false };
+    let Some((peers, true)) = connected_producers(shared, group) else { return false };
+    if peers.is_empty() || !peers.iter().all(|peer| links.acknowledges(peer)) {
+        return false;
+    }
+    let (reached, kind) = ([mark(local)].into(), FrameKind::Packet);
+    Message { group, audience, reached, kind, content }.publish(shared, links);
+    true
+}
+
 /// Publishes a content of this node, `local`. Returns false if the group's audience is not limited, and does nothing then.
 pub(crate) fn publish(
     (shared, links): (&Shared, &Links),
@@ -149,15 +210,7 @@ pub(crate) fn publish(
     let guarded =
         |member: &crate::LocalMember| member.door.is_guarded().then_some(member.door.rule.tag);
     let Some(audience) = shared.groups.read().get(&group).and_then(guarded) else { return false };
-    let message = Message { group, audience, reached: [mark(local)].into(), kind, content };
-    if message.is_new(shared) {
-        match message.send(shared, links) {
-            Some(bytes) => {
-                metrics::counter!("pubsub_success_total").increment(1);
-                metrics::counter!("pubsub_out_bytes_total").increment(bytes as u64);
-            }
-            None => metrics::counter!("pubsub_failed_total").increment(1),
-        }
-    }
+    Message { group, audience, reached: [mark(local)].into(), kind, content }
+        .publish(shared, links);
     true
 }

@@ -1,4 +1,5 @@
 mod audience;
+mod flow;
 mod relays;
 mod returning;
 
