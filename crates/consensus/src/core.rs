@@ -708,6 +708,17 @@ pub trait Message: Clone + std::fmt::Debug + Send + 'static {
         None
     }
 
+    /// The epoch for which it proposes a [fresh batch](Self::fresh_batch).
+    fn fresh_epoch(&self) -> Option<Epoch> {
+        None
+    }
+
+    /// Whether it only asks for a decision or a value. The core repeats such a question, so the replica may drop it
+    /// while the data are on their way.
+    fn asks_for_decision(&self) -> bool {
+        false
+    }
+
     /// The same message with another [fresh batch](Self::fresh_batch). `None` if it has none, or if
     /// `batch` is too large.
     fn with_batch(&self, _batch: Vec<u8>) -> Option<Self> {

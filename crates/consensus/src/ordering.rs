@@ -201,6 +201,20 @@ impl Message for OrderingMessage {
         }
     }
 
+    fn fresh_epoch(&self) -> Option<Epoch> {
+        match self {
+            Self::HoneyBadger(message) => message.fresh_epoch(),
+            Self::ModSmart(message) => message.fresh_epoch(),
+        }
+    }
+
+    fn asks_for_decision(&self) -> bool {
+        match self {
+            Self::HoneyBadger(message) => message.asks_for_decision(),
+            Self::ModSmart(message) => message.asks_for_decision(),
+        }
+    }
+
     fn fresh_batch(&self) -> Option<&[u8]> {
         match self {
             Self::HoneyBadger(message) => message.fresh_batch(),

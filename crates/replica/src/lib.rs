@@ -7,6 +7,7 @@
 //! | [`parallel`] | the member of a parallel chain, which follows a main group |
 //! | [`api`], [`kv`] | the types that their interfaces share, and those of key-value requests |
 //! | [`executor`] | deterministic rules: which trxs of a decision are good, their order, what they write |
+//! | [`link`] | what the network tells a member about the bytes that are under way |
 //! | [`machine`] | what the driver needs from a member |
 //! | [`driver`] | the loop that node and simulator share: step, persist, release |
 //! | [`incident`] | records the turns of a driver, and runs them again |
@@ -20,6 +21,7 @@ mod fields;
 pub mod incident;
 pub mod kv;
 pub mod limits;
+pub mod link;
 pub mod machine;
 mod packing;
 pub mod parallel;

@@ -266,6 +266,23 @@ pub const LAGS_PER_EPOCH: u64 = 12;
 /// LAG-1: longest delay of the timers, in milliseconds. A faulty leader that floods the others stays no longer.
 pub const MAX_LAG_GRACE_MS: u64 = 15_000;
 
+/// A link is late when a packet has been on it for so many milliseconds: half of a leader's shortest timeout.
+pub const LATE_MS: u64 = 250;
+
+/// For how many milliseconds timers still wait after a link was late. The epoch needs four more messages in a row.
+pub const AFTER_LATE_MS: u64 = 1_000;
+
+/// FLW-7: longest delay of a timer by late links, in milliseconds. A faulty leader that trickles bytes stays no longer.
+/// It is the time for a full block at 0.5 Mbit/s.
+pub const MAX_FLOW_WAIT_MS: u64 = 15_000;
+
+/// CMP-4: how long a proposal waits for the packets of a few peers other than the leader, in milliseconds. They may be
+/// faulty, or the leader's link may be the faster way.
+pub const STRANGER_WAIT_MS: u64 = 1_000;
+
+/// CMP-4: by how many milliseconds the age of a packet may be too low. The sender's disk and its batches add to it.
+pub const OVERTAKEN_MS: u64 = 200;
+
 /// Shortest time between two answers to the statuses of one member.
 pub const STATUS_ANSWER_MS: u64 = 500;
 

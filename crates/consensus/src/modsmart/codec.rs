@@ -283,6 +283,14 @@ impl Message for ModSmartMessage {
         Some(Self { epoch: self.epoch, body: Body::Propose { regency, value } })
     }
 
+    fn fresh_epoch(&self) -> Option<Epoch> {
+        self.fresh_batch().and(Some(self.epoch))
+    }
+
+    fn asks_for_decision(&self) -> bool {
+        matches!(self.body, Body::Ask { .. })
+    }
+
     fn fresh_batch(&self) -> Option<&[u8]> {
         match &self.body {
             Body::Propose { regency, value } if value.origin() == *regency => Some(value.batch()),

@@ -28,10 +28,12 @@ use std::sync::Arc;
 
 use libp2p::PeerId;
 use quorate_ledger::ids::{BlockId, GroupId};
-use quorate_p2p::Network;
+use quorate_p2p::{Network, UnderWay};
 use quorate_replica::api::{Address, PeerRef, QueryError, Ticket};
 use quorate_replica::blocks::api::CommandError;
+use quorate_replica::blocks::wire::holds_trxs;
 use quorate_replica::kv::Code;
+use quorate_replica::link::LinkLoad;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 
@@ -158,10 +160,23 @@ fn send(network: &Network, group: GroupId, to: &Address, packet: Arc<[u8]>) {
     match to {
         Address::Member(member) => network.send_to_member(group, member, packet),
         Address::Peer(peer) => network.send_to_peer(group, &peer.0, packet),
+        Address::Everybody if holds_trxs(&packet) => network.gossip_to_producers(group, packet),
         Address::Everybody => network.gossip(group, packet),
         Address::Followers => network.send_to_followers(group, packet),
         Address::Somebody => network.send_to_somebody(group, packet),
     }
+}
+
+/// The links of a group on which bytes are under way.
+fn link_loads(network: &Network, group: GroupId) -> Vec<LinkLoad> {
+    let load = |(peer, member, UnderWay { sending_ms, backlog_ms, arriving_ms })| LinkLoad {
+        peer: peer_ref(peer),
+        member,
+        sending_ms,
+        backlog_ms,
+        arriving_ms,
+    };
+    network.under_way(group).into_iter().map(load).collect()
 }
 
 /// Logs that a driver has stalled, or writes again.

@@ -90,6 +90,8 @@ pub enum Input<M> {
     /// Packets wait so many milliseconds on this node before they reach a turn, because its processors are
     /// busy. The value holds until the next such input.
     Lag(u64),
+    /// The links on which bytes are under way. It is the first input of a turn, and holds for that turn.
+    Links(Vec<crate::link::LinkLoad>),
 }
 
 impl<M> Input<M> {

@@ -233,6 +233,18 @@ impl Catchup {
         into.add("records_of_peers", self.records.len(), MAX_CLAIMS);
     }
 
+    /// Whether a fetch is in progress.
+    #[must_use]
+    pub const fn awaits_answer(&self) -> bool {
+        self.fetch.is_some()
+    }
+
+    /// Whether a peer claims a later block than this.
+    #[must_use]
+    pub fn claims_above(&self, id: BlockId) -> bool {
+        self.claims.values().any(|claim| *claim > id)
+    }
+
     /// Whether blocks are known to be missing.
     #[must_use]
     pub fn syncing(&self) -> bool {

@@ -5,6 +5,7 @@
 //! | CMP-1 | From block format 4 on, a leader sends a new proposal of at least [`COMPACT_BYTES`] with id and hash in place of each trx. When it repeats a proposal, it sends it whole. |
 //! | CMP-2 | A member fills in the trxs from its pool. Its core gets only the whole proposal, so votes and journal never depend on a pool. |
 //! | CMP-3 | If gossip has not brought all trxs after [`COMPACT_WAIT_MS`], the member asks the leader for the others, once. The leader answers each member once for each proposal. |
+//! | CMP-4 | The question waits while packets arrive that were sent before the proposal. If a trx is still on the leader's own link to the member, the answer has no trxs and does not count, and the member waits and asks anew. |
 //!
 //! A lost question or answer has the effect of a lost proposal (STA-1, FWD-1).
 
@@ -18,10 +19,11 @@ use quorate_consensus::limits::MAX_PROPOSAL;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::codec::{Canonical as _, CodecError, Reader, Writer};
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::ids::{Epoch, TrxId};
 use quorate_ledger::trx::MAX_TRX;
 use uuid::Uuid;
 
+use crate::blocks::flow::Flow;
 use crate::blocks::pool::Pool;
 use crate::executor::CheckedTrx;
 use crate::executor::proposal::{Entropy, Proposal, entropy};
@@ -176,6 +178,7 @@ impl<M: Message> CompactProposals<M> {
         now: Time,
         from: NodeIndex,
         message: CompactMessage<M>,
+        is_under_way: impl Fn(&CheckedTrx) -> bool,
     ) -> Option<CompactMessage<M>> {
         match message {
             CompactMessage::Proposal { shell, time_ns, names } => {
@@ -199,9 +202,18 @@ impl<M: Message> CompactProposals<M> {
                     self.sent.iter_mut().rev().filter(|sent| !sent.answered.contains(&from));
                 let sent =
                     open.find(|sent| sent.trxs.iter().any(|trx| leaves.contains(&trx.leaf)))?;
-                sent.answered.insert(from);
                 let asked = sent.trxs.iter().filter(|trx| leaves.contains(&trx.leaf));
+                if asked.clone().any(is_under_way) {
+                    return Some(CompactMessage::Trxs(BTreeMap::new()));
+                }
+                sent.answered.insert(from);
                 Some(CompactMessage::Trxs(asked.map(|trx| (trx.leaf, trx.bytes.clone())).collect()))
+            }
+            CompactMessage::Trxs(trxs) if trxs.is_empty() => {
+                for held in self.partial.iter_mut().filter(|held| held.from == from) {
+                    held.ask_at.get_or_insert(now.after(COMPACT_WAIT_MS));
+                }
+                None
             }
             CompactMessage::Trxs(trxs) => {
                 self.partial
@@ -227,19 +239,35 @@ impl<M: Message> CompactProposals<M> {
         self.partial.extract_if(.., |held| held.missing.is_empty()).filter_map(whole).collect()
     }
 
-    /// CMP-3: the questions that are due, each with its receiver.
-    pub(crate) fn questions(&mut self, now: Time) -> Vec<(NodeIndex, CompactMessage<M>)> {
+    /// Drops the proposals of earlier epochs. Their trxs have left the pool, and nobody needs them.
+    pub(crate) fn forget_before(&mut self, epoch: Epoch) {
+        self.partial.retain(|held| held.shell.fresh_epoch().is_none_or(|of| of >= epoch));
+    }
+
+    /// Whether a proposal of this member lacks trxs.
+    pub(crate) fn lacks_trxs_of(&self, leader: NodeIndex) -> bool {
+        self.partial.iter().any(|held| held.from == leader)
+    }
+
+    /// CMP-3, CMP-4: the questions that are due, each with its receiver.
+    pub(crate) fn questions(
+        &mut self,
+        now: Time,
+        flow: &Flow,
+    ) -> Vec<(NodeIndex, CompactMessage<M>)> {
         let question = |held: &mut PartialProposal<M>| {
-            held.ask_at.take_if(|at| *at <= now)?;
+            let waited_ms = now.0.checked_sub(held.ask_at?.0)? + COMPACT_WAIT_MS;
+            held.ask_at.take_if(|_| !flow.brings_older(held.from, waited_ms))?;
             let leaves = held.missing.iter().map(|(_, (_, leaf))| *leaf).collect();
             Some((held.from, CompactMessage::Missing(leaves)))
         };
         self.partial.iter_mut().filter_map(question).collect()
     }
 
-    /// When the next question is due.
-    pub(crate) fn wake(&self) -> Option<Time> {
-        self.partial.iter().filter_map(|held| held.ask_at).min()
+    /// When the next question is due. One that waits for the links is looked at again after another pause.
+    pub(crate) fn wake(&self, now: Time) -> Option<Time> {
+        let next = |at| if at > now { at } else { now.after(COMPACT_WAIT_MS) };
+        self.partial.iter().filter_map(|held| held.ask_at).map(next).min()
     }
 
     pub(crate) fn footprint(&self, members: usize, into: &mut Footprint) {

@@ -10,6 +10,7 @@
 //! | [`pool`] | trxs waiting to be ordered; the outbox of own trxs |
 //! | [`dropped`] | own trxs that have left the pool without a block, with the reasons |
 //! | [`compact`] | proposals that name their trxs by hash |
+//! | `flow` | what waits while bytes are under way |
 //! | [`block_maker`] | decision to block, votes to certificate |
 //! | [`change`] | consensus change: owner's and participants' side, key generation |
 //! | [`govern`] | what an owner asks for, and the acts of its proposal |
@@ -26,6 +27,7 @@ pub mod change;
 pub mod compact;
 mod download;
 pub mod dropped;
+mod flow;
 pub mod govern;
 pub mod history;
 mod machine;

@@ -498,6 +498,32 @@ impl Pool {
         Some(Due::Resend(entry.trx.clone(), way))
     }
 
+    /// FLW-1: puts off the repetitions that are due, of own trxs that have waited for less than `younger_ms`.
+    pub fn postpone(&mut self, now: Time, younger_ms: u64) {
+        let due: Vec<_> = self.timers.iter().take_while(|(at, _)| *at <= now).copied().collect();
+        for (time, id) in due {
+            let entry = self.entries.get_mut(&id).expect("a timer belongs to an entry");
+            // A restored trx has yet to be sent for the first time.
+            if let TrxOrigin::Own { came, way, repeats, .. } = entry.kind
+                && (way, repeats) != (SendRoute::Gossip, 0)
+                && now < came.at.after(younger_ms)
+            {
+                entry.timer = now.after(RESEND_MS);
+                self.timers.remove(&(time, id));
+                self.timers.insert((entry.timer, id));
+            }
+        }
+    }
+
+    /// When this node accepted a trx, if it is an own one.
+    #[must_use]
+    pub fn accepted_at(&self, id: &TrxId) -> Option<Time> {
+        match self.entries.get(id)?.kind {
+            TrxOrigin::Own { came, .. } => Some(came.at),
+            TrxOrigin::Gossiped => None,
+        }
+    }
+
     /// Called when a peer connects: own trxs that would wait longer than the first pause are sent again after
     /// that pause, because earlier transmissions may have reached no node.
     pub fn hurry(&mut self, now: Time) {

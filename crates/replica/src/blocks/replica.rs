@@ -246,6 +246,12 @@ impl<C: Core> Replica<C> {
         self.backlog_of(&Sender::Key(self.config.member.public()))
     }
 
+    /// Whether this member has had an [`Input::Links`]. The first one switches flow control on, also without a load.
+    #[must_use]
+    pub const fn knows_links(&self) -> bool {
+        self.ordering.flow.is_known()
+    }
+
     /// Whether this member keeps gossiped trxs: it is a producer, and its pool has room for more or can make some (SHR-2).
     #[must_use]
     pub fn keeps_gossip(&self) -> bool {
@@ -311,6 +317,7 @@ impl<C: Core> Replica<C> {
         let mut out = Step::new();
         self.ledger.begin_turn();
         self.pool.begin_turn();
+        self.ordering.flow.begin_turn();
         self.ledger.update_missing_ids(journal);
         self.now = env.now;
         self.fill_history(env, journal, &mut out);
@@ -332,6 +339,10 @@ impl<C: Core> Replica<C> {
                     out.output(Output::Reply(ticket, reply));
                 }
                 Input::Connected(peer) => self.connected(&peer, &mut out),
+                Input::Links(links) => {
+                    let view = self.ledger.chain().map(|chain| &**chain.view());
+                    self.ordering.note_links(env.now, view, links);
+                }
                 Input::Wake => {}
                 Input::Lag(ms) => self.ordering.note_lag(ms),
             }
@@ -499,8 +510,11 @@ impl<C: Core> Replica<C> {
         // A download that ends or fails lets the next line ask for blocks in the same turn.
         self.fetch_state(env, out);
         // The head moves no more, so this node asks for no block that it has.
-        if self.lacks_key().is_none() {
-            self.sync.fetch_blocks(env.now, self.ledger.head_id(), out);
+        if self.lacks_key().is_none()
+            && self.fetch_waits_until() <= env.now
+            && let Some(asked) = self.sync.fetch_blocks(env.now, self.ledger.head_id(), out)
+        {
+            self.ordering.flow.note_fetch(env.now, asked);
         }
         // That head, or the state above, may have named a key that this node lacks.
         self.fetch_keys(env, out);
@@ -534,7 +548,9 @@ impl<C: Core> Replica<C> {
             self.door.outside.wake(),
             self.pool.gossip_due(),
             self.keeper.wake(),
-            self.sync.wake(self.now).filter(|_| self.lacks_key().is_none()),
+            self.sync
+                .wake(self.now, self.fetch_waits_until())
+                .filter(|_| self.lacks_key().is_none()),
             self.ordering.wake(self.now, &self.pool, self.backlog()),
             // A handover that is overdue waits for another event, not for a time.
             self.handover_due().filter(|at| *at > self.now),

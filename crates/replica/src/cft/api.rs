@@ -116,6 +116,8 @@ pub enum Input {
     Encoded(Encoded),
     /// The result of an [`Output::Examine`].
     Examined(Examined),
+    /// The links on which bytes are under way. It is the first input of a turn, and holds for that turn.
+    Links(Vec<crate::link::LinkLoad>),
 }
 
 /// A command of a caller. If only the leader can carry it out, other nodes forward it.

@@ -140,18 +140,22 @@ impl Forwards {
         Some(forward)
     }
 
-    /// Returns refusals for the commands whose time is over.
-    pub fn expire(&mut self, now: Time) -> Vec<(Ticket, Error)> {
+    /// Returns refusals for the commands whose time is over. Marks those without an answer to be sent again, unless
+    /// the link to the leader `is_late`.
+    pub fn expire(&mut self, now: Time, is_late: bool) -> Vec<(Ticket, Error)> {
         let mut refused = Vec::new();
         while let Some((at, id)) = self.due.first().copied().filter(|(at, _)| *at <= now) {
             self.due.remove(&(at, id));
             let Some(forward) = self.waiting.get_mut(&id) else { continue };
             forward.due = None;
             if now < forward.deadline {
-                let deadline = forward.deadline;
-                forward.due = Some(deadline);
-                self.due.insert((deadline, id));
-                refused.extend(self.retry(id));
+                let again = if is_late { now.after(FORWARD_RETRY_MS) } else { forward.deadline };
+                let due = again.min(forward.deadline);
+                forward.due = Some(due);
+                self.due.insert((due, id));
+                if !is_late {
+                    refused.extend(self.retry(id));
+                }
                 continue;
             }
             let error = if forward.attempts == 0 {

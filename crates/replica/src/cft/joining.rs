@@ -123,7 +123,7 @@ impl<K: Keys> Joining<K> {
                     outputs.push(Output::Reply(ticket, Err(error)));
                 }
                 Input::Connected(_) => self.ask_at = env.now,
-                Input::Wake | Input::Encoded(_) | Input::Examined(_) => {}
+                Input::Wake | Input::Links(_) | Input::Encoded(_) | Input::Examined(_) => {}
                 Input::Packet(peer, packet) if self.stopped.is_none() => {
                     match self.packet(peer, packet, outputs) {
                         Ok(Progress::Waits) => {}

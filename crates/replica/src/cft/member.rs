@@ -25,6 +25,7 @@ mod behind;
 mod commands;
 mod entries;
 mod examined;
+mod flow;
 mod introductions;
 mod joiners;
 mod keyed;
@@ -63,6 +64,7 @@ use super::nodes::digest;
 use super::waits::{Origin, PendingAnswer, Waiter, Waits};
 use super::wire::Packet;
 use crate::kv::{Code, Error};
+use crate::link::LinkLoad;
 use address::AddressReport;
 use applicants::Applicants;
 use behind::Behind;
@@ -125,6 +127,9 @@ pub struct Member<K> {
     probe: NewEntry,
     #[unsaved]
     effort: Effort,
+    /// The links with a load in this turn.
+    #[unsaved]
+    links: Vec<LinkLoad>,
 }
 
 impl<K: Keys> Member<K> {
@@ -133,6 +138,7 @@ impl<K: Keys> Member<K> {
         self.ages.note(env.now, self.raft.commit_idx());
         self.now = env.now;
         self.log.begin_turn();
+        self.links.clear();
         self.effort = Effort::default();
         let was_stopped = self.stopped.is_some();
         for input in inputs {
@@ -146,6 +152,7 @@ impl<K: Keys> Member<K> {
                     self.command(env, Origin::Local(ticket), command);
                 }
                 Input::Connected(peer) => self.connected(&peer),
+                Input::Links(links) => self.links = links,
                 Input::Wake => {}
                 Input::Encoded(encoded) => self.encoded(encoded),
                 Input::Examined(examined) => self.examined(examined),
@@ -193,7 +200,7 @@ impl<K: Keys> Member<K> {
             let status = self.status(waiter.tx);
             self.answer_waiter(waiter, status);
         }
-        for (ticket, error) in self.forwards.expire(env.now) {
+        for (ticket, error) in self.forwards.expire(env.now, self.awaits_link()) {
             self.reply(&Origin::Local(ticket), Err(error));
         }
         for (peer, packet) in self.replies.take_packets() {

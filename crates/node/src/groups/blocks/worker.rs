@@ -18,7 +18,7 @@ use super::port::NOT_BEHIND;
 use super::telling::Untold;
 use super::{CommandAnswer, Committed, GroupDriver, Lag, Live, Message, Port, limit};
 use crate::dropped::Drops;
-use crate::groups::{Callers, NextTurn, Timer, Worker, log_stall, send, waiting};
+use crate::groups::{Callers, NextTurn, Timer, Worker, link_loads, log_stall, send, waiting};
 
 /// The state that the group's thread owns.
 pub(super) struct BlockWorker {
@@ -54,6 +54,10 @@ impl Worker for BlockWorker {
             inputs.push(Input::Wake);
         }
         if !inputs.is_empty() {
+            let links = link_loads(&self.network, self.group);
+            if !links.is_empty() || !self.driver.replica().knows_links() {
+                inputs.insert(0, Input::Links(links));
+            }
             let lag_ms = self.lag.ms(Instant::now());
             if std::mem::replace(&mut self.lagged, lag_ms > 0) || lag_ms > 0 {
                 inputs.push(Input::Lag(lag_ms));

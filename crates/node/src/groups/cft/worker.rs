@@ -15,7 +15,7 @@ use quorate_consensus::raft::Role;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::state::State;
 use quorate_p2p::Network;
-use quorate_replica::cft::api::{Admission, Command, Input, Notice, Output, Reply};
+use quorate_replica::cft::api::{Address, Admission, Command, Input, Notice, Output, Reply};
 use quorate_replica::cft::{CftDriver, CftLedger, CftTurnOutput, DeferredWork};
 use quorate_replica::kv::Error;
 use quorate_storage::background;
@@ -28,7 +28,7 @@ use super::identity::Identity;
 use super::keys::NodeKeys;
 use super::log::DiskLog;
 use super::{Live, known};
-use crate::groups::{AtOnce, Callers, NextTurn, QueueLimits, Timer, Worker, log_stall, send};
+use crate::groups::{AtOnce, Callers, NextTurn, QueueLimits, Timer, Worker, link_loads, log_stall};
 
 /// The limits of the waiting work. One turn takes all waiting commands.
 pub const LIMITS: QueueLimits = QueueLimits {
@@ -222,6 +222,10 @@ impl Worker for CftWorker {
             inputs.push(Input::Wake);
         }
         if !inputs.is_empty() {
+            let links = link_loads(&self.network, self.group);
+            if !links.is_empty() {
+                inputs.insert(0, Input::Links(links));
+            }
             let (network, group, silent) = (&self.network, self.group, self.unkept.is_some());
             let mut send = |output| {
                 if let Output::Send { to, packet } = output
@@ -380,6 +384,15 @@ impl CftWorker {
                 tracing::error!(group = %self.group, why, "the member has stopped");
             }
         }
+    }
+}
+
+/// Sends a packet. Those to one peer keep their order: a follower refuses a heartbeat that has overtaken large entries,
+/// and the leader would send these again.
+fn send(network: &Network, group: GroupId, to: &Address, packet: Arc<[u8]>) {
+    match to {
+        Address::Peer(peer) => network.send_in_order(group, &peer.0, packet),
+        _ => crate::groups::send(network, group, to, packet),
     }
 }
 

@@ -58,6 +58,7 @@ impl<C: Recordable, J: Journal<Error: Display>> Observed for BlockDriver<C, J> {
             let name = match input {
                 Input::Wake => "timer",
                 Input::Lag(_) => "lag of the node",
+                Input::Links(_) => "load of the links",
                 Input::Connected(_) => "connection",
                 Input::Command(_, command) => match command {
                     Command::Submit { .. }

@@ -22,7 +22,7 @@ const MEASURED_BLOCKS: usize = 16;
 /// When an own trx was accepted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct Arrival {
-    at: Time,
+    pub at: Time,
     /// How many blocks this node had noted by then.
     blocks: u64,
 }

@@ -156,7 +156,7 @@ impl<C: Core> Replica<C> {
 
     /// In how many milliseconds a sender should try again, if a backlog refuses its trxs (SHR-4).
     pub(super) fn backlog_of(&self, sender: &Sender) -> Option<u64> {
-        let backlog = self.pool.backlog(self.now);
+        let backlog = self.pool.backlog(self.now).max(self.ordering.flow.full_for());
         backlog.filter(|_| !(self.shares_pool() && self.pool.has_small_share(sender)))
     }
 

@@ -3,7 +3,8 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use quorate_consensus::core::{Core, Env, Journal};
+use quorate_consensus::core::{Core, Env, Journal, Time};
+use quorate_consensus::limits::FUTURE_EPOCHS;
 use quorate_consensus::trace::Trace;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
@@ -85,6 +86,19 @@ impl<C: Core> Replica<C> {
             && !is_gossip
         {
             self.sync.answered(peer, applied, wrong, chain.head.id);
+        }
+    }
+
+    /// FLW-5, FLW-6: until when this node begins no fetch, and gives up none.
+    pub(super) fn fetch_waits_until(&self) -> Time {
+        let catchup = self.sync.catchup();
+        if catchup.awaits_answer() {
+            self.ordering.flow.fetch_until()
+        } else if catchup.claims_above(BlockId(self.ledger.head_id().0 + FUTURE_EPOCHS)) {
+            // The core keeps no proposals of epochs that far ahead.
+            Time(0)
+        } else {
+            self.ordering.awaits_data_until()
         }
     }
 

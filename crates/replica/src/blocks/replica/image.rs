@@ -1,7 +1,7 @@
 //! The image of a replica, for [recordings](crate::incident).
 //!
-//! What only block format 5 needs is `#[unsaved]` where it lies, and follows the rest as a [`Supplement`]. A group of
-//! an older format has none, so these fields do not change the bytes of its images.
+//! What only block format 5 and flow control need is `#[unsaved]` where it lies, and follows the rest as a
+//! [`Supplement`]. A replica that uses neither has none, so the images of earlier releases load.
 
 use std::sync::Arc;
 
@@ -18,6 +18,7 @@ use super::heads::FreshHeads;
 use super::keys::KeyKeeper;
 use super::ledger::lineage::Origin;
 use super::takeover::Taking;
+use crate::blocks::flow::Flow;
 use crate::blocks::history::Edge;
 
 /// Each field has the name of the one that it saves.
@@ -26,6 +27,7 @@ struct Supplement {
     origin: Option<Origin>,
     edge: Option<Edge>,
     certificate: Option<Arc<Certificate>>,
+    flow: Flow,
     remembered: Epoch,
     voted: BlockId,
     unfiled: Option<Arc<[u8]>>,
@@ -50,12 +52,18 @@ where
         let has_voted = self.ordering.voted() > BlockId(0);
         let has_history = self.needed_history().is_some() || !self.keeper.stored().is_empty();
         let is_joining = self.door.is_used() || self.config.anchor_head > BlockId(0);
-        if has_history || self.wrong_field.is_some() || has_voted || is_joining {
+        if has_history
+            || self.wrong_field.is_some()
+            || has_voted
+            || is_joining
+            || self.ordering.flow.is_known()
+        {
             let origin = chain.and_then(|chain| chain.origin);
             let supplement = Supplement {
                 origin,
                 edge: chain.and_then(|chain| chain.edge.clone()),
                 certificate: chain.and_then(|chain| chain.certificate.clone()),
+                flow: self.ordering.flow.clone(),
                 // Earlier images of this view may have left it out, and only a view of format 5 reads it.
                 remembered: origin.map_or(Epoch(0), |_| self.ordering.remembered()),
                 voted: self.ordering.voted(),
@@ -82,6 +90,7 @@ where
             let saved: Supplement = Loader::whole(rest)?;
             this.ledger.load_lineage(saved.origin, saved.edge, saved.certificate);
             this.ordering.load_voting(saved.remembered, saved.unfiled);
+            this.ordering.flow = saved.flow;
             this.ordering.has_voted_for(saved.voted);
             this.door = saved.door;
             (this.keeper, this.config.anchor_head) = (saved.keeper, saved.anchor_head);

@@ -320,6 +320,11 @@ impl Mempool {
         self.pool.due(now)
     }
 
+    /// See [`Pool::postpone`].
+    pub(super) fn postpone(&mut self, now: Time, younger_ms: u64) {
+        self.pool.postpone(now, younger_ms);
+    }
+
     /// A peer has connected; see [`Pool::hurry`].
     pub(super) fn hurry(&mut self, now: Time) {
         self.pool.hurry(now);

@@ -37,6 +37,7 @@ use super::ledger::Chain;
 use crate::api::Address;
 use crate::blocks::api::{GroupConfig, Notice, Output};
 use crate::blocks::block_maker::{Head, Pending, Votes};
+use crate::blocks::flow::Flow;
 use crate::blocks::wire;
 use crate::limits::{
     HANDOVER_LATEST_MS, HANDOVER_MS, MAX_QUEUED_DECISIONS, READ_RETRY_MS, VOTE_WINDOW, WINDOW_SMALL,
@@ -102,6 +103,8 @@ pub(super) struct Ordering<C: Core> {
     /// The block that is recorded and not certified yet.
     pending: Option<Pending>,
     votes: Votes,
+    #[unsaved]
+    pub(super) flow: Flow,
     /// Decisions that wait until the block before them is certified (BLK-5).
     queue: BTreeMap<Epoch, Decision>,
     /// When to try again the decision for which the journal could not be read.
@@ -129,6 +132,7 @@ impl<C: Core> Ordering<C> {
             producing: None,
             pending,
             votes: Votes::default(),
+            flow: Flow::default(),
             queue: BTreeMap::new(),
             reread_at: None,
             next_epoch: Epoch(0),
@@ -362,8 +366,17 @@ impl<C: Core> Ordering<C> {
         if me == id % n || me == (id + 1) % n {
             let pair = (pending.bytes(), certificate.to_bytes().into());
             let packet = wire::encode_blocks(&self.group, &[pair]);
-            // Producers make the block themselves. One that is behind learns so from a block now and then.
-            let all = packet.len() < WINDOW_SMALL || id.is_multiple_of(VOTE_WINDOW);
+            // Producers make the block themselves. One that is behind learns so now and then: under flow control
+            // from a hint at the block before, which one that only waits for the last votes has.
+            let (is_small, tells) = (packet.len() < WINDOW_SMALL, id.is_multiple_of(VOTE_WINDOW));
+            let hints = tells && !is_small && self.flow.is_known();
+            if hints {
+                let header = &pending.block.header;
+                let packet =
+                    wire::encode_head(&self.group, BlockId(id - 1), &header.previous, header.epoch);
+                out.output(Output::Send { to: Address::Everybody, packet });
+            }
+            let all = is_small || (tells && !hints);
             let to = if all { Address::Everybody } else { Address::Followers };
             out.output(Output::Send { to, packet });
         }

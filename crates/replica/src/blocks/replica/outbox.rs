@@ -18,6 +18,9 @@ impl<C: Core> Replica<C> {
     /// Sends own trxs again when their pause is over and they may have been lost. Signs them again
     /// if they have expired or expire soon.
     pub(super) fn resend(&mut self, env: &mut Env, out: &mut Out) {
+        if let Some(younger_ms) = self.ordering.flow.holds_trxs(env.now) {
+            self.pool.postpone(env.now, younger_ms);
+        }
         for _ in 0..RESEND_TRXS {
             match self.pool.due(env.now) {
                 None => return,

@@ -38,11 +38,18 @@ impl<C: Core> Replica<C> {
     pub(super) fn backlog(&self) -> Backlog {
         if self.pool.is_empty() && !(mutated(Mutant::BftAwaitsRefused) && self.pool.has_early()) {
             Backlog::Empty
-        } else if self.pool.leaves_out() || self.proposals_are_barren() {
+        } else if self.leader_leaves_out() || self.proposals_are_barren() {
             Backlog::Overdue
         } else {
             Backlog::Waiting
         }
+    }
+
+    /// FLW-3: whether blocks leave out a trx that the leader must have received.
+    fn leader_leaves_out(&self) -> bool {
+        let own = || self.pool.oldest().next().and_then(|trx| self.pool.accepted_at(&trx.id));
+        self.pool.leaves_out()
+            && own().is_none_or(|came| self.ordering.flow.leader_until(came) <= self.now)
     }
 
     /// LED-2: whether epochs make no blocks although the pool has a trx that the rules allow.
@@ -133,7 +140,7 @@ impl<C: Core> Replica<C> {
                     self.core_message(env, frame.sender, message, out);
                 }
                 CommitteeMessage::Compact(message) if other => {
-                    self.ordering.receive_compact(env.now, frame.sender, message);
+                    self.ordering.receive_compact(env.now, &self.pool, frame.sender, message);
                 }
                 CommitteeMessage::Vote(vote) if other => {
                     self.ordering.vote(self.ledger.head_id(), *vote, out);

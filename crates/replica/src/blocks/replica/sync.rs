@@ -216,26 +216,34 @@ impl Syncer {
         finished.ok()
     }
 
-    /// CUP-1: asks for the blocks after `head` if that is due.
-    pub(super) fn fetch_blocks(&mut self, now: Time, head: BlockId, out: &mut Out) {
-        if self.follows_blocks()
-            && let Some(question) = self.catchup.tick(now, head)
-        {
-            let text = format!("asks for {} blocks from {} on", question.max, question.from);
-            out.trace(Trace::said("CUP-1", text));
-            let packet = wire::encode_fetch_blocks(&self.group, question.from, question.max);
-            send(question.to, packet, out);
-        }
+    /// CUP-1: asks for the blocks after `head` if that is due, and returns whom it has asked.
+    pub(super) fn fetch_blocks(
+        &mut self,
+        now: Time,
+        head: BlockId,
+        out: &mut Out,
+    ) -> Option<Address> {
+        let question = self.follows_blocks().then(|| self.catchup.tick(now, head))??;
+        let text = format!("asks for {} blocks from {} on", question.max, question.from);
+        out.trace(Trace::said("CUP-1", text));
+        let packet = wire::encode_fetch_blocks(&self.group, question.from, question.max);
+        send(question.to.clone(), packet, out);
+        Some(question.to)
     }
 
-    /// When the next question is due.
-    pub(super) fn wake(&self, now: Time) -> Option<Time> {
+    pub(super) const fn catchup(&self) -> &Catchup {
+        &self.catchup
+    }
+
+    /// When the next question is due. None for blocks is before `blocks_from`.
+    pub(super) fn wake(&self, now: Time, blocks_from: Time) -> Option<Time> {
+        let blocks = self.catchup.wake(now).max(blocks_from);
         match &self.phase {
             Phase::Genesis { ask_at } => Some(*ask_at),
             Phase::State(bootstrap) => {
-                earliest([bootstrap.wake(), self.follows_blocks().then(|| self.catchup.wake(now))])
+                earliest([bootstrap.wake(), self.follows_blocks().then_some(blocks)])
             }
-            Phase::Blocks { state_at } => earliest([Some(self.catchup.wake(now)), *state_at]),
+            Phase::Blocks { state_at } => earliest([Some(blocks), *state_at]),
         }
     }
 

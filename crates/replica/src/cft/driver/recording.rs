@@ -81,6 +81,7 @@ fn name_of(input: &Input) -> &'static str {
     match input {
         Input::Wake => "timer",
         Input::Connected(_) => "connection",
+        Input::Links(_) => "load of the links",
         Input::Encoded(_) => "encoded snapshot",
         Input::Examined(_) => "examined entries",
         Input::Command(_, Command::Write { .. }) => "write of a client",

@@ -152,7 +152,8 @@ impl<K: Keys> Member<K> {
             Origin::Local(ticket) => Some(ticket),
             Origin::Remote(..) => None,
         });
-        let forwarded = self.forwards.expire(Time(u64::MAX)).into_iter().map(|(ticket, _)| ticket);
+        let forwarded =
+            self.forwards.expire(Time(u64::MAX), false).into_iter().map(|(ticket, _)| ticket);
         tickets.chain(forwarded).collect()
     }
 }

@@ -70,7 +70,13 @@ pub(super) fn command_weight(command: &Command) -> usize {
 impl<K: Keys> Member<K> {
     pub(super) fn command(&mut self, env: &mut Env, origin: Origin, command: Command) {
         match command {
-            Command::Write { .. } => self.write_or_queue(env, origin, command),
+            Command::Write { .. } => match self.check_links() {
+                // A node that does not lead must say so to one that has forwarded the write.
+                Err(error) if self.leads() || matches!(origin, Origin::Local(_)) => {
+                    self.reply(&origin, Err(error));
+                }
+                _ => self.write_or_queue(env, origin, command),
+            },
             Command::Read { ops, consistency, session } => match check(&ops, true, None) {
                 Ok(()) => self.read(env, origin, ops, consistency, session),
                 Err(error) => self.reply(&origin, Err(error)),

@@ -118,6 +118,7 @@ impl<K: Keys> Member<K> {
             watch: super::waiting::Watch::new(env.now),
             probe,
             effort: super::Effort::default(),
+            links: Vec::new(),
         }
     }
 

@@ -24,6 +24,7 @@ use crate::api::Address;
 use crate::blocks::api::Output;
 use crate::blocks::change::limits::MIN_EPOCH_TICK;
 use crate::blocks::compact::{CompactMessage, CompactProposals};
+use crate::blocks::flow::Flow;
 use crate::blocks::pool::{Pool, ProposerSlot};
 use crate::blocks::replica::ledger::Chain;
 use crate::blocks::replica::{Out, adopt, earliest};
@@ -33,6 +34,7 @@ use crate::executor::proposal::Proposal;
 use crate::limits::{
     FRAME_BYTES, LAGS_PER_EPOCH, MAX_FRAME_PAYLOADS, MAX_LAG_GRACE_MS, STATUS_LATEST_MS, STATUS_MS,
 };
+use crate::link::LinkLoad;
 use crate::packing::Capacity;
 
 /// The state of a member while it is a producer of the view in force.
@@ -144,14 +146,16 @@ impl<C: Core> Producing<C> {
         waits.then(|| self.last_busy())
     }
 
-    /// STA-1: when the next status is due.
-    pub(super) fn status_due(&self) -> Time {
-        self.status_at.max(self.last_busy().after(self.patience().max(self.grace_ms)))
+    /// STA-1, FLW-4: when the next status is due. That of a silent producer asks for no data.
+    pub(super) fn status_due(&self, flow: &Flow) -> Time {
+        let due = self.status_at.max(self.last_busy().after(self.patience().max(self.grace_ms)));
+        if self.hold.is_some() { due } else { due.max(flow.status_until(self.progress_at)) }
     }
 
-    /// LAG-1: when the core's next timer is due.
-    fn core_due(&self) -> Option<Time> {
-        self.wake.map(|at| at.max(self.progress_at.after(self.grace_ms)))
+    /// LAG-1, FLW-3: when the core's next timer is due.
+    fn core_due(&self, flow: &Flow) -> Option<Time> {
+        let due = self.wake?.max(self.progress_at.after(self.grace_ms));
+        Some(if self.has_leader() { due.max(flow.leader_until(self.progress_at)) } else { due })
     }
 
     /// RHY-1, RHY-3: when the next batch is due, if the core wants one.
@@ -245,13 +249,14 @@ impl<C: Core> Ordering<C> {
         let (core, step) = C::open(env, setup);
         producing.core = Some(core);
         producing.told = Backlog::Empty;
-        self.absorb(step, None, out);
+        self.absorb(env.now, step, None, out);
     }
 
     /// Takes over the messages and the wake-up of a core's step, and queues its decisions. `proposed` is
     /// the proposal that has led to the step, if it may travel in compact form.
     fn absorb(
         &mut self,
+        now: Time,
         step: Step<C::Message>,
         proposed: Option<&Proposal<CheckedTrx>>,
         out: &mut Out,
@@ -259,6 +264,9 @@ impl<C: Core> Ordering<C> {
         let Some(producing) = &mut self.producing else { return };
         producing.wake = earliest([producing.wake, step.wake()]);
         let step = step.redirect(|target, message| {
+            if message.asks_for_decision() && !self.flow.lets_ask(now, producing.progress_at) {
+                return Vec::new();
+            }
             let compact =
                 proposed.and_then(|proposal| producing.compact.compact(&message, proposal));
             producing.say(
@@ -276,7 +284,7 @@ impl<C: Core> Ordering<C> {
     pub(super) fn step_core(&mut self, env: &mut Env, event: Event<C::Message>, out: &mut Out) {
         let Some(core) = self.producing.as_mut().and_then(|p| p.core.as_mut()) else { return };
         let step = core.step(env, event);
-        self.absorb(step, None, out);
+        self.absorb(env.now, step, None, out);
     }
 
     /// LAG-1: notes for how many milliseconds packets wait on this node.
@@ -286,10 +294,26 @@ impl<C: Core> Ordering<C> {
         }
     }
 
+    /// Takes the loads of this turn's links.
+    pub(in crate::blocks::replica) fn note_links(
+        &mut self,
+        now: Time,
+        view: Option<&View>,
+        links: Vec<LinkLoad>,
+    ) {
+        let leader = self.core().and_then(C::leadership).map(|led| led.leader);
+        self.flow.note(now, view, self.seat().map(|(_, me)| me).zip(leader), links);
+    }
+
+    /// FLW-5: until when this member expects to make the next blocks itself.
+    pub(in crate::blocks::replica) fn awaits_data_until(&self) -> Time {
+        self.producing.as_ref().map_or(Time(0), |it| self.flow.data_until(it.progress_at))
+    }
+
     /// Wakes the core if one of its timers is due.
     pub(in crate::blocks::replica) fn wake_core(&mut self, env: &mut Env, out: &mut Out) {
         let Some(producing) = &mut self.producing else { return };
-        if producing.core_due().is_some_and(|at| at <= env.now) {
+        if producing.core_due(&self.flow).is_some_and(|at| at <= env.now) {
             producing.wake = None;
             self.step_core(env, Event::Wake, out);
         }
@@ -366,18 +390,22 @@ impl<C: Core> Ordering<C> {
         let compact = (view.format >= Format::WITH_REFUSALS).then_some(proposal);
         let entropy = view.format.has_history().then(|| rand::RngExt::random(&mut env.rng));
         let step = core.step(env, Event::Propose(proposal.encode_with(entropy.as_ref())));
-        self.absorb(step, compact, out);
+        self.absorb(env.now, step, compact, out);
     }
 
     /// Takes a message about a compact proposal, and answers it if it is a question (CMP-3).
     pub(in crate::blocks::replica) fn receive_compact(
         &mut self,
         now: Time,
+        pool: &Pool,
         from: NodeIndex,
         message: CompactMessage<C::Message>,
     ) {
+        let is_under_way = |trx: &CheckedTrx| {
+            pool.accepted_at(&trx.id).is_some_and(|came| self.flow.is_under_way(now, from, came))
+        };
         if let Some(producing) = &mut self.producing
-            && let Some(answer) = producing.compact.receive(now, from, message)
+            && let Some(answer) = producing.compact.receive(now, from, message, is_under_way)
         {
             producing.say(Target::One(from), &CommitteeMessage::Compact(answer));
         }
@@ -392,7 +420,15 @@ impl<C: Core> Ordering<C> {
     ) -> Vec<(NodeIndex, C::Message)> {
         let Some(producing) = &mut self.producing else { return Vec::new() };
         let whole = producing.compact.complete(pool);
-        for (leader, question) in producing.compact.questions(now) {
+        if self.flow.is_known()
+            && let Some(core) = &producing.core
+        {
+            producing.compact.forget_before(core.epoch());
+            if core.leadership().is_some_and(|led| producing.compact.lacks_trxs_of(led.leader)) {
+                self.flow.note_partial_proposal(now);
+            }
+        }
+        for (leader, question) in producing.compact.questions(now, &self.flow) {
             out.trace(Trace::said("CMP-3", format!("asks member {leader} for proposed trxs")));
             producing.say(Target::One(leader), &CommitteeMessage::Compact(question));
         }
@@ -408,11 +444,11 @@ impl<C: Core> Ordering<C> {
     ) -> Option<Time> {
         let Some(producing) = &self.producing else { return self.reread_at };
         let proposal = producing.proposal_due(now, pool, backlog).filter(|_| self.gate_open());
-        let status = (producing.committee.size() > 1).then(|| producing.status_due());
+        let status = (producing.committee.size() > 1).then(|| producing.status_due(&self.flow));
         earliest([
             self.reread_at,
-            producing.core_due(),
-            producing.compact.wake(),
+            producing.core_due(&self.flow),
+            producing.compact.wake(now),
             proposal,
             status,
             self.recall_wake(now),

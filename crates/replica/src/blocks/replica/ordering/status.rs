@@ -42,6 +42,10 @@ impl<C: Core> Ordering<C> {
         // An answer to this member's own status asks for nothing, so it does not count against the
         // sender's limit.
         let asks = status.resend_from.is_some() || status.epoch < own.epoch;
+        // FLW-4. A producer that has restarted has lost what was under way.
+        let since = producing.since_progress().max(answered.copied().unwrap_or_default());
+        let asks =
+            asks && (status.challenge.is_some() || !self.flow.withholds(env.now, sender, since));
         if asks && answered.is_none_or(|at| at.after(STATUS_ANSWER_MS) <= env.now) {
             producing.answered.insert(sender, env.now);
             let to = Target::One(sender);
@@ -116,7 +120,7 @@ impl<C: Core> Ordering<C> {
     /// STA-1: sends the status if it is due.
     pub(in crate::blocks::replica) fn say_status(&mut self, now: Time, head: &Head, out: &mut Out) {
         let Some(producing) = &mut self.producing else { return };
-        if producing.committee.size() == 1 || producing.status_due() > now {
+        if producing.committee.size() == 1 || producing.status_due(&self.flow) > now {
             return;
         }
         producing.status_at = now.after(producing.status_pause);
