@@ -42,6 +42,7 @@ mod quorum_cli;
 mod release;
 mod scale;
 mod services;
+mod slow_lines;
 mod strangers;
 mod stream;
 mod value_proofs;

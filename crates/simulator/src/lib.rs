@@ -48,7 +48,7 @@ use crate::properties::Violation;
 use crate::shrink::{Reduction, Shrunk};
 use crate::traitor::{Attack, BlockTraitor, ObservedCore, PoaTraitor};
 use crate::world::chains::{self, MainProtocol};
-use crate::world::{AuditPlan, CftWorld, Plan, PoaWorld, SeedResult, World};
+use crate::world::{AuditPlan, CftWorld, Lines, Plan, PoaWorld, SeedResult, World};
 
 /// One in this many seeds runs the real cryptography, which is too slow for all of them.
 pub const REAL_EVERY: u64 = 20;
@@ -60,6 +60,9 @@ pub const ALL_CLIENTS_FROM: u64 = 10_000;
 /// From this seed on, the groups that have or get block format 5 have the clients of [`Plan::batches`]. The lower seeds
 /// try that format with single trxs alone.
 pub const BATCHES_FROM: u64 = 100;
+
+/// Of these seeds, one in so many has links with a bandwidth and an overload instead of those clients.
+pub const LINES_EVERY: u64 = 8;
 
 /// Which cryptography a run uses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -209,7 +212,24 @@ pub fn plan(options: &Options, seed: u64) -> Plan {
             ..plan_consortium(seed, plan)
         };
     }
-    if options.audit { plan_audit(options, seed, &plan).of(plan) } else { plan }
+    if options.audit {
+        return plan_audit(options, seed, &plan).of(plan);
+    }
+    let has_lines = seed >= ALL_CLIENTS_FROM && seed % LINES_EVERY == 3;
+    if has_lines && !options.chains && !options.late { plan_lines(seed, plan) } else { plan }
+}
+
+/// The clients of [`Plan::conflicts`] expect times that narrow lines do not keep.
+fn plan_lines(seed: u64, plan: Plan) -> Plan {
+    let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x6c69_6e65);
+    let lines = Lines {
+        bytes_per_ms: rng.random_range(60..200),
+        delay_ms: rng.random_range(1..80),
+        offered_percent: rng.random_range(200..600),
+        offered_ms: 600,
+        trickle: rng.random_bool(0.5),
+    };
+    Plan { lines: Some(lines), conflicts: false, heal_ms: 240_000, ..plan }
 }
 
 /// The consortium's own story takes the place of the owner's changes and of the clients after the faults.

@@ -7,6 +7,7 @@
 //! | [`play`] | what the simulator must know about a protocol |
 //! | `clockwork` | the event queue and the machines' clocks |
 //! | `network` | routes packets and injects network faults |
+//! | `lines` | gives the links a bandwidth |
 //! | `fate` | injects the scheduled faults, and ends all faults |
 //! | `nodes` | starts and crashes machines, and runs their turns |
 //! | [`poa`] | `poa` and `bft` groups: producers, traitors, consensus changes |
@@ -17,6 +18,7 @@ pub mod cft;
 pub mod chains;
 mod clockwork;
 mod fate;
+mod lines;
 mod network;
 mod nodes;
 pub mod play;
@@ -44,6 +46,7 @@ use crate::faults::{Counts, Faults, Outage, ScheduledFault};
 use crate::properties::Violation;
 use crate::traitor::Attack;
 pub use cft::CftWorld;
+pub use lines::Lines;
 use play::SimulatedProtocol;
 pub use poa::PoaWorld;
 
@@ -104,6 +107,8 @@ pub struct Plan {
     pub bursts: bool,
     /// Whether clients send batches once the group has block format 5, and traitors forge them.
     pub batches: bool,
+    /// The bandwidth of the links, and an overload after the faults. `cft` has none.
+    pub lines: Option<Lines>,
     /// Whether the trace is printed as it happens.
     pub trace: bool,
 }
@@ -159,6 +164,7 @@ impl Plan {
             conflicts: false,
             bursts: false,
             batches: false,
+            lines: None,
             trace: false,
         }
     }
@@ -211,6 +217,11 @@ enum WorldEvent<P: SimulatedProtocol> {
         from: usize,
         to: MemberId,
         packet: Rc<network::Packet<P::PacketCache>>,
+    },
+    /// A line has sent its last chunk.
+    LineFree {
+        from: usize,
+        to: usize,
     },
     Wake {
         place: MemberId,
@@ -302,6 +313,8 @@ pub struct World<P: SimulatedProtocol> {
     /// The nodes on one side of a partition, and when it ends.
     island: (BTreeSet<usize>, u64),
     cuts: BTreeMap<(usize, usize), u64>,
+    /// By sender and receiver.
+    lines: BTreeMap<(usize, usize), lines::Line<P::PacketCache>>,
     faulty: bool,
     /// Whether members sometimes defer the writes that no client waits for, until their next write
     /// or a short timeout.
@@ -350,6 +363,7 @@ impl<P: SimulatedProtocol> World<P> {
             violation: None,
             island: (BTreeSet::new(), 0),
             cuts: BTreeMap::new(),
+            lines: BTreeMap::new(),
             faulty: false,
             // Three in sixteen seeds, independent of all random choices.
             lazy: matches!(seed % 16, 0 | 3 | 12),

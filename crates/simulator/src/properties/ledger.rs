@@ -120,6 +120,12 @@ impl LedgerChecker {
         self.acknowledged.keys().filter(|id| !self.trxs.contains_key(id))
     }
 
+    /// How many trxs the final blocks have.
+    #[must_use]
+    pub fn trxs(&self) -> usize {
+        self.trxs.len()
+    }
+
     /// The highest final block, and its hash.
     #[must_use]
     pub fn head(&self) -> (BlockId, Digest) {

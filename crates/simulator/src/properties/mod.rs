@@ -215,6 +215,12 @@ pub const PROPERTIES: &[Property] = &[
         checker: "limits::buffers",
     },
     Property {
+        name: "bounded_copies",
+        source: "docs/protocol/flow-control.md",
+        text: "under overload, a post crosses a line between correct producers a bounded number of times",
+        checker: "PoaWorld::overload",
+    },
+    Property {
         name: "progress_after_heal",
         source: "HoneyBadgerBFT, section 3: Censorship Resilience, with a stated bound",
         text: "after the faults end all correct nodes reach the same head within the bound",

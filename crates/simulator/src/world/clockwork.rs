@@ -87,6 +87,7 @@ impl<P: SimulatedProtocol> World<P> {
     fn happen(&mut self, happening: WorldEvent<P>) {
         match happening {
             WorldEvent::Deliver { from, to, packet } => P::arrive(self, from, to, &packet),
+            WorldEvent::LineFree { from, to } => self.send_chunk(from, to),
             WorldEvent::Wake { place } => {
                 let shown = self.clock(place.node);
                 if self.seat(place).wake.is_some_and(|wake| wake <= shown) {
@@ -146,7 +147,8 @@ impl<P: SimulatedProtocol> World<P> {
             self.at(able, WorldEvent::Free { place });
             return;
         }
-        let inputs = std::mem::take(&mut seat.inbox);
+        let mut inputs = std::mem::take(&mut seat.inbox);
+        inputs.splice(..0, self.link_loads(place.node).and_then(P::links));
         self.turn(place, inputs);
     }
 

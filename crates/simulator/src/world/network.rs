@@ -195,6 +195,9 @@ impl<P: SimulatedProtocol> World<P> {
             time = clogged_until;
             self.counts.add("clog");
         }
+        if self.plan.lines.is_some() {
+            return self.enqueue(from, to, packet, time - self.now);
+        }
         self.at(time, WorldEvent::Deliver { from, to, packet });
     }
 

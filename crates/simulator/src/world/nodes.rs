@@ -65,6 +65,7 @@ impl<P: SimulatedProtocol> World<P> {
             seat.busy_until = 0;
         }
         machine.disk.crash();
+        self.clear_lines(node);
         P::harm(self, node, outage.harm);
         P::stopped(self, node);
         self.tell(|| format!("n{node} loses power: {outage:?}"));

@@ -9,6 +9,7 @@ use quorate_consensus::core::{Env, Time};
 use quorate_consensus::footprint::Footprint;
 use quorate_crypto::hash::Digest;
 use quorate_replica::api::PeerRef;
+use quorate_replica::link::LinkLoad;
 
 use super::network::Packet;
 use super::{MemberId, World};
@@ -55,6 +56,10 @@ pub trait SimulatedProtocol: Sized {
     fn wake() -> Self::Input;
     /// The input for a newly connected peer.
     fn connected(peer: PeerRef) -> Self::Input;
+    /// The input for the loads of the links, if the protocol runs on lines with a bandwidth.
+    fn links(_: Vec<LinkLoad>) -> Option<Self::Input> {
+        None
+    }
     /// Rewrites a packet's header to the next wire version.
     fn foreign(packet: &mut [u8]);
     /// Runs a member's turn. Also returns whether it wrote to its disk.

@@ -14,6 +14,7 @@
 //! | `main_group` | the group as the main group of a parallel chain |
 //! | `maps` | clients that write, read and prove maps |
 //! | `members` | opens replicas and handles their inputs and outputs |
+//! | `overload` | clients that offer more than the lines carry |
 //! | `replays` | records a member, and checks that a replay is identical |
 //! | `set_back` | restarts a producer from an old copy of its disk |
 //! | `story` | the phases of a seed; scenarios that remove a producer or renew keys |
@@ -33,6 +34,7 @@ mod late;
 mod main_group;
 mod maps;
 mod members;
+mod overload;
 mod set_back;
 mod story;
 mod upgrade;
@@ -55,6 +57,7 @@ use quorate_replica::api::{MAGIC, PeerRef, Ticket, WIRE_VERSION};
 use quorate_replica::blocks::BlockDriver;
 use quorate_replica::blocks::api::Input;
 use quorate_replica::driver::TurnOutput;
+use quorate_replica::link::LinkLoad;
 use quorate_storage::store::GroupStore;
 use rand::Rng;
 use rand_chacha::ChaCha20Rng;
@@ -205,6 +208,10 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
 
     fn connected(peer: PeerRef) -> Self::Input {
         Input::Connected(peer)
+    }
+
+    fn links(loads: Vec<LinkLoad>) -> Option<Self::Input> {
+        Some(Input::Links(loads))
     }
 
     fn foreign(packet: &mut [u8]) {

@@ -39,6 +39,9 @@ impl<C: ObservedCore> PoaWorld<C> {
         if recovery_ms.is_some() {
             self.last_audits();
         }
+        if let Some(lines) = self.plan.lines.filter(|_| recovery_ms.is_some()) {
+            self.overload(lines);
+        }
         if recovery_ms.is_some() && self.plan.conflicts {
             self.conflicts();
         }
