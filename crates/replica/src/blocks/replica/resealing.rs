@@ -21,6 +21,10 @@ impl<C: Core> Replica<C> {
             && matches!(old.open(&self.config.descriptor, keys), Err(Refusal::OtherKey(_)))
             && self.can_sign(&old.trx);
         if let Some(mut batch) = is_stale.then(|| old.trx.batch()).flatten() {
+            // A ledger that was cut back has an earlier key in force, which a removed member may have.
+            if batch.head.generation > keys.in_force() {
+                return None;
+            }
             batch.head.time = batch.head.time.saturating_add(1);
             batch.head.tag.0[0] ^= u8::from(mutated(Mutant::BatchResealedAnew));
             return batch.reseal(&self.config.member, keys, &mut env.rng).ok();

@@ -3,12 +3,13 @@
 use quorate_ledger::batch::{BatchDraft, BatchTag, MAX_BATCH_ITEMS};
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::Day;
-use quorate_ledger::keyring::Generation;
+use quorate_ledger::keyring::{Generation, Generations as _};
 use quorate_ledger::proto::WritersItem;
 use quorate_ledger::result::Reason;
 
 use super::super::nanoseconds;
 use super::generations::{closed, remove, ring, rotate};
+use super::late::follows;
 use super::*;
 use crate::blocks::api::GroupConfig;
 use crate::executor::CheckedTrx;
@@ -188,6 +189,25 @@ fn a_waiting_batch_keeps_its_ids_under_a_new_key_and_a_new_signature() {
             .flatten()
             .eq(texts(0..3).into_iter().map(String::into_bytes))
     );
+}
+
+#[test]
+fn a_node_that_has_lost_the_block_of_a_removal_moves_no_batch_to_the_old_key() {
+    let mut net = closed(Protocol::Poa, 3, 1, 6);
+    rotate(&mut net, vec![remove(2)]);
+    follows(&mut net, 1);
+    net.kill(0);
+    let posts = batches(&net, 1, TrxType::Post, &texts(0..2), None);
+    assert_eq!(repeated(&mut net, 1, &posts), Ok(0));
+    net.kill(1);
+    net.nodes[1].journal.drop_last_block();
+    net.nodes[1].committed.clear();
+    net.start(1);
+    assert_eq!(ring(&net, 1).in_force(), Generation(1));
+    assert_eq!(net.nodes[1].driver().replica().pool.get(&posts[0].id), Some(&posts[0]));
+    net.kill(2);
+    net.start(0);
+    ordered(&mut net, &[posts[0].id]);
 }
 
 #[test]
