@@ -16,6 +16,7 @@
 //! | `clocks` | nodes whose clocks are wrong |
 //! | `health` | groups that stand still are reported: health checks, `waiting_for`, metrics |
 //! | `import` | keys, groups and posts of quorum move over |
+//! | `items` | the items of batches: every reader sees each, and none is lost when all producers are killed |
 //! | `members` | `cft` groups: members that die while they join, and data directories that are old copies |
 //! | `network` | nodes find each other again: real processes in network namespaces (`make test-network`) |
 //! | `operations` | logs that cannot be written, passwords and settings as people write them |

@@ -29,6 +29,7 @@ mod health;
 mod import;
 mod imports;
 mod incidents;
+mod items;
 mod late;
 mod load;
 mod members;

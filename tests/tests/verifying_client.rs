@@ -1,6 +1,7 @@
 //! The verifying Rust client, with a real node and behind a proxy that changes requests and answers.
 
 mod anchors;
+mod blocks;
 mod bulk;
 mod consortium;
 mod counters;
