@@ -41,6 +41,7 @@ mod peers;
 mod private;
 mod quorum_cli;
 mod release;
+mod rest;
 mod scale;
 mod services;
 mod slow_lines;

@@ -4,6 +4,7 @@
 //!   `links` sends, `inbound` receives.
 //! * **Gossip** carries messages for a whole group: trxs, heads, blocks. Each group has one topic,
 //!   `user_channel_<gid>`. A group that limits its audience (`door`) gossips by streams instead (`spread`).
+//! * **Heartbeats** carry the marks of all `poa` groups that two nodes share (`heartbeats`).
 //! * **Discovery**: in Kademlia a node provides the key of each of its groups, and of its member in
 //!   it. It looks the same keys up until it has found peers, at first in short intervals. Peers
 //!   that have subscribed to a group's topic exchange signed `presence` items, which tell at
@@ -39,6 +40,7 @@ mod flow;
 mod followers;
 #[doc(hidden)]
 pub mod frame;
+mod heartbeats;
 mod inbound;
 mod invited;
 mod known;
@@ -297,6 +299,7 @@ pub struct Network {
     public_key: Vec<u8>,
     shared: Arc<Shared>,
     links: Arc<Links>,
+    heartbeats: Arc<heartbeats::Heartbeats>,
     commands: mpsc::Sender<SwarmCommand>,
     lookups: Arc<Mutex<BTreeMap<(GroupId, MemberPublicKey), Instant>>>,
     ended: watch::Receiver<bool>,
@@ -379,6 +382,9 @@ impl Network {
             tokio::spawn(inbound::accept(incoming, acknowledges, shared, links, commands.clone()));
         }
 
+        let control = swarm.behaviour().streams.new_control();
+        let heartbeats = heartbeats::Heartbeats::start(control, &settings.name)?;
+
         let (end, ended) = watch::channel(false);
         let (name, external) = (settings.name.as_str().into(), settings.external.as_slice().into());
         let task = swarm::Task::new(
@@ -396,6 +402,7 @@ impl Network {
             public_key: keypair.public().encode_protobuf(),
             shared,
             links,
+            heartbeats,
             commands,
             lookups: Arc::default(),
             ended,

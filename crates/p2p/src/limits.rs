@@ -10,6 +10,12 @@ pub const MAX_TCP_HANDSHAKES: usize = 128;
 /// RPC when it connects.
 pub const MAX_TOPICS: usize = 1000;
 
+/// Longest heartbeat, in bytes. The marks of [`MAX_TOPICS`] groups fit. A longer one ends its stream.
+pub const MAX_HEARTBEAT: usize = 48 * 1024;
+
+/// Most heartbeats that wait for the node. The streams of further ones are not read meanwhile.
+pub const MAX_WAITING_HEARTBEATS: usize = 16;
+
 /// Largest number of gossip messages that wait for a peer. Further ones are not sent to it. The
 /// protocols above repeat what is important.
 pub const MAX_WAITING_GOSSIP: usize = 512;

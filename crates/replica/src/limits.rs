@@ -286,6 +286,30 @@ pub const OVERTAKEN_MS: u64 = 200;
 /// Shortest time between two answers to the statuses of one member.
 pub const STATUS_ANSWER_MS: u64 = 500;
 
+/// Time between two marks of a `poa` producer, in milliseconds: the shortest interval that a group can have.
+pub const HEARTBEAT_MS: u64 = 500;
+
+/// A producer rests for so long without the marks of a quorum, in milliseconds. Then it begins the instance, and finds
+/// out who is missing before the group counts as standing still.
+pub const MARKS_VALID_MS: u64 = 6 * HEARTBEAT_MS;
+
+/// How long a proposal waits for the marks of a producer that has just started, in milliseconds.
+pub const MARKS_AWAITED_MS: u64 = 2 * HEARTBEAT_MS;
+
+/// By how many epochs the numbers of producers can differ because of their beats alone. A producer neither records nor
+/// keeps up such a difference.
+pub const NUMBER_SLACK: u64 = 2;
+
+/// How many instances in a row a producer spends on giving the next block its number (RST-7).
+pub const LEAP_ATTEMPTS: u32 = 2;
+
+/// After these it tries in one of so many instances, which is all that a faulty producer can make it waste.
+pub const LEAP_EVERY: u64 = 16;
+
+/// How long a producer waits after a block that has left out instances, in milliseconds. The others get its certificate
+/// in this time.
+pub const LEAP_PAUSE_MS: u64 = 100;
+
 /// Pause between two requests of a new node for the genesis documents.
 pub const GENESIS_MS: u64 = 1_000;
 

@@ -53,8 +53,8 @@ use crate::world::{AuditPlan, CftWorld, Lines, Plan, PoaWorld, SeedResult, World
 /// One in this many seeds runs the real cryptography, which is too slow for all of them.
 pub const REAL_EVERY: u64 = 20;
 
-/// From this seed on, each seed of `poa` and `bft` has the clients of [`Plan::conflicts`]. Only some
-/// lower seeds have them, which keeps the test suite short.
+/// From this seed on, each seed of `poa` and `bft` has the clients of [`Plan::conflicts`], and heartbeats. Only some
+/// lower seeds have these clients, which keeps the test suite short.
 pub const ALL_CLIENTS_FROM: u64 = 10_000;
 
 /// From this seed on, the groups that have or get block format 5 have the clients of [`Plan::batches`]. The lower seeds
@@ -324,6 +324,7 @@ fn plan_poa(options: &Options, seed: u64) -> Plan {
         // The epochs of an idle `poa` group make this phase as expensive as the rest of a seed.
         conflicts: seed % 8 == 1 || seed >= ALL_CLIENTS_FROM,
         bursts: seed >= ALL_CLIENTS_FROM,
+        rests: seed >= ALL_CLIENTS_FROM,
         trace: options.trace,
         ..Plan::quiet(options.nodes)
     }

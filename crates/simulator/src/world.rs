@@ -109,6 +109,8 @@ pub struct Plan {
     pub batches: bool,
     /// The bandwidth of the links, and an overload after the faults. `cft` has none.
     pub lines: Option<Lines>,
+    /// Whether the machines have heartbeats, so that `poa` groups rest. Without them they act as earlier releases.
+    pub rests: bool,
     /// Whether the trace is printed as it happens.
     pub trace: bool,
 }
@@ -165,6 +167,7 @@ impl Plan {
             bursts: false,
             batches: false,
             lines: None,
+            rests: false,
             trace: false,
         }
     }

@@ -14,6 +14,7 @@ mod raft_play;
 mod raft_random;
 mod raft_scenarios;
 mod removal;
+mod rest;
 mod rules;
 mod seeds;
 mod set_back;

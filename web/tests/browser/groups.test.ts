@@ -270,6 +270,8 @@ test("an epoch shows whose proposal was left out", async () => {
   const p4 = network.node("p4");
   const { user_pubkey: key } = await ask<{ user_pubkey: string }>(p4.api, `api/v1/group/${network.group}`);
   process.kill(p4.pid, "SIGKILL");
+  // An idle group runs no epochs.
+  await ask(api, `api/v1/group/${network.group}/content`, { data: { a: 1 } });
   await visit(`group/${network.group}/ordering`, async ({ page }) => {
     await page
       .getByRole("cell")

@@ -12,6 +12,7 @@ mod opening;
 mod permissions;
 mod port;
 mod proposing;
+mod pulse;
 mod recent;
 mod seed_anchor;
 mod signing;

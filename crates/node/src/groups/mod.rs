@@ -5,6 +5,7 @@
 //! | `host` | the thread, its turns and the reads between them, for all kinds |
 //! | `inbox` | the bounded queues in front of a host |
 //! | [`blocks`], [`cft`], [`parallel`] | for each kind: the handle that callers use, and the worker that dispatches the driver's outputs |
+//! | `heartbeats` | exchanges the marks of all `poa` groups with other nodes |
 //! | `hosted` | the handle of a group of any kind |
 //! | `registry` | the groups of one node |
 //! | `sightings` | notes the heads that peers show, for the search for forks |
@@ -14,6 +15,7 @@
 pub mod blocks;
 pub mod cft;
 mod clock;
+mod heartbeats;
 mod host;
 mod hosted;
 mod inbox;
@@ -38,6 +40,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 
 use self::clock::{Clock, Timer};
+pub(crate) use self::heartbeats::exchange_heartbeats;
 use self::host::{Host, Worker};
 pub use self::hosted::Hosted;
 pub(crate) use self::hosted::SharedIndex;

@@ -92,6 +92,8 @@ pub enum Input<M> {
     Lag(u64),
     /// The links on which bytes are under way. It is the first input of a turn, and holds for that turn.
     Links(Vec<crate::link::LinkLoad>),
+    /// What the marks of the producers have shown. It comes before the packets and commands of its turn.
+    Marks(crate::blocks::rest::Report),
 }
 
 impl<M> Input<M> {

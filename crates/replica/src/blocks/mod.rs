@@ -16,6 +16,7 @@
 //! | [`govern`] | what an owner asks for, and the acts of its proposal |
 //! | [`author`] | trxs of this node's member, made on any thread |
 //! | [`catchup`] | fetching, verifying and serving certified blocks; skipping blockless epochs |
+//! | [`rest`] | counting the epochs of an idle `poa` group without running them |
 //! | [`history`] | the tree over the hashes of all blocks, in tiles |
 //! | [`query`] | reads of certified state and blocks |
 pub mod admission;
@@ -34,6 +35,7 @@ mod machine;
 pub mod pool;
 pub mod query;
 pub(crate) mod replica;
+pub mod rest;
 pub mod wire;
 
 pub use machine::{BlockDriver, Blocks};

@@ -39,6 +39,7 @@ mod pruning;
 mod recovery;
 mod replay;
 mod resealing;
+mod rest;
 mod seed;
 mod serving;
 pub(crate) mod succession;
@@ -171,7 +172,7 @@ impl<C: Core> Replica<C> {
             wrong_seed: self.wrong_seed(),
             head: BlockId(0),
             head_hash,
-            epoch: self.ordering.epoch(),
+            epoch: self.ordering.number(),
             view: quorate_ledger::ids::ViewNumber(0),
             producing: self.ordering.is_producer(),
             syncing: self.sync.is_busy(),
@@ -345,6 +346,7 @@ impl<C: Core> Replica<C> {
                 }
                 Input::Wake => {}
                 Input::Lag(ms) => self.ordering.note_lag(ms),
+                Input::Marks(report) => self.take_marks(&report),
             }
         }
         self.drive(env, journal, &mut out);
@@ -502,7 +504,7 @@ impl<C: Core> Replica<C> {
         // That block may refuse further trxs, and no timer would bring a turn for them.
         self.drop_refused(out);
         // Progress or a proposal above puts the status off, and it must name the final head.
-        if let Some(chain) = self.ledger.chain() {
+        if let Some(chain) = self.ledger.chain().filter(|_| !self.ordering.rests(&self.pool)) {
             self.ordering.say_status(env.now, &chain.head, out);
         }
         // Only trxs that this turn has neither ordered nor dropped are sent again.
@@ -510,7 +512,7 @@ impl<C: Core> Replica<C> {
         // A download that ends or fails lets the next line ask for blocks in the same turn.
         self.fetch_state(env, out);
         // The head moves no more, so this node asks for no block that it has.
-        if self.lacks_key().is_none()
+        if self.asks_for_blocks()
             && self.fetch_waits_until() <= env.now
             && let Some(asked) = self.sync.fetch_blocks(env.now, self.ledger.head_id(), out)
         {
@@ -527,6 +529,8 @@ impl<C: Core> Replica<C> {
         self.gather_heads(out);
         // The epochs move no more, so one note for the turn is enough.
         self.ordering.note_epoch(self.ledger.head_id(), out);
+        // Whether this producer rests depends on all of the above, and its note shares their sync.
+        self.ordering.note_rest(env.now, &self.pool, out);
         // All committee messages are known, so each receiver costs one signature.
         self.ordering.flush_frames(out);
         // The trxs of commands, succession and resending share their bundles.
@@ -548,9 +552,7 @@ impl<C: Core> Replica<C> {
             self.door.outside.wake(),
             self.pool.gossip_due(),
             self.keeper.wake(),
-            self.sync
-                .wake(self.now, self.fetch_waits_until())
-                .filter(|_| self.lacks_key().is_none()),
+            self.sync.wake(self.now, self.fetch_waits_until()).filter(|_| self.asks_for_blocks()),
             self.ordering.wake(self.now, &self.pool, self.backlog()),
             // A handover that is overdue waits for another event, not for a time.
             self.handover_due().filter(|at| *at > self.now),

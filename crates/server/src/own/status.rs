@@ -43,7 +43,7 @@ pub async fn status(
             let (status, view) = (&live.status, context.views.last());
             let leader = status.leadership.and_then(|of| view?.producer(of.leader));
             let kind = KindStatus::Blocks(BlocksStatus {
-                epoch: status.epoch.0,
+                epoch: group.epoch(status).0,
                 protocol: view.map(|view| view.protocol.name().to_owned()),
                 block_format: view.map(|view| view.format.0),
                 regency: status.leadership.map(|leadership| leadership.regency),

@@ -155,7 +155,7 @@ pub async fn info(PathGroup(group): PathGroup) -> Result<Json<ConsensusInfo>, Ap
         producers: info.producers,
         trx_epoch_interval: info.view.interval_ms,
         proof_req_id: info.proof_req_id,
-        curr_epoch: info.status.epoch.0,
+        curr_epoch: group.epoch(&info.status).0,
         curr_block_id: info.status.head.0,
         last_update: info.status.last_update,
         names: Governance::of(&Hosted::Group(group)).names([""; 0]),

@@ -145,7 +145,7 @@ pub async fn content(
 pub async fn info(PathGroup(group): PathGroup) -> Result<Json<SignedGroupInfo>, ApiError> {
     let live = group.live();
     let key = &group.keys().member;
-    let (epoch, update) = (live.status.epoch.0, live.status.last_update);
+    let (epoch, update) = (group.epoch(&live.status).0, live.status.last_update);
     let digest = Hasher::new("quorate.group-info.v1")
         .field(group.id().0.as_bytes())
         .u64(epoch)

@@ -269,6 +269,24 @@ pub const PROPERTIES: &[Property] = &[
         checker: "World::names_nobody",
     },
     Property {
+        name: "epochs_rise",
+        source: "docs/protocol/honeybadger.md, Idle groups",
+        text: "the epoch that a node shows never goes back in a view, also after a crash",
+        checker: "World::check_number",
+    },
+    Property {
+        name: "epochs_keep_time",
+        source: "docs/protocol/honeybadger.md, Idle groups",
+        text: "false marks and proposals do not make the epoch race ahead of the clock",
+        checker: "World::check_number",
+    },
+    Property {
+        name: "idle_rests",
+        source: "docs/protocol/honeybadger.md, Idle groups",
+        text: "an idle group counts epochs without writes, stands without its quorum, and orders a lone post at once",
+        checker: "World::check_rest",
+    },
+    Property {
         name: "starts_again",
         source: "design, Storage: recovery",
         text: "a node starts from whatever a crash left on its disk",

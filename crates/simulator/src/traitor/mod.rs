@@ -13,6 +13,7 @@
 //! | `echoes` | replays packets, also in other views and groups | packets |
 //! | `masks` | impersonates other members | packets |
 //! | [`batches`] | forges batches, whatever its other attack is | packets, its proposals |
+//! | [`marks`] | all traitors: false, missing and different marks; far epochs for blocks | heartbeats |
 //! | `twins` | runs on two machines with the same keys and data | the world |
 //! | `amnesia` | forgets its votes at every restart | the world |
 //! | [`forger`] | false proofs, by a node, the founder or a whole committee | an auditor's files |
@@ -30,6 +31,7 @@ mod flood;
 pub mod forger;
 mod history;
 mod honeybadger;
+pub mod marks;
 mod masks;
 mod modsmart;
 pub mod packets;

@@ -74,7 +74,8 @@ impl<P: SimulatedProtocol> World<P> {
     }
 
     /// Runs a member's turn. Its outputs and its next turn wait until its disk has synced.
-    pub(super) fn turn(&mut self, place: MemberId, inputs: Vec<P::Input>) {
+    pub(super) fn turn(&mut self, place: MemberId, mut inputs: Vec<P::Input>) {
+        P::begins(self, place, &mut inputs);
         let now = self.clock(place.node);
         let machine = &mut self.nodes[place.node];
         let seat = &mut machine.seats[place.group];

@@ -75,6 +75,8 @@ pub trait SimulatedProtocol: Sized {
     fn open(world: &mut World<Self>, node: usize) -> StartResult<Self::TurnOutput>;
     /// Runs after a member has opened, before the outputs of its first turn are released.
     fn opened(world: &mut World<Self>, place: MemberId, first: &Self::TurnOutput);
+    /// Runs before a member's turn, and may add to its inputs.
+    fn begins(_: &mut World<Self>, _place: MemberId, _inputs: &mut Vec<Self::Input>) {}
     /// Sends the packets that a turn releases before its disk has synced. It runs even if the power
     /// failed in the turn.
     fn left(_: &mut World<Self>, _place: MemberId, _turn: &mut Self::TurnOutput) {}

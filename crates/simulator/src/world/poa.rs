@@ -16,6 +16,7 @@
 //! | `members` | opens replicas and handles their inputs and outputs |
 //! | `overload` | clients that offer more than the lines carry |
 //! | `replays` | records a member, and checks that a replay is identical |
+//! | `rest` | heartbeats, and the epochs of groups that rest |
 //! | `set_back` | restarts a producer from an old copy of its disk |
 //! | `story` | the phases of a seed; scenarios that remove a producer or renew keys |
 //! | `upgrade` | raises a group to format 5; the scenario of a takeover |
@@ -35,6 +36,7 @@ mod main_group;
 mod maps;
 mod members;
 mod overload;
+mod rest;
 mod set_back;
 mod story;
 mod upgrade;
@@ -84,6 +86,10 @@ pub struct Poa<C> {
     /// Whether committees may vote to rotate every few blocks.
     rotates: bool,
     batching: batches::Batching,
+    /// Whether the network loses all trxs, so that only their own nodes have them.
+    loses_gossip: bool,
+    /// When a node has last worked on a consensus change.
+    changed_at: u64,
     recording: replays::Recording,
     core: std::marker::PhantomData<C>,
 }
@@ -127,6 +133,11 @@ pub enum PoaEvent {
     Fresh(Box<audit::FreshHeads>),
     /// The operators, the clients and the schemer of a consortium act.
     Round,
+    /// Some machines send their marks.
+    Heartbeat {
+        /// Which of them.
+        phase: u64,
+    },
     /// A traitor's timer ticks.
     Beat {
         /// The traitor.
@@ -146,6 +157,7 @@ pub struct ReplicaData {
     lacks_first: bool,
     /// The last block that it has decided. Its certificate comes later.
     decided: BlockId,
+    pulse: rest::Pulse,
 }
 
 /// The simulator's data and checkers for one group.
@@ -169,7 +181,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     #[must_use]
     pub fn new(seed: u64, plan: Plan) -> Self {
         traitor::cast(BTreeMap::new());
-        Self::build(seed, plan, |plan, machines, keys| {
+        let mut world = Self::build(seed, plan, |plan, machines, keys| {
             let mut groups: Vec<_> = (0..plan.groups)
                 .map(|_| GroupState::new(plan, &machines[0].member, keys))
                 .collect();
@@ -186,10 +198,16 @@ impl<C: ObservedCore> PoaWorld<C> {
                 consortium,
                 rotates: true,
                 batching: batches::Batching::default(),
+                loses_gossip: false,
+                changed_at: 0,
                 recording: replays::Recording::new(seed, machines.len()),
                 core: std::marker::PhantomData,
             }
-        })
+        });
+        if world.plan.rests {
+            world.beat_hearts(0);
+        }
+        world
     }
 }
 
@@ -237,8 +255,13 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
     }
 
     fn opened(world: &mut World<Self>, place: MemberId, first: &Self::TurnOutput) {
+        world.forget_marks(place);
         world.compare_with_before(place, first);
         world.knock(place.node);
+    }
+
+    fn begins(world: &mut World<Self>, place: MemberId, inputs: &mut Vec<Self::Input>) {
+        world.report_marks(place, inputs);
     }
 
     fn dispatch(world: &mut World<Self>, place: MemberId, turn: Self::TurnOutput) {
@@ -251,7 +274,9 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
         to: MemberId,
         packet: &Rc<Packet<Self::PacketCache>>,
     ) {
-        world.take_in(from, to, packet);
+        if !world.takes_mark(from, to, packet) {
+            world.take_in(from, to, packet);
+        }
     }
 
     fn happen(world: &mut World<Self>, happening: Self::Event) {
@@ -274,6 +299,7 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
             PoaEvent::Audit => world.visit(),
             PoaEvent::Fresh(fresh) => world.check_freshness(&fresh),
             PoaEvent::Round => world.round(),
+            PoaEvent::Heartbeat { phase } => world.beat_hearts(phase),
             PoaEvent::Beat { node } => world.beat(node),
         }
     }

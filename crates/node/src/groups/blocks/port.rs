@@ -22,6 +22,7 @@ use quorate_replica::blocks::author::Author;
 use quorate_replica::blocks::wire::{VerifiedLookup, VerifyContext};
 use quorate_replica::executor::CheckedTrx;
 
+use super::pulse::Pulse;
 use super::recent::Recent;
 use super::{BlockWorker, Message, Permissions, UnreachedAnchor, door, waiters, writes};
 use crate::clock::now_ms;
@@ -65,6 +66,7 @@ pub struct Port {
     pub(super) epochs: Mutex<VecDeque<Decided>>,
     /// The last [`MAX_LEADERS`] leaders that this node has seen, oldest first.
     pub(super) leaders: Mutex<VecDeque<LeaderTerm>>,
+    pub(super) pulse: Pulse,
     pub(super) waiters: waiters::Waiters,
     pub(super) decoded: writes::DecodedWrites,
     pub(crate) sightings: Sightings,
@@ -93,6 +95,7 @@ impl Port {
             recent,
             epochs: Mutex::default(),
             leaders: Mutex::default(),
+            pulse: Pulse::new(group),
             waiters: waiters::Waiters::default(),
             decoded: writes::DecodedWrites::default(),
             sightings: Sightings::default(),

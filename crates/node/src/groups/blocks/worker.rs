@@ -62,8 +62,7 @@ impl Worker for BlockWorker {
             if std::mem::replace(&mut self.lagged, lag_ms > 0) || lag_ms > 0 {
                 inputs.push(Input::Lag(lag_ms));
             }
-            let turn = self.driver.recorded_turn(&mut self.timer.env, inputs);
-            self.dispatch(turn);
+            self.take_turn(inputs);
             self.limit_ledger();
         }
         self.tell_untold();
@@ -77,9 +76,7 @@ impl Worker for BlockWorker {
     fn end(&mut self) {
         self.timer.tick();
         // No caller has this ticket.
-        let goodbye = vec![Input::Command(Ticket(0), Command::Leave)];
-        let turn = self.driver.recorded_turn(&mut self.timer.env, goodbye);
-        self.dispatch(turn);
+        self.take_turn(vec![Input::Command(Ticket(0), Command::Leave)]);
         self.port.waiters.close();
         self.keeper.end(&self.driver);
         tracing::info!(group = %self.group, "group stopped");
@@ -87,6 +84,12 @@ impl Worker for BlockWorker {
 }
 
 impl BlockWorker {
+    fn take_turn(&mut self, mut inputs: Vec<Input<Message>>) {
+        inputs.splice(..0, self.port.pulse.begin_turn(self.timer.env.now).map(Input::Marks));
+        let turn = self.driver.recorded_turn(&mut self.timer.env, inputs);
+        self.dispatch(turn);
+    }
+
     pub(super) fn dispatch(&mut self, turn: TurnOutput) {
         self.keeper.follow(&self.driver);
         self.generations.follow(self.port.author.key_ring());
@@ -123,6 +126,9 @@ impl BlockWorker {
 
     fn publish(&self, stalled: Option<String>) {
         let status = self.driver.status();
+        if stalled.is_none() {
+            self.port.pulse.end_turn(self.timer.env.now, &status, self.driver.replica().stance());
+        }
         let behind = if status.syncing { status.head.0 } else { NOT_BEHIND };
         self.port.behind.store(behind, atomic::Ordering::Relaxed);
         let keeps_trxs = self.driver.replica().keeps_gossip();
@@ -164,7 +170,6 @@ impl BlockWorker {
         let (was, is) = (before.status.waiting_for.as_ref(), status.waiting_for.as_ref());
         waiting::tell(self.group, was, is);
         let label = || self.label.clone();
-        metrics::gauge!("quorate_epoch", "group" => label()).set(status.epoch.0 as f64);
         metrics::gauge!("quorate_block", "group" => label()).set(status.head.0 as f64);
         metrics::gauge!("quorate_pool_trxs", "group" => label()).set(status.pool as f64);
         metrics::gauge!("quorate_view", "group" => label()).set(status.view.0 as f64);

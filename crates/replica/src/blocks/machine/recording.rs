@@ -59,6 +59,7 @@ impl<C: Recordable, J: Journal<Error: Display>> Observed for BlockDriver<C, J> {
                 Input::Wake => "timer",
                 Input::Lag(_) => "lag of the node",
                 Input::Links(_) => "load of the links",
+                Input::Marks(_) => "marks of producers",
                 Input::Connected(_) => "connection",
                 Input::Command(_, command) => match command {
                     Command::Submit { .. }

@@ -18,6 +18,7 @@ use super::ordering::{JointKey, RecoveredProducer};
 use super::{Out, Replica, nanoseconds};
 use crate::blocks::api::{Decided, Notice, Output};
 use crate::blocks::block_maker::{self, Pending};
+use crate::blocks::rest::leap;
 use crate::executor::{self, Planned};
 
 /// First part of the name of a secret with the keys of a view. The number of the view follows.
@@ -66,9 +67,14 @@ impl<C: Core> Replica<C> {
             return false;
         }
         let Some(decision) = self.ordering.take_decision() else { return false };
-        match self.plan(journal, &decision) {
+        let settled = self.view().and_then(|view| leap::settle(view, &decision));
+        let (numbered, objectors) =
+            settled.as_ref().map_or((&decision, &[][..]), |it| (&it.decision, &it.objectors));
+        match self.plan(journal, numbered) {
             Ok(planned) => {
-                self.decide(env, &decision, planned, out);
+                let block = (!planned.trxs.is_empty()).then_some(numbered);
+                self.ordering.note_leap(env.now, block.map(|it| it.epoch), objectors);
+                self.decide(env, block.unwrap_or(&decision), planned, out);
                 true
             }
             Err(error) => {

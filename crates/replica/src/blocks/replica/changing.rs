@@ -167,7 +167,7 @@ impl<C: Core> Replica<C> {
         if producers.is_empty() {
             producers.push(self.config.member.public());
         }
-        let wish = Wish::keeping(view, self.ordering.epoch(), producers);
+        let wish = Wish::keeping(view, self.ordering.number(), producers);
         self.request_change(env, wish).map(Some)
     }
 

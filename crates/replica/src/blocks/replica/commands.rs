@@ -53,6 +53,7 @@ impl<C: Core> Replica<C> {
         out: &mut Out,
     ) -> Result<Reply, CommandError> {
         if matches!(command, Command::Leave) {
+            self.ordering.stop_resting();
             return Ok(Reply::Left);
         }
         if let Command::Join { knock, expiry } = command {

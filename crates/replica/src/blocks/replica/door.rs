@@ -86,6 +86,11 @@ impl Door {
     pub(super) fn is_used(&self) -> bool {
         self.outside.is_used()
     }
+
+    /// Notes that a producer was heard at this time.
+    pub(super) fn hear_member(&mut self, at: Time) {
+        self.member_heard = self.member_heard.max(Some(at));
+    }
 }
 
 /// DOR-1.

@@ -133,7 +133,7 @@ impl<C: Core> Replica<C> {
         let me = self.ordering.seat().map_or(NodeIndex(0), |(_, me)| me);
         let trxs = trxs.iter().map(|trx| trx.bytes.clone()).collect();
         let batches = BTreeMap::from([(me, Proposal { time_ns: nanoseconds(now), trxs }.encode())]);
-        let decision = Decision { epoch: self.ordering.epoch(), batches };
+        let decision = Decision { epoch: self.ordering.number(), batches };
         let planned = self.plan(journal, &decision).ok()?;
         Some((decision, planned))
     }

@@ -2,6 +2,7 @@
 //!
 //! What only block format 5 and flow control need is `#[unsaved]` where it lies, and follows the rest as a
 //! [`Supplement`]. A replica that uses neither has none, so the images of earlier releases load.
+//! The [`Resting`] of a `poa` producer comes before it in the same way.
 
 use std::sync::Arc;
 
@@ -17,6 +18,7 @@ use super::door::Door;
 use super::heads::FreshHeads;
 use super::keys::KeyKeeper;
 use super::ledger::lineage::Origin;
+use super::ordering::resting::Rest;
 use super::takeover::Taking;
 use crate::blocks::flow::Flow;
 use crate::blocks::history::Edge;
@@ -42,6 +44,11 @@ struct Supplement {
     anchor_head: BlockId,
 }
 
+#[derive(Image)]
+struct Resting {
+    saved: (Rest, Epoch),
+}
+
 impl<C: Core> Replica<C>
 where
     Self: Image,
@@ -49,6 +56,9 @@ where
     /// All that a replay needs to go on from here.
     pub(crate) fn image(&self) -> Saver {
         let (mut image, chain) = (Saver::of(self), self.ledger.chain());
+        if let Some(saved) = self.ordering.saved_rest() {
+            Resting { saved }.save(&mut image);
+        }
         let has_voted = self.ordering.voted() > BlockId(0);
         let has_history = self.needed_history().is_some() || !self.keeper.stored().is_empty();
         let is_joining = self.door.is_used() || self.config.anchor_head > BlockId(0);
@@ -86,6 +96,8 @@ where
     /// Loads an image, and builds the trees of the states, which it leaves out.
     pub(crate) fn from_image(image: &[u8]) -> Result<Self, ImageError> {
         let (mut this, rest) = Loader::first::<Self>(image)?;
+        let (resting, rest) =
+            Loader::first::<Resting>(rest).map_or((None, rest), |(it, rest)| (Some(it), rest));
         if !rest.is_empty() {
             let saved: Supplement = Loader::whole(rest)?;
             this.ledger.load_lineage(saved.origin, saved.edge, saved.certificate);
@@ -98,6 +110,9 @@ where
             (this.approvals, this.taking) = (saved.approvals, saved.taking);
             (this.change_waits_since, this.wrong_field) =
                 (saved.change_waits_since, saved.wrong_field);
+        }
+        if let Some(Resting { saved }) = resting {
+            this.ordering.load_rest(saved);
         }
         this.pool.recount();
         let keys = this.ledger.load_keys(this.config.key_ring(this.keeper.stored()));

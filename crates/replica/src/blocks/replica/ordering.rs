@@ -10,6 +10,7 @@
 mod begun;
 pub(super) mod producer;
 pub(super) mod recall;
+pub(super) mod resting;
 mod standstill;
 mod status;
 mod voting;
@@ -38,6 +39,7 @@ use crate::api::Address;
 use crate::blocks::api::{GroupConfig, Notice, Output};
 use crate::blocks::block_maker::{Head, Pending, Votes};
 use crate::blocks::flow::Flow;
+use crate::blocks::rest::counts_epochs;
 use crate::blocks::wire;
 use crate::limits::{
     HANDOVER_LATEST_MS, HANDOVER_MS, MAX_QUEUED_DECISIONS, READ_RETRY_MS, VOTE_WINDOW, WINDOW_SMALL,
@@ -45,6 +47,7 @@ use crate::limits::{
 use begun::EpochHeads;
 use producer::Producing;
 use recall::Past;
+use resting::Rest;
 
 /// Note of [`Topic::Group`] with the view, the next epoch, the core's epoch, the head, and
 /// [`begun::EpochHeads`].
@@ -121,6 +124,9 @@ pub(super) struct Ordering<C: Core> {
     /// The block that was in the note of TKO-4 when this member opened; 0 if none.
     #[unsaved]
     voted: BlockId,
+    /// `None` unless this member is a producer of a `poa` view, and its host has heartbeats.
+    #[unsaved]
+    rest: Option<Rest>,
 }
 
 impl<C: Core> Ordering<C> {
@@ -140,6 +146,7 @@ impl<C: Core> Ordering<C> {
             noted: (Epoch(u64::MAX), Epoch(u64::MAX)),
             remembered: Epoch(0),
             voted: BlockId(0),
+            rest: None,
         }
     }
 
@@ -151,14 +158,17 @@ impl<C: Core> Ordering<C> {
 
     /// Continues where this member was in the view in force before a restart. Returns the oldest
     /// epoch that is not over and of which its core still remembers its votes.
-    pub(super) fn restore(&mut self, head: BlockId, noted: Option<Noted>) -> Epoch {
+    pub(super) fn restore(&mut self, head: BlockId, view: &View, noted: Option<Noted>) -> Epoch {
         let Noted { core, begun } = noted.unwrap_or_default();
         // The group decides blocks again that damage has destroyed, or this node fetches them. So
         // the epochs after the head are not over.
         let over = begun.after(head).unwrap_or_default();
         self.begun = begun;
         let pending = self.pending.as_ref().map(|pending| pending.block.header.epoch);
-        self.next_epoch = pending.unwrap_or(self.next_epoch.max(over));
+        // The epoch of a `poa` block can be later than its instance (RST-6), in which others may still need this member.
+        let instance = self.next_epoch.max(over);
+        let pending = pending.map(|it| if counts_epochs(view) { it.min(instance) } else { it });
+        self.next_epoch = pending.unwrap_or(instance);
         self.next_epoch.max(Epoch(core.0.saturating_sub(PAST_EPOCHS)))
     }
 
@@ -169,7 +179,7 @@ impl<C: Core> Ordering<C> {
         }
     }
 
-    /// The epoch in progress.
+    /// The epoch in progress: the instance of agreement. Users see [`Self::number`].
     pub(super) const fn epoch(&self) -> Epoch {
         self.next_epoch
     }
@@ -385,7 +395,8 @@ impl<C: Core> Ordering<C> {
     /// Ends the epochs up to that of a new head, after which the view goes on.
     pub(super) fn follow_head(&mut self, now: Time, head: &Head, out: &mut Out) {
         self.votes.prune(head.id);
-        self.end_epochs_before(now, head.id, head.epoch.next(), out);
+        let next = self.instance_after(now, head, out);
+        self.end_epochs_before(now, head.id, next, out);
     }
 
     /// Drops everything of the view that has ended, and follows `next`.
@@ -393,6 +404,7 @@ impl<C: Core> Ordering<C> {
         // Messages of the old view must be signed with the old view's key, so they are packed now.
         self.flush_frames(out);
         self.producing = None;
+        self.rest = None;
         self.votes.clear();
         self.queue.clear();
         self.next_epoch = next.start_epoch;
@@ -426,13 +438,14 @@ impl<C: Core> Ordering<C> {
         out.output(Output::Notice(Notice::EpochEnded(ended)));
     }
 
-    /// Moves a core that is in an earlier epoch than the ledger to the epoch in progress.
+    /// Moves a core that is in an earlier epoch than the ledger to the epoch in progress, or to a later one in which
+    /// this member begins anew.
     pub(super) fn bring_core_forward(&mut self, env: &mut Env, out: &mut Out) -> bool {
-        let epoch = self.core().map(C::epoch);
-        if epoch.is_none_or(|epoch| epoch >= self.next_epoch) {
+        let (epoch, first) = (self.core().map(C::epoch), self.next_epoch.max(self.remembered));
+        if epoch.is_none_or(|epoch| epoch >= first) {
             return false;
         }
-        self.step_core(env, Event::Advance(self.next_epoch), out);
+        self.step_core(env, Event::Advance(first), out);
         self.core().map(C::epoch) > epoch
     }
 

@@ -2,7 +2,7 @@
 //!
 //! | line | rule |
 //! |---|---|
-//! | RHY-1 | A producer proposes when its core is ready and an interval has passed since its last proposal. If others have begun the epoch, it proposes at once. BLK-5 must permit it in both cases. |
+//! | RHY-1 | A producer proposes when its core is ready and an interval has passed since its last proposal. If others have begun the epoch, it proposes at once. BLK-5 must permit it in both cases. A producer that [rests](crate::blocks::rest) proposes nothing. |
 //! | RHY-2 | While the result of a consensus change waits, the interval is at most [`crate::blocks::change::limits::MIN_EPOCH_TICK`], the shortest that a group can have. The change may correct an interval that is far too long, and must not wait for the end of it. |
 //! | RHY-3 | While a full block waits, a producer does not wait for the interval, unless the last two epochs have made no block. |
 //! | LAG-1 | While packets wait on its own node, a producer gives the others [`crate::limits::LAGS_PER_EPOCH`] such waits for an epoch, at most [`crate::limits::MAX_LAG_GRACE_MS`], before it asks for another leader or for repeated messages (STA-1). Both would add to its load, and what it misses may be among the waiting packets. |
@@ -81,6 +81,7 @@ impl<C: Core> Replica<C> {
         let Some(selection) = self.ordering.wants_batch(env.now, &self.pool, self.backlog()) else {
             return;
         };
+        self.ordering.skip_alone(env, self.ledger.head_id(), out);
         let time_ns = nanoseconds(env.now);
         // The pool compares expiry times with the last block's time and not with this machine's
         // clock, which may be ahead of the time that the next block will get.
@@ -125,7 +126,7 @@ impl<C: Core> Replica<C> {
         frame: CommitteeFrame<C::Message>,
         out: &mut Out,
     ) {
-        self.heard(frame.view, frame.sender);
+        self.heard_at(self.now, frame.view, frame.sender);
         for (fault, detail) in frame.faults {
             out.accuse(Evidence::new(frame.sender, fault, detail));
         }
@@ -170,7 +171,7 @@ impl<C: Core> Replica<C> {
         let Some(chain) = self.ledger.chain().filter(|_| self.may_make_block()) else { return };
         let latest = nanoseconds(self.now.after(MAX_AHEAD_MS)).max(chain.head.timestamp);
         let header = Block::peek(bytes).ok().filter(|header| header.timestamp <= latest);
-        if header.is_none_or(|header| !self.ordering.has_missed(&header)) {
+        if header.is_none_or(|header| !self.ordering.has_missed(&header, chain.next_epoch())) {
             return;
         }
         let Ok(block) = Block::from_bytes(bytes).map(Arc::new) else { return };

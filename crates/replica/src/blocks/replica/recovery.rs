@@ -34,6 +34,7 @@ use super::ledger::lineage::EDGE_NOTE;
 use super::ledger::{Chain, Ledger, PENDING_NOTE};
 use super::mempool::Mempool;
 use super::ordering::recall::{self, Past};
+use super::ordering::resting::REST_NOTE;
 use super::ordering::{EPOCH_NOTE, JointKey, Noted, Ordering, RecoveredProducer};
 use super::succession::Succession;
 use super::sync::Syncer;
@@ -201,7 +202,7 @@ impl<C: Core> Replica<C> {
         let keys = Self::decode_secret(&unreached.secret);
         let (Some(keys), true) = (keys, unreached.view == view.number) else { return false };
         let head = self.ledger.head_id();
-        let epoch = self.ordering.restore(head, unreached.noted).max(unreached.floor);
+        let epoch = self.ordering.restore(head, view, unreached.noted).max(unreached.floor);
         self.ordering.remembers_from(unreached.floor);
         let past = unreached.past[usize::from(view.producers.len() == 1)];
         let memory = RecoveredProducer { epoch, votes: unreached.votes, past };
@@ -368,7 +369,7 @@ impl<C: Core> Replica<C> {
         let chain = self.ledger.chain().expect("called with a chain");
         let (head, view) = (chain.head, Arc::clone(chain.view()));
         self.ordering.follow(chain);
-        let remembered = self.ordering.restore(head.id, sorted.epochs(view.number));
+        let remembered = self.ordering.restore(head.id, &view, sorted.epochs(view.number));
         self.unreached = Unreached::find(&sorted, Some(view.number));
         let epoch = remembered.max(sorted.floor(view.number));
         self.ordering.remembers_from(sorted.floor(view.number));
@@ -397,6 +398,9 @@ impl<C: Core> Replica<C> {
             Some(keys) => {
                 let memory = RecoveredProducer { epoch, votes: sorted.votes, past };
                 self.open_core(env, keys, memory, out);
+                if let Some((_, note)) = sorted.group.iter().find(|(key, _)| key == REST_NOTE) {
+                    self.ordering.restore_rest(env.now, note);
+                }
                 self.ordering.vote_for_pending(head.id, out);
             }
             None => self.without_keys(&view, out),

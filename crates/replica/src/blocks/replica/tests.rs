@@ -13,6 +13,7 @@ mod generations;
 mod history;
 mod intervals;
 mod late;
+mod leaps;
 mod overload;
 mod owners;
 mod private;

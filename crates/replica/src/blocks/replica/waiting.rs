@@ -77,7 +77,7 @@ impl Watch {
         self.refused
     }
 
-    /// When a frame of this producer last arrived.
+    /// When a frame or mark of this producer last arrived.
     pub(super) fn last_heard(&self, member: &MemberPublicKey) -> Option<Time> {
         self.heard.get(member).copied()
     }
@@ -88,8 +88,8 @@ impl Watch {
 }
 
 impl<C: Core> Replica<C> {
-    /// Notes that a producer sent a frame with a valid signature.
-    pub(super) fn heard(&mut self, view: ViewNumber, sender: NodeIndex) {
+    /// Notes that a frame with a valid signature, or a mark, has arrived from a producer at this time.
+    pub(super) fn heard_at(&mut self, at: Time, view: ViewNumber, sender: NodeIndex) {
         let Some((view, _)) = self.ordering.seat().filter(|(own, _)| own.number == view) else {
             return;
         };
@@ -97,7 +97,7 @@ impl<C: Core> Replica<C> {
         let Some(member) = producers.get(sender.get()).map(|producer| producer.member) else {
             return;
         };
-        self.watch.heard.insert(member, self.now);
+        self.watch.heard.entry(member).and_modify(|last| *last = at.max(*last)).or_insert(at);
         if self.watch.heard.len() > producers.len() {
             self.watch.heard.retain(|heard, _| producers.iter().any(|p| p.member == *heard));
         }

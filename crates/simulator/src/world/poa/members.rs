@@ -222,6 +222,11 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.check(conduct::breach().map_or(Ok(()), Err));
         for line in &turn.trace {
             self.tell(|| format!("{place} {} {}", line.line, line.text));
+            if line.line == "RST-6" {
+                self.counts.add("epoch_proposed");
+            } else if line.line.starts_with("CHG") {
+                self.play.changed_at = self.now;
+            }
         }
         if let Some(reason) = &turn.stalled {
             self.tell(|| format!("{place} stalled: {reason}"));
@@ -278,6 +283,9 @@ impl<C: ObservedCore> PoaWorld<C> {
                 }
                 Output::Notice(notice) => self.notice(place, notice),
             }
+        }
+        if turn.stalled.is_none() {
+            self.take_stance(place);
         }
         self.names_nobody(place);
     }
@@ -338,6 +346,9 @@ impl<C: ObservedCore> PoaWorld<C> {
                 return;
             }
         };
+        if self.play.loses_gossip && matches!(inbound, Inbound::Trxs { .. }) {
+            return;
+        }
         self.tell(|| {
             let text: String = format!("{inbound:?}").chars().take(160).collect();
             format!("{to} hears n{from}: {text}")

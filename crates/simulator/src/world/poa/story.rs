@@ -45,6 +45,9 @@ impl<C: ObservedCore> PoaWorld<C> {
         if recovery_ms.is_some() && self.plan.conflicts {
             self.conflicts();
         }
+        if recovery_ms.is_some() {
+            self.check_rest();
+        }
         self.outcome(recovery_ms)
     }
 

@@ -28,6 +28,7 @@ use crate::blocks::flow::Flow;
 use crate::blocks::pool::{Pool, ProposerSlot};
 use crate::blocks::replica::ledger::Chain;
 use crate::blocks::replica::{Out, adopt, earliest};
+use crate::blocks::rest::leap;
 use crate::blocks::wire::{self, CommitteeMessage, Offer, Packet, Status};
 use crate::executor::CheckedTrx;
 use crate::executor::proposal::Proposal;
@@ -134,6 +135,11 @@ impl<C: Core> Producing<C> {
         self.progress_at
     }
 
+    /// Whether this process has proposed in the view.
+    pub(super) const fn has_proposed(&self) -> bool {
+        self.proposed_at.is_some()
+    }
+
     /// When this producer last proposed or made progress.
     fn last_busy(&self) -> Time {
         self.proposed_at.map_or(self.progress_at, |at| at.max(self.progress_at))
@@ -159,7 +165,7 @@ impl<C: Core> Producing<C> {
     }
 
     /// RHY-1, RHY-3: when the next batch is due, if the core wants one.
-    fn proposal_due(&self, now: Time, pool: &Pool, backlog: Backlog) -> Option<Time> {
+    pub(super) fn proposal_due(&self, now: Time, pool: &Pool, backlog: Backlog) -> Option<Time> {
         match self.core.as_ref()?.appetite() {
             ProposalDemand::Full => None,
             ProposalDemand::Hungry => Some(now),
@@ -332,6 +338,7 @@ impl<C: Core> Ordering<C> {
             && let Some(producing) = &mut self.producing
         {
             producing.heard.entry(sender).or_default().hear(epoch, word);
+            self.wake_by_message(epoch);
         }
         self.step_core(env, Event::Receive(sender, Verified::assume(message)), out);
     }
@@ -365,8 +372,8 @@ impl<C: Core> Ordering<C> {
         pool: &Pool,
         backlog: Backlog,
     ) -> Option<Selection> {
-        let producing = self.producing.as_ref().filter(|_| self.gate_open())?;
-        producing.proposal_due(now, pool, backlog).filter(|at| *at <= now)?;
+        let producing = self.producing.as_ref()?;
+        self.batch_due(now, pool, backlog).filter(|at| *at <= now)?;
         if self.core()?.appetite() == ProposalDemand::Eager {
             return Some(Selection::Leader);
         }
@@ -382,6 +389,7 @@ impl<C: Core> Ordering<C> {
         out: &mut Out,
     ) {
         assert!(self.gate_open(), "BLK-5: a producer proposes on a certified head");
+        let distance = self.proposed_leap(!proposal.trxs.is_empty());
         let Some(Producing { core: Some(core), proposed_at, view, .. }) = &mut self.producing
         else {
             return;
@@ -389,7 +397,12 @@ impl<C: Core> Ordering<C> {
         *proposed_at = Some(env.now);
         let compact = (view.format >= Format::WITH_REFUSALS).then_some(proposal);
         let entropy = view.format.has_history().then(|| rand::RngExt::random(&mut env.rng));
-        let step = core.step(env, Event::Propose(proposal.encode_with(entropy.as_ref())));
+        let mut batch = proposal.encode_with(entropy.as_ref());
+        if let Some(distance) = distance {
+            out.trace(Trace::said("RST-6", format!("proposes a block {distance} epochs later")));
+            batch = leap::wrap(proposal.time_ns, distance, &batch);
+        }
+        let step = core.step(env, Event::Propose(batch));
         self.absorb(env.now, step, compact, out);
     }
 
@@ -443,8 +456,9 @@ impl<C: Core> Ordering<C> {
         backlog: Backlog,
     ) -> Option<Time> {
         let Some(producing) = &self.producing else { return self.reread_at };
-        let proposal = producing.proposal_due(now, pool, backlog).filter(|_| self.gate_open());
-        let status = (producing.committee.size() > 1).then(|| producing.status_due(&self.flow));
+        let proposal = self.batch_due(now, pool, backlog);
+        let says_status = producing.committee.size() > 1 && !self.rests(pool);
+        let status = says_status.then(|| producing.status_due(&self.flow));
         earliest([
             self.reread_at,
             producing.core_due(&self.flow),

@@ -356,14 +356,9 @@ impl<C: Core> Ordering<C> {
                     // With f = 0 no epoch can have been decided without this member.
                     self.next_epoch = epoch;
                 }
-                self.remembered = epoch;
-                out.trace(Trace::said("AMN-1", format!("begins with epoch {epoch}")));
                 tracing::info!(group = %self.group, %view, %epoch, "takes part in the view again");
-                let mut writer = Writer::new();
-                writer.u64(view.0);
-                writer.u64(epoch.0);
                 out.record(Record::Forget { topic: Topic::Vote, prefix: Vec::new() });
-                out.record(note(ANEW_NOTE, writer.finish()));
+                self.begin_anew_in(epoch, out);
                 out.record(note(FORGOT_NOTE, Vec::new()));
                 RecoveredProducer::fresh(epoch)
             }
@@ -374,6 +369,17 @@ impl<C: Core> Ordering<C> {
             (None, _) => RecoveredProducer::fresh(self.next_epoch),
         };
         self.start_core(env, memory, out);
+    }
+
+    /// AMN-1: records that this producer takes part in no epoch before this one.
+    pub(super) fn begin_anew_in(&mut self, epoch: Epoch, out: &mut Out) {
+        let Some(producing) = &self.producing else { return };
+        self.remembered = epoch;
+        out.trace(Trace::said("AMN-1", format!("begins with epoch {epoch}")));
+        let mut writer = Writer::new();
+        writer.u64(producing.view.number.0);
+        writer.u64(epoch.0);
+        out.record(note(ANEW_NOTE, writer.finish()));
     }
 
     /// REC-2: checks a certified block that this member does not have for its own signature.

@@ -6,12 +6,20 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::view::certificate_quorum;
 
 use super::Ordering;
+use super::producer::Producing;
 use crate::api::{Awaited, MissingMember, WaitingFor};
 use crate::blocks::api::Silence;
 use crate::blocks::pool::Pool;
 use crate::blocks::replica::ledger::Chain;
 use crate::blocks::replica::waiting::{Watch, awaited_block, patience};
 use crate::limits::{STATUS_MAX_MS, STATUS_MS};
+
+impl<C: Core> Producing<C> {
+    /// The time of two statuses, in milliseconds.
+    pub(super) fn unheard_ms(&self) -> u64 {
+        2 * self.patience().max(STATUS_MAX_MS) + STATUS_MS
+    }
+}
 
 impl<C: Core> Ordering<C> {
     /// What this producer waits for; `None` while the group makes progress.
@@ -89,14 +97,14 @@ impl<C: Core> Ordering<C> {
     }
 
     /// The other producers that have missed two statuses (STA-1). A producer that runs and has its keys sends a
-    /// status or a vote in that time, also in an idle group.
+    /// status, a vote or a mark in that time, also in an idle group.
     pub(in crate::blocks::replica) fn unheard(
         &self,
         now: Time,
         watch: &Watch,
     ) -> impl Iterator<Item = MissingMember> {
         self.producing.iter().flat_map(move |producing| {
-            let longest = 2 * producing.patience().max(STATUS_MAX_MS) + STATUS_MS;
+            let longest = producing.unheard_ms();
             let others = producing.committee.members().filter(move |m| *m != producing.me);
             let others =
                 others.map(move |m| watch.missing(producing.view.producers[m.get()].member));

@@ -28,6 +28,7 @@ impl<C: Core> Ordering<C> {
         status: Status,
         out: &mut Out,
     ) {
+        self.wake_by_status(env.now, sender, &status);
         let own = self.own_status(head, None);
         let Some(producing) = &mut self.producing else { return };
         // Producers of earlier releases cannot read [`Status::heard`], and do not ask for it.

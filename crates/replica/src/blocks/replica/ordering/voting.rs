@@ -53,17 +53,25 @@ impl<C: Core> Ordering<C> {
             let header = &pending.block.header;
             header.format().has_history()
                 && header.previous == status.hash
-                && status.resend_from.is_some_and(|epoch| epoch > header.epoch)
+                && status.resend_from.is_some_and(|epoch| epoch > header.epoch.min(self.next_epoch))
                 && !self.votes.has(header.id, pending.hash, producer)
         })
     }
 
-    /// BLK-6: whether this producer will never decide the epoch of a block for which a correct one has voted.
-    pub(in crate::blocks::replica) fn has_missed(&self, header: &BlockHeader) -> bool {
+    /// BLK-6: whether this producer will never decide the epoch of a block for which a correct one has voted. `first` is
+    /// the first epoch after the head.
+    pub(in crate::blocks::replica) fn has_missed(
+        &self,
+        header: &BlockHeader,
+        first: Epoch,
+    ) -> bool {
         let (Some(producing), Some(core)) = (&self.producing, self.core()) else { return false };
+        // A block does not name its instance, which can be any from `first` on (RST-6).
+        let earliest = Epoch(header.epoch.0.saturating_sub(self.furthest_leap())).max(first);
         self.pending.is_none()
             && !self.queue.contains_key(&header.epoch)
-            && header.epoch < core.epoch()
+            && !self.queue.contains_key(&earliest.max(self.next_epoch))
+            && earliest < core.epoch()
             && self.votes.of(header.id, header.hash()).count() >= producing.committee.one_correct()
     }
 

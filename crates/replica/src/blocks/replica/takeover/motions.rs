@@ -142,7 +142,8 @@ impl<C: Core> Replica<C> {
         let (chain, header) =
             (self.ledger.chain().expect("a motion follows a chain"), &motion.block.header);
         let latest = nanoseconds(self.now.after(MAX_AHEAD_MS)).max(chain.head.timestamp);
-        let last_epoch = self.ordering.epoch().0.saturating_add(VOTE_WINDOW);
+        let last_epoch =
+            self.ordering.epoch().0.saturating_add(VOTE_WINDOW + self.ordering.furthest_leap());
         if header.timestamp > latest || (self.ordering.is_producer() && header.epoch.0 > last_epoch)
         {
             return Err("its block is from the future".to_owned());
