@@ -59,7 +59,7 @@ fn a_request_is_posted_once_at_whatever_time_it_is_repeated() {
         let mut net = peers(2).await;
         let (producer, api) = (net.api("p1"), net.api("p2"));
         // The first takes two batches.
-        let cases = [("5", 40, 8000), ("5 --private", 3, 0), ("4", 70, 0), ("1", 3, 0)];
+        let cases = [("5", 40, 8000), ("5 --private", 3, 0), ("4", 70, 0), ("3", 3, 0)];
         let mut groups = Vec::new();
         for (format, count, padding) in cases {
             let line = format!("group create --name bulk --consensus bft --block-format {format}");
