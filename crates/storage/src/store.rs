@@ -614,6 +614,13 @@ impl<D: Disk> GroupStore<D> {
         self.aside = Some(snapshot::BackgroundWriter::new(disk));
     }
 
+    /// Whether a snapshot waits for a later call of [`settle`](quorate_consensus::core::Journal::settle).
+    #[must_use]
+    pub fn is_unsettled(&self) -> bool {
+        !self.written.is_empty()
+            || self.aside.as_ref().is_some_and(snapshot::BackgroundWriter::is_busy)
+    }
+
     /// A live secret by its name.
     ///
     /// # Errors

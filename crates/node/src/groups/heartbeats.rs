@@ -48,7 +48,7 @@ fn beat(groups: &Registry, network: &Network) {
     let mut heartbeats: BTreeMap<PeerId, Writer> = BTreeMap::new();
     for group in groups.all().iter().filter_map(Hosted::blocks) {
         group.beat(network, |peer, mark| {
-            let writer = heartbeats.entry(peer).or_insert_with(Writer::new);
+            let writer = heartbeats.entry(peer).or_default();
             group.id().write(writer);
             mark.write(writer);
         });

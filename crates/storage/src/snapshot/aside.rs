@@ -95,6 +95,11 @@ impl<D: Disk> BackgroundWriter<D> {
         }
     }
 
+    /// Whether a snapshot is being written or will be, or has ended without [`Self::ended`] returning it.
+    pub const fn is_busy(&self) -> bool {
+        self.thread.is_some() || (self.next.is_some() && self.disk.is_some())
+    }
+
     /// Whether a snapshot has ended that [`Self::ended`] has not returned yet.
     pub fn has_ended(&self) -> bool {
         self.thread.as_ref().is_some_and(JoinHandle::is_finished)

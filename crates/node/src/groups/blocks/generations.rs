@@ -50,6 +50,11 @@ impl GenerationStore {
         }
     }
 
+    /// Whether [`Self::follow`] has failed, and tries again in a later turn.
+    pub(super) const fn has_failed(&self) -> bool {
+        self.retry_at.is_some()
+    }
+
     /// Called after each turn.
     pub(super) fn follow(&mut self, keys: KeyRing) {
         if keys.is(&self.seen) || self.retry_at.is_some_and(|at| Instant::now() < at) {

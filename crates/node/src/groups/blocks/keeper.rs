@@ -111,6 +111,11 @@ impl ProducerKeyStore {
         }
     }
 
+    /// Whether [`Self::follow`] has failed, and tries again in a later turn.
+    pub const fn has_failed(&self) -> bool {
+        self.retry_at.is_some()
+    }
+
     fn is_over<C: Core, D: Disk>(&self, driver: &BlockDriver<C, GroupStore<D>>) -> bool {
         let status = driver.status();
         self.kept.as_ref().is_some_and(|kept| status.ready && status.view > kept.view())

@@ -20,6 +20,9 @@ use super::{CommandAnswer, Committed, GroupDriver, Lag, Live, Message, Port, lim
 use crate::dropped::Drops;
 use crate::groups::{Callers, NextTurn, Timer, Worker, link_loads, log_stall, send, waiting};
 
+/// Longest time between two turns while store or keystore have unfinished work, in milliseconds.
+const CHORES_MS: u64 = 500;
+
 /// The state that the group's thread owns.
 pub(super) struct BlockWorker {
     pub(super) group: GroupId,
@@ -120,7 +123,12 @@ impl BlockWorker {
                 let _ = answer.send(Err(self.driver.answer_stalled(ticket, reason)));
             }
         }
-        self.timer.wake = turn.wake;
+        // A replica that rests asks for no turns, but these parts only go on in one.
+        let has_chores = self.driver.journal().is_unsettled()
+            || self.keeper.has_failed()
+            || self.generations.has_failed();
+        let chores = has_chores.then(|| self.timer.env.now.after(CHORES_MS));
+        self.timer.wake = turn.wake.into_iter().chain(chores).min();
         self.publish(turn.stalled);
     }
 
