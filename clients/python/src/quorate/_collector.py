@@ -30,6 +30,8 @@ _MAX_CALLS, _MAX_BYTES = 1024, 160 * 1024
 """Of one request. With 52 further bytes for each item, it stays within the 216 KiB of which a node makes one batch."""
 _LINGER = 0.02
 """Most seconds for which calls wait for the request before them, so that a slow one holds up no other."""
+_QUIET = 0.002
+"""Seconds without a further call that end this wait. Two or three threads gain less by a batch than they would wait."""
 _PAUSE = 60.0
 """Seconds for which calls go alone after the node has said that it makes no batch of them."""
 _KEY = re.compile("item:([0-9a-f]{32}):([0-9a-f]{26})")
@@ -132,9 +134,12 @@ class Collector:
 
     def _close(self, lane: _Lane, gathering: _Gathering) -> None:
         """Lets further calls join while a request is under way."""
+        end, count = time.monotonic() + min(_LINGER, left()), 0
         with lane.changed:
             try:
-                lane.changed.wait_for(lambda: not lane.under_way or lane.open is not gathering, min(_LINGER, left()))
+                while count < (count := len(gathering.lines)):
+                    seconds = min(_QUIET, end - time.monotonic())
+                    lane.changed.wait_for(lambda: not lane.under_way or lane.open is not gathering, seconds)
             finally:
                 if lane.open is gathering:
                     lane.open = None
@@ -156,6 +161,22 @@ class Collector:
         finally:
             gathering.is_over.set()
 
+    def _offer(self, batch: OwnBatch, offer: Request, line: Line, key: str) -> bool:
+        """Sends one line under the batch's id. False if the node makes no batch with this line, and has made none."""
+        ledger = self._ledger
+        # An earlier repetition may have got that answer, before the owners have removed the group's rules.
+        if not ledger.signer and ledger.is_known(ledger.id_of(key)):
+            return False
+        try:
+            batch.send(offer, [line])
+        except NodeError as error:
+            if error.cause == "not_a_batch" and not ledger.signer:
+                return False
+            # With these codes the node has another batch with this id: the first one, or that of a neighbour.
+            if error.code not in ("idempotency_key_reused", "IdempotencyKeyReused"):
+                raise
+        return True
+
     def _settle(self, request: Request, line: Line, is_own: Callable[[Item], bool]) -> bool:
         """Waits until the batch that the request's key names is final. False if it lacks the call, for ever."""
         ledger, named = self._ledger, _KEY.fullmatch(request.key)
@@ -163,15 +184,11 @@ class Collector:
         if not named or not place or not ledger.has_proofs():
             raise InvalidInput("the idempotency key names no item of this group", "pass the key of an error unchanged")
         first, request.trx_id = place[0], own_id
-        batch = OwnBatch(ledger, self._kind, ledger.sender() or b"", named[2])
+        batch = OwnBatch(ledger, self._kind, ledger.sender(), named[2])
         offer = batch.request()
-        if batch.id == first and not ledger.is_final(first):
-            try:
-                batch.send(offer, [line])
-            except NodeError as error:
-                # The node has another batch with this id: the first one, or that of a neighbour.
-                if error.code not in ("idempotency_key_reused", "IdempotencyKeyReused"):
-                    raise
+        if batch.id == first and not ledger.is_final(first) and not self._offer(batch, offer, line, request.key):
+            request.rename(request.key)
+            return False
         try:
             _, item = ledger.own_final(first, meanwhile=offer.meanwhile)
         except NotFinal as error:

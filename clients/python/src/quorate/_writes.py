@@ -95,10 +95,12 @@ def _done_alone(request: Request, writes: list[MapWrite], by_receipt: bool) -> t
 def _done(request: Request, writes: list[MapWrite], by_receipt: bool, collector: Collector) -> Receipt:
     """As `_done_alone`, together with the writes of other threads if there are any."""
     ledger = request.ledger
+    is_signed = isinstance(ledger, BlockLedger) and ledger.signer
 
     def line() -> Line:
-        # Producers seal the values of format 5, so an item needs only the batch's encryption.
-        return Line(_body(writes), encode_writes(as_ordered(writes)))
+        # A node leaves the values of format 5 to the producers' seals.
+        payload = payload_of(writes, ledger.trust.cipher, None) if is_signed else encode_writes(as_ordered(writes))
+        return Line(_body(writes), payload)
 
     def is_own(item: Item) -> bool:
         with suppress(VerificationFailed):
