@@ -132,6 +132,16 @@ class Many(BatchCase):
             self.assertRaisesRegex(quorate.InvalidInput, why, group.post_many, contents)
         self.assertEqual((group.post_many([]), self.sent()), ([], []))
 
+    def test_a_refusal_names_the_post_and_the_mended_call_goes_on(self) -> None:
+        group, deep = self.create(block_format=5), json.loads('{"a":' * 200 + "0" + "}" * 200)
+        with mock.patch("quorate._many.MAX_ITEMS", 2):
+            with self.assertRaisesRegex(quorate.NodeError, "that is post 3, .* the first 2 posts are final") as raised:
+                group.post_many([*numbered(3), deep])
+            group.post_many(numbered(4), idempotency_key=raised.exception.idempotency_key)
+        self.assertEqual(posted(group), numbered(4))
+        first, refused, last = posts(group, [{"n": 4}, deep, {"n": 5}])
+        self.assertEqual((first.status, refused.status, last.status), ("done", 400, "done"))
+
     def test_a_receipt_for_members_is_checked_across_views(self) -> None:
         group = self.create(block_format=5)
         receipts = group.post_many(numbered(2))

@@ -80,8 +80,12 @@ class ManyPosts:
                 receipts += self._part(posts[part.start : part.stop], part.start)
         except QuorateError as error:
             error.trx_id, error.idempotency_key = self._trx_id, self._call.key if self._call.is_keyed else None
-            if receipts or isinstance(error, NodeError) and error.details:
-                error.message += f"; the request begins with post {len(receipts)}, and all before it are final"
+            details = error.details if isinstance(error, NodeError) else None
+            if isinstance(details, dict) and type(line := details.get("line")) is int:
+                error.message += f"; that is post {len(receipts) + line - 1}, counted from 0"
+            if receipts:
+                error.message += f"; the first {len(receipts)} posts are final"
+                error.hint = "repeat the whole call with this error's idempotency_key, after mending what it names"
             raise
         return [replace(one, idempotency_key=one.idempotency_key and self._call.key) for one in receipts]
 
