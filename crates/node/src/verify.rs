@@ -12,7 +12,7 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex};
-use quorate_ledger::audience::Credential;
+use quorate_ledger::audience::{Audience, Credential};
 use quorate_ledger::ids::BlockId;
 use quorate_p2p::{Incoming, Network, PacketSource, Verdict};
 use quorate_replica::api::PeerRef;
@@ -211,7 +211,11 @@ impl Inner {
         let size = incoming.bytes.len();
         let (from, audience) = (self.origin(&port, &incoming.source), port.door.audience());
         // The packet counts against the budget until it has been checked.
-        let Incoming { bytes, source, budget } = incoming;
+        let Incoming { bytes, mut source, budget } = incoming;
+        // In such a group only trxs are gossiped by streams, and the sender may be any stranger.
+        if *audience == Audience::Anybody {
+            source.end_streams_here();
+        }
         let inbound = self.check(&port, &bytes, source);
         drop((bytes, budget));
         if let Some(inbound) = inbound.as_ref().filter(|_| audience.admits(from.1)) {

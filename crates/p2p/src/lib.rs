@@ -185,6 +185,11 @@ impl PacketSource {
     pub const fn is_passed_on(&self) -> bool {
         (self.gossip.is_some() && !self.spread) || self.onward.is_some()
     }
+
+    /// Keeps this node from passing the packet on by streams, where it would count as this node's own word.
+    pub fn end_streams_here(&mut self) {
+        self.onward = None;
+    }
 }
 
 /// A packet that has not been checked.

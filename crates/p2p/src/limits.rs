@@ -54,7 +54,7 @@ pub const MAX_STREAMS: usize = 8;
 /// 4 Mbit/s with a round trip of 100 ms.
 pub const MIN_WINDOW: usize = 64 * 1024;
 
-/// Largest such window. It fills 1 Gbit/s with that round trip.
+/// Largest such window, and the fixed one of the first lane. It fills 1 Gbit/s with that round trip.
 pub const MAX_WINDOW: usize = 16 * 1024 * 1024;
 
 /// Largest sum of the bytes of the frames in a queue, for each lane.

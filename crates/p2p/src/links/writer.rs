@@ -21,7 +21,7 @@ use super::window::Window;
 use super::{Class, Link, LinkState, Protocols, Queued, Sending, dropped};
 use crate::budget::Share;
 use crate::frame::READY;
-use crate::limits::MAX_QUEUED_TIME;
+use crate::limits::{MAX_QUEUED_TIME, MAX_WINDOW};
 use crate::swarm::SwarmCommand;
 
 /// A writer adds no more frames to a batch that has so many bytes.
@@ -108,11 +108,15 @@ impl Outgoing {
             return Poll::Ready(Err(error));
         }
         while !rest.is_empty() {
-            let mut room = rest.len();
-            if self.is_acknowledged && is_paced {
+            let room = match (self.is_acknowledged, is_paced) {
+                (false, _) => rest.len(),
+                // The window has a mark for each unit that a peer reads and does not acknowledge.
+                (true, false) => MAX_WINDOW
+                    .saturating_sub(sending.lock().window.unacknowledged())
+                    .min(rest.len()),
                 // Short writes give the window exact times.
-                room = sending.lock().window.room(room.min(2 * UNIT));
-            }
+                (true, true) => sending.lock().window.room(rest.len().min(2 * UNIT)),
+            };
             if room == 0 {
                 ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
                 return Poll::Pending;
