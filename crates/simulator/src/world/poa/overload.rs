@@ -1,5 +1,6 @@
 //! Clients that offer more than the [lines](crate::world::lines) carry, and the property `bounded_copies`.
 
+use quorate_ledger::format::Format;
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::Protocol;
 use quorate_replica::blocks::api::Command;
@@ -59,8 +60,9 @@ impl<C: ObservedCore> PoaWorld<C> {
             .add_many("overload_leaders_replaced", self.leaders_replaced().saturating_sub(regency));
         // Each producer of `poa` also sends its shard of each proposal to all, and a small pool is proposed by all.
         let most = match view.protocol {
-            Protocol::Bft => 2,
-            Protocol::Poa | Protocol::Cft | Protocol::Para => 4 + producers.len() as u64,
+            // CMP-1: before this format a proposal has its trxs.
+            Protocol::Bft => 2 + u64::from(view.format < Format::WITH_REFUSALS),
+            Protocol::Poa | Protocol::Cft | Protocol::Para => 4 + 2 * producers.len() as u64,
         };
         let needed = posted * (producers.len() as u64).saturating_sub(1);
         // A faulty leader can make the others fetch each value, and a new view needs the gossip again.
