@@ -181,7 +181,7 @@ impl Ledger {
         let receipt = receipt.decode("encoded").expect("it decodes");
         assert_eq!((receipt.verify_inclusion(), &*receipt.trx.trx_id), (Ok(()), id));
         let proved = self.proved(net, api, id);
-        assert_eq!(json_of(&proved.succeeded())["content"], post.to_string());
+        assert_eq!(json_of(&proved.succeeded())["transaction"]["content"], post.to_string());
     }
 
     /// What a stranger makes of the receipt of a trx.
