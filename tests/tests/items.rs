@@ -59,7 +59,7 @@ impl Ledger {
         if is_private {
             object(&net.api("p2"), &format!("announce {id} --as user --wait"));
             let key = net.api("p2").group(&id).await.expect("a member").user_pubkey;
-            object(&net.api("p1"), &format!("group user add {id} --wait -- {key}"));
+            object(&net.api("p1"), &format!("group user add {id} {key} --wait"));
         }
         Self { id, seed, is_private, posts: Vec::new(), writes: Vec::new() }
     }

@@ -88,11 +88,9 @@ impl Whole {
         let header = &block.header;
         let writes = decode("writes", data.writes.flatten().as_deref());
         let writes: WriteSet = writes.map_err(|_| FollowError::WritesUnknown(header.id))?;
-        if !block.body_fits() {
-            return Err(wrong(header.id, "it has other trxs than its header names"));
-        }
+        // Decoding has compared the trxs and results with the header.
         for trx in &block.trxs {
-            trx::check(trx, header.group).map_err(|error| wrong(header.id, error))?;
+            trx::check_in(trx, header).map_err(|error| wrong(header.id, error))?;
         }
         if writes.digest() != header.write_set {
             return Err(wrong(header.id, "it has written something else"));
