@@ -37,6 +37,7 @@ NOT_TRIED = [
     ("api-past.md", "1 to 1000, default 100", "it is the parameter of /app/history, whose case is in maps_test.py"),
     ("api-past.md", "ends after 2 MiB", "it bounds an answer, and refuses nothing"),
     ("api-quorum.md", "the newest format up to 4", NO_INPUT),
+    ("api-quorum.md", "at most 1,000 items that wait", NO_INPUT),
     ("api-proofs.md", "waits up to 10 s", NO_INPUT),
     ("api-proofs.md", "more than 65,536 keys or 16 MiB, or the links have more than 16 MiB", OF_PROOFS),
     ("changes.md", "the latest 32,768 (4 MiB)", CACHE),
