@@ -52,7 +52,10 @@ impl Backoff {
 fn stopped(error: CliError, (first, last): (u64, u64), resume: &str) -> CliError {
     let lines =
         if first == last { format!("line {first}") } else { format!("lines {first} to {last}") };
-    let message = format!("stopped at {lines}: {}", error.message);
+    // The node counts the lines of its request, which are not those of the file.
+    let counted = error.message.strip_prefix("line ").and_then(|rest| rest.split_once(": "));
+    let message =
+        format!("stopped at {lines}: {}", counted.map_or(&*error.message, |(_, what)| what));
     let is_older = error.partial.get("status").is_some_and(|status| status == 404);
     let first_step = if is_older {
         Some("update the node: its release takes no files")

@@ -16,10 +16,15 @@ pub fn cells_of(line: &str, delimiter: char) -> Option<Vec<String>> {
     (row.add(line, delimiter) && !row.in_quotes).then_some(row.cells)
 }
 
-/// The next row, and the number of its first line. A line break in a cell becomes LF.
-pub fn next_row(lines: &mut Lines, delimiter: char) -> Result<Option<(u64, Vec<String>)>> {
+/// The next row, and the number of its first line. A line break in a cell becomes LF. With `is_padded` the spaces
+/// before a cell are not part of it.
+pub fn next_row(
+    lines: &mut Lines,
+    delimiter: char,
+    is_padded: bool,
+) -> Result<Option<(u64, Vec<String>)>> {
     let Some(mut line) = lines.next()? else { return Ok(None) };
-    let (first, mut row, mut size) = (lines.number, Row::default(), 0);
+    let (first, mut row, mut size) = (lines.number, Row { is_padded, ..Row::default() }, 0);
     loop {
         if !row.add(&line, delimiter) {
             let what = "has a cell in quotes with text behind its closing quote";
@@ -41,6 +46,7 @@ struct Row {
     cells: Vec<String>,
     /// Whether the last cell goes on in the next line.
     in_quotes: bool,
+    is_padded: bool,
 }
 
 impl Row {
@@ -49,7 +55,9 @@ impl Row {
         loop {
             if !self.in_quotes {
                 // People type a space behind a comma.
-                let Some(quoted) = rest.trim_start_matches(' ').strip_prefix('"') else {
+                let trimmed = rest.trim_start_matches(' ');
+                let Some(quoted) = trimmed.strip_prefix('"') else {
+                    rest = if self.is_padded { trimmed } else { rest };
                     let (cell, next) = rest.split_once(delimiter).unzip();
                     self.cells.push(cell.unwrap_or(rest).to_owned());
                     let Some(next) = next else { return true };

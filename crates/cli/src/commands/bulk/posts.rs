@@ -88,10 +88,18 @@ pub async fn run(
             // Only these very posts have this key. The node has removed their block, and their ids with it.
             Err(error) if error.is_pruned() => (vec![None; part.len()], true),
             Err(error) => {
-                let lines = line_in(&error, &part).map_or(span(&part), |line| (line, line));
-                return Err(
-                    stopped(error.into(), lines, RESUME).with(json!({ "posts": ids.len() }))
-                );
+                let error = match line_in(&error, &part) {
+                    // The mended file is another one, so the same command would post its beginning again.
+                    Some(line) => {
+                        let first = part[0].line;
+                        let rest = format!(
+                            "mend it, and post only the lines from {first} on: those before are posted"
+                        );
+                        stopped(CliError { hint: None, ..error.into() }, (line, line), &rest)
+                    }
+                    None => stopped(error.into(), span(&part), RESUME),
+                };
+                return Err(error.with(json!({ "posts": ids.len() })));
             }
         };
         replayed += if are_repeated { part.len() as u64 } else { 0 };

@@ -150,6 +150,8 @@ fn read_json(lines: &mut Lines, flags: &ColumnFlags, table: &mut Table) -> Resul
 /// The first row of a CSV file.
 struct Header {
     delimiter: char,
+    /// Whether a space follows each delimiter, as people type it.
+    is_padded: bool,
     names: Vec<String>,
     key: usize,
     /// `None`: the value is the whole row.
@@ -184,7 +186,12 @@ impl Header {
             let rows = Vec::from_iter(rows.rev());
             let with_key = rows.iter().filter_map(|row| Some((row, column(&row.1, &flags.key)?)));
             if let Some(((delimiter, names), key)) = with_key.max_by_key(|(row, _)| row.1.len()) {
-                return Self::new(lines, flags, *delimiter, names.clone(), key);
+                let is_padded =
+                    names.len() > 1 && line.split(*delimiter).skip(1).all(|it| it.starts_with(' '));
+                return Ok(Self {
+                    is_padded,
+                    ..Self::new(lines, flags, *delimiter, names.clone(), key)?
+                });
             }
             let names = rows.into_iter().map(|(_, names)| names).max_by_key(Vec::len);
             if names.as_ref().is_none_or(|names| names.iter().any(|name| !name.is_empty())) {
@@ -215,15 +222,15 @@ impl Header {
             })?),
             None => column(&names, "value").filter(|at| named.len() == 2 && *at != key),
         };
-        Ok(Self { delimiter, names, key, value })
+        Ok(Self { delimiter, is_padded: false, names, key, value })
     }
 }
 
 fn read_csv(lines: &mut Lines, header: &Header, table: &mut Table) -> Result<()> {
-    let Header { delimiter, names, key, value } = header;
+    let Header { delimiter, is_padded, names, key, value } = header;
     // Spreadsheets add columns without a name for cells that only have a format.
     let width = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
-    while let Some((line, cells)) = csv::next_row(lines, *delimiter)? {
+    while let Some((line, cells)) = csv::next_row(lines, *delimiter, *is_padded)? {
         if cells.iter().all(|cell| cell.trim().is_empty()) {
             continue;
         }

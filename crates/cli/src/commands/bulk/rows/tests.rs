@@ -22,6 +22,7 @@ fn every_way_to_save_a_table_gives_the_same_rows() {
     let table = |d: &str| format!("name{d}id\nZoë €{d}007\n\"a,;\"\"b\"\"\nc\"{d}\"8\"\n");
     for text in [
         table(","),
+        table(", "),
         table("\t").replace('\n', "\r"),
         table(";").replace('\n', "\r\n"),
         table(",").trim_end().to_owned(),
