@@ -28,6 +28,7 @@ NOT_TRIED = [
     ("rules.md", "years 1 to 9999", "it is the range of a type of CEL, which `make test-conformance` tries"),
     ("rules.md", "at most 4,096 bytes", OF_RULES),
     ("api-bulk.md", "it holds 384 KiB", "it is the limit of a text in api.md, whose case is in requests_test.py"),
+    ("api-bulk.md", "exceed 8 MiB", "it takes a group with 20 readers, which these cases do not make"),
     ("api-consortium.md", "a quota of 256 MiB", OF_OWNERS),
     ("api-consortium.md", "(at most 25,000)", OF_OWNERS),
     ("api-kv.md", "of more than 4 MiB of values", "crates/replica/src/cft/tests/versions.rs tests it"),

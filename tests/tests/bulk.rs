@@ -252,3 +252,49 @@ fn each_write_has_its_own_outcome_and_a_repetition_adds_nothing() {
         }
     });
 }
+
+/// A request with only the lines of the first batch leaves the node as if it had dropped the others.
+#[test]
+fn a_repetition_sends_the_batches_that_the_node_lacks() {
+    run(async {
+        let net = peers(1).await;
+        let api = net.api("p1");
+        let group = group_of(&api, "--consensus bft --block-format 5").await;
+        let second_batch = |ids: &[TrxId]| {
+            (1..ids.len()).find(|at| ids[*at] != ids[0].item(*at as u16)).expect("two batches")
+        };
+        let posts = numbered(40, 8000);
+        let cut = second_batch(
+            &api.post_all(&group, &posts, Some("trial")).await.expect("accepted").trx_ids,
+        );
+        api.post_all(&group, &posts[..cut - 1], Some("shorter")).await.expect("accepted");
+        assert_eq!(refusal(api.post_all(&group, &posts, Some("shorter")).await).0, 409);
+        let begun = api.post_all(&group, &posts[..cut], Some("key")).await.expect("accepted");
+        for replayed in [false, true] {
+            let whole = api.post_all(&group, &posts, Some("key")).await.expect("accepted");
+            assert_eq!((whole.replayed, &whole.trx_ids[..cut]), (replayed, &begun.trx_ids[..]));
+        }
+        assert_eq!(ledger(&api, &group).await.len(), 40 + (cut - 1) + 40);
+
+        let kv = KvApi::new(api.clone(), Some(&group));
+        let add = |key: &str| json!({ "op": "add", "map": "public:n", "key": key, "amount": 1 });
+        let pad = json!({ "op": "put", "map": MAP, "key": "k", "value": "x".repeat(8000) });
+        let lines = |key| vec![json!({ "ops": [add(key), pad] }).to_string(); 40];
+        let write = async |lines: &[String], key| {
+            kv.write_all(lines, LIMIT, Some(key)).await.expect("answers")
+        };
+        let ids = write(&lines("a"), "writes-trial").await.into_iter();
+        let ids = ids.map(|line| {
+            TrxId::from_canonical(&line.transaction_id.expect("an id")).expect("an id")
+        });
+        let cut = second_batch(&Vec::from_iter(ids));
+        write(&lines("b")[..cut], "writes").await;
+        for (at, line) in write(&lines("b"), "writes").await.iter().enumerate() {
+            assert_eq!((line.status, line.replayed), (Some(TxStatus::Committed), at < cut));
+        }
+        assert_eq!(
+            kv.read("public:n", "b", None).await.expect("a read").expect("a sum").body,
+            b"40"
+        );
+    });
+}

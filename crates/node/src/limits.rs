@@ -211,6 +211,10 @@ pub const MAX_TOKEN: usize = 4096;
 /// refused as busy. Each post counts as one at least, because a single trx takes about so much.
 pub const MAX_UNSUBMITTED_KIB: usize = 64 * 1024;
 
+/// Bytes of one request's posts or writes when they are encrypted: a quarter of a pool. Only the readers of a private
+/// group can make them so long. Such posts are refused, and such writes become single trxs.
+pub const MAX_SEALED_BYTES: usize = 8 * 1024 * 1024;
+
 /// Bytes of the posts of several requests that are sealed and stored together. Further requests wait for the next round.
 pub const MAX_COLLECTED_BYTES: usize = 512 * 1024;
 

@@ -58,7 +58,7 @@ use crate::clock::now_ms;
 use crate::keystore::GroupKeys;
 use crate::limits::MAX_EVENTS;
 pub use bulk::{Accepted, PostError};
-pub(crate) use bulk::{Earlier, Form, line_key};
+pub(crate) use bulk::{Earlier, Form, align, line_key};
 pub(crate) use lag::Lag;
 pub(crate) use limit::Retention;
 pub use names::with_names;

@@ -162,6 +162,12 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
         self.chain().map(Chain::view)
     }
 
+    /// Whether the group was founded in block format 5 or later.
+    pub fn began_with_history(&self) -> Result<bool, QueryError> {
+        let first = self.chain()?.views.first();
+        Ok(first.is_some_and(|view| view.number == ViewNumber(0) && view.format.has_history()))
+    }
+
     /// The last block that is certified and durable.
     pub fn head(&self) -> Result<BlockId, QueryError> {
         self.chain().map(|_| self.status.head)

@@ -149,7 +149,11 @@ impl ApiError {
 
     /// The request has more than `limit` lines, which are `what`.
     pub fn too_many(limit: usize, what: &str) -> Self {
-        let message = format!("the request has more than {limit} {what}");
+        Self::to_split(format!("the request has more than {limit} {what}"))
+    }
+
+    /// The lines of a request are too much together.
+    pub fn to_split(message: String) -> Self {
         Self { message, ..Self::too_large(0) }.hint("split it over several requests")
     }
 

@@ -130,6 +130,7 @@ pub fn refusal(group: &Group, error: PostError) -> ApiError {
         PostError::Refused(error) => error.into(),
         PostError::Open(id, error) => ApiError::of_submission(error, id),
         PostError::TooLong(..) => too_long(message),
+        PostError::TooLarge(_) => ApiError::to_split(message),
         PostError::Pruned(id) => missing::pruned_trx(group, id).key_reused(id),
         PostError::KeyReused(id) | PostError::Unreadable(id) => ApiError::invalid(message)
             .hint("this request has posted nothing; give each request a random key")

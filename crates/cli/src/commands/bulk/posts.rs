@@ -9,12 +9,11 @@ use std::time::Duration;
 use quorate_client::answers::bulk::AcceptedPosts;
 use quorate_client::limits::MAX_POSTS_AT_ONCE;
 use quorate_client::{Api, ApiError};
-use quorate_crypto::cipher::OVERHEAD;
 use quorate_crypto::hash::{Digest, Hasher};
+use quorate_ledger::batch::MAX_ITEM_PAYLOAD;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::limits::MAX_POST_DEPTH;
 use quorate_ledger::post;
-use quorate_ledger::trx::MAX_TRX_DATA;
 use serde_json::json;
 use serde_json::value::RawValue;
 
@@ -27,6 +26,8 @@ use crate::output::{Report, count, progress};
 
 const RESUME: &str =
     "run the same command again, with the same file and node: it posts nothing twice";
+/// Posts in one request to a private group. A node takes so many also if the group has all the readers that it can have.
+const PRIVATE_POSTS: usize = 128;
 /// The longest list of posts that a node gives.
 const LISTED: u64 = 1000;
 
@@ -50,7 +51,7 @@ pub(super) fn object<'a>(lines: &Lines, line: &'a str) -> Result<&'a str> {
 /// All posts, and a digest of them and of the user's key.
 fn read(mut lines: Lines, key: Option<&str>) -> Result<(Records, Digest)> {
     let mut hasher = Hasher::new("quorate.file-of-posts.v1").field(key.unwrap_or("").as_bytes());
-    let (mut spool, limit) = (Spool::new()?, MAX_TRX_DATA - OVERHEAD);
+    let (mut spool, limit) = (Spool::new()?, MAX_ITEM_PAYLOAD);
     while let Some(line) = lines.next_filled()? {
         let text = object(&lines, &line)?;
         if text.len() > limit {
@@ -76,10 +77,12 @@ pub async fn run(
     (wait, limit): (bool, Duration),
 ) -> Result<Report> {
     let (mut records, digest) = read(lines, key)?;
+    let is_private = api.group(group).await?.encryption_type.eq_ignore_ascii_case("private");
+    let most = if is_private { PRIVATE_POSTS } else { MAX_POSTS_AT_ONCE };
     let bar = progress(records.count, "posting").with_finish(indicatif::ProgressFinish::AndClear);
     let (mut ids, mut numbers, mut replayed) = (Vec::new(), Vec::new(), 0);
     // Other cuts would give other keys, so a release that changes them cannot finish the run of an earlier one.
-    while let part = records.part(MAX_POSTS_AT_ONCE)?
+    while let part = records.part(most)?
         && !part.is_empty()
     {
         let key = format!("{}-{}", hex::encode(&digest.0[..16]), ids.len());

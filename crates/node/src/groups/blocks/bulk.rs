@@ -13,12 +13,12 @@ use quorate_ledger::trx::TrxType;
 use quorate_replica::blocks::api::{Command, CommandError, Reply};
 use quorate_replica::blocks::author::Author;
 use quorate_replica::executor::CheckedTrx;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
 
 use self::collector::Collector;
-pub(crate) use self::earlier::{Earlier, Form};
+pub(crate) use self::earlier::{Earlier, Form, align};
 pub use self::posts::{Accepted, PostError};
 use super::Group;
 use super::writes::now_ns;
@@ -32,24 +32,32 @@ const AT_ONCE: (usize, usize) = (16 * 1024, 32);
 
 /// What a group keeps for requests with many posts.
 pub(super) struct Intake {
-    /// A permit for each KiB of the posts on their way to the group's thread.
-    room: Semaphore,
+    /// A permit for each KiB of the posts on their way to the group's thread, plain and sealed.
+    room: Arc<Semaphore>,
     collector: Collector,
 }
 
 impl Default for Intake {
     fn default() -> Self {
-        Self { room: Semaphore::new(MAX_UNSUBMITTED_KIB), collector: Collector::default() }
+        Self {
+            room: Arc::new(Semaphore::new(MAX_UNSUBMITTED_KIB)),
+            collector: Collector::default(),
+        }
     }
 }
 
 impl Intake {
-    fn admit(&self, posts: &[Vec<u8>]) -> Result<SemaphorePermit<'_>, AskError> {
-        let kib: usize = posts.iter().map(|post| 1 + post.len() / 1024).sum();
-        self.room
-            .try_acquire_many(u32::try_from(kib).unwrap_or(u32::MAX))
-            .map_err(|_| AskError::Busy)
+    /// Takes room for payloads, each of which grows by so many bytes.
+    fn admit(&self, payloads: &[Vec<u8>], growth: usize) -> Result<OwnedSemaphorePermit, AskError> {
+        let kib: usize = payloads.iter().map(|payload| 1 + (payload.len() + growth) / 1024).sum();
+        let kib = u32::try_from(kib).unwrap_or(u32::MAX);
+        Arc::clone(&self.room).try_acquire_many_owned(kib).map_err(|_| AskError::Busy)
     }
+}
+
+/// About how many bytes an age file for so many readers adds to a post. Its sender can read it, too.
+const fn age_overhead(readers: usize) -> usize {
+    98 * (readers + 1) + 128
 }
 
 /// The plain payloads of a request. Threads share them.
@@ -66,12 +74,15 @@ pub(crate) fn line_key(key: &[u8], line: usize) -> Vec<u8> {
 }
 
 /// Signed trxs that the group does not have yet.
-pub(crate) struct Sealed(Vec<CheckedTrx>);
+pub(crate) struct Sealed {
+    trxs: Vec<CheckedTrx>,
+    _room: OwnedSemaphorePermit,
+}
 
 impl Sealed {
     /// The id of each payload.
     pub(crate) fn ids(&self) -> Vec<TrxId> {
-        self.0.iter().flat_map(CheckedTrx::item_ids).collect()
+        self.trxs.iter().flat_map(CheckedTrx::item_ids).collect()
     }
 }
 
@@ -127,25 +138,27 @@ impl Group {
     ) -> Result<Sealed, AskError> {
         self.port.check_room()?;
         let is_private = self.author.is_private(kind);
-        if !is_private && self.takes_batches() && is_small(payloads) {
-            return Ok(Sealed(seal(&self.author, payloads, &[])?));
-        }
         let readers =
             if is_private { self.read(|ledger| ledger.readers()).await? } else { Vec::new() };
+        let growth = if is_private { age_overhead(readers.len()) } else { 0 };
+        // The work keeps the room, because it goes on if its caller gives up.
+        let room = self.intake.admit(payloads, growth)?;
+        let is_quick = !is_private && self.takes_batches() && is_small(payloads);
         let (author, payloads) = (Arc::clone(&self.author), Arc::clone(payloads));
-        let sealed = spawn_blocking(move || seal(&author, &payloads, &readers)).await;
-        Ok(Sealed(sealed.map_err(|_| AskError::Stopped)??))
+        let work = move || Ok(Sealed { trxs: seal(&author, &payloads, &readers)?, _room: room });
+        if is_quick { work() } else { spawn_blocking(work).await.map_err(|_| AskError::Stopped)? }
     }
 
     /// Gives the group all trxs or none, and returns when they are durable. `false`: it had some of their ids before,
     /// and has left these trxs out.
     pub(crate) async fn submit(&self, sealed: Sealed, began: Instant) -> Result<bool, AskError> {
-        let trx_id = sealed.0.first().map(|trx| trx.id);
+        let trx_id = sealed.trxs.first().map(|trx| trx.id);
         let pick = |reply| match reply {
             Reply::AcceptedAll { repeated } => Some(repeated.is_empty()),
             _ => None,
         };
-        let reply = timeout_at(began + PATIENCE, self.command(Command::SubmitAll(sealed.0), pick));
+        let reply =
+            timeout_at(began + PATIENCE, self.command(Command::SubmitAll(sealed.trxs), pick));
         let reason = "its disk has not answered in time".to_owned();
         let late = CommandError::Unstored { reason, trx_id };
         reply.await.unwrap_or(Err(late.into()))

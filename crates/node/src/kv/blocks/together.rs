@@ -1,5 +1,6 @@
 //! Independent writes as the items of batches. Each gets the answer that it would get as a trx of its own.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use quorate_ledger::batch::MAX_ITEM_PAYLOAD;
@@ -14,8 +15,9 @@ use tokio::time::Instant;
 
 use super::{Submission, results, values};
 use crate::groups::AskError;
-use crate::groups::blocks::{Earlier, Form, Group};
+use crate::groups::blocks::{Earlier, Form, Group, align};
 use crate::kv::{Answer, Caller, Code, Error, Found, Op, TxStatus, Wait};
+use crate::limits::MAX_SEALED_BYTES;
 
 /// The answer to each write.
 pub type Answers = Vec<Result<Answer, Error>>;
@@ -42,8 +44,7 @@ impl Writes<'_> {
     pub async fn send(&self, key: Option<&[u8]>) -> Option<Answers> {
         let group = self.group;
         if let Some(key) = key.filter(|_| group.takes_batches()) {
-            // The node may have refused any single trx of an earlier request, so it looks for all.
-            match group.earlier_form(key, self.lines.len()).await {
+            match group.earlier_form(TrxType::MapWrite, key, self.lines.len()).await {
                 Ok(Some(Form::Batches)) => return Some(self.repeat(key).await),
                 Ok(Some(Form::Singles)) => return None,
                 Ok(None) => {}
@@ -80,7 +81,7 @@ impl Writes<'_> {
             let waits = self.wait != Wait::Response;
             ends.push(if waits { awaited.until(self.deadline).await } else { None });
         }
-        Some(self.answers(&ids, entries, ends, false).await)
+        Some(self.answers(&ids, entries, ends, &HashSet::new()).await)
     }
 
     fn all(&self, error: impl Fn() -> Error) -> Answers {
@@ -89,14 +90,18 @@ impl Writes<'_> {
 
     /// The entries and the payload of each write; `None` if one needs the path of a single write, or its error.
     async fn prepare(&self) -> Option<(Entries, Vec<Vec<u8>>)> {
-        let (mut entries, mut payloads) = (Vec::new(), Vec::new());
+        let (mut entries, mut payloads, mut bytes) = (Vec::new(), Vec::new(), 0);
         for ops in &self.lines {
             check_ops(ops, false, None).ok()?;
             values::check_supported(self.group, ops).ok()?;
             let plain = Arc::new(values::entries(ops).ok()?);
             self.caller.may_send(self.group, TrxType::MapWrite, &plain).ok()?;
             let sealed = values::seal(self.group, &plain).await.ok()?;
-            if sealed.must_fail || sealed.payload.len() > MAX_ITEM_PAYLOAD {
+            bytes += sealed.payload.len();
+            if sealed.must_fail
+                || sealed.payload.len() > MAX_ITEM_PAYLOAD
+                || bytes > MAX_SEALED_BYTES
+            {
                 return None;
             }
             entries.push(plain);
@@ -105,53 +110,72 @@ impl Writes<'_> {
         Some((entries, payloads))
     }
 
-    /// The answers to a request whose key an earlier one has used for batches.
+    /// The answers to a request whose key an earlier one has used for batches. The node can drop some of a request's
+    /// batches, so this sends those that are missing.
     async fn repeat(&self, key: &[u8]) -> Answers {
         let (group, count) = (self.group, self.lines.len());
         let earlier = match group.earlier_batches(TrxType::MapWrite, key, count).await {
             Ok(earlier) => earlier,
             Err(error) => return self.all(|| unknown(&error)),
         };
-        let ids = Vec::from_iter(earlier.iter().map(|(id, _)| *id));
+        let mut ids = Vec::from_iter(earlier.iter().map(|(id, _)| *id));
+        let repeated = HashSet::from_iter(ids.iter().copied());
         let Some(&id) = ids.first() else { return self.all(|| unknown(&AskError::Busy)) };
         if earlier.iter().any(|(_, item)| matches!(item, Earlier::Pruned)) {
             return self.all(|| Error::Pruned { id, first: group.first_block() }.unconfirmed(id));
         }
+        let mut rest = None;
+        if ids.len() < count
+            && let Some((_, payloads)) = self.prepare().await
+        {
+            match group.seal_batches(TrxType::MapWrite, &Arc::new(payloads), Some(key)).await {
+                Ok(sealed) => (ids, rest) = (sealed.ids(), Some(sealed)),
+                Err(error) => return self.all(|| unknown(&error)),
+            }
+        }
+        let items = align(&ids, &earlier).filter(|items| items.len() == count);
         let mut entries = Vec::new();
-        for (ops, (_, item)) in self.lines.iter().zip(earlier) {
-            let (Ok(plain), Earlier::Payload(payload)) = (values::entries(ops), item) else {
-                break;
+        for (ops, item) in self.lines.iter().zip(items.unwrap_or_default()) {
+            let Ok(plain) = values::entries(ops).map(Arc::new) else { break };
+            let is_same = match item {
+                Some(Earlier::Payload(sent)) => values::opens_to(group, sent.clone(), &plain).await,
+                other => Ok(other.is_none()),
             };
-            let plain = Arc::new(plain);
-            match values::opens_to(group, payload, &plain).await {
+            match is_same {
                 Ok(true) => entries.push(plain),
                 Ok(false) => break,
                 Err(error) => return self.all(|| unknown(&error)),
             }
         }
-        if (ids.len(), entries.len()) != (count, count) {
+        if entries.len() != count {
             return self.all(|| Error::KeyReused(id));
+        }
+        if let Some(sealed) = rest
+            && let Err(error) = group.submit(sealed, Instant::now()).await
+        {
+            return self.all(|| unknown(&error));
         }
         let deadline = if self.wait == Wait::Response { Instant::now() } else { self.deadline };
         let mut ends = Vec::new();
         for items in batches(&ids) {
             ends.push(group.progress(items[0], deadline).await.ok());
         }
-        self.answers(&ids, entries, ends, true).await
+        self.answers(&ids, entries, ends, &repeated).await
     }
 
-    /// `ends` tells how far each batch has come.
+    /// `ends` tells how far each batch has come, and `repeated` which items an earlier request has sent.
     async fn answers(
         &self,
         ids: &[TrxId],
         entries: Entries,
         ends: Vec<Option<Progress>>,
-        replayed: bool,
+        repeated: &HashSet<TrxId>,
     ) -> Answers {
         let (group, mut answers) = (self.group, Vec::with_capacity(ids.len()));
         let mut lines = self.lines.iter().zip(entries);
         for (items, end) in batches(ids).zip(ends) {
             for ((index, &id), (ops, plain)) in items.iter().enumerate().zip(&mut lines) {
+                let replayed = repeated.contains(&id);
                 let sent = Submission { group, id, plain, payload: Vec::new(), replayed };
                 let answer = match &end {
                     Some(Progress::Ordered(block, first)) => {

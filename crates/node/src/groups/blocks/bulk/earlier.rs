@@ -13,6 +13,10 @@ use super::line_key;
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
 
+/// How many of a key's batches the node looks for at first. Any of them may have been dropped, and only the request of
+/// a private group can have more.
+const FIRST_PARTS: u32 = 8;
+
 /// How the lines of a request were sent. A repetition must keep the form, or its lines would get new ids.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Form {
@@ -34,24 +38,46 @@ pub(crate) enum Earlier {
 /// A single trx or an envelope, and its block if it has one. `None`: the node lacks that block.
 type Found = Option<(Trx, Option<BlockId>)>;
 
+/// The earlier item for each id of a request that was sealed again; `None` where its batch is missing. The whole is
+/// `None` if the earlier batches have other ids, so that they are of another request.
+pub(crate) fn align<'a>(
+    ids: &[TrxId],
+    earlier: &'a [(TrxId, Earlier)],
+) -> Option<Vec<Option<&'a Earlier>>> {
+    let known: HashMap<_, _> = earlier.iter().map(|(id, item)| (id, item)).collect();
+    let item_of = |id: &TrxId| match known.get(&id.in_batch()?.0) {
+        None => Some(None),
+        Some(pruned @ Earlier::Pruned) => Some(Some(*pruned)),
+        Some(_) => known.get(id).copied().map(Some),
+    };
+    let has_all = ids.iter().filter(|id| known.contains_key(id)).count() == known.len();
+    ids.iter().map(item_of).collect::<Option<_>>().filter(|_| has_all)
+}
+
 impl Group {
     /// The id of the single trx for a line.
     pub(super) fn line_id(&self, key: &[u8], line: usize) -> TrxId {
         TrxId::of_key(&self.descriptor.cipher_key, &line_key(key, line))
     }
 
-    /// The form in which the ledger or the pool has a request with this key. It looks for so many single trxs.
+    /// The form in which the ledger or the pool has any of the lines of a request with this key.
     pub(crate) async fn earlier_form(
         &self,
+        kind: TrxType,
         key: &[u8],
         lines: usize,
     ) -> Result<Option<Form>, AskError> {
-        let batch = self.takes_batches().then(|| self.author.batch_id(0, key));
-        let singles = Vec::from_iter((0..lines).map(|line| self.line_id(key, line)));
+        let parts = if self.takes_batches() { FIRST_PARTS } else { 0 };
+        let batches = Vec::from_iter((0..parts).map(|part| self.author.batch_id(part, key)));
+        let (cipher, key) = (self.descriptor.cipher_key.clone(), key.to_vec());
         self.read(move |ledger| {
-            let ids = batch.iter().map(|id| (id, Form::Batches));
-            for (id, form) in ids.chain(singles.iter().map(|id| (id, Form::Singles))) {
-                if ledger.knows(*id)? {
+            // Posts with a key are single trxs only before block format 5.
+            let lines =
+                if kind == TrxType::Post && ledger.began_with_history()? { 0 } else { lines };
+            let singles = (0..lines).map(|line| TrxId::of_key(&cipher, &line_key(&key, line)));
+            let batches = batches.into_iter().map(|id| (id, Form::Batches));
+            for (id, form) in batches.chain(singles.map(|id| (id, Form::Singles))) {
+                if ledger.knows(id)? {
                     return Ok(Some(form));
                 }
             }
@@ -67,7 +93,7 @@ impl Group {
         key: &[u8],
         most: usize,
     ) -> Result<Vec<(TrxId, Earlier)>, AskError> {
-        let (mut items, mut parts) = (Vec::new(), 0..4);
+        let (mut items, mut parts) = (Vec::new(), 0..FIRST_PARTS);
         loop {
             let ids = parts.clone().map(|part| self.author.batch_id(part, key));
             let found = self.earlier_items(kind, ids.collect()).await?;

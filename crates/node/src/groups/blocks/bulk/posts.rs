@@ -8,9 +8,10 @@ use quorate_ledger::trx::TrxType;
 use quorate_replica::blocks::api::CommandError;
 use tokio::time::Instant;
 
-use super::{Earlier, Form, Payloads, Sealed, is_small};
+use super::{Earlier, Form, Payloads, Sealed, age_overhead, align, is_small};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
+use crate::limits::MAX_SEALED_BYTES;
 
 /// Posts that are durable on this node.
 #[derive(Debug)]
@@ -33,6 +34,9 @@ pub enum PostError {
     /// The post with this index is too long when it is encrypted.
     #[error("{1}")]
     TooLong(usize, String),
+    /// All posts together are too long when they are encrypted to so many readers.
+    #[error("the posts have more than {mib} MiB when they are encrypted to {0} readers", mib = MAX_SEALED_BYTES >> 20)]
+    TooLarge(usize),
     /// An earlier request has used the key for other posts.
     #[error("transaction {0} has this idempotency key and other content than this request")]
     KeyReused(TrxId),
@@ -93,7 +97,7 @@ impl Group {
         if posts.is_empty() {
             return Ok(Accepted { ids: Vec::new(), replayed: false });
         }
-        let (began, _room) = (Instant::now(), self.intake.admit(&posts)?);
+        let (began, _room) = (Instant::now(), self.intake.admit(&posts, 0)?);
         let permitted = permitted.map_err(AskError::from);
         let Some(key) = key else {
             permitted?;
@@ -107,8 +111,7 @@ impl Group {
             return Ok(Accepted { ids, replayed: false });
         };
         let posts = Arc::new(posts);
-        // The group takes all posts or none, so the first tells whether it has the request.
-        let form = match self.earlier_form(key, 1).await? {
+        let form = match self.earlier_form(TrxType::Post, key, posts.len()).await? {
             Some(form) => form,
             None => {
                 permitted.clone()?;
@@ -121,12 +124,19 @@ impl Group {
             }
         };
         match form {
-            Form::Batches => self.repeat_batches(&posts, key).await,
+            Form::Batches => self.repeat_batches(&posts, key, permitted, began).await,
             Form::Singles => self.repeat_singles(&posts, key, permitted, began).await,
         }
     }
 
     async fn seal_posts(&self, posts: &Payloads, key: Option<&[u8]>) -> Result<Sealed, PostError> {
+        if self.author.is_private(TrxType::Post) {
+            let readers = self.read(|ledger| ledger.readers()).await?.len();
+            let sizes = posts.iter().map(|post| post.len() + age_overhead(readers));
+            if sizes.sum::<usize>() > MAX_SEALED_BYTES {
+                return Err(PostError::TooLarge(readers));
+            }
+        }
         let sealed = if self.takes_batches() {
             self.seal_batches(TrxType::Post, posts, key).await
         } else {
@@ -149,16 +159,44 @@ impl Group {
         }
     }
 
-    async fn repeat_batches(&self, posts: &[Vec<u8>], key: &[u8]) -> Result<Accepted, PostError> {
+    /// The node can drop some of a request's batches. So this sends those that are missing.
+    async fn repeat_batches(
+        &self,
+        posts: &Payloads,
+        key: &[u8],
+        permitted: Result<(), AskError>,
+        began: Instant,
+    ) -> Result<Accepted, PostError> {
         let earlier = self.earlier_batches(TrxType::Post, key, posts.len()).await?;
-        posts.iter().zip(&earlier).try_for_each(|(post, (id, item))| compare(post, *id, item))?;
-        let ids = Vec::from_iter(earlier.into_iter().map(|(id, _)| id));
-        match ids.first() {
-            // The node has dropped the batch a moment ago, or a block with it waits for its certificate.
-            None => Err(AskError::Busy.into()),
-            Some(first) if ids.len() != posts.len() => Err(PostError::KeyReused(*first)),
-            Some(_) => Ok(Accepted { ids, replayed: true }),
+        // The node has dropped the batch a moment ago, or a block with it waits for its certificate.
+        let first = earlier.first().ok_or(AskError::Busy)?.0;
+        if earlier.len() > posts.len() {
+            return Err(PostError::KeyReused(first));
         }
+        if earlier.len() == posts.len() {
+            posts
+                .iter()
+                .zip(&earlier)
+                .try_for_each(|(post, (id, item))| compare(post, *id, item))?;
+            return Ok(Accepted {
+                ids: earlier.into_iter().map(|(id, _)| id).collect(),
+                replayed: true,
+            });
+        }
+        permitted?;
+        let sealed = self.seal_posts(posts, Some(key)).await?;
+        let ids = sealed.ids();
+        let items = align(&ids, &earlier).ok_or(PostError::KeyReused(first))?;
+        let lacks_some = items.iter().any(Option::is_none);
+        for ((post, id), item) in posts.iter().zip(&ids).zip(items) {
+            match item {
+                // A caller may take the error of a removed block for the word that all posts are final.
+                Some(Earlier::Pruned) if lacks_some => return Err(PostError::Unreadable(*id)),
+                Some(item) => compare(post, *id, item)?,
+                None => {}
+            }
+        }
+        Ok(Accepted { ids: self.submit_posts(sealed, began).await?.0, replayed: false })
     }
 
     /// Single trxs can be dropped one by one, and another node may know only some. So this sends those that are missing.
