@@ -9,6 +9,7 @@ use quorate_ledger::block::Block;
 use quorate_ledger::ids::{Day, TrxId};
 use quorate_ledger::keyring::Generations as _;
 use quorate_ledger::proto::{Trx, TrxType};
+use quorate_ledger::state::SYSTEM;
 use quorate_replica::api::Ticket;
 use quorate_replica::blocks::api::Command;
 use quorate_replica::blocks::author::Author;
@@ -61,24 +62,31 @@ impl<C: ObservedCore> PoaWorld<C> {
         let Command::Submit { kind: TrxType::MapWrite, payload } = &command else {
             return Some(command);
         };
-        let name = (place.node, place.group);
-        let held = self.play.batching.collected.get(&name).map_or(0, Vec::len);
-        if self.batch_author(place).is_none()
-            || held == COLLECTED
-            || self.clients.random_ratio(1, 5)
-        {
+        // A write to a system map would keep its neighbours out of the ledger.
+        let is_refused = || payload.windows(SYSTEM.len()).any(|part| part == SYSTEM.as_bytes());
+        if self.batch_author(place).is_none() || is_refused() {
             return Some(command);
         }
-        if held == 0 {
+        let name = (place.node, place.group);
+        // Clients rely on the order of their writes, so none overtakes those that wait.
+        if !self.play.batching.collected.contains_key(&name) {
+            if self.clients.random_ratio(1, 5) {
+                return Some(command);
+            }
             self.in_ms(1, WorldEvent::Play(PoaEvent::Writes(place)));
         }
-        self.play.batching.collected.entry(name).or_default().push(payload.clone());
+        let held = self.play.batching.collected.entry(name).or_default();
+        held.push(payload.clone());
+        if held.len() == COLLECTED {
+            self.send_collected(place);
+        }
         None
     }
 
     pub(super) fn send_collected(&mut self, place: MemberId) {
-        let payloads = self.play.batching.collected.remove(&(place.node, place.group));
-        let payloads = payloads.expect("the first write has asked for this");
+        let Some(payloads) = self.play.batching.collected.remove(&(place.node, place.group)) else {
+            return;
+        };
         self.send_batches(
             TrxType::MapWrite,
             &Request { place, payloads, key: None, tickets: Vec::new() },
