@@ -96,8 +96,11 @@ test("a signed write that waits is sent again under a new key, and a full quota 
     await group.governance.remove(BOB);
     return json({});
   });
-  await new Client(holding).group(group.seed, { signer }).put("orders", "1", "late");
+  const shop = new Client(holding).group(group.seed, { signer });
+  await shop.put("orders", "1", "late");
   equal(text((await group.get("orders", "1")).value), "late");
+  // A batch names the generation of its key.
+  equal((await shop.postMany([{ n: 1 }, { n: 2 }])).at(-1)?.sender, signer.key);
   const set = await ask(`group/${group.id}/quotas`, { action: "set", member: ALICE, bytes: 2000 });
   await group.wait(String(set["trx_id"]));
   for (const writer of [group, node.group(group.seed, { signer })])

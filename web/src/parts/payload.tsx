@@ -173,14 +173,16 @@ export function Trxs({ trxs, group }: TrxsProps): JSX.Element {
             value={typed}
             onInput={(event) => setTyped(event.currentTarget.value)}
           />
-          <label class="check">
-            <input
-              type="checkbox"
-              checked={onlyFailed}
-              onChange={(event) => setOnlyFailed(event.currentTarget.checked)}
-            />
-            Only the {number(failed.length)} without effect
-          </label>
+          {failed.length > 0 && (
+            <label class="check">
+              <input
+                type="checkbox"
+                checked={onlyFailed}
+                onChange={(event) => setOnlyFailed(event.currentTarget.checked)}
+              />
+              Only the {number(failed.length)} without effect
+            </label>
+          )}
         </div>
       )}
       <TrxPage key={`${onlyFailed} ${wanted}`} trxs={found} group={group} />

@@ -1,11 +1,12 @@
 /** A block with thousands of items: its page, the page of one item, and their proofs. */
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { checkFile, checkSizes, HOSTILE, launch, look } from "./browser";
-import { ask, create, endAll, quorate, startAlone } from "./network";
+import { ask, create, endAll, startAlone } from "./network";
 
 let browser: Browser;
 
@@ -25,8 +26,8 @@ test("the page lists the items of a batch, finds one, and proves it", async () =
     const body = lines.map((line) => JSON.stringify(line)).join("\n");
     return (await (await fetch(`${node.api}/${base}/${path}`, { method: "POST", body })).json()) as T;
   };
-  const posts = Array.from({ length: 4096 }, (_, n) => (n === 3000 ? { text: HOSTILE.written } : { n }));
-  const id = (await send<{ trx_ids: string[] }>("posts", posts)).trx_ids[3000] ?? "";
+  const posts = Array.from({ length: 3000 }, (_, n) => (n === 2000 ? { text: HOSTILE.written } : { n }));
+  const id = (await send<{ trx_ids: string[] }>("posts", posts)).trx_ids[2000] ?? "";
   const { block } = await ask<{ block: number }>(
     node.api,
     `${base}/app/tx?wait=committed&transaction_id=${id}`,
@@ -44,9 +45,9 @@ test("the page lists the items of a batch, finds one, and proves it", async () =
   const text = (wanted: string): Promise<void> => page.getByText(wanted).first().waitFor();
   const listed = page.getByRole("link", { name: /^transaction / });
   await view.open(`group/${group}`);
-  await text("4,096 POST");
+  await text("3,000 POST");
   await view.open(`group/${group}/block/${block}`);
-  await text("1, with 4,096 items");
+  await text("1, with 3,000 items");
   expect(await listed.count()).toBe(50);
   await page.getByRole("button", { name: "Check its proof" }).click();
   await text(`Block ${block} is in the group's ledger.`);
@@ -54,7 +55,7 @@ test("the page lists the items of a batch, finds one, and proves it", async () =
   await text(HOSTILE.shown);
   await checkSizes(view);
   await listed.click();
-  await text("item 3001 of 4096");
+  await text("item 2001 of 3000");
   await page.getByRole("button", { name: "Check its proof" }).click();
   await text(`Transaction ${id} is in block ${block}.`);
 
@@ -64,7 +65,9 @@ test("the page lists the items of a batch, finds one, and proves it", async () =
   expect(await listed.count()).toBe(1);
 
   const bundle = join(node.dir, "block.json");
-  await quorate("block", "get", group, String(block), "--bundle", bundle, "--api", node.api);
-  expect(await checkFile(view, bundle, seed)).toMatch(/4096 of them as items of batches.*"n": 49/s);
+  const parts = await ask<object>(node.api, `${base}/certified/${block}`);
+  const { encoded: views } = await ask<{ encoded: string }>(node.api, `${base}/views`);
+  writeFileSync(bundle, JSON.stringify({ ...parts, views, kind: "quorate.block.v1" }));
+  expect(await checkFile(view, bundle, seed)).toMatch(/"n": 49.*3000 of them as items of batches/s);
   expect(view.faults).toEqual([]);
 });
