@@ -52,6 +52,7 @@ NOT_TRIED = [
     ("ledger-format.md", "A chain has at most 1 GiB", "it bounds a file, which is too large for this test"),
     ("ledger-format-cft.md", "bytes 53 to 84", NO_INPUT),
     ("threat-model.md", "| 1 to 3 |", NO_INPUT),
+    ("threat-model.md", "15 s by", "crates/simulator/tests/flow.rs has a leader whose data trickle"),
     ("verification.md", "covers up to 256 earlier blocks", CACHE),
     ("wire-format.md", "kind 18; at most 32", OF_PACKETS),
     ("wire-format.md", "A question names at most 16", OF_PACKETS),
