@@ -23,6 +23,7 @@ const OF_ANY_MEMBER: &[&str] = &[
     "/api/v1/group/{gid}/consensus/takeover",
     "/api/v1/group/{gid}/content",
     "/api/v1/group/{gid}/parallel/{title}/write",
+    "/api/v1/group/{gid}/posts",
     "/api/v1/group/{gid}/proposals",
     "/api/v1/group/{gid}/proposals/{proposal_id}",
     "/api/v1/node/{gid}/announce",
