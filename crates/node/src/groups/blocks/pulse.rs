@@ -88,23 +88,27 @@ impl Group {
     /// Gives `send` this member's mark for the peer of each other producer.
     pub(in crate::groups) fn beat(&self, network: &Network, mut send: impl FnMut(PeerId, &Mark)) {
         self.with_heartbeat(|heartbeat, now| {
-            let Some(mark) = heartbeat.beat(now) else { return };
+            let Some(mark) = heartbeat.beat(now) else { return true };
             let peers = heartbeat.others().filter_map(|it| network.peer_of_member(self.id(), it));
             peers.for_each(|peer| send(peer, &mark));
+            true
         });
     }
 
     /// Takes a mark that a peer has sent.
     pub(in crate::groups) fn hear_mark(&self, network: &Network, peer: PeerId, mark: Mark) {
         self.with_heartbeat(|heartbeat, now| {
-            heartbeat.hear(now, mark, |it| network.peer_of_member(self.id(), it) == Some(peer));
+            heartbeat.hear(now, mark, |it| network.peer_of_member(self.id(), it) == Some(peer))
         });
     }
 
-    fn with_heartbeat(&self, act: impl FnOnce(&mut Heartbeat, Time)) {
+    /// `act` returns whether it may have changed something, so that the marks of strangers wake nobody.
+    fn with_heartbeat(&self, act: impl FnOnce(&mut Heartbeat, Time) -> bool) {
         let mut beating = self.port.pulse.0.lock();
         let now = beating.now();
-        act(&mut beating.heartbeat, now);
+        if !act(&mut beating.heartbeat, now) {
+            return;
+        }
         beating.publish();
         if beating.heartbeat.wants_turn(now) {
             drop(beating);

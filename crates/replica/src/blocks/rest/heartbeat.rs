@@ -8,7 +8,7 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::{Epoch, ViewNumber};
 
-use super::{Mark, Report, Stance};
+use super::{Mark, Report, Stance, leap};
 use crate::limits::{HEARTBEAT_MS, MARKS_VALID_MS, NUMBER_SLACK};
 
 /// The last mark of another producer.
@@ -105,14 +105,25 @@ impl Heartbeat {
         self.count(now);
     }
 
-    /// Takes a mark, if `is_sender` confirms that it comes from the producer that it names.
-    pub fn hear(&mut self, now: Time, mark: Mark, is_sender: impl Fn(&MemberPublicKey) -> bool) {
-        let Some(stance) = &self.stance else { return };
+    /// Takes a mark, if `is_sender` confirms that it comes from the producer that it names. Returns whether it has.
+    pub fn hear(
+        &mut self,
+        now: Time,
+        mark: Mark,
+        is_sender: impl Fn(&MemberPublicKey) -> bool,
+    ) -> bool {
+        let Some(stance) = &self.stance else { return false };
         let is_other = mark.view == stance.view.number && mark.sender != stance.me;
-        if is_other && stance.view.producer(mark.sender).is_some_and(|it| is_sender(&it.member)) {
+        let is_taken =
+            is_other && stance.view.producer(mark.sender).is_some_and(|it| is_sender(&it.member));
+        if is_taken {
+            // One of two or three producers is followed alone. The block that removes it must still have room for its epoch.
+            let furthest = Epoch(stance.instance.0.saturating_add(leap::FURTHEST / 2));
+            let mark = Mark { number: mark.number.min(furthest), ..mark };
             self.heard.insert(mark.sender, Heard { mark, at: now });
             self.count(now);
         }
+        is_taken
     }
 
     /// RST-3: the mark to send now. A producer whose turn hangs, as on a full disk, sends none.
@@ -191,5 +202,38 @@ impl Heartbeat {
         let numbers = recent.map(|heard| heard.mark.number).chain([self.own]);
         let reached = highest(numbers, stance.committee().correct()).unwrap_or_default();
         self.number = self.number.max(reached.min(self.own));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_ledger::view::Protocol;
+
+    use super::*;
+    use crate::blocks::rest::ClockCount;
+
+    #[test]
+    fn one_of_two_producers_cannot_mark_a_number_that_no_block_can_have() {
+        let view = quorate_testbed::cluster::view(Protocol::Poa, 2);
+        let (now, instance) = (Time(1), Epoch(7));
+        let count = ClockCount { number: instance, since: now };
+        let mark =
+            Mark { view: view.number, sender: NodeIndex(1), instance, number: Epoch(u64::MAX) };
+        let stance = Stance {
+            view,
+            me: NodeIndex(0),
+            instance,
+            number: instance,
+            rest: Some(count),
+            ceiling: count,
+            awaits_marks: false,
+            unheard_ms: 1000,
+        };
+        let mut heartbeat = Heartbeat::default();
+        heartbeat.end_turn(now, Some(stance));
+        assert!(!heartbeat.hear(now, mark, |_| false));
+        assert!(heartbeat.hear(now, mark, |_| true));
+        let claim = heartbeat.begin_turn(now).expect("it is a producer").claim;
+        assert!(claim > instance && claim.0 < leap::FURTHEST, "{claim}");
     }
 }
