@@ -8,7 +8,7 @@ async fn epoch(api: &Api, group: &str) -> u64 {
 
 /// The last epoch that a producer has really run.
 async fn last_run(api: &Api, group: &str) -> Value {
-    api.own(group, "epochs?num=1").await.expect("a list")["epochs"][0]["epoch"].take()
+    api.own(group, "epochs?num=1").await.expect("a list")["epochs"][0]["epoch"].clone()
 }
 
 /// Waits until a producer has counted three epochs without running one, and returns its epoch.
