@@ -264,8 +264,8 @@ fmt: $(LINTERS)/.installed ## Format the code.
 
 bench: program $(OLD) ## The figures of docs/develop/benchmarks.md.
 	.ci/setup build etcd web
-	$(PROGRAM) bench posts --protocol bft --against $(OLD) --write docs/develop/benchmarks.md
-	$(PROGRAM) bench posts --protocol poa --against $(OLD) --write docs/develop/benchmarks.md
+	$(PROGRAM) bench posts --protocol bft --wait 250 --against $(OLD) --write docs/develop/benchmarks.md
+	$(PROGRAM) bench posts --protocol poa --wait 700 --against $(OLD) --write docs/develop/benchmarks.md
 	$(PROGRAM) bench load --protocol bft --nodes-sign --seconds 10 --half-load --overload --kill-all --write docs/develop/benchmarks.md
 	$(PROGRAM) bench load --nodes-sign --clients 4800 --seconds 10 --overload --kill-all --write docs/develop/benchmarks.md
 	$(PROGRAM) bench load --protocol bft --seconds 10 --half-load --kill --write docs/develop/benchmarks.md
