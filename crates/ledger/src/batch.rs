@@ -139,7 +139,7 @@ impl<'a> Batch<'a> {
 }
 
 impl BatchHead {
-    /// Checks the sender's signature. V counts too, so nobody else can make a second envelope of a batch.
+    /// Checks the sender's signature. V counts too, so no node can make a second envelope of a batch.
     pub fn check_signature(
         &self,
         group: GroupId,

@@ -12,7 +12,7 @@ use crate::links::Class;
 use crate::{Network, behaviour, spread};
 
 /// The bytes that are under way between this node and a peer, in all groups. Times are in milliseconds. A direction in
-/// which no bytes move counts as empty, so nobody waits for a peer that is frozen or cut off.
+/// which no bytes move counts as empty, so no member waits for a peer that is frozen or cut off.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct UnderWay {
     /// How long ago this node queued the oldest frame that the peer has not acknowledged.

@@ -35,7 +35,7 @@ impl BatchTag {
         Self(MacKey::new(cipher.as_bytes()).salt("tag", &[&part.to_be_bytes(), key]))
     }
 
-    /// The id of a sender's batch with this tag. It covers the sender, so nobody can take another's id.
+    /// The id of a sender's batch with this tag. It covers the sender, so no other sender can take it.
     #[must_use]
     pub fn id(&self, group: GroupId, sender: &MemberPublicKey, last_day: Day) -> TrxId {
         let hasher = Hasher::new("quorate.batch-id.v5").field(group.0.as_bytes());

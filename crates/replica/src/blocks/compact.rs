@@ -239,7 +239,7 @@ impl<M: Message> CompactProposals<M> {
         self.partial.extract_if(.., |held| held.missing.is_empty()).filter_map(whole).collect()
     }
 
-    /// Drops the proposals of earlier epochs. Their trxs have left the pool, and nobody needs them.
+    /// Drops the proposals of earlier epochs. Their trxs have left the pool, and no producer needs them.
     pub(crate) fn forget_before(&mut self, epoch: Epoch) {
         self.partial.retain(|held| held.shell.fresh_epoch().is_none_or(|of| of >= epoch));
     }

@@ -9,7 +9,7 @@
 //!
 //! | line | rule |
 //! |---|---|
-//! | RST-1 | A producer *rests* while its pool is empty, nobody has begun the instance, and all producers are known to be able to rest (RST-8). It has proposed once since it opened. It proposes nothing, sends no status and asks for no blocks. |
+//! | RST-1 | A producer *rests* while its pool is empty, no producer has begun the instance, and all producers are known to be able to rest (RST-8). It has proposed once since it opened. It proposes nothing, sends no status and asks for no blocks. |
 //! | RST-2 | It takes part in the instance as usual (RHY-1) when a trx waits, when one other producer has spoken in the instance or has asked for its messages, or when `n - f` marks that name the instance have been missing for [`MARKS_VALID_MS`](crate::limits::MARKS_VALID_MS). |
 //! | RST-3 | Every producer sends its mark every [`HEARTBEAT_MS`](crate::limits::HEARTBEAT_MS). While it rests, the mark's number rises by one in each interval, once `n - f` marks have reached it. The number that users see is the highest that `n - f` marks have reached. |
 //! | RST-4 | A producer that begins to rest records its number and the time, and shows no number that the clock has not reached from there. After a crash it goes on with the clock's number, so its number never goes back. When it wakes or stops, it records the number itself. |

@@ -2,7 +2,7 @@
 //!
 //! | line | rule |
 //! |---|---|
-//! | BAT-1 | A block takes a batch whole or not at all, and only under the generation in force. Nobody opens its posts. Those of a private group must begin like age files. |
+//! | BAT-1 | A block takes a batch whole or not at all, and only under the generation in force. Producers do not open its posts. Those of a private group must begin like age files. |
 //! | BAT-2 | Each item of a batch of writes must open and decode, and together they have at most [`MAX_BATCH_WRITES`] writes, so that some block can take them. |
 //! | BAT-3 | Each item is judged and executed at its own place, as a single trx of its sender would be. What keeps such a trx out of the block keeps the batch out. All other refusals concern only the item. |
 //! | BAT-4 | A node accepts no batch that the state refuses in all its items. One of its own member it refuses for any item that breaks ACC-1. |

@@ -102,7 +102,7 @@ impl Group {
         });
     }
 
-    /// `act` returns whether it may have changed something, so that the marks of strangers wake nobody.
+    /// `act` returns whether it may have changed something, so that the marks of strangers do not wake the group.
     fn with_heartbeat(&self, act: impl FnOnce(&mut Heartbeat, Time) -> bool) {
         let mut beating = self.port.pulse.0.lock();
         let now = beating.now();

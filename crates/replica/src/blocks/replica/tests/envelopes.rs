@@ -119,7 +119,7 @@ fn a_node_takes_all_trxs_of_a_command_or_none() {
     ));
     assert_eq!(net.nodes[1].journal.notes(Topic::Pool), 0);
 
-    // BAT-4: nobody can cut an application's batch apart.
+    // BAT-4: a node cannot cut an application's batch apart.
     let [useless, useful] =
         [&mixed[1..], &mixed[..]].map(|items| signed(&net, 1, TrxType::MapWrite, items));
     assert!(matches!(
