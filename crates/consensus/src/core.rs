@@ -82,6 +82,9 @@ pub enum Target {
 pub enum Event<M> {
     /// The replica proposes a batch (opaque to the core) for the epoch in progress.
     Propose(Vec<u8>),
+    /// The same for a batch that all may read before it is ordered, in a `poa` view of block format 5. The decision has
+    /// it with 32 further bytes, which nobody knows before the decision is fixed.
+    Publish(Vec<u8>),
     /// A message of another member arrived.
     Receive(NodeIndex, Verified<M>),
     /// A timer asked for in [`Step::wake_at`] is due (it may also come early or twice).

@@ -56,6 +56,7 @@ fn narrow<M>(
 ) -> Result<Event<M>, NodeIndex> {
     Ok(match event {
         Event::Propose(batch) => Event::Propose(batch),
+        Event::Publish(batch) => Event::Publish(batch),
         Event::Receive(from, message) => {
             let message = own(message.into_inner()).ok_or(from)?;
             Event::Receive(from, Verified::assume(message))

@@ -143,7 +143,7 @@ pub struct Parent {
 }
 
 /// Plans the block of a decision in `epoch` after `parent`. `ground` and `view` are those at
-/// `parent`.
+/// `parent`. `named` are the trxs whose names count in the batches (NAM-3).
 ///
 /// # Errors
 /// The error of `ledger.packaged` if the index of the ledger could not be read. Then nothing was
@@ -153,7 +153,7 @@ pub fn plan<G, E>(
     view: &View,
     parent: Parent,
     epoch: Epoch,
-    batches: &BTreeMap<NodeIndex, Vec<u8>>,
+    (batches, named): (&BTreeMap<NodeIndex, Vec<u8>>, &[CheckedTrx]),
     ledger: &LedgerLookup<'_, E>,
 ) -> Result<Planned, E>
 where
@@ -188,11 +188,16 @@ where
             }
         }
     }
+    for trx in named {
+        if let Ok((admitted, next_view)) = judge::<G, E>(ground, view, timestamp, trx, ledger)? {
+            choose(&mut chosen, &trx.bytes, Candidate { trx: trx.clone(), admitted, next_view });
+        }
+    }
     let candidates = chosen.into_values().map(|(_, candidate)| candidate).collect();
     let position =
         Position { view, block: parent.id.next(), epoch, timestamp, previous: parent.hash };
-    let included = proposals.iter().map(|(proposer, proposal)| (*proposer, proposal.trxs.len()));
-    let included = included.collect();
+    let names = |proposer| proposal::names(&batches[proposer]).len();
+    let included = proposals.iter().map(|(by, it)| (*by, it.trxs.len() + names(by))).collect();
     let evidence = faults.into_evidence();
     let draw = order::draw(view.format, &parent.hash, batches);
     let planned = authority::assemble_with_allowed(ground, &position, candidates, |candidates| {

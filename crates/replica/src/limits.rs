@@ -141,7 +141,7 @@ pub const WINDOW_SMALL: usize = 64 * 1024;
 /// Largest number of trxs in one proposal. A proposal with more is malformed.
 pub const MAX_PROPOSAL_TRXS: usize = WINDOW_TRXS;
 
-/// A leader sends a proposal with fewer bytes whole: it fits the first window of a TCP connection, and no
+/// A producer sends a proposal with fewer bytes whole: it fits the first window of a TCP connection, and no
 /// member has to wait for gossip.
 pub const COMPACT_BYTES: usize = 12 * 1024;
 
@@ -152,6 +152,14 @@ pub const COMPACT_WAIT_MS: u64 = 20;
 /// For how many of its proposals a leader supplies trxs, and how many of one sender a member fills in at
 /// a time. A core takes no proposals of more epochs ahead.
 pub const MAX_COMPACT_PROPOSALS: usize = 4;
+
+/// How long a `poa` producer waits for named trxs that it has asked for, in milliseconds, before it asks all that have
+/// named them. No producer sends the same trx again sooner.
+pub const NAMED_AGAIN_MS: u64 = 500;
+
+/// More instances than a producer keeps named trxs of: those that its core keeps and one before them, and as many again
+/// if a restart has set the core back. Each has at most [`WINDOW_BYTES`], or one trx.
+pub const MAX_NAMED_INSTANCES: usize = 2 * (quorate_consensus::limits::PAST_EPOCHS as usize + 2);
 
 /// Largest number of decisions that wait until the block before them is certified. Further ones are
 /// dropped, and the node fetches the certified blocks instead.

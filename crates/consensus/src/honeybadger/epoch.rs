@@ -1,9 +1,10 @@
 //! One epoch: encrypted proposals, their common subset, and the decryption of what is in. Rules
-//! DEC-1 to DEC-5 of the protocol text.
+//! DEC-1 to DEC-6 of the protocol text.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use quorate_crypto::hash::Hasher;
 use quorate_crypto::threshold::{
     CombineError, Joint, NodeIndex, Purpose, SEAL_OVERHEAD, Share, Threshold,
 };
@@ -28,6 +29,8 @@ use crate::trace::Trace;
 const CLEAR: u8 = 0;
 /// First byte of an encrypted proposal.
 const SEALED: u8 = 1;
+/// First byte of a published proposal (DEC-6).
+const PUBLISHED: u8 = 2;
 
 type EpochStep = Step<EpochMessage, Decision>;
 
@@ -39,6 +42,9 @@ pub(super) struct ViewContext<K> {
     pub committee: Committee,
     pub me: NodeIndex,
     pub keys: K,
+    /// Whether all members know DEC-6.
+    #[added]
+    pub publishes: bool,
 }
 
 impl<K> ViewContext<K> {
@@ -61,7 +67,7 @@ impl<K> ViewContext<K> {
 /// The state of decrypting one proposal.
 #[derive(Default, Image)]
 struct Decryption {
-    /// The encrypted proposal, once it is in the subset.
+    /// The encrypted or published proposal, from when it is in the subset until it is open.
     sealed: Option<Arc<[u8]>>,
     shares: BTreeMap<NodeIndex, Share>,
     refused: BTreeSet<NodeIndex>,
@@ -112,20 +118,26 @@ impl<K: Threshold> EpochState<K> {
     }
 
     /// DEC-1: encrypts a batch and proposes it. A batch that is too short to hold a trx is proposed
-    /// in clear.
+    /// in clear, and so is a public one (DEC-6).
     ///
     /// # Panics
-    /// If the batch is too large or this member has proposed already: our own mistakes.
-    pub(super) fn propose(&mut self, rng: &mut ChaCha20Rng, batch: &[u8]) -> EpochStep {
+    /// If the batch is too large, the view does not let it be public, or this member has proposed already: our own mistakes.
+    pub(super) fn propose(
+        &mut self,
+        rng: &mut ChaCha20Rng,
+        batch: &[u8],
+        is_public: bool,
+    ) -> EpochStep {
         let me = self.place.me;
+        assert!(!is_public || self.place.publishes, "DEC-6 needs block format 5");
         assert!(
             batch.len() + SEAL_OVERHEAD < MAX_PROPOSAL,
             "a batch of {} bytes does not fit a proposal",
             batch.len()
         );
-        let clear = batch.len() <= MAX_CLEAR;
+        let clear = is_public || batch.len() <= MAX_CLEAR;
         let value = if clear {
-            [&[CLEAR], batch].concat()
+            [&[if is_public { PUBLISHED } else { CLEAR }], batch].concat()
         } else {
             let target = self.place.target(self.epoch, me);
             let mut value = vec![SEALED];
@@ -154,7 +166,7 @@ impl<K: Threshold> EpochState<K> {
     pub(super) fn awaited(&self) -> BTreeSet<NodeIndex> {
         let Some(included) = &self.included else { return self.subset.awaited() };
         let closed = included.iter().map(|proposer| &self.doors[proposer.get()]);
-        let closed = closed.filter(|door| door.sealed.is_some());
+        let closed = closed.filter(|door| door.sealed.is_some() && door.released);
         let (committee, me) = (self.place.committee, self.place.me);
         closed
             .flat_map(|door| {
@@ -260,6 +272,7 @@ impl<K: Threshold> EpochState<K> {
     /// DEC-2: the subset is known, so the key shares of its proposals may be released.
     fn on_included(&mut self, included: Included, step: &mut EpochStep) {
         self.included = Some(included.keys().copied().collect());
+        let mut first_published = None;
         for (proposer, delivery) in included {
             match delivery {
                 Delivery::Value(value) => match value.split_first() {
@@ -271,10 +284,28 @@ impl<K: Threshold> EpochState<K> {
                         self.release(proposer, step);
                         self.try_door(proposer, step);
                     }
+                    Some((&PUBLISHED, _)) if self.place.publishes => {
+                        self.doors[proposer.get()].sealed = Some(value);
+                        first_published.get_or_insert(proposer);
+                    }
                     _ => self.blame(proposer, "neither in clear nor sealed", step),
                 },
                 // The broadcast has accused the proposer.
                 Delivery::Invalid => self.doors[proposer.get()].opened = Some(Vec::new()),
+            }
+        }
+        if let Some(proposer) = first_published {
+            self.release(proposer, step);
+            self.try_door(proposer, step);
+        }
+    }
+
+    /// DEC-6: appends the coin to all published batches.
+    fn open_published(&mut self, key: &Joint) {
+        let coin = Hasher::new("quorate.epoch-coin.v5").field(key).finish();
+        for door in &mut self.doors {
+            if let Some(value) = door.sealed.take_if(|value| value[0] == PUBLISHED) {
+                door.opened = Some([&value[1..], &coin.0].concat());
             }
         }
     }
@@ -307,20 +338,24 @@ impl<K: Threshold> EpochState<K> {
     fn try_door(&mut self, proposer: NodeIndex, step: &mut EpochStep) {
         let door = &self.doors[proposer.get()];
         let Some(sealed) = door.sealed.clone() else { return };
-        if door.opened.is_some() {
+        if door.opened.is_some() || !door.released {
             return;
         }
         let target = self.place.target(self.epoch, proposer);
         let key = self.offered_key(proposer, &target, step);
         let Some(key) = key.or_else(|| self.combined_key(proposer, &target, step)) else { return };
-        match self.place.keys.open(&target, &target, &sealed[1..], &key) {
-            Ok(batch) => {
-                let length = batch.len();
-                let text = move || format!("proposer {proposer}: opens {length} bytes");
-                self.trace(step, "DEC-4", text);
-                self.doors[proposer.get()].opened = Some(batch);
+        if sealed[0] == PUBLISHED {
+            self.open_published(&key);
+        } else {
+            match self.place.keys.open(&target, &target, &sealed[1..], &key) {
+                Ok(batch) => {
+                    let length = batch.len();
+                    let text = move || format!("proposer {proposer}: opens {length} bytes");
+                    self.trace(step, "DEC-4", text);
+                    self.doors[proposer.get()].opened = Some(batch);
+                }
+                Err(why) => self.blame(proposer, &why.to_string(), step),
             }
-            Err(why) => self.blame(proposer, &why.to_string(), step),
         }
         let door = &mut self.doors[proposer.get()];
         door.joint = Some(key);

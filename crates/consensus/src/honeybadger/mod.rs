@@ -96,6 +96,9 @@
 //! * **DEC-4** A proposal that is no proposal, or that its key does not open, counts as EMPTY for
 //!   everybody, and its proposer is accused.
 //! * **DEC-5** When all that is in is open: the decision.
+//! * **DEC-6** From block format 5 on a batch can be *published* ([`Event::Publish`]): it goes in
+//!   clear. If any such batch is in, DEC-2 and DEC-3 make the key of the first one. Its hash, the
+//!   epoch's coin, is appended to each of them. So an epoch costs one key in place of `n`.
 //!
 //! Epochs (this file):
 //! * **EP-1** A member takes part in the current epoch whether it has proposed or not. When `f + 1`
@@ -360,14 +363,14 @@ where
         }
     }
 
-    fn propose(&mut self, env: &mut Env, batch: &[u8], step: &mut OwnStep) {
+    fn propose(&mut self, env: &mut Env, batch: &[u8], is_public: bool, step: &mut OwnStep) {
         let epoch = self.epoch;
         let Some(state) = self.epochs.get_mut(&epoch) else { return };
         if state.proposed() {
             step.trace(Trace::new("EP-1", move || format!("epoch {epoch}: has proposed already")));
             return;
         }
-        let said = state.propose(&mut env.rng, batch);
+        let said = state.propose(&mut env.rng, batch, is_public);
         self.absorb(epoch, said, step);
     }
 
@@ -459,7 +462,9 @@ where
         let committee = Committee::new(view.producers.len());
         assert!(committee.contains(me), "a member is one of its committee");
         let keys = keys.expect("a committee of HoneyBadgerBFT has made a joint key");
-        let place = ViewContext { group: view.group, view: view.number, committee, me, keys };
+        let publishes = view.format.has_history();
+        let place =
+            ViewContext { group: view.group, view: view.number, committee, me, keys, publishes };
         let mut step = Step::new();
         let mut remembered: BTreeMap<Epoch, Vec<Vote>> = BTreeMap::new();
         for (key, bytes) in &votes {
@@ -504,7 +509,8 @@ where
         let mut step = Step::new();
         let before = self.epoch;
         match event {
-            Event::Propose(batch) => self.propose(env, &batch, &mut step),
+            Event::Propose(batch) => self.propose(env, &batch, false, &mut step),
+            Event::Publish(batch) => self.propose(env, &batch, true, &mut step),
             Event::Receive(from, message) => {
                 self.receive(env, from, message.into_inner(), &mut step);
             }

@@ -419,6 +419,7 @@ impl<G: KeyGeneration> Core for ModSmart<G> {
         let (now, mut step) = (env.now, Step::new());
         match event {
             Event::Propose(batch) => self.propose(batch, &mut step),
+            Event::Publish(_) => unreachable!("only `poa` producers publish"),
             Event::Receive(from, message) => {
                 self.receive(now, from, message.into_inner(), &mut step);
             }

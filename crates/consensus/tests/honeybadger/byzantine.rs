@@ -95,6 +95,9 @@ fn run(n: usize, seeds: u64, traitor: impl Fn(Committee) -> TestMangle) -> Vec<N
     let mut nets = Vec::new();
     for seed in 0..seeds {
         let mut net = Net::of(n, 3, seed);
+        if seed % 2 == 1 {
+            net = net.publishing();
+        }
         for i in 0..f {
             let who = NodeIndex(((seed as usize + 2 * i) % n) as u16);
             net.traitors.insert(who, traitor(Committee::new(n)));
@@ -238,7 +241,9 @@ fn every_choice_of_shards_gives_the_same_finding() {
 
 #[test]
 fn garbage_proposals() {
-    for value in [Vec::new(), vec![9, 9], vec![0; MAX_CLEAR + 2], vec![1], vec![1; 200]] {
+    for value in
+        [Vec::new(), vec![9, 9], vec![0; MAX_CLEAR + 2], vec![1], vec![1; 200], vec![2; 200]]
+    {
         let nets = run(4, 25, |committee| {
             let value = value.clone();
             own_broadcast(move |_| shards::split(committee, &value), |_| true)

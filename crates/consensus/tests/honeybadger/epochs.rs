@@ -263,6 +263,34 @@ fn short_batches_are_not_sealed() {
     }
 }
 
+/// DEC-6.
+#[test]
+fn published_batches_share_one_coin_that_follows_the_subset() {
+    let mut coins = std::collections::BTreeSet::new();
+    for seed in 0..40 {
+        let mut net = Net::of(4, 2, seed).publishing();
+        net.everybody().into_iter().for_each(|me| net.propose_bytes(me, 100));
+        let mut keys = std::collections::BTreeSet::new();
+        while net.members.iter().all(|member| member.outputs.is_empty()) {
+            assert!(net.deliver());
+            for Flight { message, .. } in &net.network.flying {
+                if let EpochMessage::Share(proposer, _) = message.body {
+                    keys.insert(proposer);
+                }
+            }
+        }
+        net.crash_all();
+        net.start_all();
+        net.run_and_check();
+        let batches = &net.members[0].outputs[0].batches;
+        assert!(keys.iter().eq(batches.keys().take(1)), "only the key of the first");
+        let coin = &batches.values().next().expect("n - f are in")[100..];
+        assert!(batches.values().all(|batch| batch[100..] == *coin));
+        coins.insert(coin.to_vec());
+    }
+    assert!(coins.iter().all(|coin| coin.len() == 32 && *coin != [0; 32]));
+}
+
 /// A member may stop until it has helped to open a proposal, and again in the next epoch.
 #[test]
 fn stopping_is_allowed_before_the_share() {

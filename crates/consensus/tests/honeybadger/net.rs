@@ -161,7 +161,25 @@ impl<G: KeyGeneration<Keys: Threshold>> Net<G> {
         let byte = (epoch.0 as u8).wrapping_mul(16).wrapping_add(me.0 as u8);
         let batch = vec![byte; length];
         self.batches.insert((me, epoch), batch.clone());
-        self.act(me, Event::Propose(batch));
+        if self.is_public(&batch) {
+            self.act(me, Event::Publish(batch));
+        } else {
+            self.act(me, Event::Propose(batch));
+        }
+    }
+
+    /// In block format 5 the members publish two of three batches.
+    fn is_public(&self, batch: &[u8]) -> bool {
+        self.view.format.has_history() && !batch.len().is_multiple_of(3)
+    }
+
+    /// The same members in a view of block format 5.
+    pub fn publishing(mut self) -> Self {
+        self.crash_all();
+        let format = quorate_ledger::format::Format::WITH_HISTORY;
+        self.view = Arc::new(View { format, ..View::clone(&self.view) });
+        self.start_all();
+        self
     }
 
     pub fn deliver(&mut self) -> bool {
@@ -235,7 +253,9 @@ impl<G: KeyGeneration<Keys: Threshold>> Net<G> {
             for me in &correct {
                 if let Some(batch) = decision.batches.get(me) {
                     let proposed = self.batches.get(&(*me, decision.epoch));
-                    assert_eq!(Some(batch), proposed, "the batch of {me} is what it proposed");
+                    let proposed = proposed.expect("it has proposed");
+                    let coin = if self.is_public(proposed) { 32 } else { 0 };
+                    assert_eq!(batch[..batch.len() - coin], *proposed, "the batch of {me}");
                 }
             }
         }

@@ -87,7 +87,7 @@ fn state_after(input: &[u8]) -> Option<State> {
             &view,
             parent(),
             epoch,
-            &batches,
+            (&batches, &[]),
             &ledger,
         );
         if plan.trxs.is_empty() {

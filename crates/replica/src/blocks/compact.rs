@@ -21,12 +21,11 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::codec::{Canonical as _, CodecError, Reader, Writer};
 use quorate_ledger::ids::{Epoch, TrxId};
 use quorate_ledger::trx::MAX_TRX;
-use uuid::Uuid;
 
 use crate::blocks::flow::Flow;
 use crate::blocks::pool::Pool;
 use crate::executor::CheckedTrx;
-use crate::executor::proposal::{Entropy, Proposal, entropy};
+use crate::executor::proposal::{Entropy, Name, Proposal, entropy, read_names, write_names};
 use crate::limits::{COMPACT_BYTES, COMPACT_WAIT_MS, MAX_COMPACT_PROPOSALS, MAX_PROPOSAL_TRXS};
 
 /// The messages of these rules.
@@ -39,11 +38,11 @@ pub enum CompactMessage<M> {
         /// The leader's time, in nanoseconds since the Unix epoch.
         time_ns: i64,
         /// Id and leaf hash of each trx.
-        names: Vec<(TrxId, Digest)>,
+        names: Vec<Name>,
     },
-    /// CMP-3: the sender lacks the trxs with these leaf hashes.
+    /// CMP-3, NAM-4: the sender lacks the trxs with these leaf hashes.
     Missing(BTreeSet<Digest>),
-    /// CMP-3: encoded trxs, by their leaf hashes.
+    /// CMP-3, NAM-5: encoded trxs, by their leaf hashes.
     Trxs(BTreeMap<Digest, Arc<[u8]>>),
 }
 
@@ -55,10 +54,7 @@ impl<M: Message> CompactMessage<M> {
                 writer.u8(1);
                 writer.bytes(&shell.encode());
                 writer.i64(*time_ns);
-                writer.list(names, |writer, (id, leaf)| {
-                    writer.raw(id.0.as_bytes());
-                    leaf.write(writer);
-                });
+                write_names(&mut writer, names);
             }
             Self::Missing(leaves) => {
                 writer.u8(2);
@@ -84,9 +80,7 @@ impl<M: Message> CompactMessage<M> {
                     })
                     .ok_or(CodecError::Invalid("proposal"))?,
                 time_ns: reader.i64()?,
-                names: reader.list("trxs", MAX_PROPOSAL_TRXS, |reader| {
-                    Ok((TrxId(Uuid::from_bytes(reader.array()?)), Digest::read(reader)?))
-                })?,
+                names: read_names(&mut reader)?,
             },
             2 => Self::Missing(BTreeSet::from_iter(reader.list(
                 "trxs",
@@ -121,7 +115,7 @@ struct PartialProposal<M> {
     time_ns: i64,
     trxs: Vec<Option<Arc<[u8]>>>,
     /// Place, id and leaf hash of each trx that is lacking.
-    missing: Vec<(usize, (TrxId, Digest))>,
+    missing: Vec<(usize, Name)>,
     /// Sum of the bytes in `trxs`.
     bytes: usize,
     /// When to ask the leader; `None` afterwards.

@@ -9,7 +9,8 @@
 //! | [`wire`] | packets between members, their signatures and the pure function that checks them |
 //! | [`pool`] | trxs waiting to be ordered; the outbox of own trxs |
 //! | [`dropped`] | own trxs that have left the pool without a block, with the reasons |
-//! | [`compact`] | proposals that name their trxs by hash |
+//! | [`compact`] | a leader's proposals that name their trxs by hash |
+//! | [`names`] | `poa` proposals that name stored trxs |
 //! | `flow` | what waits while bytes are under way |
 //! | [`block_maker`] | decision to block, votes to certificate |
 //! | [`change`] | consensus change: owner's and participants' side, key generation |
@@ -32,6 +33,7 @@ mod flow;
 pub mod govern;
 pub mod history;
 mod machine;
+pub mod names;
 pub mod pool;
 pub mod query;
 pub(crate) mod replica;

@@ -81,6 +81,22 @@ pub struct ProposerSlot {
 }
 
 impl ProposerSlot {
+    /// Chooses the trxs of a [window](Pool::window) that this node proposes: all if they are few. Otherwise a hash
+    /// assigns each to one producer, so that together the producers propose each once; the assignment changes with
+    /// every epoch. Besides, this node proposes one in [`EXTRA`] of the trxs assigned to others, at random, so that a
+    /// faulty producer cannot suppress those assigned to it.
+    #[must_use]
+    pub fn choose(self, rng: &mut ChaCha20Rng, window: &[&CheckedTrx]) -> Vec<CheckedTrx> {
+        let whole = window.iter().map(|trx| trx.bytes.len()).sum::<usize>() <= WINDOW_SMALL;
+        let mut mine = |id| whole || self.falls_to(id) || rng.random_ratio(1, EXTRA);
+        let drawn: Vec<CheckedTrx> =
+            window.iter().filter(|trx| mine(&trx.id)).map(|trx| CheckedTrx::clone(trx)).collect();
+        match window.first() {
+            Some(oldest) if drawn.is_empty() => vec![CheckedTrx::clone(oldest)],
+            _ => drawn,
+        }
+    }
+
     /// Whether a trx is assigned to this producer. A simple 64-bit mixing function is enough: a
     /// sender who picks an id that is assigned to a faulty producer in many epochs in a row delays
     /// only its own trx.
@@ -558,7 +574,9 @@ impl Pool {
     }
 
     /// The trxs from which a proposal is chosen: the oldest, or with `accounts` the first of their turns (SHR-1).
-    fn window(&self, time_ns: i64, accounts: Option<Accounts<'_>>) -> Vec<&CheckedTrx> {
+    /// Trxs that had expired at `time_ns`, the time of the last block, are left out: no later block takes them.
+    #[must_use]
+    pub fn window(&self, time_ns: i64, accounts: Option<Accounts<'_>>) -> Vec<&CheckedTrx> {
         let Some(mut accounts) = accounts.filter(|_| self.fills_block()) else {
             return fitting(self.unexpired(time_ns));
         };
@@ -581,30 +599,6 @@ impl Pool {
         let mut waiting: Vec<_> = turns.into_iter().zip(self.unexpired(time_ns)).collect();
         waiting.sort_by_key(|(turn, _)| *turn);
         fitting(waiting.into_iter().map(|(_, trx)| trx)).into_iter().cloned().collect()
-    }
-
-    /// Chooses the trxs that this node proposes: the whole window if it is small. Otherwise a hash assigns
-    /// each trx of the window to one producer, so that together the producers propose each once; the
-    /// assignment changes with every epoch. Besides, this node proposes one in [`EXTRA`] of the trxs assigned
-    /// to others, at random, so that a faulty producer cannot suppress those assigned to it. Trxs that had
-    /// expired at `time_ns`, the time of the last block, are left out: no later block takes them.
-    #[must_use]
-    pub fn select(
-        &self,
-        rng: &mut ChaCha20Rng,
-        lot: ProposerSlot,
-        time_ns: i64,
-        accounts: Option<Accounts<'_>>,
-    ) -> Vec<CheckedTrx> {
-        let window = self.window(time_ns, accounts);
-        let whole = window.iter().map(|trx| trx.bytes.len()).sum::<usize>() <= WINDOW_SMALL;
-        let mut mine = |id| whole || lot.falls_to(id) || rng.random_ratio(1, EXTRA);
-        let drawn: Vec<CheckedTrx> =
-            window.iter().filter(|trx| mine(&trx.id)).map(|trx| CheckedTrx::clone(trx)).collect();
-        match window.first() {
-            Some(oldest) if drawn.is_empty() => vec![CheckedTrx::clone(oldest)],
-            _ => drawn,
-        }
     }
 }
 

@@ -32,6 +32,7 @@ mod keys;
 mod knocks;
 mod ledger;
 mod mempool;
+mod naming;
 mod ordering;
 mod outbox;
 mod producing;
@@ -63,6 +64,7 @@ use quorate_ledger::view::View;
 use crate::api::{Address, PeerRef};
 use crate::blocks::api::{Command, GroupConfig, GroupStatus, Input, Output};
 use crate::blocks::author::Author;
+use crate::blocks::names::Names;
 use crate::blocks::wire::{self, Inbound, Packet};
 use crate::executor::RuleContext;
 use crate::incident::{Question, answer};
@@ -103,6 +105,8 @@ pub struct Replica<C: Core> {
     pub(crate) pool: Mempool,
     sync: Syncer,
     id_fetch: IdFetch,
+    #[unsaved]
+    names: Names,
     #[unsaved]
     backfill: Backfill,
     #[unsaved]
@@ -270,6 +274,7 @@ impl<C: Core> Replica<C> {
         self.changing.footprint(into);
         if self.view().is_some_and(|view| view.format.has_history()) {
             self.fresh.footprint(into);
+            self.names.shelf.footprint(into);
         }
     }
 
@@ -503,6 +508,8 @@ impl<C: Core> Replica<C> {
         self.follow_approvals(env, journal, out);
         // That block may refuse further trxs, and no timer would bring a turn for them.
         self.drop_refused(out);
+        // No further decision is planned in this turn, and waiting for gossip puts the status off.
+        self.tend_names(out);
         // Progress or a proposal above puts the status off, and it must name the final head.
         if let Some(chain) = self.ledger.chain().filter(|_| !self.ordering.rests(&self.pool)) {
             self.ordering.say_status(env.now, &chain.head, out);
@@ -554,6 +561,7 @@ impl<C: Core> Replica<C> {
             self.keeper.wake(),
             self.sync.wake(self.now, self.fetch_waits_until()).filter(|_| self.asks_for_blocks()),
             self.ordering.wake(self.now, &self.pool, self.backlog()),
+            self.names_wake(),
             // A handover that is overdue waits for another event, not for a time.
             self.handover_due().filter(|at| *at > self.now),
         ])

@@ -5,8 +5,11 @@
 //! proposal = version 00 time(8)                                the EMPTY mark
 //!          | version 01 time(8) list of trx
 //!          | version 02 time(8) entropy(32) list of trx        from block format 5 on
+//!          | version 03 time(8) list of name, list of trx, entropy(32)        in its `poa` views
+//! name     = id(16) leaf(32)
 //! ```
-//! The EMPTY mark has no entropy (ORD-1), because `poa` sends it in clear.
+//! The EMPTY mark has no entropy (ORD-1), because `poa` sends it in clear. That of a proposal with
+//! [names](crate::blocks::names) comes last, so that the protocol can add it.
 //!
 //! The time counts even in an EMPTY proposal. A block's timestamp is the median of the times in all
 //! proposals that the decision includes, so it always lies between the times of two correct
@@ -14,15 +17,45 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::codec::{CodecError, Reader, VERSION, Writer};
+use quorate_crypto::hash::Digest;
+use quorate_ledger::codec::{Canonical as _, CodecError, Reader, VERSION, Writer};
 use quorate_ledger::format::Format;
+use quorate_ledger::ids::TrxId;
 use quorate_ledger::trx::MAX_TRX;
+use uuid::Uuid;
 
 use crate::limits::MAX_PROPOSAL_TRXS;
 
 const EMPTY: u8 = 0;
 const TRXS: u8 = 1;
 const WITH_ENTROPY: u8 = 2;
+const WITH_NAMES: u8 = 3;
+
+/// The id and the leaf hash of a trx.
+pub type Name = (TrxId, Digest);
+
+/// Length of an encoded [`Name`].
+pub const NAME_BYTES: usize = 48;
+
+pub(crate) fn write_names(writer: &mut Writer, names: &[Name]) {
+    writer.list(names, |writer, (id, leaf)| {
+        writer.raw(id.0.as_bytes());
+        leaf.write(writer);
+    });
+}
+
+pub(crate) fn read_names(reader: &mut Reader<'_>) -> Result<Vec<Name>, CodecError> {
+    reader.list("names", MAX_PROPOSAL_TRXS, |reader| {
+        Ok((TrxId(Uuid::from_bytes(reader.array()?)), Digest::read(reader)?))
+    })
+}
+
+/// The names in an encoded proposal. A malformed one has none.
+#[must_use]
+pub fn names(batch: &[u8]) -> Vec<Name> {
+    let read = batch.starts_with(&[VERSION, WITH_NAMES]).then(|| Proposal::read(batch).ok());
+    read.flatten().map(|(_, names)| names).unwrap_or_default()
+}
 
 /// The random bytes that a proposer adds to the draw of the block.
 pub type Entropy = [u8; 32];
@@ -30,6 +63,9 @@ pub type Entropy = [u8; 32];
 /// The entropy of an encoded proposal, if it has any.
 #[must_use]
 pub fn entropy(batch: &[u8]) -> Option<&Entropy> {
+    if let Some(rest) = batch.strip_prefix(&[VERSION, WITH_NAMES]) {
+        return rest.last_chunk();
+    }
     batch.strip_prefix(&[VERSION, WITH_ENTROPY])?.get(size_of::<i64>()..)?.first_chunk()
 }
 
@@ -38,7 +74,7 @@ pub fn entropy(batch: &[u8]) -> Option<&Entropy> {
 pub struct Proposal<B = Arc<[u8]>> {
     /// The proposer's time, nanoseconds since the Unix epoch.
     pub time_ns: i64,
-    /// Encoded trxs. If there are none, the proposal is the EMPTY mark.
+    /// Encoded trxs. Without any, and without names, the proposal is the EMPTY mark.
     pub trxs: Vec<B>,
 }
 
@@ -67,6 +103,18 @@ impl<B: AsRef<[u8]>> Proposal<B> {
         }
         writer.finish()
     }
+
+    /// Encodes the proposal with these names, at least one, and without the entropy that has to follow.
+    #[must_use]
+    pub fn encode_naming(&self, names: &[Name]) -> Vec<u8> {
+        let mut writer = Writer::new();
+        writer.u8(VERSION);
+        writer.u8(WITH_NAMES);
+        writer.i64(self.time_ns);
+        write_names(&mut writer, names);
+        writer.list(&self.trxs, |writer, trx| writer.bytes(trx.as_ref()));
+        writer.finish()
+    }
 }
 
 impl<'a> Proposal<&'a [u8]> {
@@ -86,6 +134,10 @@ impl<'a> Proposal<&'a [u8]> {
     /// # Errors
     /// [`CodecError`] if the proposer has sent a malformed batch.
     pub fn decode(batch: &'a [u8]) -> Result<Self, CodecError> {
+        Self::read(batch).map(|(proposal, _)| proposal)
+    }
+
+    fn read(batch: &'a [u8]) -> Result<(Self, Vec<Name>), CodecError> {
         let mut reader = Reader::new(batch);
         match reader.u8()? {
             VERSION => {}
@@ -99,18 +151,25 @@ impl<'a> Proposal<&'a [u8]> {
         if kind == WITH_ENTROPY {
             let _: Entropy = reader.array()?;
         }
+        let names = if kind == WITH_NAMES { read_names(&mut reader)? } else { Vec::new() };
         let trxs = match kind {
             EMPTY => Vec::new(),
-            TRXS | WITH_ENTROPY => reader.list("proposed trxs", MAX_PROPOSAL_TRXS, |reader| {
-                reader.bytes("proposed trx", MAX_TRX)
-            })?,
+            TRXS | WITH_ENTROPY | WITH_NAMES => {
+                reader.list("proposed trxs", MAX_PROPOSAL_TRXS, |reader| {
+                    reader.bytes("proposed trx", MAX_TRX)
+                })?
+            }
             _ => return Err(CodecError::Invalid("proposal kind")),
         };
-        if (kind != EMPTY) == trxs.is_empty() {
+        if kind == WITH_NAMES {
+            let _: Entropy = reader.array()?;
+        }
+        let is_void = if kind == WITH_NAMES { names.is_empty() } else { trxs.is_empty() };
+        if kind != EMPTY && is_void {
             return Err(CodecError::Invalid("proposal without trxs"));
         }
         reader.finish()?;
-        Ok(Self { time_ns, trxs })
+        Ok((Self { time_ns, trxs }, names))
     }
 }
 
@@ -150,6 +209,22 @@ mod tests {
         assert!(trxs(Format::WITH_REFUSALS).is_err());
         let empty = Proposal::<Vec<u8>> { time_ns: 5, trxs: Vec::new() };
         assert_eq!(empty.encode_with(Some(&[7; 32])), empty.encode());
+    }
+
+    #[test]
+    fn a_proposal_with_names_ends_with_its_entropy() {
+        let name = (TrxId(Uuid::from_bytes([1; 16])), Digest([2; 32]));
+        for trxs in [vec![], vec![&[1][..]]] {
+            let proposal = Proposal { time_ns: 5, trxs };
+            let bytes = [proposal.encode_naming(&[name]), vec![7; 32]].concat();
+            assert_eq!((entropy(&bytes), names(&bytes)), (Some(&[7; 32]), vec![name]));
+            assert!(Proposal::decode_in(Format::WITH_REFUSALS, &bytes).is_err());
+            assert!((0..bytes.len()).all(|end| names(&bytes[..end]).is_empty()));
+            assert!(
+                Proposal::decode(&[proposal.encode_naming(&[]), vec![7; 32]].concat()).is_err()
+            );
+            assert_eq!(Proposal::decode_in(Format::WITH_HISTORY, &bytes), Ok(proposal));
+        }
     }
 
     #[test]

@@ -130,8 +130,14 @@ impl Fixture {
     fn plan_raw(&self, batches: &BTreeMap<NodeIndex, Vec<u8>>) -> Planned {
         let packaged = |id: &TrxId| Ok::<_, Infallible>(self.packaged.contains(id));
         let ledger = LedgerLookup { pooled: &|_| None, packaged: &packaged };
-        let planned =
-            plan::<BlsGeneration, _>(&self.ground(), &self.view, PARENT, EPOCH, batches, &ledger);
+        let planned = plan::<BlsGeneration, _>(
+            &self.ground(),
+            &self.view,
+            PARENT,
+            EPOCH,
+            (batches, &[]),
+            &ledger,
+        );
         let Ok(planned) = planned;
         planned
     }

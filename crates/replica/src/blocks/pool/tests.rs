@@ -91,7 +91,7 @@ fn a_gossiped_trx_can_become_own_and_keeps_its_place() {
     let (id, trx) = make(1, 10, 0);
     assert_eq!(pool.add_own(START, id, trx.clone()), Ok(Added::New));
     assert!(pool.is_own(&id));
-    assert_eq!(pool.select(&mut rng(), lot(0, 4), 0, None)[1], trx, "second still");
+    assert_eq!(lot(0, 4).choose(&mut rng(), &pool.window(0, None))[1], trx, "second still");
     pool.clear_gossiped();
     assert_eq!(pool.len(), 1);
 }
@@ -219,7 +219,7 @@ fn little_is_proposed_whole_much_is_drawn() {
     }
     let mut proposed = std::collections::BTreeMap::new();
     for me in 0..10 {
-        let drawn = pool.select(&mut rng(), lot(me, 10), 0, None);
+        let drawn = lot(me, 10).choose(&mut rng(), &pool.window(0, None));
         assert!(drawn.len() > 100 && drawn.len() < 250, "{} of 1,000", drawn.len());
         for trx in drawn {
             *proposed.entry(trx.id).or_insert(0) += 1;
@@ -228,17 +228,24 @@ fn little_is_proposed_whole_much_is_drawn() {
     assert_eq!(proposed.len(), 1_000, "together they propose all of it");
     assert!(proposed.values().sum::<usize>() < 1_800, "and little of it twice");
     let (one, next) = (lot(3, 10), ProposerSlot { epoch: 8, ..lot(3, 10) });
-    assert_ne!(pool.select(&mut rng(), one, 0, None), pool.select(&mut rng(), next, 0, None));
     assert_ne!(
-        pool.select(&mut rng(), one, 0, None),
-        pool.select(&mut ChaCha20Rng::seed_from_u64(2), one, 0, None),
+        one.choose(&mut rng(), &pool.window(0, None)),
+        next.choose(&mut rng(), &pool.window(0, None))
+    );
+    assert_ne!(
+        one.choose(&mut rng(), &pool.window(0, None)),
+        one.choose(&mut ChaCha20Rng::seed_from_u64(2), &pool.window(0, None)),
         "what falls to others is drawn at random"
     );
     let mut few = Pool::new(PoolLimits::default());
     for number in 0..50 {
         add_own(&mut few, make(number, 200, 0)).expect("room");
     }
-    assert_eq!(few.select(&mut rng(), lot(0, 10), 0, None).len(), 50, "little is proposed whole");
+    assert_eq!(
+        lot(0, 10).choose(&mut rng(), &few.window(0, None)).len(),
+        50,
+        "little is proposed whole"
+    );
 }
 
 #[test]
@@ -247,7 +254,7 @@ fn the_window_is_bounded_and_skips_what_has_expired() {
     for number in 0..6_000 {
         add_own(&mut pool, make(number, 20, if number == 0 { 10 } else { 0 })).expect("room");
     }
-    let all = pool.select(&mut rng(), lot(0, 1), 20, None);
+    let all = lot(0, 1).choose(&mut rng(), &pool.window(20, None));
     let bytes: usize = all.iter().map(|trx| trx.bytes.len()).sum();
     assert!(all.len() <= WINDOW_TRXS && bytes <= WINDOW_BYTES);
     assert!(!all.contains(&make(0, 20, 10).1), "the first has expired");
@@ -256,7 +263,7 @@ fn the_window_is_bounded_and_skips_what_has_expired() {
     rng().fill_bytes(&mut data);
     add_own(&mut big, make(1, data.len(), 0)).expect("room");
     add_own(&mut big, make(2, data.len(), 0)).expect("room");
-    assert_eq!(big.select(&mut rng(), lot(0, 1), 0, None).len(), 1, "one always goes");
+    assert_eq!(lot(0, 1).choose(&mut rng(), &big.window(0, None)).len(), 1, "one always goes");
 }
 
 #[test]
@@ -305,9 +312,10 @@ fn a_flood_of_large_trxs_leaves_half_of_each_proposal() {
         }
     }
     let accounts = || Some(Accounts::new(&state));
-    for proposed in
-        [pool.select_in_turn(0, accounts()), pool.select(&mut rng(), lot(0, 1), 0, accounts())]
-    {
+    for proposed in [
+        pool.select_in_turn(0, accounts()),
+        lot(0, 1).choose(&mut rng(), &pool.window(0, accounts())),
+    ] {
         assert_eq!(proposed.iter().filter(|trx| trx.bytes.len() < 2_000).count(), 200);
     }
 }

@@ -19,7 +19,7 @@ use super::{Out, Replica, nanoseconds};
 use crate::blocks::api::{Decided, Notice, Output};
 use crate::blocks::block_maker::{self, Pending};
 use crate::blocks::rest::leap;
-use crate::executor::{self, Planned};
+use crate::executor::{self, CheckedTrx, Planned};
 
 /// First part of the name of a secret with the keys of a view. The number of the view follows.
 pub(super) const VIEW_SECRET: &str = "view-";
@@ -63,15 +63,22 @@ impl<C: Core> Replica<C> {
         journal: &J,
         out: &mut Out,
     ) -> bool {
-        if !self.may_make_block() {
+        if !self.may_make_block() || self.lacks_named() {
             return false;
         }
         let Some(decision) = self.ordering.take_decision() else { return false };
         let settled = self.view().and_then(|view| leap::settle(view, &decision));
         let (numbered, objectors) =
             settled.as_ref().map_or((&decision, &[][..]), |it| (&it.decision, &it.objectors));
-        match self.plan(journal, numbered) {
+        let Some(named) = self.named_in(env.now, numbered) else {
+            self.ordering.put_back(decision);
+            return false;
+        };
+        match self.plan(journal, numbered, &named) {
             Ok(planned) => {
+                if planned.trxs.is_empty() {
+                    self.note_barren_names();
+                }
                 let block = (!planned.trxs.is_empty()).then_some(numbered);
                 self.ordering.note_leap(env.now, block.map(|it| it.epoch), objectors);
                 self.decide(env, block.unwrap_or(&decision), planned, out);
@@ -101,6 +108,7 @@ impl<C: Core> Replica<C> {
         &self,
         journal: &J,
         decision: &Decision,
+        named: &[CheckedTrx],
     ) -> Result<Planned, J::Error> {
         let chain = self.ledger.chain().expect("a producer has a chain");
         let block = chain.head.id.next();
@@ -109,7 +117,7 @@ impl<C: Core> Replica<C> {
             chain.view(),
             chain.head.parent(),
             decision.epoch,
-            &decision.batches,
+            (&decision.batches, named),
             &executor::LedgerLookup {
                 pooled: &|id| self.pool.get(id).cloned(),
                 packaged: &|id| self.ledger.packaged(journal, id, block),

@@ -369,6 +369,7 @@ impl<C: Core> Replica<C> {
     /// Handles a gossiped trx whose signature was checked. Only producers keep it, unless it is a GOVERN trx.
     pub(super) fn gossiped<J: Journal>(&mut self, journal: &J, trx: CheckedTrx) {
         let id = trx.id;
+        self.names.wanted.iter_mut().for_each(|wanted| wanted.offer(&trx));
         if self.keeps(&trx)
             && !self.pool.has_bytes(&id, &trx.bytes)
             && !self.ledger.packaged(journal, &id, BlockId(u64::MAX)).unwrap_or(true)

@@ -134,7 +134,7 @@ impl<C: Core> Replica<C> {
         let trxs = trxs.iter().map(|trx| trx.bytes.clone()).collect();
         let batches = BTreeMap::from([(me, Proposal { time_ns: nanoseconds(now), trxs }.encode())]);
         let decision = Decision { epoch: self.ordering.number(), batches };
-        let planned = self.plan(journal, &decision).ok()?;
+        let planned = self.plan(journal, &decision, &[]).ok()?;
         Some((decision, planned))
     }
 }

@@ -22,6 +22,7 @@ use super::ordering::resting::Rest;
 use super::takeover::Taking;
 use crate::blocks::flow::Flow;
 use crate::blocks::history::Edge;
+use crate::blocks::names::Names;
 
 /// Each field has the name of the one that it saves.
 #[derive(Image)]
@@ -30,6 +31,7 @@ struct Supplement {
     edge: Option<Edge>,
     certificate: Option<Arc<Certificate>>,
     flow: Flow,
+    names: Names,
     remembered: Epoch,
     voted: BlockId,
     unfiled: Option<Arc<[u8]>>,
@@ -74,6 +76,7 @@ where
                 edge: chain.and_then(|chain| chain.edge.clone()),
                 certificate: chain.and_then(|chain| chain.certificate.clone()),
                 flow: self.ordering.flow.clone(),
+                names: self.names.clone(),
                 // Earlier images of this view may have left it out, and only a view of format 5 reads it.
                 remembered: origin.map_or(Epoch(0), |_| self.ordering.remembered()),
                 voted: self.ordering.voted(),
@@ -104,7 +107,7 @@ where
             this.ordering.load_voting(saved.remembered, saved.unfiled);
             this.ordering.flow = saved.flow;
             this.ordering.has_voted_for(saved.voted);
-            this.door = saved.door;
+            (this.door, this.names) = (saved.door, saved.names);
             (this.keeper, this.config.anchor_head) = (saved.keeper, saved.anchor_head);
             (this.backfill, this.fresh) = (saved.backfill, saved.fresh);
             (this.approvals, this.taking) = (saved.approvals, saved.taking);

@@ -263,7 +263,7 @@ impl<C: Core> Ordering<C> {
     }
 
     /// BLK-5: takes the decision of the epoch in progress, unless a block waits for its certificate.
-    /// The caller answers with [`Self::made_block`], [`Self::made_no_block`] or [`Self::postpone`].
+    /// The caller answers with [`Self::made_block`], [`Self::made_no_block`], [`Self::postpone`] or [`Self::put_back`].
     pub(super) fn take_decision(&mut self) -> Option<Decision> {
         if self.awaits_certificate() || self.reread_at.is_some() {
             return None;
@@ -274,6 +274,11 @@ impl<C: Core> Ordering<C> {
     /// Takes back a decision that the caller could not execute, and holds it for [`READ_RETRY_MS`].
     pub(super) fn postpone(&mut self, now: Time, decision: Decision) {
         self.reread_at = Some(now.after(READ_RETRY_MS));
+        self.put_back(decision);
+    }
+
+    /// Takes back a decision that lacks trxs.
+    pub(super) fn put_back(&mut self, decision: Decision) {
         self.queue.insert(decision.epoch, decision);
     }
 

@@ -29,6 +29,7 @@ use super::ordering::producer::Selection;
 use super::{Out, Replica, nanoseconds};
 use crate::api::PeerRef;
 use crate::blocks::block_maker;
+use crate::blocks::names::names_trxs;
 use crate::blocks::wire::{CommitteeFrame, CommitteeMessage, Status};
 use crate::executor::proposal::Proposal;
 use crate::limits::{BARREN_EPOCHS, JUDGED_TRXS, MAX_AHEAD_MS};
@@ -78,21 +79,25 @@ fn unacceptable(now: Time, format: Format, message: &impl Message) -> Option<Str
 impl<C: Core> Replica<C> {
     /// RHY-1: proposes a batch if that is due.
     pub(super) fn propose(&mut self, env: &mut Env, out: &mut Out) {
-        let Some(selection) = self.ordering.wants_batch(env.now, &self.pool, self.backlog()) else {
+        let hurries = self.hurries() && !self.pool.is_empty();
+        let Some(selection) =
+            self.ordering.wants_batch(env.now, &self.pool, self.backlog(), hurries)
+        else {
             return;
         };
         self.ordering.skip_alone(env, self.ledger.head_id(), out);
         let time_ns = nanoseconds(env.now);
         // The pool compares expiry times with the last block's time and not with this machine's
         // clock, which may be ahead of the time that the next block will get.
-        let over = self.ledger.block_time();
-        let accounts = self.ledger.chain().and_then(Chain::accounts);
-        let trxs = match selection {
-            Selection::Leader => self.pool.select_in_turn(over, accounts),
-            Selection::Share(lot) => self.pool.select(&mut env.rng, lot, over, accounts),
+        let (trxs, names) = match selection {
+            Selection::Leader => {
+                let accounts = self.ledger.chain().and_then(Chain::accounts);
+                (self.pool.select_in_turn(self.ledger.block_time(), accounts), Vec::new())
+            }
+            Selection::Share(lot) => self.choose_share(env, lot, out),
         };
         self.pool.end_gossip_pause();
-        self.ordering.propose(env, &Proposal { time_ns, trxs }, out);
+        self.ordering.propose(env, &Proposal { time_ns, trxs }, &names, out);
     }
 
     /// LED-1: gives the core a message, unless it has a batch for which this member does not vote.
@@ -135,10 +140,14 @@ impl<C: Core> Replica<C> {
             let stale = mutated(Mutant::StaleView);
             let seat = self.ordering.seat().filter(|(view, _)| view.number == frame.view || stale);
             let place = seat.map(|(_, me)| me);
+            let names = seat.is_some_and(|(view, _)| names_trxs(view));
             let other = place.is_some_and(|me| me != frame.sender);
             match payload {
                 CommitteeMessage::Core(message) if other => {
                     self.core_message(env, frame.sender, message, out);
+                }
+                CommitteeMessage::Compact(message) if other && names => {
+                    self.receive_named(frame.sender, message, out);
                 }
                 CommitteeMessage::Compact(message) if other => {
                     self.ordering.receive_compact(env.now, &self.pool, frame.sender, message);

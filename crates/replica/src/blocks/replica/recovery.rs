@@ -44,6 +44,7 @@ use super::{Out, Replica};
 use crate::blocks::api::{GroupConfig, Notice, Output};
 use crate::blocks::author::Author;
 use crate::blocks::block_maker::Pending;
+use crate::blocks::names::{Names, Shelf};
 use crate::blocks::wire::Spoken;
 
 /// Keys and contents of the notes of one topic.
@@ -243,12 +244,15 @@ impl<C: Core> Replica<C> {
             ledger.restore_note(key, bytes);
             pool.restore_note(key, bytes);
         }
+        let shelf = Shelf::restore(env.now, &sorted.group)
+            .map_err(|error| damaged(format!("named trxs: {error}")))?;
         let Some(documents) = documents else {
             // If there are blocks, damage has destroyed the note with the documents. Then the node
             // fetches the documents from peers like a new node, and also the blocks; the journal
             // skips those that it has. It may still have the keys of a view, which came from a
             // backup.
             let mut this = Self::new(env.now, config, ledger, pool, None, keeper);
+            this.names.shelf = shelf;
             this.unreached = Unreached::find(&sorted, None);
             this.sync.fetch_genesis(env.now, &mut out);
             return Ok((this, out));
@@ -287,6 +291,7 @@ impl<C: Core> Replica<C> {
             (pending, _) => pending,
         };
         let mut this = Self::new(env.now, config, ledger, pool, pending, keeper);
+        this.names.shelf = shelf;
         this.taking = Taking::restore(env.now, &sorted.group);
         this.backfill = Backfill::restore(sorted.edge.as_deref());
         if let Some(voted) = sorted.pending.as_ref().and_then(|note| Block::peek(note).ok()) {
@@ -323,6 +328,7 @@ impl<C: Core> Replica<C> {
             sync: Syncer::new(now, &config, ledger.chain()),
             author: Arc::new(Author::new(&config)),
             id_fetch: IdFetch::default(),
+            names: Names::default(),
             backfill: Backfill::default(),
             fresh: FreshHeads::default(),
             keeper,

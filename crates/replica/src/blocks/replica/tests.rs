@@ -14,6 +14,7 @@ mod history;
 mod intervals;
 mod late;
 mod leaps;
+mod names;
 mod overload;
 mod owners;
 mod private;
@@ -217,7 +218,8 @@ impl Node {
         let (time_ns, trxs) = (trx.time_stamp, vec![Arc::<[u8]>::from(trx.encode_to_vec())]);
         let batch = crate::executor::proposal::Proposal { time_ns, trxs }.encode();
         let (epoch, batches) = (replica.ordering.epoch(), [(NodeIndex(0), batch)].into());
-        let planned = replica.plan(&self.journal, &Decision { epoch, batches }).expect("readable");
+        let planned =
+            replica.plan(&self.journal, &Decision { epoch, batches }, &[]).expect("readable");
         let mut lineage = chain.lineage(&self.config.descriptor).expect("it has the edge");
         edit(&mut lineage);
         let tree = chain.tree_after(&planned.writes);

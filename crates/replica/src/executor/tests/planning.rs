@@ -302,8 +302,14 @@ fn what_was_verified_before_is_not_verified_again() {
         pooled: &|_| CheckedTrx::stored(&bytes),
         packaged: &|_| Ok(false),
     };
-    let Ok(planned) =
-        plan::<BlsGeneration, _>(&world.ground(), &world.view, PARENT, EPOCH, &batches, &ledger);
+    let Ok(planned) = plan::<BlsGeneration, _>(
+        &world.ground(),
+        &world.view,
+        PARENT,
+        EPOCH,
+        (&batches, &[]),
+        &ledger,
+    );
     assert_eq!(planned.trxs, [trx]);
 }
 
@@ -314,7 +320,13 @@ fn an_index_that_cannot_be_read_decides_nothing() {
     let proposal = Proposal { time_ns: NOW, trxs: vec![trx.encode_to_vec()] }.encode();
     let batches = BTreeMap::from([(NodeIndex(0), proposal)]);
     let ledger = LedgerLookup { pooled: &|_| None, packaged: &|_| Err("read error") };
-    let planned =
-        plan::<BlsGeneration, _>(&world.ground(), &world.view, PARENT, EPOCH, &batches, &ledger);
+    let planned = plan::<BlsGeneration, _>(
+        &world.ground(),
+        &world.view,
+        PARENT,
+        EPOCH,
+        (&batches, &[]),
+        &ledger,
+    );
     assert_eq!(planned, Err("read error"));
 }

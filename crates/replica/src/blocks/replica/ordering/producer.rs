@@ -31,7 +31,7 @@ use crate::blocks::replica::{Out, adopt, earliest};
 use crate::blocks::rest::leap;
 use crate::blocks::wire::{self, CommitteeMessage, Offer, Packet, Status};
 use crate::executor::CheckedTrx;
-use crate::executor::proposal::Proposal;
+use crate::executor::proposal::{Entropy, Name, Proposal};
 use crate::limits::{
     FRAME_BYTES, LAGS_PER_EPOCH, MAX_FRAME_PAYLOADS, MAX_LAG_GRACE_MS, STATUS_LATEST_MS, STATUS_MS,
 };
@@ -365,15 +365,16 @@ impl<C: Core> Ordering<C> {
         }
     }
 
-    /// RHY-1: which trxs this member proposes now; `None` if no batch is due.
+    /// RHY-1: which trxs this member proposes now; `None` if no batch is due. With `hurries` the interval does not count.
     pub(in crate::blocks::replica) fn wants_batch(
         &self,
         now: Time,
         pool: &Pool,
         backlog: Backlog,
+        hurries: bool,
     ) -> Option<Selection> {
         let producing = self.producing.as_ref()?;
-        self.batch_due(now, pool, backlog).filter(|at| *at <= now)?;
+        self.batch_due(now, pool, backlog).filter(|at| hurries || *at <= now)?;
         if self.core()?.appetite() == ProposalDemand::Eager {
             return Some(Selection::Leader);
         }
@@ -386,24 +387,47 @@ impl<C: Core> Ordering<C> {
         &mut self,
         env: &mut Env,
         proposal: &Proposal<CheckedTrx>,
+        names: &[Name],
         out: &mut Out,
     ) {
         assert!(self.gate_open(), "BLK-5: a producer proposes on a certified head");
-        let distance = self.proposed_leap(!proposal.trxs.is_empty());
+        let distance = self.proposed_leap(!proposal.trxs.is_empty() || !names.is_empty());
         let Some(Producing { core: Some(core), proposed_at, view, .. }) = &mut self.producing
         else {
             return;
         };
         *proposed_at = Some(env.now);
         let compact = (view.format >= Format::WITH_REFUSALS).then_some(proposal);
-        let entropy = view.format.has_history().then(|| rand::RngExt::random(&mut env.rng));
-        let mut batch = proposal.encode_with(entropy.as_ref());
-        if let Some(distance) = distance {
+        let entropy: Option<Entropy> =
+            view.format.has_history().then(|| rand::RngExt::random(&mut env.rng));
+        let batch = || match entropy {
+            Some(entropy) if !names.is_empty() => {
+                [&proposal.encode_naming(names)[..], &entropy].concat()
+            }
+            _ => proposal.encode_with(entropy.as_ref()),
+        };
+        let event = if let Some(distance) = distance {
             out.trace(Trace::said("RST-6", format!("proposes a block {distance} epochs later")));
-            batch = leap::wrap(proposal.time_ns, distance, &batch);
-        }
-        let step = core.step(env, Event::Propose(batch));
+            Event::Propose(leap::wrap(proposal.time_ns, distance, &batch()))
+        } else if proposal.trxs.is_empty() && !names.is_empty() {
+            // NAM-8.
+            Event::Publish(proposal.encode_naming(names))
+        } else {
+            Event::Propose(batch())
+        };
+        let step = core.step(env, event);
         self.absorb(env.now, step, compact, out);
+    }
+
+    /// Sends another producer a question or an answer about trxs.
+    pub(in crate::blocks::replica) fn say_compact(
+        &mut self,
+        to: NodeIndex,
+        message: CompactMessage<C::Message>,
+    ) {
+        if let Some(producing) = &mut self.producing {
+            producing.say(Target::One(to), &CommitteeMessage::Compact(message));
+        }
     }
 
     /// Takes a message about a compact proposal, and answers it if it is a question (CMP-3).

@@ -406,6 +406,7 @@ fn what_waits_at_a_new_key_is_sealed_again_or_dropped_and_takes_effect_once() {
     let old = trx::renew(&member(2), &old, time_ns, 0).encode_to_vec();
     let batch = crate::executor::proposal::Proposal { time_ns, trxs: vec![old] }.encode();
     let (epoch, batches) = (replica.ordering.epoch(), [(NodeIndex(0), batch)].into());
-    let planned = replica.plan(&net.nodes[0].journal, &Decision { epoch, batches }).expect("read");
+    let planned =
+        replica.plan(&net.nodes[0].journal, &Decision { epoch, batches }, &[]).expect("read");
     assert_eq!((planned.trxs, planned.evidence), (Vec::new(), Vec::new()));
 }

@@ -47,7 +47,8 @@ fn no_decision_gives_an_earlier_release_another_block_or_a_traitor_the_epoch() {
         let earlier = Decision { epoch: node.instance(), batches };
         let settled = leap::settle(node.chain().view(), &earlier).expect("it has leaps");
         [earlier, settled.decision].map(|decision| {
-            let planned = node.driver().replica().plan(&node.journal, &decision).expect("readable");
+            let planned =
+                node.driver().replica().plan(&node.journal, &decision, &[]).expect("readable");
             (decision.epoch.0 - node.instance().0, planned.timestamp, planned.trxs.len())
         })
     };

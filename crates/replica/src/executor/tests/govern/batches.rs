@@ -251,8 +251,14 @@ fn only_the_first_check_of_a_batch_reads_its_posts() {
             packaged: &|_| Ok::<_, Infallible>(false),
         };
         let (ground, batches) = (firms.world.ground(), [(NodeIndex(0), proposal)].into());
-        let Ok(planned) =
-            plan::<BlsGeneration, _>(&ground, &firms.world.view, PARENT, EPOCH, &batches, &ledger);
+        let Ok(planned) = plan::<BlsGeneration, _>(
+            &ground,
+            &firms.world.view,
+            PARENT,
+            EPOCH,
+            (&batches, &[]),
+            &ledger,
+        );
         let block = firms.built(&planned);
         assert!(firms.world.replay(&block).is_ok());
         block.hash()
