@@ -139,12 +139,13 @@ fn transfer_by_comparison(desk: &mut Desk<'_>) -> Option<Vec<Write>> {
     })
 }
 
-/// Two transfers, each of which is honest alone: all of the member's money, and the half of it.
+/// Two transfers, each of which is honest alone: all of the member's money, and the half of it. They exclude each other
+/// in both orders. If they put the payee's balance too, the first could follow the second as a transfer of the rest.
 pub fn spend_twice(desk: &mut Desk<'_>) -> Option<[Vec<Write>; 2]> {
     let mut pay = |share: i64| {
-        let [(own, mine), (payee, theirs)] = desk.accounts()?;
+        let [(own, mine), (payee, _)] = desk.accounts()?;
         let amount = mine / share;
-        Some(vec![put(ACCOUNTS, &own, mine - amount), put(ACCOUNTS, &payee, theirs + amount)])
+        Some(vec![put(ACCOUNTS, &own, mine - amount), write(ACCOUNTS, &payee, Change::Add(amount))])
     };
     Some([pay(1)?, pay(2)?])
 }

@@ -4,7 +4,7 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::cheats::CHEATS;
-use super::deals::{OPENING, open_account};
+use super::deals::{OPENING, open_account, spend_twice};
 use super::*;
 
 fn trader(name: &str) -> Trader {
@@ -55,6 +55,20 @@ fn after_the_opening_somebody_can_try_each_cheat_and_none_is_allowed() {
         for (me, writes) in batches {
             assert_ne!(books.execute((&parties(), &me), &writes, (99, 0)), Verdict::Done, "{name}");
         }
+    }
+}
+
+#[test]
+fn money_that_is_spent_twice_is_paid_once_in_either_order() {
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
+    let (books, parties, me) = (opened(&mut rng), parties(), trader("a"));
+    // The two transfers have one payee in half of the rounds.
+    for round in 0..32 {
+        let desk = &mut Desk { books: &books, parties: &parties, me: &me, rng: &mut rng };
+        let (mut both, mut books) = (spend_twice(desk).expect("it has an account"), books.clone());
+        both.rotate_left(round % 2);
+        let verdicts = both.map(|writes| books.execute((&parties, &me), &writes, (99, 0)));
+        assert_eq!(verdicts, [Verdict::Done, Verdict::Refused], "round {round}");
     }
 }
 
