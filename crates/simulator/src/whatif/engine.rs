@@ -20,6 +20,7 @@ use quorate_ledger::view::View;
 use quorate_replica::api::{PeerRef, Ticket};
 use quorate_replica::blocks::BlockDriver;
 use quorate_replica::blocks::api::{Command, CommandError, Input, Notice, Output, Reply};
+use quorate_replica::blocks::rest::{Heartbeat, Mark};
 use quorate_replica::driver::TurnOutput;
 use quorate_storage::store::GroupStore;
 use quorate_testbed::keyed::KeyedKeys;
@@ -133,6 +134,15 @@ pub(super) enum EngineEvent {
     Upkeep {
         node: usize,
     },
+    /// A node's next mark is due.
+    Beat {
+        node: usize,
+    },
+    /// A mark arrives.
+    Mark {
+        to: usize,
+        mark: Mark,
+    },
     /// The client's next poll for the head is due.
     Look,
 }
@@ -144,6 +154,7 @@ pub(super) struct Node {
     pub disk: FaultyDisk,
     pub env: Env,
     pub driver: Option<BlockDriver<Core, GroupStore<FaultyDisk>>>,
+    pub heartbeat: Heartbeat,
     pub views: Vec<Arc<View>>,
     pub wake: Option<Time>,
     pub inbox: Vec<Input<Message>>,
@@ -252,6 +263,7 @@ impl Engine {
                 rng: ChaCha20Rng::seed_from_u64(seed.wrapping_mul(1_000_003) ^ i as u64),
             },
             driver: None,
+            heartbeat: Heartbeat::default(),
             views: Vec::new(),
             wake: None,
             inbox: Vec::new(),
@@ -352,6 +364,8 @@ impl Engine {
             EngineEvent::Again { node, post } => self.offer(node, post),
             EngineEvent::Seen { ids } => self.seen(&ids),
             EngineEvent::Upkeep { node } => self.upkeep(node),
+            EngineEvent::Beat { node } => self.beat(node),
+            EngineEvent::Mark { to, mark } => self.hear(to, mark),
             EngineEvent::Look => self.look(),
         }
     }
@@ -594,7 +608,9 @@ impl Engine {
         }
         let Some((turn, _)) = self.nodes[at].turn.take() else { return };
         assert!(turn.stalled.is_none(), "a disk without faults takes everything");
+        let now = self.clock();
         let node = &mut self.nodes[at];
+        node.heartbeat.end_turn(now, node.driver.as_ref().and_then(|it| it.replica().stance()));
         node.wake = turn.wake;
         let status = node.driver.as_ref().map(BlockDriver::status).filter(|status| status.syncing);
         node.behind = status.map(|status| status.head);

@@ -9,6 +9,7 @@ use std::rc::Rc;
 
 use quorate_replica::blocks::BlockDriver;
 use quorate_replica::blocks::api::{GroupConfig, Input};
+use quorate_replica::blocks::rest::Heartbeat;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 
 use super::engine::{Engine, EngineEvent, Job, Threads, peer};
@@ -87,7 +88,7 @@ impl Engine {
         let now = self.clock();
         let node = &mut self.nodes[at];
         node.life += 1;
-        node.env.now = now;
+        (node.env.now, node.heartbeat) = (now, Heartbeat::default());
         let (store, mut recovered) = open_store(&node.disk, seed);
         let noted = recovered.notes.iter().any(|(topic, key, _)| {
             self.stage.notes.iter().any(|(of, name, _)| (of, name) == (topic, key))

@@ -16,7 +16,7 @@
 //! | `packets` | sending and verifying packets |
 //! | `links` | crashes, restarts and reconnections |
 //! | `load` | clients |
-//! | `upkeep` | background work |
+//! | `upkeep` | background work, and the heartbeats that let an idle group rest |
 //!
 //! # What is not in the model
 //! TCP loss, congestion and slow start; limits on incoming bandwidth; duplicate gossip (fully
@@ -223,6 +223,7 @@ impl Scenario {
         Ok(())
     }
 
+    /// An engine whose nodes have just started.
     fn engine(&self) -> Engine {
         let mut rng = ChaCha20Rng::seed_from_u64(self.seed);
         let members: Vec<(MemberKey, EncryptKey)> = (0..self.nodes)
@@ -239,7 +240,7 @@ impl Scenario {
             self.trx_bytes,
             self.seed,
         );
-        Engine::new(EngineSetup {
+        let mut engine = Engine::new(EngineSetup {
             conditions: self.conditions.clone(),
             costs: self.costs.clone(),
             cores: self.cores,
@@ -248,7 +249,13 @@ impl Scenario {
             stage,
             load,
             seed: self.seed,
-        })
+        });
+        (0..self.nodes).for_each(|node| engine.start(node));
+        for node in 0..self.nodes {
+            engine.upkeep(node);
+            engine.beat(node);
+        }
+        engine
     }
 }
 
@@ -290,12 +297,6 @@ pub fn predict(
     // charges for that.
     let _memory = signatures::remember();
     let mut engine = scenario.engine();
-    for node in 0..scenario.nodes {
-        engine.start(node);
-    }
-    for node in 0..scenario.nodes {
-        engine.upkeep(node);
-    }
     engine.run_until(QUIET_MS * MS, |_| false);
     engine.begin_load();
     until_blocks(&mut engine, scenario.warm_up, &mut progress)?;

@@ -1,6 +1,6 @@
 use super::conditions::Conditions;
 use super::costs::Costs;
-use super::{Demand, Prediction, Scenario, WhatIfError, predict};
+use super::{Demand, Prediction, SECOND, Scenario, WhatIfError, predict};
 
 fn scenario(nodes: usize) -> Scenario {
     Scenario {
@@ -39,6 +39,18 @@ fn the_same_seed_and_table_give_the_same_prediction() {
         let recovery = first.recovery.expect("a crash was asked for");
         assert!(recovery.down_ms >= 3_000.0 && recovery.catch_up_ms > 0.0);
     }
+}
+
+#[test]
+fn an_idle_group_neither_sends_frames_nor_syncs() {
+    let _memory = quorate_testbed::signatures::remember();
+    let mut engine = scenario(4).engine();
+    let [early, late] = [10, 20].map(|seconds| {
+        engine.run_until(seconds * SECOND, |_| false);
+        let work = engine.nodes.iter().map(|node| (node.sent_bytes, node.disk.wear().syncs));
+        work.collect::<Vec<_>>()
+    });
+    assert_eq!(early, late);
 }
 
 #[test]

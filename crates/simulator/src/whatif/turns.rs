@@ -40,6 +40,7 @@ impl Engine {
         if node.wake.is_some_and(|wake| wake <= now) {
             inputs.push(Input::Wake);
         }
+        inputs.splice(..0, node.heartbeat.begin_turn(now).map(Input::Marks));
         let offered = offered(&inputs);
         let (trxs, wear) = (driver.journal().stats().trxs, node.disk.wear());
         let _ = keyed::take_work();

@@ -1,5 +1,10 @@
-//! Work that does not depend on the load: the nodes' background tasks and the client's polling.
+//! Work that does not depend on the load: the nodes' background tasks and heartbeats, and the client's polling.
 
+use quorate_replica::blocks::api::Input;
+use quorate_replica::blocks::rest::Mark;
+use quorate_replica::limits::HEARTBEAT_MS;
+
+use super::MS;
 use super::engine::{Engine, EngineEvent, Job, Threads};
 use super::load::WATCH_US;
 
@@ -16,6 +21,37 @@ impl Engine {
             self.push_to(processor, pool, Job::Upkeep);
         }
         self.at(self.now + UPKEEP_US, EngineEvent::Upkeep { node });
+    }
+
+    /// Sends a node's mark, without which no producer rests. The background work includes its cost.
+    pub fn beat(&mut self, node: usize) {
+        self.at(self.now + HEARTBEAT_MS * MS, EngineEvent::Beat { node });
+        if !self.is_up(node) {
+            return;
+        }
+        let now = self.clock();
+        if let Some(mark) = self.nodes[node].heartbeat.beat(now) {
+            for to in 0..self.nodes.len() {
+                if to != node && self.nodes[node].links[to].up {
+                    let arrival = self.now + self.conditions.travel_us(node, to);
+                    self.at(arrival, EngineEvent::Mark { to, mark });
+                }
+            }
+        }
+        self.wake_for_marks(node);
+    }
+
+    /// Gives a node's heartbeat the mark of another.
+    pub fn hear(&mut self, node: usize, mark: Mark) {
+        let now = self.clock();
+        self.nodes[node].heartbeat.hear(now, mark, |_| true);
+        self.wake_for_marks(node);
+    }
+
+    fn wake_for_marks(&mut self, node: usize) {
+        if self.nodes[node].heartbeat.wants_turn(self.clock()) {
+            self.give(node, Input::Wake, 0);
+        }
     }
 
     /// The cost of one interval of background work, in ns.
