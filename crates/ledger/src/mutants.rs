@@ -96,6 +96,11 @@ mutants! {
         /// A leader's timer waits for as long as its link is busy.
         LeaderAwaitedForEver,
     }
+    /// Those of `poa` groups that rest.
+    REST {
+        /// A producer follows the mark of a single other one, however high.
+        RestFollowsOneMark,
+    }
     /// Those of maps, of the state tree and of the proofs of values.
     STATE {
         /// State tree: a deleted key keeps its leaf.

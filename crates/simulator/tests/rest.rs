@@ -8,7 +8,7 @@ use quorate_testbed::keyed::KeyedGeneration;
 use crate::share;
 
 /// Runs a seed with heartbeats, which only the seeds of long runs have by themselves.
-fn run(options: &Options, seed: u64) -> SeedResult {
+pub fn run(options: &Options, seed: u64) -> SeedResult {
     let _memory = quorate_testbed::signatures::stand_in();
     let plan = Plan { rests: true, conflicts: false, ..plan(options, seed) };
     guarded(|| {

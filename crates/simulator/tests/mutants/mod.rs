@@ -8,6 +8,7 @@ mod parallel;
 mod poa;
 mod raft;
 mod replica;
+mod rest;
 mod rules;
 mod verifier;
 

@@ -7,6 +7,7 @@ use quorate_consensus::core::Time;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::{Epoch, ViewNumber};
+use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::{Mark, Report, Stance, leap};
 use crate::limits::{HEARTBEAT_MS, MARKS_VALID_MS, NUMBER_SLACK};
@@ -189,6 +190,9 @@ impl Heartbeat {
             let numbers = self.heard.values().map(|heard| heard.mark.number.0);
             Epoch(highest(numbers, rank).unwrap_or_default().saturating_sub(1))
         };
+        if mutated(Mutant::RestFollowsOneMark) {
+            return below(1);
+        }
         let single = below(1).min(stance.ceiling.at(now, &stance.view));
         single.max(below(stance.committee().one_correct()))
     }
