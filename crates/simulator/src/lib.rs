@@ -61,8 +61,15 @@ pub const ALL_CLIENTS_FROM: u64 = 10_000;
 /// try that format with single trxs alone.
 pub const BATCHES_FROM: u64 = 100;
 
-/// Of these seeds, one in so many has links with a bandwidth and an overload instead of those clients.
+/// Of the seeds from [`ALL_CLIENTS_FROM`] on, one in so many has links with a bandwidth and an overload instead of those clients.
 pub const LINES_EVERY: u64 = 8;
+
+/// Whether a seed has block format 5 and batches without an option that asks for them. The modulus shares no factor with
+/// those that choose lines, older formats and real cryptography.
+#[must_use]
+pub const fn has_batches(seed: u64) -> bool {
+    seed >= ALL_CLIENTS_FROM && seed % 7 < 4
+}
 
 /// Which cryptography a run uses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -215,6 +222,7 @@ pub fn plan(options: &Options, seed: u64) -> Plan {
     if options.audit {
         return plan_audit(options, seed, &plan).of(plan);
     }
+    let plan = if has_batches(seed) && !options.chains { plan.with_batches() } else { plan };
     let has_lines = seed >= ALL_CLIENTS_FROM && seed % LINES_EVERY == 3;
     if has_lines && !options.chains && !options.late { plan_lines(seed, plan) } else { plan }
 }

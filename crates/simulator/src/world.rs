@@ -103,7 +103,8 @@ pub struct Plan {
     pub changes: usize,
     /// Whether clients send conflicting trxs, and use maps, after the recovery. `cft` ignores it.
     pub conflicts: bool,
-    /// Whether clients also send bursts of long posts under one signature.
+    /// Whether clients also send bursts of long posts under one signature. With `batches` they also write maps during the
+    /// faults, and more of their batches are large.
     pub bursts: bool,
     /// Whether clients send batches once the group has block format 5, and traitors forge them.
     pub batches: bool,
@@ -170,6 +171,12 @@ impl Plan {
             rests: false,
             trace: false,
         }
+    }
+
+    /// The same plan in block format 5 from the set-up on, with batches.
+    #[must_use]
+    pub fn with_batches(self) -> Self {
+        Self { format: Some(Format::WITH_HISTORY), batches: true, ..self }
     }
 
     /// Number of nodes, including joiners.

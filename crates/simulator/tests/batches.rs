@@ -1,6 +1,6 @@
 //! Batches of posts and of writes under faults, with traitors that forge them.
 
-use quorate_simulator::{BATCHES_FROM, Options, Protocol, run};
+use quorate_simulator::{ALL_CLIENTS_FROM, BATCHES_FROM, Options, Protocol, has_batches, run};
 
 use crate::share;
 
@@ -35,4 +35,13 @@ fn each_item_is_ordered_once_and_proved_and_no_forgery_is() {
 fn rules_and_quotas_see_each_item_while_members_and_keys_change() {
     let options = Options { consortium: true, rules: true, ..options(Protocol::Bft, 1, 16) };
     holds(&options, &["batch_signed_elsewhere", "batch_under_an_old_key", "deal_over_budget"]);
+}
+
+#[test]
+fn seeds_without_options_have_batches_too() {
+    let first = (ALL_CLIENTS_FROM..).find(|seed| (0..4).all(|next| has_batches(seed + next)));
+    let first = first.expect("four in seven have them");
+    for (protocol, faulty) in [(Protocol::Poa, 1), (Protocol::Bft, 0)] {
+        holds(&Options { first, ..options(protocol, faulty, 64) }, &["large_batch"]);
+    }
 }

@@ -113,7 +113,7 @@ impl Truth {
 
     /// The write of an item to one of [`AUDITED`].
     #[must_use]
-    pub fn audited_write(&self, item: &Item<'_>) -> Option<MapWrite> {
+    fn audited_write(&self, item: &Item<'_>) -> Option<MapWrite> {
         let payload = self.plaintext(item).filter(|_| item.kind() == Some(TrxType::MapWrite))?;
         let write = MapWriteBatch::decode(payload.as_slice()).ok()?.entries.pop()?;
         AUDITED.contains(&write.map.as_str()).then_some(write)

@@ -23,6 +23,8 @@ use crate::world::WorldEvent;
 const COLLECTED: usize = 16;
 /// Length of a long post, in bytes. Five of them need two batches.
 const LONG: usize = 50_000;
+/// Length of the other posts and values that are not short, in bytes. A few of them make a batch of tens of KB.
+const MEDIUM: usize = 4_000;
 
 /// A request with many posts.
 #[derive(Clone)]
@@ -68,7 +70,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             return Some(command);
         }
         let name = (place.node, place.group);
-        // Clients rely on the order of their writes, so none overtakes those that wait.
+        // A write that goes alone gets its time in the node's next turn. As on a real node, a later batch may overtake it.
         if !self.play.batching.collected.contains_key(&name) {
             if self.clients.random_ratio(1, 5) {
                 return Some(command);
@@ -93,11 +95,23 @@ impl<C: ObservedCore> PoaWorld<C> {
         );
     }
 
-    /// Now and then sends several posts in one request.
+    /// Now and then sends several posts in one request, and several writes at once.
     pub(super) fn post_batch(&mut self, place: MemberId) {
-        if self.batch_author(place).is_some() && self.clients.random_bool(0.4) {
+        if self.batch_author(place).is_none() {
+            return;
+        }
+        if self.clients.random_bool(0.4) {
             self.post_many(place);
         }
+        if self.plan.bursts && self.clients.random_bool(0.25) {
+            let length = self.medium_or_short();
+            (0..self.writes_at_once()).for_each(|_| self.write_maps(place, length));
+        }
+    }
+
+    /// How many bytes fill the items of the next request.
+    fn medium_or_short(&mut self) -> usize {
+        if self.plan.bursts && self.clients.random_ratio(1, 3) { MEDIUM } else { 0 }
     }
 
     /// If a block has put a new key in force, all members post. Most have not heard of it yet.
@@ -118,7 +132,8 @@ impl<C: ObservedCore> PoaWorld<C> {
 
     /// Half of these requests have an idempotency key, and the client repeats them whatever has become of them.
     fn post_many(&mut self, place: MemberId) {
-        let fill = "x".repeat(if self.clients.random_ratio(1, 16) { LONG } else { 0 });
+        let is_long = self.clients.random_ratio(1, 16);
+        let fill = "x".repeat(if is_long { LONG } else { self.medium_or_short() });
         let (member, checks) =
             (self.nodes[place.node].member.public(), &mut self.play.groups[place.group].checks);
         let (mut payloads, mut tickets) = (Vec::new(), Vec::new());
@@ -160,6 +175,8 @@ impl<C: ObservedCore> PoaWorld<C> {
         };
         let is_post = kind == TrxType::Post;
         self.counts.add(if is_post { "batch_of_posts" } else { "batch_of_writes" });
+        let large = batches.iter().filter(|batch| batch.bytes.len() > 4 * MEDIUM).count();
+        self.counts.add_many("large_batch", large as u64);
         if is_post {
             self.play.batching.last = Some(batches[0].trx.clone());
         }

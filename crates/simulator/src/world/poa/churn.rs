@@ -2,6 +2,8 @@
 //! for a key with conditional writes. The seed's network faults strike meanwhile.
 
 use prost::Message as _;
+use quorate_ledger::block::Item;
+use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::proto::{
     ActionType, AnnounceType, CommitteeAction, CommitteeItem, MapWrite, MapWriteBatch, MapWriteOp,
     TrxType,
@@ -16,6 +18,17 @@ use super::conflicts::GROUP;
 use super::story::FIRST_EPOCH;
 use super::{MemberId, PoaWorld};
 use crate::traitor::ObservedCore;
+
+/// The map of the key for which clients race.
+const CLAIMS: &str = "claims";
+
+/// Whether an item is a write to [`CLAIMS`].
+pub(super) fn is_claim(item: &Item<'_>, group: &GroupDescriptor) -> bool {
+    let is_write = item.kind() == Some(TrxType::MapWrite);
+    let payload = is_write.then(|| item.open(&group.cipher_key)).flatten();
+    let batch = payload.and_then(|payload| MapWriteBatch::decode(payload.as_slice()).ok());
+    batch.is_some_and(|batch| batch.entries.iter().any(|write| write.map == CLAIMS))
+}
 
 #[derive(Clone, Copy)]
 enum Act {
@@ -101,7 +114,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     /// A client writes the contended key, on the condition that it has no value yet.
     fn claim(&mut self, node: usize) {
         let write = MapWrite {
-            map: "claims".to_owned(),
+            map: CLAIMS.to_owned(),
             key: b"first".to_vec(),
             value: node.to_string().into_bytes(),
             op: MapWriteOp::CompareAndSet as i32,

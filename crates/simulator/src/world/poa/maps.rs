@@ -4,6 +4,7 @@
 //! This phase is the last of a seed, so the earlier ones do not depend on it.
 
 use prost::Message as _;
+use quorate_ledger::format::Format;
 use quorate_ledger::proofs::Content;
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType, WritersItem};
 use quorate_ledger::result::TrxResult;
@@ -47,7 +48,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 }
                 4..=9 => self.name_writer(group, node, correct),
                 _ => (0..self.writes_at_once())
-                    .for_each(|_| self.write_maps(MemberId { node, group })),
+                    .for_each(|_| self.write_maps(MemberId { node, group }, 0)),
             }
             let pause = self.clients.random_range(0..200);
             self.pass(pause);
@@ -76,7 +77,8 @@ impl<C: ObservedCore> PoaWorld<C> {
         items[self.clients.random_range(0..items.len())]
     }
 
-    fn write_maps(&mut self, place: MemberId) {
+    /// Writes a few keys in one transaction. Each value is `fill` bytes longer than one of [`VALUES`].
+    pub(super) fn write_maps(&mut self, place: MemberId, fill: usize) {
         use MapWriteOp::{CompareAndSet, Delete, Put};
         let entries = (0..self.clients.random_range(1..5)).map(|_| {
             let op = self.pick(&[Put, Put, Delete, CompareAndSet]);
@@ -85,7 +87,11 @@ impl<C: ObservedCore> PoaWorld<C> {
                 map: self.pick(&MAPS).to_owned(),
                 key: self.pick(&KEYS).to_vec(),
                 op: op as i32,
-                value: if op == Delete { Vec::new() } else { self.pick(&VALUES).to_vec() },
+                value: if op == Delete {
+                    Vec::new()
+                } else {
+                    [self.pick(&VALUES), &vec![b'x'; fill]].concat()
+                },
                 expected: expects_value.then(|| self.pick(&VALUES).to_vec()),
             }
         });
@@ -150,9 +156,13 @@ impl<C: ObservedCore> PoaWorld<C> {
         let (Ok(head), Ok(state)) = (ledger.head(), ledger.state()) else { return };
         let model = &group.checks.maps;
         let mut result = model.read(head, map, key, state.get(map, key).map(|value| &**value));
-        if self.plan.audit.is_some() {
+        // In block format 5 only the auditor checks proofs.
+        if self.plan.format.is_some_and(Format::has_history) {
             self.check(result);
-            return self.audit_value(place, map, key);
+            if self.plan.audit.is_some() {
+                self.audit_value(place, map, key);
+            }
+            return;
         }
         let has_root = || ledger.block(head).is_ok_and(|last| last.view.format.has_state_root());
         let kind = match ledger.prove(map, key) {

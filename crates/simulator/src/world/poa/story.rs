@@ -29,6 +29,10 @@ impl<C: ObservedCore> PoaWorld<C> {
             return self.run_consortium();
         }
         let recovery_ms = self.phases();
+        // No acknowledged write is lost either.
+        if recovery_ms.is_some() && self.plan.batches && self.plan.bursts {
+            (0..self.plan.groups).for_each(|group| self.await_ends_in(group));
+        }
         // A late node fetches earlier ids only once the group has left format 3.
         if recovery_ms.is_some() && self.plan.audit.is_some() {
             self.complete_upgrade();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::block::{Block, Item};
+use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, ViewNumber};
@@ -16,7 +16,7 @@ use quorate_replica::blocks::query::search::SearchCriteria;
 use quorate_replica::driver::TurnOutput;
 use rand::{Rng, RngExt};
 
-use super::{MemberId, Poa, PoaEvent, PoaWorld};
+use super::{MemberId, Poa, PoaEvent, PoaWorld, churn};
 use crate::properties::chain::{ChainVerifier, NodeUnderTest};
 use crate::properties::history::{History, Read};
 use crate::properties::maps::MapModel;
@@ -225,11 +225,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         if result.is_ok() && new {
             group.ends.ordered.extend(block.items().map(|item| item.id));
             let results = block.items().zip(&block.results);
-            let is_audited = |item: &Item<'_>| {
-                group.audit.as_ref().is_some_and(|its| its.truth.audited_write(item).is_some())
-            };
-            let claims = results
-                .filter(|(item, _)| item.kind() == Some(TrxType::MapWrite) && !is_audited(item));
+            let claims = results.filter(|(item, _)| churn::is_claim(item, &group.descriptor));
             group.ends.claims.extend(claims.map(|(_, result)| *result));
             traitors.into_iter().for_each(|member| group.checks.origins.distrust(member));
             let view = group.views.iter().find(|view| view.number == block.header.view);
