@@ -157,6 +157,9 @@ fn one_wrong_line_refuses_the_request_and_a_stream_takes_posts_too() {
         // Each caller of a shared batch gets the id of its own post.
         let posts = Vec::from_iter((100..164).map(|n| json!({ "n": n })));
         let ids = join_all(posts.iter().map(|post| api.post_content(&group, post))).await;
+        let in_batch = |id: &String| TrxId::from_canonical(id).and_then(TrxId::in_batch);
+        let mut items = ids.iter().flatten().filter_map(in_batch);
+        assert!(items.any(|(_, index)| index > 0), "no two requests share a batch");
         let found = ledger(&api, &group).await;
         let texts = Vec::from_iter(found.iter().map(|(_, text)| text.as_str()));
         assert_eq!(

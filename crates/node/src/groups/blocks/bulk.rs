@@ -127,7 +127,7 @@ impl Group {
         .await
     }
 
-    /// Runs `seal` with the readers, and on another thread unless it is quick. The API has one thread for all callers.
+    /// Runs `seal` with the readers, and on another thread unless it is quick. A thread of the API serves many callers.
     async fn seal_with(
         &self,
         kind: TrxType,

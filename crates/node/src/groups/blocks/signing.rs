@@ -17,7 +17,7 @@ use crate::groups::Busy;
 
 /// Shortest time from one batch to the next while many trxs wait for blocks. Each batch costs a sync, a
 /// signature, and its check at every producer. An earlier batch would only wait for the end of the gossip's pause.
-const SPACING: Duration = Duration::from_millis(GOSSIP_PAUSE_MS);
+pub(super) const SPACING: Duration = Duration::from_millis(GOSSIP_PAUSE_MS);
 
 /// The drafts that wait for their signature.
 pub(super) struct BatchSigner {
