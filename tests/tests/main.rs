@@ -17,6 +17,7 @@ mod commands;
 mod committee;
 mod conformance;
 mod consortium;
+mod cores;
 mod database;
 mod dev_run;
 mod disk;

@@ -26,6 +26,7 @@ pub use self::table::{
     ApiConfig, ArchiveConfig, FilesCleanup, IncidentConfig, KeystoreConfig, LogConfig,
     NetworkConfig, NodeConfig, ParallelConfig, ServiceConfig,
 };
+use crate::limits::MAX_CONNECTION_THREADS;
 
 /// What a restarted node does with a `cft` group of which it was a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
@@ -210,6 +211,20 @@ impl NodeConfig {
         self.keystore.dir.clone().unwrap_or_else(|| self.data_dir.join("keystore"))
     }
 
+    /// How many cores the node starts threads for.
+    #[must_use]
+    pub fn cores(&self) -> usize {
+        let given = || std::thread::available_parallelism().map_or(1, usize::from);
+        self.cpu_cores.unwrap_or_else(given).max(1)
+    }
+
+    /// How many threads serve the connections of the API, and how many those of the network. Each leaves a core to
+    /// the groups, whose turns all requests wait for.
+    #[must_use]
+    pub fn connection_threads(&self) -> usize {
+        (self.cores() - 1).clamp(1, MAX_CONNECTION_THREADS)
+    }
+
     /// Applies a layer. The password and its file are one setting: a layer that has one of them
     /// replaces both of the layers below.
     fn layer(
@@ -333,6 +348,11 @@ impl NodeConfig {
         let no_copies = "needs `service.ledger.read_only_directories`: a ledger file is removed only if a copy of it is \
                          in one of them";
         let rules = [
+            (
+                "cpu.cores",
+                self.cpu_cores != Some(0),
+                "must be at least 1; without it the node uses all",
+            ),
             ("network.name", is_name, "must be 1 to 32 letters, digits or `-`"),
             ("network.max_peers", network.max_peers > 0, "must be at least 1"),
             ("network.listen", !network.listen.is_empty(), "needs at least one address"),

@@ -65,7 +65,7 @@ pub use self::call::{Answer, Call, Content, Found, Position, Terms, only_gets};
 use self::call::{Mode, status_of};
 pub use self::error::{Current, Error};
 pub use self::idempotency::IdempotencyKey;
-pub use self::pipeline::{Decided, Pipeline};
+pub use self::pipeline::{Decided, Pipeline, begin_task};
 pub use self::proof::{Known, Proof, Proved};
 use crate::groups::Hosted;
 use crate::groups::blocks::Group;

@@ -110,6 +110,10 @@ pub const MAX_TEXT: u64 = 4 * 1024 * 1024;
 /// reader that pauses.
 pub const MAX_LOG_BACKLOG: usize = 1024 * 1024;
 
+/// Largest number of threads for the connections of the API, and for those of the network. Each thread keeps memory
+/// of its own, and all of them feed the same few groups.
+pub const MAX_CONNECTION_THREADS: usize = 64;
+
 /// Largest number of threads that check packets. Checking takes little time, and the groups'
 /// threads need cores, too.
 pub const MAX_VERIFY_THREADS: usize = 8;

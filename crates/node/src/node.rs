@@ -269,7 +269,8 @@ impl Node {
         let tokens = Tokens::of(&config, Arc::clone(&keystore))?;
         let network = Network::start(settings(&config, kind), &identity).await?;
         network.remember(&config.data_dir).await?;
-        let verifier = Verifier::start(network.clone()).map_err(NodeError::Threads)?;
+        let verifier =
+            Verifier::start(network.clone(), config.cores()).map_err(NodeError::Threads)?;
         let archive = Arc::new(Archive::new(config.archive.clone(), &config.data_dir));
         let incidents = Arc::new(Ring::start(&config).map_err(NodeError::Threads)?);
         let ring = Arc::clone(&incidents);
@@ -481,6 +482,7 @@ fn settings(config: &NodeConfig, kind: NodeKind) -> Settings {
         relay: network.relay,
         relays: network.relays.clone(),
         closed: true,
+        threads: config.connection_threads(),
     }
 }
 

@@ -107,9 +107,8 @@ pub struct Verifier {
 
 impl Verifier {
     /// Starts as many threads as there are cores, up to `MAX_VERIFY_THREADS`.
-    pub fn start(network: Network) -> std::io::Result<Self> {
-        let threads =
-            std::thread::available_parallelism().map_or(1, usize::from).min(MAX_VERIFY_THREADS);
+    pub fn start(network: Network, cores: usize) -> std::io::Result<Self> {
+        let threads = cores.min(MAX_VERIFY_THREADS);
         let (queue, wake) = (Mutex::new(Queue::new(threads)), Condvar::new());
         let inner = Arc::new(Inner { queue, wake, network, threads, lag: Arc::default() });
         let threads = (0..threads)

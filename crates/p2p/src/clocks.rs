@@ -184,7 +184,7 @@ pub(crate) fn hear(peer: PeerId, clock_ms: u64) {
         tracing::info!("{found} again");
     }
     if let Some(dir) = peers.keep(found) {
-        // The caller is the network's thread, which must not wait for a disk.
+        // The caller is a thread of the network, which must not wait for a disk.
         let write = move || write_kept(&PEERS, |found| store(&dir, found));
         *WRITER.lock() = Some(std::thread::spawn(write));
     }

@@ -17,7 +17,8 @@
 //! caller expects. A parameter `peer: &[u8]` is an encoded [`PeerId`], as ledgers and replicas hold it.
 //!
 //! The swarm runs in one task (`swarm`) on a thread of its own. Everything else only sends it
-//! commands, and no function here blocks its caller.
+//! commands, and no function here blocks its caller. Each connection and each stream is a task, and these share
+//! [`Settings::threads`]. One task reads a stream and delivers its packets, so they keep their order.
 //!
 //! | other modules | what they do |
 //! |---|---|
@@ -57,6 +58,7 @@ mod score;
 mod seed;
 mod spread;
 mod swarm;
+pub mod threads;
 mod traffic;
 mod transport;
 
@@ -121,6 +123,8 @@ pub struct Settings {
     pub relays: Vec<Multiaddr>,
     /// Whether incoming streams wait for [`Network::open`].
     pub closed: bool,
+    /// How many [`threads`] serve the connections.
+    pub threads: usize,
 }
 
 /// Why the network could not be started, or an address could not be reached.
@@ -323,10 +327,9 @@ impl Network {
         let keypair = keypair(key)?;
         let (started, result) = oneshot::channel();
         let setup = |error: std::io::Error| NetworkError::Setup(error.to_string());
-        // The network has its own thread, so that messages between members do not wait behind
+        // The network has its own threads, so that messages between members do not wait behind
         // callers.
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(setup)?;
+        let runtime = threads::runtime("network", settings.threads).map_err(setup)?;
         let thread = std::thread::Builder::new().name("network".to_owned());
         let run = move || {
             runtime.block_on(async move {

@@ -39,6 +39,7 @@ fn settings(listen: Vec<Multiaddr>, bootstrap: Vec<Multiaddr>) -> Settings {
         relay: false,
         relays: Vec::new(),
         closed: false,
+        threads: 3,
     }
 }
 

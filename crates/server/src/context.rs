@@ -36,7 +36,7 @@ impl Context {
         Self {
             connections: Arc::new(Connections::new(limits, budget.clone())),
             tails: Arc::new(Tails::new(budget.clone(), node.events().clone())),
-            feed: Arc::new(Feed::new(budget)),
+            feed: Arc::new(Feed::new(budget, node.config().cores())),
             searches: Arc::new(Searches::new()),
             acknowledged: Arc::default(),
             openapi: Arc::default(),

@@ -59,6 +59,7 @@ async fn eavesdropper(seed: &Seed, nodes: &[&NodeProcess]) -> (Network, Arc<Mute
         relay: false,
         relays: Vec::new(),
         closed: false,
+        threads: 1,
     };
     let key = MemberKey::generate(&mut rand::rng());
     let network = Network::start(settings, &key).await.expect("it starts");

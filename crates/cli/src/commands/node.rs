@@ -1,5 +1,6 @@
 //! `quorate node`, `quorate bootstrap`, and the commands of quorum that run a node.
 
+use std::future::poll_fn;
 use std::io::Read as _;
 use std::time::Duration;
 
@@ -64,14 +65,38 @@ async fn serve(args: RunArgs, kind: NodeKind, format: Format) -> Result<Option<R
     serve_with(config(args)?, kind, exit_with_parent, format).await
 }
 
+/// Runs a node whose API has the threads that its configuration gives it.
 async fn serve_with(
-    mut config: NodeConfig,
+    config: NodeConfig,
     kind: NodeKind,
     exit_with_parent: bool,
     format: Format,
 ) -> Result<Option<Report>> {
     quorate_node::memory::small_pages();
     quorate_node::open_files::raise_limit();
+    let threads = config.connection_threads();
+    let mut node = Box::pin(run_node(config, kind, exit_with_parent, format));
+    if threads == 1 {
+        return node.await;
+    }
+    let runtime = quorate_p2p::threads::runtime("api", threads);
+    let runtime = runtime.map_err(|error| CliError::failed(format!("threads: {error}")))?;
+    // Tasks and sockets belong to the runtime that is entered when they are made.
+    let ended = poll_fn(|cx| {
+        let _entered = runtime.enter();
+        node.as_mut().poll(cx)
+    });
+    let result = ended.await;
+    runtime.shutdown_background();
+    result
+}
+
+async fn run_node(
+    mut config: NodeConfig,
+    kind: NodeKind,
+    exit_with_parent: bool,
+    format: Format,
+) -> Result<Option<Report>> {
     config.keystore.password = Some(keys::password(&config)?);
     quorate_node::telemetry::init(&config.log).map_err(|e| CliError::usage(e.to_string()))?;
     let server = Server::start(config, kind).await.map_err(|e| CliError::failed(e.to_string()))?;

@@ -330,6 +330,7 @@ impl Peer {
             relay: false,
             relays: Vec::new(),
             closed: false,
+            threads: 1,
         };
         let (sender, got) = channel();
         let (started, wait) = channel();

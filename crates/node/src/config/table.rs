@@ -27,6 +27,8 @@ settings! {
     NodeConfig [] {
         /// The directory with groups, ledgers and the node's state.
         data_dir: PathBuf = "./data".into() => ("data_dir", path, Never);
+        /// How many cores the node starts threads for. `None`: all that the machine or the cgroup gives it.
+        cpu_cores: Option<usize> = None => ("cpu.cores", some(number), Plain);
         /// Free space of the data directory's disk, in bytes, below which the node warns. `None`: a tenth of the disk,
         /// at most 5 GiB.
         disk_warn_below: Option<u64> = None => ("disk.warn_below", some(bytes), Bytes);

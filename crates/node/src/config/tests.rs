@@ -69,6 +69,7 @@ fn a_mistyped_variable_is_an_error_and_a_foreign_one_is_not() {
 fn wrong_types_and_values_are_named() {
     for (text, key) in [
         ("data_dir = 5\n", "data_dir"),
+        ("[cpu]\ncores = 0\n", "cpu.cores"),
         ("[api]\nlisten = \"nowhere\"\n", "api.listen"),
         ("[api]\npublic_url = \"ftp://ledger.example\"\n", "api.public_url"),
         ("[api]\npublic_url = \"http://\"\n", "api.public_url"),

@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use quorate_replica::cft::api::Command;
@@ -37,6 +38,19 @@ pub struct Pipeline<C, T> {
     line: ReplyChannel,
     replies: mpsc::UnboundedReceiver<Vec<(u64, CommandResult)>>,
     decided: VecDeque<Decided<T>>,
+}
+
+/// Does `work` here until it has to wait, and the rest as a task. So writes that wait for nothing get their timestamps
+/// in the order of their arrival, in whatever order the threads of the runtime take their tasks.
+pub fn begin_task<T: Send + 'static>(
+    tasks: &mut JoinSet<T>,
+    work: impl Future<Output = T> + Send + 'static,
+) {
+    let mut work = Box::pin(work);
+    match work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(done) => tasks.spawn(std::future::ready(done)),
+        Poll::Pending => tasks.spawn(work),
+    };
 }
 
 /// How a task has ended.
@@ -120,7 +134,7 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
         };
         let (group, caller) = (Arc::clone(group), self.store.caller.clone());
         let (wait, deadline) = (first.wait(), deadline(first.timeout_ms));
-        self.tasks.spawn(async move {
+        begin_task(&mut self.tasks, async move {
             let (tags, calls): (Vec<T>, Vec<Call>) = calls.into_iter().unzip();
             let lines = calls.iter().map(|call| call.ops.as_slice()).collect();
             let writes = Writes { group: &group, caller: &caller, lines, wait, deadline };
@@ -143,7 +157,7 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
             let (group, caller) = (Arc::clone(group), self.store.caller.clone());
             let mut permit = ResultPermit::of(&self.permits);
             self.begun += 1;
-            self.tasks.spawn(async move {
+            begin_task(&mut self.tasks, async move {
                 let answer = blocks::call(&group, &caller, call, &mut permit).await;
                 Ended::Decided(vec![Decided { tag, answer, _permit: permit }])
             });

@@ -95,8 +95,17 @@ impl Connections {
 
     /// Whether one more connection may become a websocket.
     pub fn has_room_for_websocket(&self) -> bool {
+        websockets(&self.open.lock()) < self.limits.websockets
+    }
+
+    /// Makes a connection a websocket, unless others have taken the room since its request arrived.
+    pub fn admit_websocket(&self, activity: &Activity) -> bool {
         let open = self.open.lock();
-        open.values().filter(|one| one.is_websocket()).count() < self.limits.websockets
+        let has_room = websockets(&open) < self.limits.websockets;
+        if has_room {
+            activity.becomes_websocket();
+        }
+        has_room
     }
 
     /// Closes every connection and ends every answer whose peer has taken too long.
@@ -123,6 +132,10 @@ impl Connections {
             );
         }
     }
+}
+
+fn websockets(open: &BTreeMap<u64, Arc<Activity>>) -> usize {
+    open.values().filter(|one| one.is_websocket()).count()
 }
 
 fn close_longest_idle(open: &BTreeMap<u64, Arc<Activity>>) -> bool {
@@ -375,8 +388,8 @@ mod tests {
             entries.iter().map(|entry| entry.activity().is_closed()).collect::<Vec<_>>()
         };
         assert_eq!(closed(&entries), [false, false, true]);
-        fourth.activity().becomes_websocket();
-        assert!(!all.has_room_for_websocket());
+        assert!(all.admit_websocket(fourth.activity()));
+        assert!(!all.has_room_for_websocket() && !all.admit_websocket(entries[0].activity()));
         all.enter().expect("one was idle");
         assert_eq!(closed(&entries), [true, false, true]);
         assert!(all.enter().is_none(), "all others are busy");

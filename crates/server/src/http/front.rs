@@ -137,12 +137,13 @@ impl Lane {
             });
         }
         request.extensions_mut().insert(Arc::clone(&activity));
+        let connections = Arc::clone(&self.front.context.connections);
         let answer = self.front.router.call(request);
         Box::pin(async move {
             let answer = answer.await;
             let opened = |response: &Response| response.status() == StatusCode::SWITCHING_PROTOCOLS;
-            if answer.as_ref().is_ok_and(opened) {
-                activity.becomes_websocket();
+            if answer.as_ref().is_ok_and(opened) && !connections.admit_websocket(&activity) {
+                return Ok(ApiError::too_many_websockets().into_response());
             }
             drop(under_way);
             answer

@@ -20,7 +20,9 @@ use quorate_client::answers::kv::StreamAnswer;
 use quorate_client::calls::kv::Consistency;
 use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Accepted;
-use quorate_node::kv::{Answer, Call, Code, Error, Pipeline, Position, Terms, only_gets};
+use quorate_node::kv::{
+    Answer, Call, Code, Error, Pipeline, Position, Terms, begin_task, only_gets,
+};
 use quorate_p2p::budget::{ByteBudget, Purpose};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -290,7 +292,7 @@ impl Dispatcher {
         if posts.is_some() {
             return match json_of::<PostsRequest<'_>>(line) {
                 Ok(request) => match (request.id, request.order(self.calls.store())) {
-                    (_, Ok(order)) => drop(self.posts.spawn(order)),
+                    (_, Ok(order)) => begin_task(&mut self.posts, order),
                     (id, Err(error)) => self.finish_posts((id, Err(error))),
                 },
                 Err(refusal) => self.say(&refusal.into_line(id)),

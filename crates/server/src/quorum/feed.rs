@@ -95,14 +95,13 @@ impl FeedBuffer {
 pub struct Missed;
 
 impl Feed {
-    /// An empty feed.
-    pub fn new(budget: ByteBudget) -> Self {
-        let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    /// An empty feed, for a node with so many cores.
+    pub fn new(budget: ByteBudget, cores: usize) -> Self {
         Self {
             budget,
             kept: Mutex::default(),
             next: watch::Sender::new(0),
-            turns: Semaphore::new(threads.div_ceil(2)),
+            turns: Semaphore::new(cores.div_ceil(2)),
         }
     }
 
@@ -217,7 +216,7 @@ mod tests {
     #[tokio::test]
     async fn readers_get_every_block_once_and_hear_of_what_they_missed() {
         let budget = ByteBudget::default();
-        let feed = Arc::new(Feed::new(budget.clone()));
+        let feed = Arc::new(Feed::new(budget.clone(), 2));
         feed.add(block("before"));
         let (mut quick, mut slow) = (feed.reader(), feed.reader());
         let mut taken = Vec::new();
@@ -243,7 +242,7 @@ mod tests {
     #[tokio::test]
     async fn a_block_counts_until_its_last_reader_has_taken_it_or_has_gone() {
         let budget = ByteBudget::default();
-        let feed = Arc::new(Feed::new(budget.clone()));
+        let feed = Arc::new(Feed::new(budget.clone(), 2));
         let (mut quick, slow) = (feed.reader(), feed.reader());
         feed.add(block("abc"));
         drop(quick.next().await);
