@@ -41,8 +41,12 @@ fn no_acknowledged_post_is_lost_when_all_producers_are_killed() {
 
 #[test]
 fn the_benchmark_finds_its_posts_in_the_verified_ledger() {
-    let line = "bench posts many --nodes 1 --seconds 1 --wait 10 --in-a-request 8 --output json";
-    let figures = &json_of(&quorate(&words(line)))["ways"][0]["this"];
-    let [posts, receipts] = ["posts", "receipts"].map(|name| figures[name].as_f64().expect(name));
-    assert!(posts >= 8.0 && receipts >= posts / 1000.0, "{figures}");
+    let line = "bench posts killed maps --nodes 1 --seconds 1 --under-way 200 --keys 10 --in-a-request 8 --output json";
+    let report = json_of(&quorate(&words(line)));
+    let runs = report["runs"].as_array().expect("runs");
+    assert_eq!(runs.len(), 3, "{report}");
+    for figures in runs.iter().map(|run| &run["figures"]) {
+        assert!(figures["posts"].as_u64() >= Some(8) && figures["lost"] == 0, "{figures}");
+        assert!(figures["receipts"].as_u64() > Some(0), "{figures}");
+    }
 }

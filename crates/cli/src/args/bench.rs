@@ -9,7 +9,8 @@ use clap::{Args, Subcommand, ValueEnum};
 pub enum BenchCommand {
     /// Measure throughput and latency of signed posts, with all producers on this machine.
     Load(LoadArgs),
-    /// Compare the ways to post, each with this program and an earlier one.
+    /// Measure posts and writes against an earlier program, in large committees, over slow lines
+    /// and through a crash, and measure idle groups.
     Posts(PostsArgs),
     /// Compare writes and reads of a cft group and of etcd, with three nodes each on this
     /// machine.
@@ -25,7 +26,7 @@ pub enum BenchCommand {
     Rules(RulesArgs),
 }
 
-/// A way to post that `bench posts` measures.
+/// A measurement of `bench posts`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum PostsWay {
     /// Many posts in a request, against the earlier program's best.
@@ -38,18 +39,24 @@ pub enum PostsWay {
     Light,
     /// The latency of one post at a time.
     Lone,
+    /// 100 writes to a map in a request: as one transaction, and as independent writes.
+    Maps,
+    /// The processor time of a post with four times the producers.
+    Committee,
+    /// Lines of 100 Mbit/s, without delay and with a round trip of 100 ms.
+    Far,
+    /// Twice the posts that lines of 2 Mbit/s carry.
+    Overload,
+    /// Groups without posts.
+    Idle,
+    /// Kill all producers under load, and look for each acknowledged post.
+    Killed,
 }
 
 impl PostsWay {
-    /// Its name in tables.
-    pub const fn words(self) -> &'static str {
-        match self {
-            Self::Many => "many in a request",
-            Self::Single => "one in a request",
-            Self::Format4 => "the same in format 4",
-            Self::Light => "light clients",
-            Self::Lone => "a lone post",
-        }
+    /// Its name on the command line.
+    pub fn name(self) -> String {
+        self.to_possible_value().expect("none is hidden").get_name().to_owned()
     }
 }
 
@@ -74,16 +81,23 @@ pub struct PostsArgs {
     /// Size of a post's payload in bytes.
     #[arg(long, default_value_t = 256)]
     pub size: usize,
-    /// The load grows until a post waits so many milliseconds for its block, on average.
-    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(10..=10_000))]
-    pub wait: u64,
-    /// How often each measurement is repeated. The table has the medians.
+    /// Keep so many posts or writes sent and in no block yet. Without it, `many`, `single` and
+    /// `format4` search for the best load with a p99 under 1 s.
+    #[arg(long, value_name = "POSTS", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub under_way: Option<u32>,
+    /// Number of keys of the way `maps`, which writes each before it measures.
+    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    pub keys: u64,
+    /// Number of groups of the way `idle`.
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    pub groups: u16,
+    /// How often each measurement is repeated. The table has the round with the median rate.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=100))]
     pub rounds: u16,
     /// Length of each load in seconds.
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub seconds: u64,
-    /// Write the result into the section `posts-PROTOCOL` of this Markdown file.
+    /// Write the result into the section `WAY-PROTOCOL` of this Markdown file, by the first way.
     #[arg(long, value_name = "FILE")]
     pub write: Option<PathBuf>,
 }

@@ -93,6 +93,17 @@ impl Cluster {
             None => self.nodes.iter().filter(|n| n.has_been_ready()).collect(),
         };
         let peers = known.iter().filter_map(|n| n.info().listen.first().cloned()).collect();
+        self.spawn_with_peers(name, role, wrapper, peers)
+    }
+
+    /// As [`Cluster::spawn_wrapped`], for a node that connects to these addresses.
+    pub fn spawn_with_peers(
+        &mut self,
+        name: &str,
+        role: Role,
+        wrapper: &[String],
+        peers: Vec<String>,
+    ) -> Result<()> {
         let spec = NodeSpec {
             binary: self.binary.clone(),
             wrapper: wrapper.to_vec(),

@@ -48,10 +48,9 @@ pub async fn run(args: &LoadArgs) -> Result<Report> {
     let bar = spinner("starting producers");
     cluster.start(args.nodes.into(), 0).await?;
     let options = ChangeOptions::default();
-    let forming =
-        |_| form_group(&cluster, &args.protocol, args.nodes.into(), args.interval, &options);
-    let groups: Vec<Group> =
-        stream::iter(0..args.groups).map(forming).buffered(FORMED_AT_ONCE).try_collect().await?;
+    let (count, nodes) = (args.groups.into(), args.nodes.into());
+    let groups =
+        form_groups(&cluster, count, &args.protocol, nodes, args.interval, &options).await?;
     let pids: Vec<u32> = cluster.members().filter_map(NodeProcess::pid).collect();
     bar.set_message("measuring an idle network");
     let idle = usage(&pids, sleep(IDLE)).await?.1;
@@ -170,6 +169,19 @@ pub(super) async fn form(
 ) -> Result<Group> {
     cluster.start(producers, 0).await?;
     form_group(cluster, protocol, producers, epoch_tick, &ChangeOptions::default()).await
+}
+
+/// Forms so many groups as [`form_group`] does.
+pub(super) async fn form_groups(
+    cluster: &Cluster,
+    count: usize,
+    protocol: &str,
+    producers: usize,
+    epoch_tick: u64,
+    options: &ChangeOptions,
+) -> Result<Vec<Group>> {
+    let forming = |_| form_group(cluster, protocol, producers, epoch_tick, options);
+    stream::iter(0..count).map(forming).buffered(FORMED_AT_ONCE).try_collect().await
 }
 
 /// Forms a group whose committee are the running nodes `p1` and following.

@@ -4,6 +4,7 @@ mod document;
 mod figures;
 mod kv;
 mod ledger;
+pub mod lines;
 mod load;
 mod per_post;
 mod posts;

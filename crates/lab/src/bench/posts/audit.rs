@@ -4,26 +4,26 @@ use std::collections::HashMap;
 
 use quorate_cli::cluster::Group;
 use quorate_cli::commands::seed;
-use quorate_cli::error::{CliError, Result};
+use quorate_cli::error::Result;
 use quorate_ledger::proofs::{BlockFile, ReceiptFile, ViewsFile};
 use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Figures;
-use super::load::Run;
+use super::load::{Load, Pace, Run};
 use crate::bench::figures::failed;
 
 /// One receipt is checked for so many posts.
 const RECEIPT_EVERY: usize = 1000;
 
 /// Verifies each block of the load with the seed alone, and finds each acknowledged post there.
-pub async fn figures(group: &Group, run: Run, size: usize) -> Result<Figures> {
-    let Run { acknowledged, seen, measured, usage: [before, after] } = run;
+pub async fn figures(group: &Group, load: &Load, run: Run) -> Result<Figures> {
+    let Run { acknowledged, seen, measured, usage } = run;
     let (api, trust) = (&group.members[group.members.len() - 1].api, seed::trust(&group.seed)?);
     let chain = ViewsFile { group_id: None, views: api.views(&group.id).await?.encoded };
     let ids = || acknowledged.iter().flat_map(|(at, ids)| ids.iter().map(|id| (*id, *at)));
     let mut missing: HashMap<Uuid, Instant> = ids().collect();
-    let (posts, mut waits) = (missing.len() as f64, Vec::new());
+    let (posts, mut waits, mut ordered) = (missing.len() * load.requests.per_id(), Vec::new(), 0);
     for pair in seen.windows(2) {
         for id in pair[0].head + 1..=pair[1].head {
             let served = api.certified(&group.id, id).await?;
@@ -37,35 +37,38 @@ pub async fn figures(group: &Group, run: Run, size: usize) -> Result<Figures> {
             let waited =
                 Vec::from_iter(sent.map(|sent| pair[1].at.saturating_duration_since(sent)));
             if measured.contains(&pair[1].at) {
+                ordered += waited.len() * load.requests.per_id();
+            }
+            // The posts that are still under way at the end count, as they may be the slowest.
+            if pair[1].at >= measured.start {
                 waits.extend(waited);
             }
         }
     }
-    if !missing.is_empty() {
-        let lost = missing.len();
-        return Err(CliError::failed(format!("the ledger lacks {lost} acknowledged posts")));
-    }
-    let mut receipts = 0.0;
-    for (id, _) in ids().step_by(RECEIPT_EVERY) {
+    let mut receipts = 0;
+    for (id, _) in ids().filter(|(id, _)| !missing.contains_key(id)).step_by(RECEIPT_EVERY) {
         let receipt = api.receipt(&group.id, &id.to_string()).await?.encoded;
         let (chain, trx_id) = (chain.clone(), Some(id.to_string()));
         let file = ReceiptFile { chain, trx_id, receipt, ..ReceiptFile::default() };
         file.check(&trust).map_err(failed)?;
-        receipts += 1.0;
+        receipts += 1;
     }
     waits.sort_unstable();
     let percentile = |share: usize| {
         waits.get(waits.len() * share / 100).map_or(0.0, |wait| wait.as_secs_f64() * 1e3)
     };
-    let handled = posts * group.members.len() as f64;
+    let handled = (posts * group.members.len()) as f64;
     Ok(Figures {
-        per_second: waits.len() as f64 / (measured.end - measured.start).as_secs_f64(),
+        under_way: if let Pace::UnderWay(most) = load.pace { Some(most) } else { None },
+        per_second: ordered as f64 / load.length.as_secs_f64(),
         p50_ms: percentile(50),
         p99_ms: percentile(99),
-        cpu_us: 1e6 * (after.cpu_seconds - before.cpu_seconds) / handled,
-        written: (after.written - before.written) as f64 / handled / size as f64,
-        sent: (after.sent - before.sent) as f64 / handled / size as f64,
+        cpu_us: 1e6 * usage.cpu_seconds / handled,
+        written: usage.written as f64 / handled,
+        sent: usage.sent as f64 / handled,
         posts,
+        lost: missing.len(),
         receipts,
+        ..Figures::default()
     })
 }

@@ -1,78 +1,56 @@
-//! Loads a group with as many posts as it orders within a given wait.
+//! Sends requests to all producers of a group, and notes when its blocks appear.
 //!
 //! It reads no block meanwhile, because showing each post costs a node more than ordering it.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
+use std::convert::Infallible;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use futures::future::try_join_all;
 use quorate_cli::cluster::{Cluster, Group, NodeProcess};
-use quorate_cli::commands::seed;
-use quorate_cli::error::{CliError, Result};
+use quorate_cli::error::Result;
 use quorate_client::Api;
-use rand::Rng as _;
-use serde::Deserialize;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use uuid::Uuid;
 
+use super::requests::{Bodies, Requests, acknowledged};
 use crate::bench::figures::failed;
 use crate::bench::process_usage::{cpu_seconds, written_bytes};
-use crate::bench::signed::{PostTemplate, posts};
-use crate::bench::state::network::connect;
+use crate::bench::state::network::{connect, idle};
 use crate::bench::traffic::{SentBytes, counter};
 use crate::bench::wire::{Prepared, WireError};
 
-/// The part of a load that is not measured, at most. The number of posts under way settles in it.
-const WARM_UP: Duration = Duration::from_secs(5);
+/// The longest time before the measured part of a load. Pools and the windows of links settle in it.
+const WARM_UP: Duration = Duration::from_secs(3);
 /// The resolution of latencies.
 const POLL: Duration = Duration::from_millis(4);
-/// The number of posts under way follows the throughput of this last stretch.
-const RECENT: Duration = Duration::from_secs(2);
+/// A node's count of ordered trxs may be a moment behind its head, so the watcher reads it again after this time.
+const RECOUNT: Duration = Duration::from_millis(100);
 /// Pause before a client repeats a request that a full pool has refused.
 const BACK_OFF: Duration = Duration::from_millis(100);
-/// How long the last posts may take to get into a block.
-const REST: Duration = Duration::from_secs(120);
-/// Posts that light clients sign in advance for each second. It must exceed their throughput.
-const SIGNED_PER_SECOND: usize = 10_000;
+const ORDERED: &str = "quorate_trxs_total";
 
-/// How clients hand in their posts.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Requests {
-    /// So many in a request.
-    Lines(usize),
-    /// One in a request.
-    Single,
-    /// One in a request, which its client has signed.
-    Signed,
-    /// One at a time, to a group that is idle otherwise.
-    Lone,
+/// How many posts or writes the clients send.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Pace {
+    /// So many are sent and in no block yet. A client repeats what a full pool refuses.
+    UnderWay(usize),
+    /// So many in a second, whatever becomes of them.
+    PerSecond(usize),
 }
 
-impl Requests {
-    const fn posts(self) -> usize {
-        if let Self::Lines(count) = self { count } else { 1 }
-    }
-
-    /// The number of connections, and the fewest posts under way.
-    const fn width(self) -> (usize, usize) {
-        match self {
-            Self::Lines(count) => (16, 8 * count),
-            Self::Single | Self::Signed => (512, 1024),
-            Self::Lone => (1, 1),
-        }
-    }
-}
-
+#[derive(Clone, Copy)]
 pub struct Load {
     pub requests: Requests,
+    pub pace: Pace,
     /// Bytes of a post.
     pub size: usize,
+    /// Number of keys in the map.
+    pub keys: u64,
     pub length: Duration,
-    /// The mean wait of a post at which the load stops growing.
-    pub wait: Duration,
+    /// Whether it ends with the kill and the restart of all producers.
+    pub kills_all: bool,
 }
 
 /// A moment at which the watched producer had a new head.
@@ -80,11 +58,9 @@ pub struct Load {
 pub struct Seen {
     pub at: Instant,
     pub head: u64,
-    /// Posts of the load up to this head.
-    posts: usize,
 }
 
-/// What all producers have used so far.
+/// What all producers have used.
 #[derive(Clone, Copy)]
 pub struct Usage {
     pub cpu_seconds: f64,
@@ -93,138 +69,107 @@ pub struct Usage {
 }
 
 impl Usage {
-    async fn so_far(cluster: &Cluster) -> Result<Self> {
-        let pids = || cluster.members().filter_map(NodeProcess::pid);
+    pub async fn so_far(cluster: &Cluster) -> Result<Self> {
         let apis = Vec::from_iter(cluster.members().map(NodeProcess::api));
+        Ok(Self { sent: SentBytes::so_far(&apis).await?.total(), ..Self::of_processes(cluster)? })
+    }
+
+    /// Without the bytes sent, for which a node would have to answer a request.
+    pub fn of_processes(cluster: &Cluster) -> Result<Self> {
+        let pids = || cluster.members().filter_map(NodeProcess::pid);
         Ok(Self {
             cpu_seconds: pids().map(cpu_seconds).sum::<Result<_>>()?,
             written: pids().map(written_bytes).sum::<Result<_>>()?,
-            sent: SentBytes::so_far(&apis).await?.total(),
+            sent: 0,
         })
+    }
+
+    pub const fn since(self, before: Self) -> Self {
+        Self {
+            cpu_seconds: self.cpu_seconds - before.cpu_seconds,
+            written: self.written - before.written,
+            sent: self.sent - before.sent,
+        }
     }
 }
 
 /// A load that has ended.
 pub struct Run {
-    /// When each acknowledged request was first sent, and the ids of its posts.
+    /// When each acknowledged request was first sent, and the ids in its answer.
     pub acknowledged: Vec<(Instant, Vec<Uuid>)>,
-    /// It begins with the head before the load.
+    /// It begins with the head before the load, and ends with the head after it.
     pub seen: Vec<Seen>,
     pub measured: std::ops::Range<Instant>,
-    /// Before the first post, and after the last block.
-    pub usage: [Usage; 2],
+    /// From the first request to the last block, or to the kill.
+    pub usage: Usage,
 }
-
-#[derive(Deserialize)]
-struct Accepted {
-    trx_id: Option<Uuid>,
-    #[serde(default)]
-    trx_ids: Vec<Uuid>,
-}
-
-/// Appends a JSON object of so many bytes, nearly all of them random.
-fn add_post(body: &mut String, size: usize) {
-    let end = body.len() + size.max(8) - 2;
-    let mut random = vec![0; size];
-    rand::rng().fill_bytes(&mut random);
-    body.push_str(r#"{"t":""#);
-    STANDARD.encode_string(&random, body);
-    body.truncate(end);
-    body.push_str(r#""}"#);
-}
-
-type Bodies = Box<dyn Iterator<Item = String>>;
 
 impl Load {
-    fn warm_up(&self) -> Duration {
-        WARM_UP.min(self.length)
-    }
-
-    /// The path of the requests, and their bodies.
-    fn bodies(&self, group: &Group) -> Result<(String, Bodies)> {
-        let (id, size) = (&group.id, self.size);
-        let repeated = |count, [before, after]: [&'static str; 2]| -> Bodies {
-            Box::new(std::iter::repeat_with(move || {
-                (0..count).fold(String::new(), |mut body, _| {
-                    body.push_str(before);
-                    add_post(&mut body, size);
-                    body + after
-                })
-            }))
-        };
-        Ok(match self.requests {
-            Requests::Lines(count) => {
-                (format!("/api/v1/group/{id}/posts"), repeated(count, ["", "\n"]))
-            }
-            Requests::Single | Requests::Lone => {
-                (format!("/api/v1/group/{id}/content"), repeated(1, [r#"{"data":"#, "}"]))
-            }
-            Requests::Signed => {
-                let known = seed::verified(&group.seed)?.group;
-                let template =
-                    PostTemplate { group: known.id, cipher: &known.cipher_key, size, members: 64 };
-                let seconds = (self.warm_up() + self.length).as_secs() as usize;
-                let signed = posts(template, seconds * SIGNED_PER_SECOND).into_iter();
-                let bodies = Vec::from_iter(signed.map(|post| post.body.to_string()));
-                (format!("/api/v1/node/{id}/trx"), Box::new(bodies.into_iter()))
-            }
-        })
-    }
-
-    pub async fn run(&self, cluster: &Cluster, group: &Group) -> Result<Run> {
-        let (path, bodies) = self.bodies(group)?;
-        group.level().await?;
-        let before = Usage::so_far(cluster).await?;
-        let watcher = Watcher::new(&group.owner().api, &group.id).await?;
-        let from = Instant::now() + self.warm_up();
+    /// Runs until all that the producers have accepted is in blocks.
+    pub async fn run(&self, cluster: &mut Cluster, group: &Group) -> Result<Run> {
+        let warm_up = WARM_UP.min(self.length / 3);
+        let seconds = (warm_up + self.length).as_secs_f64().ceil() as usize;
+        let (path, bodies) = self.requests.bodies(group, self.size, self.keys, seconds)?;
+        let (head, before) = (idle(group).await?, Usage::so_far(cluster).await?);
+        let mut seen = vec![Seen { at: Instant::now(), head }];
+        let measured = seen[0].at + warm_up..seen[0].at + warm_up + self.length;
         let clients = Clients {
-            requests: self.requests,
+            load: *self,
             path,
             bodies: RefCell::new(bodies),
             permits: Semaphore::new(0),
-            until: from + self.length,
+            until: measured.end,
             acknowledged: RefCell::default(),
-            total: Cell::new(None),
         };
-        let ((), seen) = tokio::try_join!(clients.send(group), watcher.pace(&clients, self.wait))?;
-        group.level().await?;
-        Ok(Run {
-            measured: from..clients.until,
-            acknowledged: clients.acknowledged.into_inner(),
-            seen,
-            usage: [before, Usage::so_far(cluster).await?],
-        })
+        let loaded = async {
+            let members = group.members.iter().cycle().take(self.requests.connections());
+            try_join_all(members.map(|member| clients.send(&member.api))).await?;
+            idle(group).await
+        };
+        tokio::select! {
+            ended = loaded => drop(ended?),
+            failure = clients.pace(group, &mut seen) => match failure? {},
+            () = sleep_until(measured.end - RECOUNT), if self.kills_all => {}
+        }
+        let usage = if self.kills_all {
+            // The kill must not wait for a request, while the producers go on ordering.
+            let usage = Usage { sent: before.sent, ..Usage::of_processes(cluster)? };
+            cluster.nodes_mut().iter_mut().for_each(NodeProcess::kill);
+            cluster.nodes_mut().iter_mut().try_for_each(NodeProcess::start)?;
+            cluster.ready().await?;
+            usage
+        } else {
+            Usage::so_far(cluster).await?
+        };
+        let head = idle(group).await?;
+        seen.push(Seen { at: Instant::now(), head });
+        let acknowledged = clients.acknowledged.into_inner();
+        Ok(Run { acknowledged, seen, measured, usage: usage.since(before) })
     }
 }
 
 struct Clients {
-    requests: Requests,
+    load: Load,
     path: String,
     bodies: RefCell<Bodies>,
-    /// One for each post that may be sent.
+    /// One for each post or write that may be sent.
     permits: Semaphore,
     until: Instant,
     acknowledged: RefCell<Vec<(Instant, Vec<Uuid>)>>,
-    /// The number of acknowledged posts, once no client sends any more.
-    total: Cell<Option<usize>>,
 }
 
 impl Clients {
-    async fn send(&self, group: &Group) -> Result<()> {
-        let members = group.members.iter().cycle().take(self.requests.width().0);
-        try_join_all(members.map(|member| self.one(&member.api))).await?;
-        self.total.set(Some(self.acknowledged.borrow().iter().map(|(_, ids)| ids.len()).sum()));
-        Ok(())
-    }
-
-    async fn one(&self, api: &Api) -> Result<()> {
+    /// One client.
+    async fn send(&self, api: &Api) -> Result<()> {
         let (authority, mut channel) = connect(api).await?;
-        let posts = self.requests.posts() as u32;
+        let (requests, repeats) = (self.load.requests, matches!(self.load.pace, Pace::UnderWay(_)));
+        let count = requests.count();
         while Instant::now() < self.until
-            && let Ok(Ok(permit)) = timeout_at(self.until, self.permits.acquire_many(posts)).await
+            && let Ok(Ok(permit)) =
+                timeout_at(self.until, self.permits.acquire_many(count as u32)).await
         {
             permit.forget();
-            if self.requests == Requests::Lone {
+            if requests == Requests::Lone {
                 // A post arrives at any moment of an epoch.
                 sleep(Duration::from_millis(rand::random_range(0..super::INTERVAL))).await;
             }
@@ -234,70 +179,50 @@ impl Clients {
             let headers = [("content-type", "application/json")];
             let request = Prepared::new("POST", authority, &self.path, &headers, body);
             let at = Instant::now();
-            let answer = loop {
+            let ids = loop {
                 match channel.call(&request).await {
-                    Err(WireError::Refused { status: 429, .. }) if at.elapsed() < REST => {
+                    Err(WireError::Refused { status: 429, .. }) => {
+                        if !repeats || Instant::now() >= self.until {
+                            break Vec::new();
+                        }
                         sleep(BACK_OFF).await;
                     }
-                    other => break other.map_err(failed)?,
+                    other => break acknowledged(&other.map_err(failed)?)?,
                 }
             };
-            let Accepted { trx_id, mut trx_ids } =
-                serde_json::from_slice(&answer).map_err(failed)?;
-            trx_ids.extend(trx_id);
-            self.acknowledged.borrow_mut().push((at, trx_ids));
+            let refused = count - ids.len() * requests.per_id();
+            self.acknowledged.borrow_mut().push((at, ids));
+            if repeats && refused > 0 {
+                sleep(BACK_OFF).await;
+                self.permits.add_permits(refused);
+            }
         }
         Ok(())
     }
-}
 
-/// Follows the head of one producer.
-struct Watcher<'a> {
-    api: &'a Api,
-    group: &'a str,
-    /// The trxs before the load.
-    earlier: u64,
-    seen: Vec<Seen>,
-}
-
-const ORDERED: &str = "quorate_trxs_total";
-
-impl<'a> Watcher<'a> {
-    async fn new(api: &'a Api, group: &'a str) -> Result<Self> {
-        let (head, earlier) = (api.consensus(group).await?.curr_block_id, counter(api, ORDERED));
-        let seen = vec![Seen { at: Instant::now(), head, posts: 0 }];
-        Ok(Self { api, group, earlier: earlier.await?, seen })
-    }
-
-    /// Lets the clients keep as many posts under way as the group has lately ordered in `wait`, until it has all.
-    async fn pace(mut self, clients: &Clients, wait: Duration) -> Result<Vec<Seen>> {
-        let (least, mut granted) = (clients.requests.width().1, 0);
+    /// Follows the head of one producer, and gives the clients their permits.
+    async fn pace(&self, group: &Group, seen: &mut Vec<Seen>) -> Result<Infallible> {
+        let (api, requests) = (&group.owner().api, self.load.requests);
+        let earlier = counter(api, ORDERED).await?;
+        let (mut ordered, mut counted, mut granted) = (0, Instant::now(), 0);
         loop {
-            let (total, at) = (clients.total.get(), Instant::now());
-            let head = self.api.consensus(self.group).await?.curr_block_id;
-            let mut last = *self.seen.last().expect("it begins with a head");
-            // The counter may be a moment behind the head, so the last posts are asked for again.
-            if head > last.head || total.is_some() || clients.requests == Requests::Lone {
-                let posts = (counter(self.api, ORDERED).await? - self.earlier) as usize;
-                last = Seen { at, head, posts };
-                self.seen.push(last);
-            }
-            if total.is_some_and(|total| last.posts >= total) {
-                let head = self.api.consensus(self.group).await?.curr_block_id;
-                self.seen.push(Seen { at: Instant::now(), head, ..last });
-                return Ok(self.seen);
-            }
-            if at > clients.until + REST {
-                return Err(CliError::failed("the group has not ordered all that it has accepted"));
-            }
-            let since = self.seen.iter().rfind(|seen| seen.at + RECENT <= last.at);
-            let since = since.unwrap_or(&self.seen[0]);
-            let share = wait.div_duration_f64((last.at - since.at).max(wait));
-            let recent = ((last.posts - since.posts) as f64 * share) as usize;
-            let under_way = if clients.requests == Requests::Lone { 1 } else { recent.max(least) };
-            let more = (last.posts + under_way).saturating_sub(granted);
-            clients.permits.add_permits(more);
-            granted += more;
+            let head = api.consensus(&group.id).await?.curr_block_id;
+            let is_new = seen.last().is_some_and(|last| head > last.head);
+            seen.extend(is_new.then(|| Seen { at: Instant::now(), head }));
+            let due = match self.load.pace {
+                Pace::PerSecond(rate) => {
+                    (seen[0].at.elapsed().as_secs_f64() * rate as f64) as usize
+                }
+                Pace::UnderWay(most) => {
+                    if is_new || counted.elapsed() > RECOUNT {
+                        ordered = (counter(api, ORDERED).await? - earlier) as usize;
+                        counted = Instant::now();
+                    }
+                    ordered * requests.per_id() + most.max(requests.count())
+                }
+            };
+            self.permits.add_permits(due - granted);
+            granted = due;
             sleep(POLL).await;
         }
     }

@@ -113,8 +113,7 @@ impl Network {
 
     /// The body of a request that writes the keys with these numbers.
     fn batch(&self, numbers: impl Iterator<Item = u64>) -> Vec<u8> {
-        format!(r#"{{"ops":[{}]}}"#, numbers.map(self.put).collect::<Vec<_>>().join(","))
-            .into_bytes()
+        ops(numbers.map(self.put))
     }
 
     /// Writes so many random keys, and waits for their block.
@@ -128,12 +127,7 @@ impl Network {
 
     /// Writes each key once.
     pub async fn fill(&self) -> Result<()> {
-        let (next, keys) = (Cell::new(0), self.args.keys);
-        let body = || {
-            let first = next.replace(next.get() + FILLED_AT_ONCE);
-            (first < keys).then(|| self.batch(first..keys.min(first + FILLED_AT_ONCE)))
-        };
-        self.send(Load::Writes(FILLED_AT_ONCE), &body).await
+        fill(&self.group, self.args.keys, self.put).await
     }
 
     /// Sends requests for `length`. Writes go to random keys, which costs the tree most.
@@ -158,49 +152,12 @@ impl Network {
         Ok(Measured { done: done.get(), blocks, seconds, cpu_seconds })
     }
 
-    /// Lets clients of all producers send the bodies that `next` gives, each until a node accepts it.
     async fn send(&self, load: Load, next: &impl Fn() -> Option<Vec<u8>>) -> Result<()> {
-        let (path, clients) = match load {
-            Load::Posts => ("content", self.args.clients),
-            Load::Writes(count) => ("app/batch", self.args.clients.min(WRITES_IN_FLIGHT / count)),
-        };
-        let path = &format!("/api/v1/group/{}/{path}", self.group.id);
-        let apis: Vec<Api> = self.cluster.members().map(NodeProcess::api).collect();
-        let clients = apis.iter().cycle().take(clients as usize).map(|api| async move {
-            let (authority, mut channel) = connect(api).await?;
-            while let Some(body) = next() {
-                let headers = [("content-type", "application/json")];
-                let request = Prepared::new("POST", authority, path, &headers, body);
-                let began = Instant::now();
-                while let Err(error) = channel.call(&request).await {
-                    let is_full = matches!(error, WireError::Refused { status: 429 | 503, .. });
-                    if !is_full || began.elapsed() > PATIENCE {
-                        return Err(failed(error));
-                    }
-                    sleep(BACK_OFF).await;
-                }
-            }
-            Ok(())
-        });
-        try_join_all(clients).await.map(drop)
+        send(&self.group, self.args.clients, load, next).await
     }
 
-    /// Waits until all pools are empty and all producers have the same head, and returns that.
     pub async fn idle(&self) -> Result<u64> {
-        let began = Instant::now();
-        while began.elapsed() < PATIENCE {
-            let mut heads = Vec::new();
-            for member in &self.group.members {
-                let status = member.api.status(&self.group.id).await.ok();
-                heads.push(status.filter(|status| status.pool == 0).map(|status| status.head));
-            }
-            heads.dedup();
-            if let [Some(head)] = heads[..] {
-                return Ok(head);
-            }
-            sleep(POLL).await;
-        }
-        Err(CliError::failed("the producers have not ordered all that they have accepted"))
+        idle(&self.group).await
     }
 
     fn cpu_seconds(&self) -> Result<f64> {
@@ -299,7 +256,72 @@ impl Network {
     }
 }
 
-fn put(number: u64) -> String {
+/// Writes each of so many keys once.
+pub async fn fill(group: &Group, keys: u64, put: fn(u64) -> String) -> Result<()> {
+    let next = Cell::new(0);
+    let body = || {
+        let first = next.replace(next.get() + FILLED_AT_ONCE);
+        (first < keys).then(|| ops((first..keys.min(first + FILLED_AT_ONCE)).map(put)))
+    };
+    send(group, u64::MAX, Load::Writes(FILLED_AT_ONCE), &body).await
+}
+
+/// Lets clients of all producers send the bodies that `next` gives, each until a node accepts it.
+async fn send(
+    group: &Group,
+    clients: u64,
+    load: Load,
+    next: &impl Fn() -> Option<Vec<u8>>,
+) -> Result<()> {
+    let (path, clients) = match load {
+        Load::Posts => ("content", clients),
+        Load::Writes(count) => ("app/batch", clients.min(WRITES_IN_FLIGHT / count)),
+    };
+    let path = &format!("/api/v1/group/{}/{path}", group.id);
+    let clients = group.members.iter().cycle().take(clients as usize).map(|member| async move {
+        let (authority, mut channel) = connect(&member.api).await?;
+        while let Some(body) = next() {
+            let headers = [("content-type", "application/json")];
+            let request = Prepared::new("POST", authority, path, &headers, body);
+            let began = Instant::now();
+            while let Err(error) = channel.call(&request).await {
+                let is_full = matches!(error, WireError::Refused { status: 429 | 503, .. });
+                if !is_full || began.elapsed() > PATIENCE {
+                    return Err(failed(error));
+                }
+                sleep(BACK_OFF).await;
+            }
+        }
+        Ok(())
+    });
+    try_join_all(clients).await.map(drop)
+}
+
+/// Waits until all pools are empty and all producers have the same head, and returns that.
+pub async fn idle(group: &Group) -> Result<u64> {
+    let began = Instant::now();
+    while began.elapsed() < PATIENCE {
+        let mut heads = Vec::new();
+        for member in &group.members {
+            let status = member.api.status(&group.id).await.ok();
+            heads.push(status.filter(|status| status.pool == 0).map(|status| status.head));
+        }
+        heads.dedup();
+        if let [Some(head)] = heads[..] {
+            return Ok(head);
+        }
+        sleep(POLL).await;
+    }
+    Err(CliError::failed("the producers have not ordered all that they have accepted"))
+}
+
+/// The body of a request with these operations.
+pub fn ops(ops: impl Iterator<Item = String>) -> Vec<u8> {
+    format!(r#"{{"ops":[{}]}}"#, Vec::from_iter(ops).join(",")).into_bytes()
+}
+
+/// The operation that writes a random value to the key with this number.
+pub fn put(number: u64) -> String {
     format!(r#"{{"op":"put","map":"{MAP}","key":"{}","value":"{}"}}"#, key(number), value())
 }
 
