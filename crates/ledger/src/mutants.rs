@@ -96,6 +96,19 @@ mutants! {
         /// A leader's timer waits for as long as its link is busy.
         LeaderAwaitedForEver,
     }
+    /// Those of `poa` proposals that name trxs.
+    NAMES {
+        /// A name counts with one proposal.
+        NameCountsAlone,
+        /// A name counts once for each time that a proposal has it.
+        NameCountsRepeated,
+        /// A producer keeps the trxs that it names in memory only.
+        NamedUnstored,
+        /// Named trxs stay in the journal for ever.
+        NamedNotesStay,
+        /// A producer answers every question for a named trx.
+        NamedAnswersUnpaced,
+    }
     /// Those of `poa` groups that rest.
     REST {
         /// A producer follows the mark of a single other one, however high.

@@ -222,9 +222,20 @@ pub fn plan(options: &Options, seed: u64) -> Plan {
     if options.audit {
         return plan_audit(options, seed, &plan).of(plan);
     }
-    let plan = if has_batches(seed) && !options.chains { plan.with_batches() } else { plan };
+    let plan = if has_batches(seed) && !options.chains { plan_batches(seed, plan) } else { plan };
     let has_lines = seed >= ALL_CLIENTS_FROM && seed % LINES_EVERY == 3;
     if has_lines && !options.chains && !options.late { plan_lines(seed, plan) } else { plan }
+}
+
+/// In half of the seeds of `poa` the traitors attack names. Those of `bft` do so less often, because few of their views
+/// have names.
+fn plan_batches(seed: u64, mut plan: Plan) -> Plan {
+    let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x6e61_6d65);
+    if rng.random_ratio(1, if plan.protocol == quorate_ledger::view::Protocol::Poa { 2 } else { 4 })
+    {
+        plan.traitors.fill_with(|| Attack::ON_NAMES[rng.random_range(0..Attack::ON_NAMES.len())]);
+    }
+    plan.with_batches()
 }
 
 /// The clients of [`Plan::conflicts`] expect times that narrow lines do not keep.

@@ -54,6 +54,18 @@ fn poa_adds_only_its_shards() {
 }
 
 #[test]
+fn a_burst_crosses_each_line_once_where_poa_names_it() {
+    for producers in [4, 7] {
+        let result =
+            run(1, Plan { producers, rests: true, ..four(Protocol::Poa, BURST).with_batches() });
+        let needed = (producers as u64 - 1) * count(&result, "overload_bytes_posted");
+        assert!(needed >= 12_000_000, "all of it is accepted");
+        let carried = count(&result, "overload_bytes_carried");
+        assert!(10 * carried <= 12 * needed, "{producers} producers: {:?}", result.faults);
+    }
+}
+
+#[test]
 fn twice_the_load_that_the_lines_carry_commits_most_of_their_capacity() {
     let (bytes_per_ms, offered_ms) = if is_long() { (500, 30_000) } else { (100, 16_000) };
     let lines = Lines { bytes_per_ms, offered_percent: 200, offered_ms, ..BURST };

@@ -8,6 +8,7 @@ mod consortium;
 mod flow;
 mod knobs;
 mod mutants;
+mod names;
 mod parallel;
 mod raft_model;
 mod raft_play;

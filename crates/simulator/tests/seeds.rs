@@ -174,6 +174,8 @@ fn seeds_of_bugs_hold() {
     hold(1, 0, 397, 1);
     // The checker must not demand a certificate that a damaged disk cannot return.
     hold_led(7, 2, 165, 1);
+    // A producer that has lost its keys needs blocks besides gossip, so the bound for named posts does not apply.
+    hold(4, 0, 11_299, 1);
 }
 
 #[test]

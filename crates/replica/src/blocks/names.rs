@@ -24,6 +24,7 @@ use quorate_consensus::core::Decision;
 use quorate_consensus::image::Image;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::{Epoch, ViewNumber};
+use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::view::{Protocol, View};
 
 pub(crate) use self::shelf::Shelf;
@@ -65,7 +66,7 @@ impl Tally {
         for (proposer, batch) in &decision.batches {
             for name in proposal::names(batch) {
                 let known = namers.entry(name).or_default();
-                if known.last() != Some(proposer) {
+                if known.last() != Some(proposer) || mutated(Mutant::NameCountsRepeated) {
                     known.push(*proposer);
                 }
             }
@@ -83,6 +84,7 @@ impl Tally {
         committee: Committee,
     ) -> impl Iterator<Item = (Name, Vec<NodeIndex>)> {
         let needed = committee.correct() - committee.faulty();
+        let needed = if mutated(Mutant::NameCountsAlone) { 1 } else { needed };
         self.0.into_iter().filter(move |(_, namers)| namers.len() >= needed)
     }
 }

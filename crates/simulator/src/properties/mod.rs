@@ -221,6 +221,19 @@ pub const PROPERTIES: &[Property] = &[
         checker: "PoaWorld::overload",
     },
     Property {
+        name: "bounded_answers",
+        source: "NAM-5",
+        text: "however often a member asks for a named trx, a correct producer sends it once for each \
+               proposal that names it, and once more after each pause",
+        checker: "PoaWorld::count_answers",
+    },
+    Property {
+        name: "bounded_notes",
+        source: "NAM-2",
+        text: "a journal keeps the named trxs of a bounded number of instances",
+        checker: "PoaWorld::check_named_notes",
+    },
+    Property {
         name: "progress_after_heal",
         source: "HoneyBadgerBFT, section 3: Censorship Resilience, with a stated bound",
         text: "after the faults end all correct nodes reach the same head within the bound",

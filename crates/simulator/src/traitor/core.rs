@@ -12,9 +12,10 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
 use quorate_ledger::ids::{Epoch, GroupId};
 use quorate_ledger::view::View;
+use quorate_replica::blocks::names::names_trxs;
 use quorate_replica::incident::Recordable;
 
-use super::{Attack, batches, role_of};
+use super::{Attack, batches, names, role_of};
 
 /// A protocol core that the simulator can observe.
 pub trait ObservedCore: Recordable + 'static {
@@ -51,6 +52,9 @@ pub struct Traitor<C, A> {
     /// `None` in a replay, which runs the core alone.
     #[unsaved]
     adversary: Option<A>,
+    /// The group, if the proposals of this view can name trxs.
+    #[unsaved]
+    naming: Option<GroupId>,
 }
 
 impl<C: Core, A: Adversary<C>> Traitor<C, A> {
@@ -76,8 +80,9 @@ impl<C: Core, A: Adversary<C>> Core for Traitor<C, A> {
     ) -> (Self, Step<C::Message>) {
         let member = setup.view.producers[setup.me.get()].member;
         let adversary = Some(A::new(&setup.view, setup.me, &setup.key));
+        let naming = names_trxs(&setup.view).then_some(setup.view.group);
         let (core, step) = C::open(env, setup);
-        let mut this = Self { core, member, adversary };
+        let mut this = Self { core, member, adversary, naming };
         let step = this.betray(env, step);
         (this, step)
     }
@@ -85,6 +90,12 @@ impl<C: Core, A: Adversary<C>> Core for Traitor<C, A> {
     fn step(&mut self, env: &mut Env, mut event: Event<C::Message>) -> Step<C::Message> {
         if let Event::Propose(proposal) = &mut event {
             batches::add_to(&self.member, proposal);
+        }
+        if matches!(event, Event::Propose(_) | Event::Publish(_))
+            && role_of(&self.member).is_some_and(Attack::is_on_names)
+            && let Some(proposal) = self.naming.and_then(|group| names::proposal(group, env.now))
+        {
+            event = Event::Publish(proposal);
         }
         if let Event::Receive(from, message) = &event
             && let Some(adversary) = &mut self.adversary

@@ -95,7 +95,10 @@ where
                 | Attack::Amnesiac
                 | Attack::WrongBallots
                 | Attack::Echo
-                | Attack::Impersonator,
+                | Attack::Impersonator
+                | Attack::NameWithholder
+                | Attack::NameForger
+                | Attack::NameFlooder,
             ) => step,
         }
     }

@@ -13,6 +13,7 @@
 //! | `echoes` | replays packets, also in other views and groups | packets |
 //! | `masks` | impersonates other members | packets |
 //! | [`batches`] | forges batches, whatever its other attack is | packets, its proposals |
+//! | [`names`] | withholds, forges and floods the trxs that `poa` proposals name | packets, its proposals |
 //! | [`marks`] | all traitors: false, missing and different marks; far epochs for blocks | heartbeats |
 //! | `twins` | runs on two machines with the same keys and data | the world |
 //! | `amnesia` | forgets its votes at every restart | the world |
@@ -34,6 +35,7 @@ mod honeybadger;
 pub mod marks;
 mod masks;
 mod modsmart;
+pub mod names;
 pub mod packets;
 mod proposals;
 pub mod purse;
@@ -86,10 +88,16 @@ pub enum Attack {
     Echo,
     /// Names other members as the senders of its messages.
     Impersonator,
+    /// Names batches that too few correct producers have, and sends them to nobody who asks.
+    NameWithholder,
+    /// Proposes false names, and answers questions for named trxs with other bytes.
+    NameForger,
+    /// Floods the others with names, questions, answers and batches that they must store.
+    NameFlooder,
 }
 
 impl Attack {
-    /// All kinds.
+    /// The kinds that work in every block format.
     pub const ALL: [Self; 13] = [
         Self::Silent,
         Self::Equivocator,
@@ -105,6 +113,15 @@ impl Attack {
         Self::Echo,
         Self::Impersonator,
     ];
+
+    /// The kinds that need block format 5.
+    pub const ON_NAMES: [Self; 3] = [Self::NameWithholder, Self::NameForger, Self::NameFlooder];
+
+    /// Whether it is one of [`Self::ON_NAMES`].
+    #[must_use]
+    pub fn is_on_names(self) -> bool {
+        Self::ON_NAMES.contains(&self)
+    }
 
     /// Its name in reports.
     #[must_use]
@@ -123,13 +140,16 @@ impl Attack {
             Self::WrongBallots => "wrong_block_votes",
             Self::Echo => "old_frames",
             Self::Impersonator => "impersonate",
+            Self::NameWithholder => "withhold_named",
+            Self::NameForger => "forge_named",
+            Self::NameFlooder => "flood_named",
         }
     }
 
     /// The kind of this name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|treason| treason.name() == name)
+        Self::ALL.into_iter().chain(Self::ON_NAMES).find(|treason| treason.name() == name)
     }
 
     /// Whether `f + 1` members with this behaviour are enough to stop, split or livelock a
@@ -151,6 +171,7 @@ thread_local! {
 pub fn cast(roles: BTreeMap<MemberPublicKey, Attack>) {
     ROLES.with(|cell| *cell.borrow_mut() = roles);
     batches::forget();
+    names::forget();
 }
 
 /// A member's Byzantine behaviour; `None` if it is correct.

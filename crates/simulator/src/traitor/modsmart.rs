@@ -179,7 +179,10 @@ impl BftAdversary {
                 | Attack::Amnesiac
                 | Attack::WrongBallots
                 | Attack::Echo
-                | Attack::Impersonator,
+                | Attack::Impersonator
+                | Attack::NameWithholder
+                | Attack::NameForger
+                | Attack::NameFlooder,
             ) => step,
         }
     }

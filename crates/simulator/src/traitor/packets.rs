@@ -9,7 +9,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::purse::TraitorKeys;
-use super::{Attack, ballots, echoes, flood, history, masks};
+use super::{Attack, ballots, echoes, flood, history, masks, names};
 
 /// Interval between the ticks at which a traitor acts on its own, in ms.
 pub const BEAT_MS: u64 = 100;
@@ -75,6 +75,7 @@ pub fn rewrite<M: Message>(
     match treason {
         Attack::FalseHistorian => history::rewrite::<M>(from, rng, packet),
         Attack::WrongBallots => ballots::rewrite::<M>(from, rng, packet),
+        Attack::NameWithholder | Attack::NameForger => names::rewrite::<M>(treason, from, packet),
         _ => None,
     }
 }

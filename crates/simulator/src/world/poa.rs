@@ -14,6 +14,7 @@
 //! | `main_group` | the group as the main group of a parallel chain |
 //! | `maps` | clients that write, read and prove maps |
 //! | `members` | opens replicas and handles their inputs and outputs |
+//! | `names` | attacks on named trxs, crashes at their worst moments, and what a flood may cost |
 //! | `overload` | clients that offer more than the lines carry |
 //! | `replays` | records a member, and checks that a replay is identical |
 //! | `rest` | heartbeats, and the epochs of groups that rest |
@@ -35,6 +36,7 @@ mod late;
 mod main_group;
 mod maps;
 mod members;
+mod names;
 mod overload;
 mod rest;
 mod set_back;
@@ -86,6 +88,7 @@ pub struct Poa<C> {
     /// Whether committees may vote to rotate every few blocks.
     rotates: bool,
     batching: batches::Batching,
+    names: names::NameWatch,
     /// Whether the network loses all trxs, so that only their own nodes have them.
     loses_gossip: bool,
     /// When a node has last worked on a consensus change.
@@ -137,6 +140,11 @@ pub enum PoaEvent {
     Heartbeat {
         /// Which of them.
         phase: u64,
+    },
+    /// A fault strikes while few correct producers have a named batch.
+    Ambush {
+        /// Their nodes.
+        holders: Vec<usize>,
     },
     /// A traitor's timer ticks.
     Beat {
@@ -198,6 +206,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 consortium,
                 rotates: true,
                 batching: batches::Batching::default(),
+                names: names::NameWatch::default(),
                 loses_gossip: false,
                 changed_at: 0,
                 recording: replays::Recording::new(seed, machines.len()),
@@ -300,6 +309,7 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
             PoaEvent::Fresh(fresh) => world.check_freshness(&fresh),
             PoaEvent::Round => world.round(),
             PoaEvent::Heartbeat { phase } => world.beat_hearts(phase),
+            PoaEvent::Ambush { holders } => world.ambush(holders),
             PoaEvent::Beat { node } => world.beat(node),
         }
     }

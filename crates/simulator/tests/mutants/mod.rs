@@ -4,6 +4,7 @@ mod batches;
 mod cft;
 mod consortium;
 mod modsmart;
+mod names;
 mod parallel;
 mod poa;
 mod raft;

@@ -11,6 +11,7 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::codec::{CodecError, Reader, Writer};
 use quorate_ledger::ids::{Epoch, ViewNumber};
+use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::trx::MAX_TRX;
 
 use super::Instance;
@@ -161,7 +162,7 @@ impl Shelf {
         for leaf in leaves {
             let stored = self.notes.values_mut().rev().find_map(|trxs| trxs.get_mut(leaf));
             if let Some(stored) = stored.filter(|_| bytes <= WINDOW_BYTES)
-                && (stored.sent.insert(to) || repeats)
+                && (stored.sent.insert(to) || repeats || mutated(Mutant::NamedAnswersUnpaced))
             {
                 bytes += stored.bytes.len();
                 answer.insert(*leaf, Arc::clone(&stored.bytes));

@@ -5,6 +5,7 @@ use quorate_consensus::core::{Core, Decision, Env, Time};
 use quorate_consensus::trace::Trace;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::Epoch;
+use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::ledger::Chain;
 use super::{Out, Replica};
@@ -35,7 +36,9 @@ impl<C: Core> Replica<C> {
         };
         let late_ms = self.ordering.flow.holds_trxs(env.now).unwrap_or(0);
         let sorted = self.names.shelf.sort((env.now, late_ms), instance.1, lot.n.into(), window);
-        if let Some(note) = self.names.shelf.store(env.now, instance, &sorted.named) {
+        if let Some(note) = self.names.shelf.store(env.now, instance, &sorted.named)
+            && !mutated(Mutant::NamedUnstored)
+        {
             out.record(note);
         }
         for (line, how, count) in
@@ -121,7 +124,9 @@ impl<C: Core> Replica<C> {
     pub(super) fn tend_names(&mut self, out: &mut Out) {
         let Some(view) = self.view().map(|view| view.number) else { return };
         for record in self.names.shelf.forget((view, self.core().map_or(Epoch(0), C::epoch))) {
-            out.record(record);
+            if !mutated(Mutant::NamedNotesStay) {
+                out.record(record);
+            }
         }
         let (instance, flow) = (self.naming_instance(), &self.ordering.flow);
         self.names.wanted.take_if(|wanted| Some(wanted.instance) != instance);

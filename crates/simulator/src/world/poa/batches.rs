@@ -70,7 +70,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             return Some(command);
         }
         let name = (place.node, place.group);
-        // A write that goes alone gets its time in the node's next turn. As on a real node, a later batch may overtake it.
+        // No write leaves before those that wait. The network can still let a later batch overtake it.
         if !self.play.batching.collected.contains_key(&name) {
             if self.clients.random_ratio(1, 5) {
                 return Some(command);

@@ -17,6 +17,7 @@ use crate::faults::{DiskDamage, Outage};
 use crate::store;
 use crate::traitor::amnesia;
 use crate::traitor::batches::{self, Workshop};
+use crate::traitor::names::Hoard;
 use crate::traitor::packets::{self, AttackContext, BEAT_MS, PacketSample};
 use crate::traitor::purse::TraitorKeys;
 use crate::traitor::twins::Twins;
@@ -26,16 +27,17 @@ use crate::world::replays::Recording;
 use crate::world::{MS, Machine, WorldEvent};
 
 /// A traitor's keys and recorded packets in one group.
-struct TraitorGroup {
-    purse: TraitorKeys,
+pub(super) struct TraitorGroup {
+    pub(super) purse: TraitorKeys,
     memory: PacketSample,
+    pub(super) hoard: Hoard,
 }
 
 /// A traitor's behaviour and state.
 pub(super) struct TraitorState {
-    treason: Attack,
-    rng: ChaCha8Rng,
-    lots: Vec<TraitorGroup>,
+    pub(super) treason: Attack,
+    pub(super) rng: ChaCha8Rng,
+    pub(super) lots: Vec<TraitorGroup>,
 }
 
 impl<C: ObservedCore> PoaWorld<C> {
@@ -58,6 +60,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             let lots = groups.map(|group| TraitorGroup {
                 purse: TraitorKeys::new(group, member.clone()),
                 memory: PacketSample::default(),
+                hoard: Hoard::default(),
             });
             let plot = TraitorState {
                 treason,
@@ -113,7 +116,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     }
 
     /// Calls `act` with a traitor's keys and knowledge in one group.
-    fn at_vantage<T>(
+    pub(super) fn at_vantage<T>(
         &mut self,
         place: MemberId,
         act: impl FnOnce(Attack, &AttackContext<'_>, &mut ChaCha8Rng) -> T,
@@ -123,7 +126,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             self.play.groups.iter().map(|group| group.descriptor.id).collect();
         let status = self.seat(place).member.as_ref()?.status();
         let TraitorState { treason, rng, lots } = self.play.plots.get_mut(&place.node)?;
-        let TraitorGroup { purse, memory } = &lots[place.group];
+        let TraitorGroup { purse, memory, .. } = &lots[place.group];
         let vantage = AttackContext { purse, memory, status: &status, groups: &groups, now_ns };
         Some(act(*treason, &vantage, rng))
     }
@@ -168,6 +171,11 @@ impl<C: ObservedCore> PoaWorld<C> {
             }
             return;
         }
+        // Each tick of a flooder fetches all blocks, and these seeds have large ones. Most of their time follows the faults.
+        let is_costly = plot.treason == Attack::Flooder && self.plan.bursts;
+        if is_costly && !plot.rng.random_ratio(1, if self.faulty { 8 } else { 64 }) {
+            return;
+        }
         let fresh = (0..self.play.groups.len()).any(|group| {
             let known =
                 self.play.plots[&node].lots[group].purse.seat().map(|seat| seat.view.number);
@@ -185,6 +193,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 self.put(place, &to, &Packet::new(packet));
             }
             self.forge_batches(place);
+            self.attack_names(place);
         }
     }
 

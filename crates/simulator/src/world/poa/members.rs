@@ -227,6 +227,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             } else if line.line.starts_with("CHG") {
                 self.play.changed_at = self.now;
             }
+            self.follow_names(place, line.line);
         }
         if let Some(reason) = &turn.stalled {
             self.tell(|| format!("{place} stalled: {reason}"));
@@ -239,6 +240,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 Output::Send { to, packet } => {
                     if !self.nodes[place.node].traitor {
                         self.check(limits::packet(|| place.to_string(), packet.len()));
+                        self.count_answers(place, &to, &packet);
                     }
                     let packet = Packet::among(&mut sent, packet);
                     self.receivers(place, to).iter().for_each(|to| self.send(place, to, &packet));
@@ -356,6 +358,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         if let (Inbound::Keys(wraps), Some(consortium)) = (&inbound, &mut self.play.consortium) {
             consortium.model.secrecy.overhear(wraps);
         }
+        self.hear_names(from, to, &inbound);
         let member = self.nodes[from].member.public();
         let shown = (peer(from), Some(Credential { member, has_key: true }));
         self.give(to, Input::of_peer(&self.audience(to), shown, || Some(member), inbound));

@@ -4,6 +4,7 @@ use quorate_ledger::format::Format;
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::Protocol;
 use quorate_replica::blocks::api::Command;
+use quorate_replica::blocks::names::names_trxs;
 
 use super::{MemberId, PoaWorld};
 use crate::traitor::ObservedCore;
@@ -58,10 +59,13 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.counts.add_many("overload_bytes_carried", carried);
         self.counts
             .add_many("overload_leaders_replaced", self.leaders_replaced().saturating_sub(regency));
-        // Each producer of `poa` also sends its shard of each proposal to all, and a small pool is proposed by all.
+        // A producer that has lost its keys gets each post by gossip and in a block, and repeats its own until then.
+        let produces = |node: &usize| self.status_at(*node).is_some_and(|it| it.producing);
+        // Without names each producer of `poa` also sends its shard of each proposal to all, and a small pool is proposed by all.
         let most = match view.protocol {
             // CMP-1: before this format a proposal has its trxs.
             Protocol::Bft => 2 + u64::from(view.format < Format::WITH_REFUSALS),
+            Protocol::Poa if names_trxs(&view) && producers.iter().all(produces) => 2,
             Protocol::Poa | Protocol::Cft | Protocol::Para => 4 + 2 * producers.len() as u64,
         };
         let needed = posted * (producers.len() as u64).saturating_sub(1);

@@ -124,6 +124,8 @@ impl<C: ObservedCore> PoaWorld<C> {
         if self.violation.is_some() {
             return None;
         }
+        let waiting = self.play.groups.iter().flat_map(|group| group.ledger.missing()).count();
+        self.counts.add_many("post_waiting_when_faults_end", waiting as u64);
         self.heal();
         let healed = self.now;
         let done = self.run_until(healed + self.plan.heal_ms * MS, Self::converged);

@@ -373,6 +373,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             if self.violation.is_none() && !self.nodes[place.node].traitor && !has_none {
                 self.compare_state(place);
                 self.verify(place, true);
+                self.check_named_notes(place);
             }
         }
         for group in 0..self.play.groups.len() {
