@@ -264,18 +264,19 @@ fmt: $(LINTERS)/.installed ## Format the code.
 
 bench: program $(OLD) ## The figures of docs/develop/benchmarks.md.
 	.ci/setup build etcd web
-	$(PROGRAM) bench posts --protocol bft --wait 250 --against $(OLD) --write docs/develop/benchmarks.md
-	$(PROGRAM) bench posts --protocol poa --wait 700 --against $(OLD) --write docs/develop/benchmarks.md
-	$(PROGRAM) bench load --protocol bft --nodes-sign --seconds 10 --half-load --overload --kill-all --write docs/develop/benchmarks.md
-	$(PROGRAM) bench load --nodes-sign --clients 4800 --seconds 10 --overload --kill-all --write docs/develop/benchmarks.md
-	$(PROGRAM) bench load --protocol bft --seconds 10 --half-load --kill --write docs/develop/benchmarks.md
-	$(PROGRAM) bench load --seconds 10 --write docs/develop/benchmarks.md
+	$(PROGRAM) bench posts many single format4 --against $(OLD) --write docs/develop/benchmarks.md
+	$(PROGRAM) bench posts many single --protocol poa --against $(OLD) --write docs/develop/benchmarks.md
+	$(PROGRAM) bench posts light lone --against $(OLD) --write docs/develop/benchmarks.md
+	$(PROGRAM) bench posts maps --against $(OLD) --write docs/develop/benchmarks.md
+	$(PROGRAM) bench posts far overload killed --write docs/develop/benchmarks.md
+	$(PROGRAM) bench posts committee far overload killed --protocol poa --write docs/develop/benchmarks.md
+	$(PROGRAM) bench posts idle --protocol poa --write docs/develop/benchmarks.md
 	$(PROGRAM) bench kv --kill-leader --retire-leader --write docs/develop/benchmarks.md
 	$(PROGRAM) bench kv --wire http1 --clients 64,256 --write docs/develop/benchmarks.md
 	$(PROGRAM) bench rules throughput --write docs/develop/benchmarks.md
 	$(PROGRAM) bench rules block --write docs/develop/benchmarks.md
 	$(PROGRAM) bench rules history --write docs/develop/benchmarks.md
-	$(PROGRAM) bench state --proof target/proof.json --write docs/develop/benchmarks.md
+	$(PROGRAM) bench state --proof target/proof.json
 	cd web && npm ci && npm run bench -- ../target/proof.json --write ../docs/develop/benchmarks.md
 
 sim-long: program ## Ten thousand seeds of the simulator for each protocol, and the large models.

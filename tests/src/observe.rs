@@ -5,7 +5,10 @@ use std::time::{Duration, Instant};
 
 use quorate_cli::cluster::{Group, NodeProcess};
 use quorate_cli::wait::{Polled, until};
-use quorate_client::Api;
+use quorate_client::calls::bulk::put_line;
+use quorate_client::calls::kv::Condition;
+use quorate_client::{Api, KvApi};
+use quorate_ledger::ids::TrxId;
 use serde_json::{Value, json};
 
 /// A step that takes longer than this has failed.
@@ -86,6 +89,40 @@ pub async fn post_ordered(group: &Group, api: &Api, post: &Value) -> String {
     let trx = api.post_content(&group.id, post).await.expect("the node takes the post");
     group.packaged(api, std::slice::from_ref(&trx), LIMIT).await.expect("the post is ordered");
     trx
+}
+
+/// Sends a batch of the posts `{"n": "a"}` and `{"n": "b"}`, and one of writes to the map `batched`: `a = 1`, one that
+/// fails, and `b = 2`. Waits until the node has both in blocks, and returns the five ids.
+pub async fn batches_ordered(group: &Group, api: &Api) -> Vec<String> {
+    let posts = api.post_all(&group.id, &[r#"{"n":"a"}"#, r#"{"n":"b"}"#], None).await;
+    let mut ids = Vec::from_iter(posts.expect("accepted").trx_ids.iter().map(ToString::to_string));
+    group.packaged(api, &ids, LIMIT).await.expect("the posts are ordered");
+    let lines = [
+        put_line("batched", b"a", b"1", &Condition::None),
+        put_line("batched", b"a", b"9", &Condition::Absent),
+        put_line("batched", b"b", b"2", &Condition::None),
+    ];
+    let written = KvApi::new(api.clone(), Some(&group.id)).write_all(&lines, LIMIT, None).await;
+    let written = written.expect("accepted");
+    assert_eq!(Vec::from_iter(written.iter().map(|it| it.error.is_some())), [false, true, false]);
+    let id = |text: &str| TrxId(text.parse().expect("an id"));
+    let first = id(written[0].transaction_id.as_deref().expect("it is written"));
+    ids.extend((0..3).map(|index| first.item(index).to_string()));
+    assert_eq!(Some(&ids[4]), written[2].transaction_id.as_ref(), "the writes share a batch");
+    assert_eq!(id(&ids[0]).item(1), id(&ids[1]), "the posts share a batch");
+    ids
+}
+
+/// Waits until a node has the items of [`batches_ordered`], with their receipts and values.
+pub async fn has_batches(group: &Group, api: &Api, ids: &[String]) {
+    group.packaged(api, ids, LIMIT).await.expect("it has each item");
+    for id in ids {
+        api.receipt(&group.id, id).await.expect("each item has a receipt");
+    }
+    for (key, value) in [("a", "1"), ("b", "2")] {
+        let path = format!("/api/v1/group/{}/app/kv/batched/{key}", group.id);
+        assert_eq!(get(api, &path).await, (200, value.to_owned()));
+    }
 }
 
 /// The status and the text of the answer to a GET.

@@ -27,9 +27,10 @@ fn lose_and_restore(cluster: &mut Net, archive: &str) -> Value {
 #[tokio::test]
 async fn the_only_producer_comes_back_with_its_ledger() {
     let (mut cluster, location) = archiving().await;
-    let group = cluster.group("poa", "archived", &["p1"]).await;
+    let group = cluster.group_in(Some(5), "poa", "archived", &["p1"]).await;
     let api = cluster.api("p1");
     let first = post_ordered(&group, &api, &note("in the archive")).await;
+    let items = batches_ordered(&group, &api).await;
     let sent = cluster.run(&["archive"]);
     assert!(sent["groups"][&group.id]["last"].as_u64() >= Some(1), "{sent}");
     assert!(Path::new(&location).join(&group.id).join("manifest").is_dir());
@@ -44,6 +45,7 @@ async fn the_only_producer_comes_back_with_its_ledger() {
     cluster.run(&["restore", "--resume", &group.id]);
     let second = api.post_content(&group.id, &note("after the loss")).await.expect("posted");
     group.packaged(&api, &[first, second], LIMIT).await.expect("one ledger has both");
+    has_batches(&group, &api, &items).await;
     cluster.stop().await;
 }
 

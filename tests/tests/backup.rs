@@ -92,7 +92,9 @@ async fn a_backup_of_the_running_only_producer_waits_for_its_operator() {
 
 #[tokio::test]
 async fn a_group_of_one_node_comes_back_with_its_ledger() {
-    let (mut cluster, group) = formed(1, 0).await;
+    let mut cluster = peers(1).await;
+    let group = cluster.group_in(Some(5), "poa", "alone", &["p1"]).await;
+    let items = batches_ordered(&group, &group.owner().api).await;
     let first = post(&group, "p1", "nobody else has it").await;
     ordered(&group, std::slice::from_ref(&first)).await;
     cluster.stop_node("p1").await;
@@ -111,6 +113,7 @@ async fn a_group_of_one_node_comes_back_with_its_ledger() {
     cluster.restart("p1").await;
     let second = post(&group, "p1", "goes on by itself").await;
     ordered(&group, &[first, second]).await;
+    has_batches(&group, &group.owner().api, &items).await;
     cluster.stop().await;
 }
 

@@ -24,7 +24,7 @@ pub async fn written(cluster: &Net, group: &str, on: &str, value: &str, seen_by:
 #[tokio::test]
 async fn members_agree_though_one_dies_and_one_comes_late() {
     let mut cluster = bootstrapped(4, 1).await;
-    let group = cluster.group("poa", "parallel", &["p1", "p2", "p3", "p4", "u1"]).await;
+    let group = cluster.group_in(Some(5), "poa", "parallel", &["p1", "p2", "p3", "p4", "u1"]).await;
     let producers = ["p1", "p2", "p3", "p4"];
     let keys = producers.map(|name| group.member(name).key.clone());
     group.produce(&producers).await.expect("four producers");
@@ -41,6 +41,7 @@ async fn members_agree_though_one_dies_and_one_comes_late() {
     written(&cluster, &id, "p2", "5", &producers).await;
     // Three of four are more than two thirds.
     cluster.kill("p3");
+    let items = batches_ordered(&group, &cluster.api("p2")).await;
     written(&cluster, &id, "p1", "4", &["p1", "p2", "p4"]).await;
     cluster.restart("p3").await;
     written(&cluster, &id, "p3", "3", &producers).await;
@@ -54,6 +55,7 @@ async fn members_agree_though_one_dies_and_one_comes_late() {
     .await;
     let blocks = ["p1", "u1"].map(|node| cluster.at(node, &["para", "block", &id, "store", "3"]));
     assert_eq!(blocks[0]["hash"], blocks[1]["hash"]);
+    has_batches(&group, &cluster.api("u1"), &items).await;
     // Height 2 was agreed on while one member was away. Anybody can check that with the seed alone.
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("final.json");

@@ -2,7 +2,14 @@
 
 use std::fs;
 
+use prost::Message as _;
 use quorate_cli::cluster::GroupNode;
+use quorate_crypto::member::MemberKey;
+use quorate_crypto::recipient::EncryptKey;
+use quorate_lab::bench::signed::sign;
+use quorate_ledger::announce::{self, Announcement};
+use quorate_ledger::proto::{ActionType, AnnounceType, TrxType};
+use quorate_ledger::trx::encrypt_payload;
 use quorate_tests::prelude::*;
 
 /// A private group. `p1` is the owner's node, and `u1`, `u2`, ... are the other members.
@@ -202,6 +209,39 @@ async fn members_of_a_poa_group_read_what_they_may_also_on_other_disks_and_later
 #[tokio::test]
 async fn members_of_a_bft_group_read_what_they_may() {
     let mut private = approved_users_read_what_is_posted_meanwhile("bft").await;
+    private.cluster.stop().await;
+}
+
+#[tokio::test]
+async fn posts_that_their_readers_make_too_large_are_refused_together() {
+    let mut private = Private::new("bft", 0).await;
+    let (api, id) = (private.cluster.api("p1"), private.group.id.clone());
+    let known = quorate_cli::commands::seed::verified(&private.group.seed).expect("a seed").group;
+    for _ in 0..20 {
+        let (key, rng) = (MemberKey::generate(&mut rand::rng()), &mut rand::rng());
+        let user = Announcement {
+            action: ActionType::Add,
+            kind: AnnounceType::AsUser,
+            encrypt_pubkey: EncryptKey::generate(rng).public().to_string(),
+            memo: String::new(),
+        };
+        let item = announce::build(&key, known.id, &user).encode_to_vec();
+        let data = encrypt_payload(&known.cipher_key, rng, &item);
+        let trx = sign(known.id, TrxType::Announce, &key, data);
+        let path = format!("/api/v1/node/{id}/announce");
+        api.post::<Value>(&path, &trx.body).await.expect("accepted");
+        everywhere(&private.group, &[trx.id.to_string()]).await;
+        private.told("p1", &["group", "user", "add"], &[&key.public().to_string(), "--wait"]);
+    }
+    // The body has 12 KiB.
+    let refusal = api.post_all(&id, &["{}"; 4096], None).await.expect_err("they exceed 8 MiB");
+    let is_named = refusal.to_string().contains("encrypted to 21 readers");
+    assert!(is_named && matches!(refusal, ApiError::Refused { status: 413, .. }), "{refusal}");
+    let posts = ["a", "b"].map(|text| note(text).to_string());
+    let ids = api.post_all(&id, &posts, None).await.expect("fewer fit").trx_ids;
+    private.posts = Vec::from_iter(ids.iter().map(ToString::to_string));
+    everywhere(&private.group, &private.posts).await;
+    private.assert_reads("p1", &[Some("a"), Some("b")]).await;
     private.cluster.stop().await;
 }
 

@@ -35,12 +35,13 @@ async fn copy_through_crashes(
     copied: impl AsyncFn(&str) -> Vec<String>,
 ) {
     let mut cluster = bootstrapped(1, 0).await;
-    let group = cluster.group("poa", "copied", &["p1"]).await;
+    let group = cluster.group_in(Some(5), "poa", "copied", &["p1"]).await;
     let api = cluster.url("p1");
     let copy = || start(Command::new(binary()).args(sink).arg(&group.id).args(["--api", &api]));
     let (mut server, mut copying) = (serve().await, copy());
     let poster = Poster::start(vec![cluster.api("p1")], &group.id, Duration::from_millis(10));
     for death in 0..DEATHS {
+        cluster.api("p1").post_all(&group.id, &["{}"; 20], None).await.expect("a batch");
         tokio::time::sleep(Duration::from_millis(300 + 137 * death)).await;
         match death % 3 {
             0 => {
@@ -61,7 +62,7 @@ async fn copy_through_crashes(
     wait("everything is copied", || async {
         let (told, there) = (offsets(&api, &group.id), copied(&group.id).await);
         done_if(
-            told.len() >= accepted.len() && told == there,
+            told.len() >= accepted.len() + 20 * DEATHS as usize && told == there,
             format!("{} of {}, {} told", there.len(), accepted.len(), told.len()),
         )
     })

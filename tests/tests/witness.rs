@@ -104,6 +104,34 @@ async fn a_witness_shows_that_the_only_producer_has_cut_and_rewritten_its_ledger
 }
 
 #[tokio::test]
+async fn records_in_a_batch_show_that_a_ledger_has_lost_its_batches() {
+    let mut cluster = peers(2).await;
+    let group = cluster.group_in(Some(5), "bft", "books", &["p1"]).await;
+    let witness = cluster.group_in(Some(5), "bft", "notary", &["p2", "p1"]).await;
+    let (api, id, seed) = (cluster.api("p1"), &group.id, &group.seed);
+    cluster.take_copy("p1").await;
+    // This witness is lost with the node's data. Only the copies of its records remain.
+    let lost = cluster.group_in(Some(5), "bft", "lost", &["p1"]).await;
+    batches_ordered(&group, &api).await;
+    shown(&api, &format!("witness add {id} --in {} --every 100ms", lost.id));
+    let height = recorded(&api, id).await;
+    let records = api.content(&lost.id, 100, false, None).await.expect("its posts");
+    let records = records.iter().map(|post| String::from_utf8_lossy(&post.trx.data));
+    let posts = Vec::from_iter(["{}".into()].into_iter().chain(records));
+    let copies = cluster.api("p2").post_all(&witness.id, &posts, None).await.expect("accepted");
+    everywhere(&witness, &[copies.trx_ids[0].to_string()]).await;
+    let (code, report) = history(&cluster, seed, &witness.seed);
+    assert_eq!((code, &report["fixed"][0]["height"]), (0, &json!(height)), "{report}");
+
+    cluster.set_back("p1").await;
+    cluster.restart("p1").await;
+    (0..height).for_each(|_| post(&api, id, "unpaid"));
+    assert_eq!(history(&cluster, seed, &witness.seed).1["result"], "rewritten");
+    assert_eq!(proved_by(&cluster, "p1", id, seed).await["height"], height);
+    cluster.stop().await;
+}
+
+#[tokio::test]
 async fn peers_and_witnesses_find_a_second_history_that_lacks_a_view() {
     let mut cluster = peers(2).await;
     let group = cluster.group("bft", "books", &["p1", "p2"]).await;

@@ -48,6 +48,10 @@ async fn the_founder_breaks_no_rule_of_a_chain() {
     firms.agree("para create trade store --member 'Alice GmbH' --member 'Carol SA'");
     firms.agree("para asset issue trade gold 10");
     settled(&firms, "p1").await;
+    // The items of a batch shift the places of the trxs that follow in its block.
+    let api = firms.net.api("p1");
+    let batch = async || api.post_all(&firms.id, &["{}"; 3], None).await.expect("accepted");
+    batch().await;
     firms.at("p1", &put("5"));
 
     let early = post(&firms, "parallel/store/write", json!({ "entries": entry("m", "k", "13") }));
@@ -79,7 +83,8 @@ async fn the_founder_breaks_no_rule_of_a_chain() {
             json!({ "action": "deposit", "asset": "gold", "amount": 10, "title": "store", "entries": less }),
         ),
     ] {
-        sent.push(post(&firms, path, body).await.expect("only the chain can tell"));
+        let (_, answer) = tokio::join!(batch(), post(&firms, path, body));
+        sent.push(answer.expect("only the chain can tell"));
     }
     for sent in &sent {
         let message = firms.refused("p1", &awaiting(sent));

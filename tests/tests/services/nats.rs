@@ -80,6 +80,15 @@ impl Server {
 
 #[tokio::test]
 #[ignore = "needs nats-server: make test-services"]
+async fn a_verified_copy_has_a_message_for_each_item_of_a_batch() {
+    let (server, (source, _)) = (Server::start(JETSTREAM).await, SourceNode::with_batches().await);
+    let seed = &source.group.as_ref().expect("a group").seed;
+    succeeds(&source.copy(&format!("{} --seed {seed}", server.sink(""))), "copied 4 events");
+    assert_eq!(server.words().await.expect("a stream"), "a b write@2:1 write@2:2");
+}
+
+#[tokio::test]
+#[ignore = "needs nats-server: make test-services"]
 async fn a_position_outlasts_messages_their_ids_and_a_silent_server() {
     let (mut server, source) = (Server::start(JETSTREAM).await, SourceNode::start("bft").await);
     let sink = server.sink("");

@@ -89,6 +89,21 @@ impl Server {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
+async fn a_verified_copy_has_a_row_for_each_item_of_a_batch() {
+    let (server, (source, ids)) = (Server::start().await, SourceNode::with_batches().await);
+    let seed = &source.group.as_ref().expect("a group").seed;
+    let sink = format!("{} --seed {seed}", server.sink("postgres", "postgres"));
+    succeeds(&source.copy(&sink), "copied 4 events");
+    let posts = server.ask("select trx_id, content->>'n' from quorate.posts order by event");
+    assert_eq!(posts, format!("{}|a {}|b", ids[0], ids[1]));
+    let rows = "select convert_from(key || value, 'UTF8') from quorate";
+    for table in ["writes", "state"] {
+        assert_eq!(server.ask(&format!("{rows}.{table} order by key")), "a1 b2");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
 async fn a_copy_outlasts_a_server_that_is_read_only_silent_and_replaced() {
     let (primary, source) = (Server::start().await, SourceNode::start("bft").await);
     source.post("a").await;

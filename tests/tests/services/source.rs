@@ -16,11 +16,23 @@ pub struct SourceNode {
 
 impl SourceNode {
     pub async fn start(protocol: &str) -> Self {
+        Self::start_in(None, protocol).await
+    }
+
+    /// A group that has only what [`batches_ordered`] sends, and the ids of that.
+    pub async fn with_batches() -> (Self, Vec<String>) {
+        let source = Self::start_in(Some(5), "bft").await;
+        let group = source.group.as_ref().expect("a group");
+        let ids = batches_ordered(group, &group.owner().api).await;
+        (source, ids)
+    }
+
+    async fn start_in(format: Option<u8>, protocol: &str) -> Self {
         let cluster = peers(1).await;
         let (id, group) = if protocol == "cft" {
             (cluster.service("copied").await.id, None)
         } else {
-            let group = cluster.group(protocol, "copied", &["p1"]).await;
+            let group = cluster.group_in(format, protocol, "copied", &["p1"]).await;
             (group.id.clone(), Some(group))
         };
         Self { api: cluster.url("p1"), cluster, group, id }

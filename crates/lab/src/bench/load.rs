@@ -31,7 +31,7 @@ use super::traffic::SentBytes;
 /// Length of the idle measurement.
 const IDLE: Duration = Duration::from_secs(3);
 /// How many groups are formed at the same time. More would make their consensus changes time out.
-const FORMED_AT_ONCE: usize = 16;
+const FORMED_AT_ONCE: usize = 8;
 
 /// Runs the benchmark.
 ///

@@ -60,10 +60,9 @@ fn some(
     range
         .map(|n| {
             let payload = payload(n, recipe.size);
-            let id = Uuid::new_v4();
             let data = trx::encrypt_payload(recipe.cipher, &mut rng, &payload);
             let key = &keys[n % keys.len()];
-            sign(recipe.group, id, key, data)
+            sign(recipe.group, TrxType::Post, key, data)
         })
         .collect()
 }
@@ -75,9 +74,12 @@ pub(super) fn payload(n: usize, size: usize) -> Vec<u8> {
     format!("{start}{}\"}}", "x".repeat(fill)).into_bytes()
 }
 
-fn sign(group: GroupId, id: Uuid, key: &MemberKey, data: Vec<u8>) -> Signed {
+/// Signs encrypted data as a light client does.
+#[must_use]
+pub fn sign(group: GroupId, kind: TrxType, key: &MemberKey, data: Vec<u8>) -> Signed {
+    let id = Uuid::new_v4();
     // The expiry 0 means never, so that posts signed minutes ahead stay valid.
-    let trx = trx::build(key, group, TrxType::Post, data, TrxId(id), now_ns(), 0);
+    let trx = trx::build(key, group, kind, data, TrxId(id), now_ns(), 0);
     let body = json!({
         "trx_id": trx.trx_id,
         "data": STANDARD.encode(&trx.data),

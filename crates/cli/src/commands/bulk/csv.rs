@@ -1,7 +1,8 @@
 //! Splits CSV into rows and cells, by RFC 4180 with any delimiter.
 //!
-//! The usual readers are lenient: after a quote that is never closed they take the rest of the file for one cell, and
-//! its rows would be lost without a word. This one refuses that, and text behind a closing quote.
+//! The crate `csv` never reports an error. A quote that is not closed makes it take the following rows for one cell, up
+//! to the next quote or the end of the file. It does not tell where a cell's quotes end, so a guard would be a second
+//! parser. This one refuses an open quote, and text behind a closing one.
 
 use quorate_node::limits::MAX_TEXT;
 

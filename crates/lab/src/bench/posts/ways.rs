@@ -1,6 +1,7 @@
 //! What each way of `bench posts` measures, and which figure it compares.
 
 use quorate_cli::args::{PostsArgs, PostsWay};
+use quorate_crypto::cipher::COMMITTED_OVERHEAD;
 
 use super::Figures;
 use super::load::Pace;
@@ -106,9 +107,9 @@ pub fn setups(way: PostsWay, args: &PostsArgs) -> Vec<(String, Setup)> {
     }
 }
 
-/// The posts per second that [`SLOW`] lines carry, if each has only the payloads of its sender's clients.
+/// The posts per second that [`SLOW`] lines carry, if each has only the encrypted posts of its sender's clients.
 fn capacity(args: &PostsArgs) -> usize {
-    usize::from(args.nodes) * SLOW.rate() as usize / args.size.max(1)
+    usize::from(args.nodes) * SLOW.rate() as usize / (args.size + COMMITTED_OVERHEAD)
 }
 
 /// The figure that the way is about. `first` is its first measurement, if this is a later one.
