@@ -106,6 +106,12 @@ impl Saver {
         self.bytes.len()
     }
 
+    /// About how many of these bytes are kept by reference.
+    #[must_use]
+    pub const fn shared(&self) -> u64 {
+        self.shared_bytes
+    }
+
     /// Appends the hash that identifies a struct or a variant.
     pub fn tag(&mut self, tag: u16) {
         self.bytes.extend_from_slice(&tag.to_le_bytes());

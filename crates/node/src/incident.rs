@@ -8,6 +8,7 @@
 //! [`quorate_replica::incident`] has the entries, the recorder and the replay.
 
 mod batch;
+mod ledger;
 mod ring;
 mod sealed;
 mod segments;
@@ -66,6 +67,8 @@ pub enum IncidentError {
 
 /// What the ring has of one group or chain. The node may run meanwhile.
 pub struct Recording {
+    data_dir: PathBuf,
+    subject: Subject,
     key: SymmetricKey,
     files: Vec<PathBuf>,
 }
@@ -85,7 +88,7 @@ impl Recording {
         if files.is_empty() {
             Err(IncidentError::NotRecorded(subject))
         } else {
-            Ok(Self { key, files })
+            Ok(Self { data_dir: data_dir.to_owned(), subject, key, files })
         }
     }
 
@@ -115,10 +118,11 @@ impl Recording {
     }
 
     fn copy(&self, form: Form, out: &mut dyn Write) -> io::Result<()> {
+        let mut decode = ledger::decoder(&self.data_dir, &self.subject);
         for path in &self.files {
             // A running node may have removed the segment.
             if let Ok(mut entries) = segments::read(path, &self.key) {
-                incident::copy_segment(&mut entries, form, out)?;
+                incident::copy_segment(&mut entries, form, &mut decode, out)?;
             }
         }
         Entry::end().write(out)?;

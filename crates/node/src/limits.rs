@@ -133,6 +133,14 @@ pub const MAX_RING_BACKLOG: u64 = 64 * 1024 * 1024;
 /// Largest number of bytes in buffers that the ring keeps for the next turns.
 pub const MAX_RING_SPARE: usize = 8 * 1024 * 1024;
 
+/// Largest number of bytes of turns that wait for their blocks, and of these blocks, for all groups together. Beyond it
+/// the ring writes the turns at once.
+pub const MAX_RING_HELD: u64 = 64 * 1024 * 1024;
+
+/// Within so many bytes of a group's latest blocks the ring finds nearly all that a turn repeats. Its table takes
+/// 200 KB while the group is busy.
+pub const RING_REACH: usize = 8 * 1024 * 1024;
+
 /// Largest piece of a recording that is encrypted at once, in bytes. It stays in the processor's cache.
 pub const MAX_RING_PIECE: usize = 256 * 1024;
 

@@ -10,6 +10,9 @@
 //! causes and compares the result with the recorded outline. At the end of a segment it compares the
 //! whole memory with that of the next one.
 //!
+//! A node's ring may leave a `Causes` entry empty, and add its contents further on in the segment as [`Kind::Late`].
+//! [`copy_segment`] puts them in their place. Causes that stay empty are lost, and so the rest of their segment is not run.
+//!
 //! Each kind of driver has a module `recording`, which tells the recorder what its memory, inputs and outputs are.
 //! Node and simulator differ only in their [`Sink`]. docs/develop/decisions/0025-a-replay-starts-from-an-image.md
 //! gives the reasons for this design.
@@ -21,6 +24,7 @@ pub(crate) mod record;
 pub(crate) mod replay;
 pub(crate) mod tape;
 
+use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 
 use quorate_consensus::core::Core;
@@ -31,7 +35,8 @@ pub use self::outline::{Difference, Outline, Start, Tally};
 pub use self::position::{Position, Until};
 pub use self::record::{SegmentLimits, Sink};
 pub use self::replay::{Event, Replayed, replay};
-pub use self::tape::{Question, answer};
+pub(crate) use self::tape::filed;
+pub use self::tape::{Filed, Question, answer};
 
 /// A core whose memory and messages have images.
 pub trait Recordable: Core<Message: Image, Generation: KeyGeneration<Keys: Image>> + Image {}
@@ -54,6 +59,9 @@ pub enum Kind {
     Outline = 4,
     /// Nothing. It ends a recording, so that a reader notices if the end is missing.
     End = 5,
+    /// The contents of the first empty [`Kind::Causes`] of its segment, in the encoding of the sink. No incident file
+    /// has this kind.
+    Late = 6,
 }
 
 /// Length of an entry before its image, in bytes.
@@ -140,7 +148,7 @@ impl From<io::Error> for RecordingError {
 fn read_entry(from: &mut dyn Read) -> Result<(Kind, Vec<u8>), RecordingError> {
     let mut header = [0; HEADER];
     from.read_exact(&mut header)?;
-    let kinds = [Kind::Start, Kind::Memory, Kind::Causes, Kind::Outline, Kind::End];
+    let kinds = [Kind::Start, Kind::Memory, Kind::Causes, Kind::Outline, Kind::End, Kind::Late];
     let kind = kinds.into_iter().find(|kind| *kind as u8 == header[0]);
     let kind = kind.ok_or(RecordingError::Damaged)?;
     let length = u64::from_le_bytes(*header[1..].first_chunk().expect("8 bytes"));
@@ -165,25 +173,41 @@ pub enum Form {
 }
 
 /// Copies the entries of a segment up to the first one that cannot be read, as after a crash. Returns
-/// how many turns it has copied.
+/// how many turns it has copied. `decode` returns the causes in a [`Kind::Late`], unless they are lost.
 ///
 /// # Errors
 /// The writer's.
-pub fn copy_segment(from: &mut dyn Read, form: Form, out: &mut dyn Write) -> io::Result<u64> {
+pub fn copy_segment(
+    from: &mut dyn Read,
+    form: Form,
+    decode: &mut dyn FnMut(&[u8]) -> Option<Vec<u8>>,
+    out: &mut dyn Write,
+) -> io::Result<u64> {
     let mut turns = 0;
+    // The entries from the first empty causes on.
+    let mut waiting: VecDeque<(Kind, Vec<u8>)> = VecDeque::new();
+    let is_whole = |(kind, image): &&(Kind, Vec<u8>)| *kind != Kind::Causes || !image.is_empty();
     while let Ok((kind, image)) = read_entry(from) {
-        let image = match (kind, form) {
+        match (kind, form) {
             (Kind::End, _) => break,
-            (Kind::Memory | Kind::Causes, Form::Outline) => continue,
+            (Kind::Memory | Kind::Causes | Kind::Late, Form::Outline) => {}
             (Kind::Outline, Form::Outline) => match Loader::whole::<Outline>(&image) {
-                Ok(outline) => Saver::of(&outline.redacted()).to_bytes(),
+                Ok(outline) => waiting.push_back((kind, Saver::of(&outline.redacted()).to_bytes())),
                 Err(_) => break,
             },
-            (Kind::Start, _) | (_, Form::Secrets) => image,
-        };
-        write_entry(kind, &[&image], out)?;
+            (Kind::Late, Form::Secrets) => {
+                let Some((kind, _)) = waiting.pop_front() else { break };
+                write_entry(kind, &[&decode(&image).unwrap_or_default()], out)?;
+            }
+            (Kind::Start, _) | (_, Form::Secrets) => waiting.push_back((kind, image)),
+        }
         turns += u64::from(kind == Kind::Outline);
+        while let Some((kind, image)) = waiting.front().filter(is_whole) {
+            write_entry(*kind, &[image], out)?;
+            waiting.pop_front();
+        }
     }
+    waiting.iter().try_for_each(|(kind, image)| write_entry(*kind, &[image], out))?;
     Ok(turns)
 }
 

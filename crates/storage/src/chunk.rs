@@ -34,7 +34,7 @@ pub(crate) const CHUNK_HEADER: u64 = 8;
 const STEP: u64 = 1 << 20;
 /// No zeros follow a write of so many bytes. Further such writes would use them up at once, and the disk
 /// would write everything twice.
-const LONG_WRITE: usize = 128 << 10;
+pub(crate) const LONG_WRITE: usize = 32 << 10;
 
 /// How far a file that is to have about `size` bytes is zeroed ahead.
 pub(crate) fn step(size: u64) -> u64 {

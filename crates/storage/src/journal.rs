@@ -7,6 +7,11 @@
 //! blocks and which certificates there are (first id, id after the last; 0 for none) and lists
 //! operations.
 //!
+//! A large note that repeats bytes of live notes is stored as [pieces](crate::sharing) of them: a proposal repeats
+//! waiting trxs, and a block its proposal. Recovery applies the operations in order, so it has these notes at that
+//! point, even if a later operation removes them. An own trx is always stored whole, so that a repair finds it in a
+//! good frame whatever has happened to other frames.
+//!
 //! # Recovery
 //! Frame `s + 1` is written only after frame `s` was synced. So if no good frame of a higher number
 //! follows a bad one, the bad one is the torn end of an append that never finished, and recovery
@@ -15,7 +20,7 @@
 //! such as the trx of a stranger, can look like a frame.
 //!
 //! # Compaction
-//! When the segment is both longer than [`crate::store::Options::journal_size`] and twice the
+//! When the segment is longer than [`crate::store::Options::journal_size`] and [several times](NoteLog::is_bloated) the
 //! live set, the live set is written to `journal_<n+1>.tmp`, synced, renamed, and only then the old
 //! segment is removed. The segment with the highest number counts.
 
@@ -25,11 +30,12 @@ use std::sync::Arc;
 use quorate_consensus::core::Topic;
 use quorate_ledger::mutants::{Mutant, mutated};
 
-use crate::chunk::{Span, read_all, step};
+use crate::chunk::{LONG_WRITE, Span, read_all, step};
 use crate::disk::{Disk, DiskError};
 use crate::error::{Corruption, StoreError};
 use crate::frame::{Framing, Salt};
-use crate::limits::{MAX_JOURNAL_FILE, MAX_NUMBER};
+use crate::limits::{MAX_JOURNAL_FILE, MAX_NUMBER, SHARED_NOTES};
+use crate::sharing::{self, LEAST_SOURCE, Sources};
 use crate::snapshot::KEEP;
 use crate::witness;
 
@@ -40,6 +46,12 @@ const FRAMING: Framing =
     Framing { least_payload: 32, alignment: 1, unchecked: Some(Mutant::TornTailTrusted) };
 /// A segment is zeroed ahead by at most so many bytes, because a proposal overwrites them at once.
 const ZEROED: u64 = 128 << 10;
+/// After a [`LONG_WRITE`] the segment is zeroed only to a multiple of so many bytes, for the votes that follow.
+const ZEROED_WHEN_BUSY: u64 = 8 << 10;
+/// Compaction waits until the segment is so many times the live set, which it writes again.
+const BLOAT: u64 = 16;
+/// Beyond so many times its size, a segment is compacted when it is twice the live set. Recovery reads all of it.
+const STRETCH: u64 = 4;
 /// A frame of a compacted segment is cut after about this many bytes.
 const COMPACT_FRAME: usize = 1 << 20;
 
@@ -76,8 +88,18 @@ pub(crate) enum Op {
     },
 }
 
+/// The name of a note as a source of pieces.
+fn source_name(topic: Topic, key: &[u8]) -> Vec<u8> {
+    [&[topic as u8][..], key].concat()
+}
+
+fn topic_of(byte: u8) -> Option<Topic> {
+    [Topic::Vote, Topic::Pool, Topic::Change, Topic::Group].into_iter().find(|t| *t as u8 == byte)
+}
+
 impl Op {
-    fn encode(&self, out: &mut Vec<u8>) {
+    /// Appends the operation. `sources` has only notes that are live before it, and follows it.
+    fn encode(&self, out: &mut Vec<u8>, sources: &mut Sources) {
         fn text(out: &mut Vec<u8>, bytes: &[u8]) {
             let len = u32::try_from(bytes.len()).expect("a note is far below 4 GiB");
             out.extend_from_slice(&len.to_le_bytes());
@@ -85,13 +107,28 @@ impl Op {
         }
         match self {
             Self::Note { topic, key, bytes } => {
-                out.extend_from_slice(&[1, *topic as u8]);
+                let is_large = bytes.len() >= LEAST_SOURCE;
+                let pieces = (is_large && *topic != Topic::Pool).then(|| sources.divide(&[bytes]));
+                let pieces = pieces.filter(|pieces| pieces.shared() > 0);
+                out.extend_from_slice(&[if pieces.is_some() { 6 } else { 1 }, *topic as u8]);
                 text(out, key);
-                text(out, bytes);
+                if let Some(pieces) = pieces {
+                    let start = out.len() + 4;
+                    out.resize(start, 0);
+                    pieces.encode(out);
+                    let len = u32::try_from(out.len() - start).expect("a note is far below 4 GiB");
+                    out[start - 4..start].copy_from_slice(&len.to_le_bytes());
+                } else {
+                    text(out, bytes);
+                }
+                if is_large || !sources.is_empty() {
+                    sources.set(&source_name(*topic, key), bytes);
+                }
             }
             Self::Forget { topic, prefix } => {
                 out.extend_from_slice(&[2, *topic as u8]);
                 text(out, prefix);
+                sources.remove_all(&source_name(*topic, prefix));
             }
             Self::SecretSet { name, version } => {
                 out.push(3);
@@ -109,16 +146,14 @@ impl Op {
         }
     }
 
-    fn decode(input: &mut &[u8]) -> Option<Self> {
+    /// Reads the operation that follows `live`. `salvage`: a note whose pieces are lost counts as removed.
+    fn decode(input: &mut &[u8], live: &Live, salvage: bool) -> Option<Self> {
         fn text<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
             let len = u32::from_le_bytes(*input.split_off(..4)?.first_chunk()?);
             input.split_off(..len as usize)
         }
         fn topic(input: &mut &[u8]) -> Option<Topic> {
-            let topic = *input.split_off_first()?;
-            [Topic::Vote, Topic::Pool, Topic::Change, Topic::Group]
-                .into_iter()
-                .find(|t| *t as u8 == topic)
+            topic_of(*input.split_off_first()?)
         }
         fn name(input: &mut &[u8]) -> Option<String> {
             String::from_utf8(text(input)?.to_vec()).ok()
@@ -136,6 +171,13 @@ impl Op {
             },
             4 => Self::SecretDrop { name: name(input)? },
             5 => Self::Snapshot { id: u64::from_le_bytes(*input.split_off(..8)?.first_chunk()?) },
+            6 => Self::Note {
+                topic: topic(input)?,
+                key: text(input)?.to_vec(),
+                bytes: sharing::decode(text(input)?, |name| live.source(name))
+                    .or_else(|| salvage.then(Vec::new))?
+                    .into(),
+            },
             _ => return None,
         })
     }
@@ -170,6 +212,24 @@ impl Live {
 
     fn size(key: &[u8], note: &Note) -> u64 {
         (key.len() + note.bytes.len() + 10) as u64
+    }
+
+    /// The note with this [`source_name`].
+    fn source(&self, name: &[u8]) -> Option<Arc<[u8]>> {
+        let (topic, key) = name.split_first()?;
+        self.notes.get(&(topic_of(*topic)?, key.to_vec())).map(|note| Arc::clone(&note.bytes))
+    }
+
+    /// Applies the payload of a frame. `None` if it cannot be read to its end.
+    fn replay(&mut self, mut payload: &[u8], salvage: bool) -> Option<()> {
+        let blocks = Span::decode(*payload.split_off(..16)?.first_chunk()?);
+        let certificates = Span::decode(*payload.split_off(..16)?.first_chunk()?);
+        self.heads = Heads { blocks, certificates };
+        while !payload.is_empty() {
+            let op = Op::decode(&mut payload, self, salvage)?;
+            self.apply(op);
+        }
+        Some(())
     }
 
     fn remove(&mut self, key: &(Topic, Vec<u8>)) {
@@ -242,27 +302,24 @@ impl Live {
     }
 }
 
-fn encode_frame(salt: &Salt, sequence: u64, heads: Heads, ops: &[Op]) -> Vec<u8> {
+fn encode_frame(
+    salt: &Salt,
+    sequence: u64,
+    heads: Heads,
+    ops: &[Op],
+    sources: &mut Sources,
+) -> Vec<u8> {
     let notes = ops.iter().map(|op| if let Op::Note { bytes, .. } = op { bytes.len() } else { 0 });
-    let mut frame = Vec::with_capacity(notes.sum::<usize>() + 64 * (ops.len() + 1));
+    let mut frame =
+        Vec::with_capacity(notes.sum::<usize>() + 64 * (ops.len() + 1) + ZEROED_WHEN_BUSY as usize);
     FRAMING.encode(&mut frame, salt, sequence, |frame| {
         frame.extend_from_slice(&heads.blocks.encode());
         frame.extend_from_slice(&heads.certificates.encode());
         for op in ops {
-            op.encode(frame);
+            op.encode(frame, sources);
         }
     });
     frame
-}
-
-fn decode_payload(mut payload: &[u8]) -> Option<(Heads, Vec<Op>)> {
-    let blocks = Span::decode(*payload.split_off(..16)?.first_chunk()?);
-    let certificates = Span::decode(*payload.split_off(..16)?.first_chunk()?);
-    let mut ops = Vec::new();
-    while !payload.is_empty() {
-        ops.push(Op::decode(&mut payload)?);
-    }
-    Some((Heads { blocks, certificates }, ops))
 }
 
 fn encode_header(number: u64, first: u64, salt: &Salt) -> Vec<u8> {
@@ -348,12 +405,10 @@ pub(crate) fn read_segment(
             }
             continue;
         };
-        let Some((heads, ops)) = decode_payload(payload) else {
+        if segment.live.replay(payload, salvage).is_none() {
             let what = "a frame of another version, or of a program gone wrong";
             return Err(Corruption::new(&file, at as u64, None, what).into());
-        };
-        segment.live.heads = heads;
-        ops.into_iter().for_each(|op| segment.live.apply(op));
+        }
         segment.next = sequence + 1;
         segment.frames += 1;
         segment.end = next as u64;
@@ -372,6 +427,8 @@ pub(crate) struct NoteLog {
     allocated: u64,
     next: u64,
     live: Live,
+    /// Large notes of `live` that this process has written.
+    sources: Sources,
     /// An append has failed, and a part of it may follow the end.
     suspect: bool,
     /// Compaction has failed. Its new segment may exist, and must be removed before the next
@@ -415,7 +472,7 @@ impl NoteLog {
         }
         disk.write(&temp, 0, &encode_header(number, first, &salt))?;
         let (mut end, mut next) = (SEGMENT_HEADER, first);
-        let mut ops = live.ops().peekable();
+        let (mut ops, mut sources) = (live.ops().peekable(), Sources::new(SHARED_NOTES));
         loop {
             let (mut batch, mut size) = (Vec::new(), 0);
             while let Some(op) = ops.next_if(|_| size < COMPACT_FRAME) {
@@ -425,7 +482,7 @@ impl NoteLog {
                 size += 64;
                 batch.push(op);
             }
-            let frame = encode_frame(&salt, next, live.heads, &batch);
+            let frame = encode_frame(&salt, next, live.heads, &batch, &mut sources);
             disk.write(&temp, end, &frame)?;
             end += frame.len() as u64;
             next += 1;
@@ -445,6 +502,7 @@ impl NoteLog {
             allocated: end,
             next,
             live,
+            sources,
             suspect: false,
             stray: false,
             old: Vec::new(),
@@ -473,6 +531,7 @@ impl NoteLog {
             allocated: segment.len,
             next: segment.next,
             live: segment.live,
+            sources: Sources::new(SHARED_NOTES),
             suspect: segment.torn,
             stray: false,
             old: numbers,
@@ -515,11 +574,14 @@ impl NoteLog {
         ops: Vec<Op>,
     ) -> Result<(), StoreError> {
         let file = segment_name(self.number);
-        let mut frame = encode_frame(&self.salt, self.next, heads, &ops);
+        // The sources run ahead of `live` until the frame is durable. A failed append so leaves none.
+        let mut sources = std::mem::replace(&mut self.sources, Sources::new(SHARED_NOTES));
+        let mut frame = encode_frame(&self.salt, self.next, heads, &ops, &mut sources);
         let end = self.end + frame.len() as u64;
         let mut allocated = self.allocated;
         if end > allocated {
-            allocated = end.next_multiple_of(self.step);
+            let most = if frame.len() < LONG_WRITE { ZEROED } else { ZEROED_WHEN_BUSY };
+            allocated = end.next_multiple_of(self.step.min(most));
             frame.resize(usize::try_from(allocated - self.end).expect("a few steps"), 0);
         }
         self.suspect = true;
@@ -528,7 +590,7 @@ impl NoteLog {
             disk.sync(&file)?;
         }
         self.suspect = false;
-        (self.end, self.allocated) = (end, allocated);
+        (self.end, self.allocated, self.sources) = (end, allocated, sources);
         self.next += 1;
         self.live.heads = heads;
         ops.into_iter().for_each(|op| self.live.apply(op));
@@ -539,7 +601,8 @@ impl NoteLog {
     /// Whether the segment is due for compaction.
     pub fn is_bloated(&self, size: u64) -> bool {
         let live = self.live.bytes + SEGMENT_HEADER;
-        self.end > size && self.end > 2 * live && self.end >= self.compact_from
+        let factor = if self.end > size.saturating_mul(STRETCH) { 2 } else { BLOAT };
+        self.end > size && self.end > factor * live && self.end >= self.compact_from
     }
 
     /// Goes over to a new segment that holds the live set only.

@@ -6,9 +6,11 @@
 //! | `chunk`, `entry` | blocks and certificates: append-only chunk files in the container of CCF |
 //! | `index` | where each trx stands |
 //! | [`posts`] | who posted in which blocks, for searches beside the store |
+//! | [`blocks`] | reads blocks beside the store |
 //! | [`keys`] | which entries have written each key, for its history |
 //! | `journal` | notes, and the commit point of every append |
 //! | `frame` | the frames of this journal and of that of a `cft` node |
+//! | [`sharing`] | finds bytes that the disk has already, so that journal and recordings name them |
 //! | `witness` | how far the journal was durable |
 //! | [`vault`] | sealed secrets, one file each, erasable |
 //! | `tiles` | the hashes of all blocks, also of pruned ones, with the tree over them |
@@ -19,6 +21,7 @@
 //! | [`check`] | finds damage without changing anything, and repairs it |
 
 pub mod background;
+pub mod blocks;
 pub mod cft;
 pub mod check;
 mod chunk;
@@ -32,6 +35,7 @@ pub mod keys;
 mod limits;
 pub mod posts;
 pub mod private_file;
+pub mod sharing;
 mod slots;
 mod snapshot;
 pub mod store;

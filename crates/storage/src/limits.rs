@@ -21,6 +21,10 @@ pub const MAX_CHUNK_FILE: u64 = 1 << 30;
 /// Longest file of a journal, in bytes. A journal begins a new file long before.
 pub const MAX_JOURNAL_FILE: u64 = 4 << 30;
 
+/// Within so many bytes of its latest notes a journal finds nearly all that a new note repeats. That is several full
+/// blocks, and takes 100 KB of memory.
+pub const SHARED_NOTES: usize = 4 << 20;
+
 /// Longest direct write. The data are copied once for it, to be aligned.
 pub const MAX_DIRECT_WRITE: usize = 1 << 20;
 

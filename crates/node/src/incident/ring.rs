@@ -3,6 +3,7 @@
 //! A group's thread puts entries into the queue, and [encodes](super::batch) the small ones while it holds the queue's
 //! lock. If the queue is full or a write fails, the group's recording gets a gap, and the group goes on.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, mpsc};
@@ -13,15 +14,17 @@ use parking_lot::{Condvar, Mutex};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::parallel::Title;
-use quorate_replica::incident::{Entry, Kind, SegmentLimits, Sink};
+use quorate_replica::incident::{Entry, Filed, Kind, SegmentLimits, Sink};
 use quorate_replica::limits::TURNS_PER_MEMORY;
+use quorate_storage::sharing::LEAST_SOURCE;
 use serde_json::{Value, json};
 
 use super::Subject;
 use super::batch::Batch;
+use super::ledger::Held;
 use super::segments::Segments;
 use crate::config::{IncidentConfig, NodeConfig};
-use crate::limits::{MAX_RING_BACKLOG, MAX_RING_SPARE, SMALLEST_RING};
+use crate::limits::{MAX_RING_BACKLOG, MAX_RING_HELD, MAX_RING_SPARE, SMALLEST_RING};
 
 /// How long the thread collects entries before it writes them. A node that is killed loses these.
 const GATHER: Duration = Duration::from_millis(50);
@@ -55,6 +58,9 @@ impl Lane {
         }
     }
 }
+
+/// For each busy group: what waits for its ledger, with the lane of the segment that it belongs to.
+type Holdings = BTreeMap<Subject, (Arc<Lane>, Held)>;
 
 #[derive(Default)]
 struct Queue {
@@ -146,7 +152,7 @@ impl Ring {
         self.shared.groups.fetch_add(1, Relaxed);
         let (lost, warned) = (AtomicBool::new(false), AtomicBool::new(false));
         let lane = Arc::new(Lane { subject, key: key.clone(), lost, warned });
-        Some(Box::new(GroupSink { shared: Arc::clone(&self.shared), lane }))
+        Some(Box::new(GroupSink { shared: Arc::clone(&self.shared), lane, filed: None }))
     }
 
     /// Blocks until the files have all turns so far, or for some seconds if the disk is that slow.
@@ -202,19 +208,21 @@ impl Shared {
     }
 
     fn run(&self, mut segments: Segments) {
+        let mut holdings = Holdings::new();
         loop {
             let mut queue = self.queue.lock();
             if queue.batches.is_empty() && !queue.is_urgent() {
-                self.wake.wait_for(&mut queue, IDLE);
+                self.wake.wait_for(&mut queue, if holdings.is_empty() { IDLE } else { GATHER });
             }
             if !queue.batches.is_empty() && !queue.is_urgent() {
                 self.wake.wait_for(&mut queue, GATHER);
             }
-            let (batches, waiting) =
+            let is_urgent = queue.is_urgent();
+            let (mut batches, waiting) =
                 (std::mem::take(&mut queue.batches), std::mem::take(&mut queue.waiting));
             let (taken, closed) = (queue.backlog, queue.closed);
             drop(queue);
-            self.write(&mut segments, &batches);
+            self.write(&mut segments, &mut holdings, &mut batches, is_urgent);
             let buffers = batches.into_iter().map(|(_, batch)| batch.into_buffer()).collect();
             let mut queue = self.queue.lock();
             queue.give_back(buffers);
@@ -232,16 +240,47 @@ impl Shared {
         }
     }
 
-    fn write(&self, segments: &mut Segments, batches: &[(Arc<Lane>, Batch)]) {
-        let limit = self.measure(segments);
-        for (lane, batch) in batches {
-            if let Err(error) = segments.append((&lane.subject, &lane.key), batch, limit)
+    /// Writes the batches, and the causes that need not wait any longer. `is_urgent`: none may wait.
+    fn write(
+        &self,
+        segments: &mut Segments,
+        holdings: &mut Holdings,
+        batches: &mut [(Arc<Lane>, Batch)],
+        is_urgent: bool,
+    ) {
+        let (limit, now) = (self.measure(segments), Instant::now());
+        let mut append = |lane: &Lane, batch: &Batch| {
+            if batch.size() > 0
+                && let Err(error) = segments.append((&lane.subject, &lane.key), batch, limit)
                 && !lane.lost.swap(true, Relaxed)
             {
                 lane.warn(&error);
             }
+        };
+        let release = |held: &mut Held, all| {
+            let mut late = Batch::default();
+            held.release(now, all, &mut late);
+            late
+        };
+        for (lane, batch) in batches {
+            if batch.starts()
+                && let Some((earlier, mut held)) = holdings.remove(&lane.subject)
+            {
+                append(&earlier, &release(&mut held, true));
+            }
+            append(lane, batch);
+            let late = batch.take_late();
+            if !(late.0.is_empty() && late.1.is_empty()) {
+                let entry = holdings.entry(lane.subject.clone());
+                entry.or_insert_with(|| (Arc::clone(lane), Held::default())).1.extend(now, late);
+            }
         }
-        segments.expire(Instant::now(), Duration::from_millis(self.config.keep_ms));
+        let is_full = holdings.values().map(|(_, held)| held.bytes()).sum::<u64>() > MAX_RING_HELD;
+        holdings.retain(|_, (lane, held)| {
+            append(lane, &release(held, is_urgent || is_full));
+            held.bytes() > 0 && !is_full
+        });
+        segments.expire(now, Duration::from_millis(self.config.keep_ms));
         // The few bytes that are left then tell how the disk has become full.
         segments.trim(if limit == 0 { self.config.max_size } else { limit });
     }
@@ -251,6 +290,8 @@ impl Shared {
 struct GroupSink {
     shared: Arc<Shared>,
     lane: Arc<Lane>,
+    /// What the next entries' turn has filed. `None` until the group has filed something that entries can name.
+    filed: Option<Vec<Filed>>,
 }
 
 impl Sink for GroupSink {
@@ -282,7 +323,16 @@ impl Sink for GroupSink {
         about.to_string()
     }
 
+    fn filed(&mut self, mut filed: Vec<Filed>) {
+        // A chain's blocks are not in its group's ledger files.
+        filed.retain(|(_, bytes)| bytes.len() >= LEAST_SOURCE && self.lane.subject.chain.is_none());
+        if !filed.is_empty() {
+            self.filed = Some(filed);
+        }
+    }
+
     fn append(&mut self, entries: Vec<Entry>) -> bool {
+        let filed = self.filed.as_mut().map(std::mem::take);
         let starts = entries.first().is_some_and(|entry| entry.kind == Kind::Start);
         if self.lane.lost.load(Relaxed) {
             if !starts {
@@ -299,9 +349,11 @@ impl Sink for GroupSink {
             self.lane.warn(&"the disk is too slow");
             return false;
         }
-        queue.backlog[usize::from(starts)] += entries.iter().map(Entry::size).sum::<u64>();
+        let blocks = filed.iter().flatten().map(|(_, bytes)| bytes.len() as u64);
+        queue.backlog[usize::from(starts)] +=
+            entries.iter().map(Entry::size).chain(blocks).sum::<u64>();
         let first = queue.batches.is_empty();
-        queue.batch(&self.lane, starts).extend(entries);
+        queue.batch(&self.lane, starts).extend(entries, filed);
         drop(queue);
         if first {
             self.shared.wake.notify_one();

@@ -54,7 +54,10 @@ pub(super) fn read(path: &Path, key: &SymmetricKey) -> io::Result<Unsealing<BufR
 
 struct Segment {
     path: PathBuf,
+    /// Its size in the ring's limit: the file, and `named`. So the limit also bounds an incident file.
     bytes: u64,
+    /// The bytes of the ledger that it names, if this run has written it.
+    named: u64,
     /// When the node has last written to it, or has found it at its start.
     touched: Instant,
 }
@@ -90,7 +93,7 @@ impl Group {
 pub(super) struct Segments {
     dir: PathBuf,
     groups: BTreeMap<Subject, Group>,
-    /// The size of all files.
+    /// The sum of [`Segment::bytes`].
     bytes: u64,
     piece: Vec<u8>,
 }
@@ -103,7 +106,12 @@ impl Segments {
             let group = groups.entry(id.clone()).or_default();
             for (number, path) in files_of(data_dir, &id) {
                 let bytes = fs::metadata(&path).map_or(0, |file| file.len());
-                group.segments.push_back(Segment { path, bytes, touched: Instant::now() });
+                group.segments.push_back(Segment {
+                    path,
+                    bytes,
+                    named: 0,
+                    touched: Instant::now(),
+                });
                 group.next_number = number.saturating_add(1);
             }
         }
@@ -111,8 +119,10 @@ impl Segments {
         Self { dir: data_dir.join(DIR), groups, bytes, piece: Vec::new() }
     }
 
-    pub const fn bytes(&self) -> u64 {
-        self.bytes
+    /// The size of all files.
+    pub fn bytes(&self) -> u64 {
+        let segments = self.groups.values().flat_map(|group| &group.segments);
+        self.bytes - segments.map(|segment| segment.named).sum::<u64>()
     }
 
     /// Removes segments until all have at most `limit` bytes. The group with the most bytes loses its oldest one,
@@ -162,7 +172,7 @@ impl Segments {
         let no_room = || Err(io::Error::other("the ring has no room"));
         let group = self.groups.entry(id.clone()).or_default();
         group.seal.take_if(|_| starts);
-        let left = limit.checked_sub(batch.size());
+        let left = limit.checked_sub(batch.size() + batch.named());
         let Some(left) = left.filter(|_| starts || group.seal.is_some()) else {
             group.seal = None;
             return no_room();
@@ -176,7 +186,7 @@ impl Segments {
             DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
             let path = dir.join(group.next_number.to_string());
             group.next_number = group.next_number.saturating_add(1);
-            group.segments.push_back(Segment { path, bytes: 0, touched: Instant::now() });
+            group.segments.push_back(Segment { path, bytes: 0, named: 0, touched: Instant::now() });
         }
         let (seal, Some(segment)) = (group.seal.take(), group.segments.back_mut()) else {
             return no_room();
@@ -193,7 +203,9 @@ impl Segments {
             out.flush().map(|()| seal)
         };
         let written = write();
-        let bytes = file.metadata().map_or(segment.bytes, |file| file.len());
+        let length = file.metadata().map_or(segment.bytes - segment.named, |file| file.len());
+        segment.named += batch.named();
+        let bytes = length + segment.named;
         self.bytes = self.bytes - segment.bytes + bytes;
         (segment.bytes, segment.touched) = (bytes, Instant::now());
         group.seal = Some(written?);

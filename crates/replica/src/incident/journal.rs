@@ -145,7 +145,13 @@ impl<J: Durable<Error: Display>> Durable for Appends<'_, J> {
             }
         });
         let append = || self.0.append(records).map_err(|error| error.to_string());
-        answer_unless(&Question::Append, append, Result::is_ok)
+        answer_unless(&Question::Append, append, Result::is_ok)?;
+        for record in records {
+            if let Record::Block { id, bytes, .. } = record {
+                super::filed(id.0, bytes);
+            }
+        }
+        Ok(())
     }
 }
 

@@ -11,7 +11,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 
 use super::outline::{Outline, Start, Tally};
-use super::tape::Tape;
+use super::tape::{Filed, Tape};
 use super::{Entry, Kind, Position};
 use crate::limits::{RECORDING_PAUSE_MS, TURNS_PER_MEMORY};
 
@@ -40,6 +40,10 @@ pub trait Sink: Send {
     /// Appends entries. Returns `false` if these or earlier ones of their segment are lost. Then the next entry
     /// begins a segment.
     fn append(&mut self, entries: Vec<Entry>) -> bool;
+
+    /// Takes what the turn of the next entries has added to the ledger files. A sink may name these bytes in place of
+    /// a copy.
+    fn filed(&mut self, _filed: Vec<Filed>) {}
 }
 
 /// A driver whose turns a [`Recorder`] can record. Each call that changes its memory is a turn.
@@ -160,15 +164,15 @@ pub(super) fn message_of(panic: &(dyn Any + Send)) -> String {
     text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("no message").to_owned()
 }
 
-/// Takes a turn with a tape. Returns its output or its panic, its outline, and the answers that it has got. Recorder
-/// and replay both use this.
+/// Takes a turn with a tape. Returns its output or its panic, its outline, the answers that it has got, and what it
+/// has filed. Recorder and replay both use this.
 pub(super) fn observe<D: Observed>(
     driver: &mut D,
     env: &mut Env,
     inputs: D::Inputs,
     (number, tape): (u64, Tape),
     turn: impl FnOnce(&mut D, &mut Env, D::Inputs) -> D::Output,
-) -> (std::thread::Result<D::Output>, Outline, Saver) {
+) -> (std::thread::Result<D::Output>, Outline, Saver, Vec<Filed>) {
     let received = D::received(&inputs);
     let (outcome, tape) =
         tape.during(|| catch_unwind(AssertUnwindSafe(|| turn(driver, env, inputs))));
@@ -190,7 +194,7 @@ pub(super) fn observe<D: Observed>(
         Ok(output) => D::released(output, &mut outline),
         Err(panic) => outline.panic = Some(message_of(&**panic)),
     }
-    (outcome, outline, tape.answers)
+    (outcome, outline, tape.answers, tape.filed)
 }
 
 /// Takes a turn. If the driver has a recorder, that gets the turn, also one that panics.
@@ -216,7 +220,7 @@ pub(crate) fn recorded<D: Observed>(
                 image
             });
             let position = env.rng.get_word_pos();
-            let (outcome, outline, answers) =
+            let (outcome, outline, answers, filed) =
                 observe(driver, env, inputs, (recorder.turns, Tape::default()), turn);
             let mut entries = Vec::with_capacity(2);
             if let Some(mut image) = causes {
@@ -232,6 +236,9 @@ pub(crate) fn recorded<D: Observed>(
             }
             entries.push(Entry { kind: Kind::Outline, image: Saver::of(&outline) });
             segment.room = segment.room.saturating_sub(entries.iter().map(Entry::size).sum());
+            if segment.has_memory {
+                recorder.sink.filed(filed);
+            }
             recorder.append(env.now, entries);
             outcome
         }

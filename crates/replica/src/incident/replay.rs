@@ -20,6 +20,9 @@ use crate::cft::CftDriver;
 use crate::cft::keys::Keys;
 use crate::parallel::ChainDriver;
 
+/// Why a turn with empty causes is not run, and neither is the rest of its segment.
+const LOST_CAUSES: &str = "the node had not written the inputs of a turn yet, or its ledger no longer had their transactions";
+
 /// What a replay tells its caller as it goes on.
 #[derive(Debug)]
 pub enum Event<'a> {
@@ -183,12 +186,14 @@ pub fn replay<C: Recordable + 'static, K: Keys + 'static>(
                 }
                 member = load::<C, K>(position.as_ref().ok_or(RecordingError::Damaged)?, &image);
             }
+            (Kind::Late, _) => return Err(RecordingError::Damaged),
             (Kind::Causes, image) => causes = Some(image),
             (Kind::Outline, image) => {
                 let recorded: Outline = Loader::whole(&image)?;
                 let before =
                     position.replace(recorded.position.clone()).ok_or(RecordingError::Damaged)?;
                 let replayed = match (&mut member, causes.take()) {
+                    (Ok(_), Some(causes)) if causes.is_empty() => Err(LOST_CAUSES.to_owned()),
                     (Ok(member), Some(causes)) => guarded(|| {
                         let replayed = member.repeat(&causes, &recorded);
                         replayed.map_err(|error| {

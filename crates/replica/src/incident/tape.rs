@@ -5,6 +5,7 @@
 //! the keys, the log and the author that ask are deep inside a member, and other threads use some of them, too.
 
 use std::cell::RefCell;
+use std::sync::Arc;
 
 use quorate_consensus::core::TileId;
 use quorate_consensus::image::{Image, Loader, Saver};
@@ -48,6 +49,9 @@ pub enum Question {
     Standing(u64, usize),
 }
 
+/// Bytes that a member's ledger files keep, with the id by which they can be read there.
+pub type Filed = (u64, Arc<[u8]>);
+
 /// The questions of one turn, and what it has given to disk and network on the way.
 #[derive(Default)]
 pub(crate) struct Tape {
@@ -63,6 +67,8 @@ pub(crate) struct Tape {
     pub(crate) stored: Vec<Tally>,
     /// The packets that have left before the write.
     pub(crate) sent: Vec<Tally>,
+    /// What the turn has added to the ledger files.
+    pub(super) filed: Vec<Filed>,
 }
 
 thread_local! {
@@ -129,4 +135,9 @@ pub(crate) fn answer_unless<T: Image>(
 /// Calls `note` with the tape, if this turn has one.
 pub(crate) fn with_tape(note: impl FnOnce(&mut Tape)) {
     TAPE.with_borrow_mut(|tape| tape.as_mut().map(note));
+}
+
+/// Tells the sink of a recorded turn that the ledger files now have these bytes, so that it need not copy them.
+pub(crate) fn filed(id: u64, bytes: &Arc<[u8]>) {
+    with_tape(|tape| tape.filed.push((id, Arc::clone(bytes))));
 }

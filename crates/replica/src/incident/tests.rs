@@ -56,7 +56,7 @@ impl TestSink {
 
     pub(crate) fn file(&self, form: Form) -> Vec<u8> {
         let (bytes, mut file) = (self.bytes.lock().expect("not poisoned"), Vec::new());
-        copy_segment(&mut bytes.as_slice(), form, &mut file).expect("written");
+        copy_segment(&mut bytes.as_slice(), form, &mut |_| None, &mut file).expect("written");
         Entry::end().write(&mut file).expect("written");
         file
     }
@@ -94,6 +94,24 @@ fn edited(mut file: &[u8], mut edit: impl FnMut(Kind, &mut Vec<u8>)) -> Vec<u8> 
         write_entry(kind, &[&image], &mut out).expect("written");
     }
     out
+}
+
+#[test]
+fn a_turn_whose_causes_are_lost_is_shown_and_the_next_segment_runs() {
+    let (_, sink) = alone(1);
+    let mut is_first = true;
+    let file = edited(&sink.file(Form::Secrets), |kind, image| {
+        if kind == Kind::Causes && std::mem::take(&mut is_first) {
+            image.clear();
+        }
+    });
+    let (whole, result) = (identical(&sink), replayed(&file, None).expect("readable"));
+    assert!(
+        result.not_run.keys().all(|why| why.contains("its ledger no longer had")),
+        "{result:?}"
+    );
+    assert!(0 < result.run && result.run < whole.run, "{result:?}");
+    assert_eq!((result.turns, result.state), (whole.turns, whole.state));
 }
 
 #[test]

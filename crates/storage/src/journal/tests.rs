@@ -3,7 +3,7 @@ use std::sync::Arc;
 use quorate_consensus::core::Topic;
 use rand_core::Rng;
 
-use super::{Heads, Live, NoteLog, Op, encode_frame, read_segment};
+use super::{Heads, Live, NoteLog, Op, SHARED_NOTES, Sources, read_segment};
 use crate::chunk::Span;
 use crate::disk::Disk;
 use crate::error::StoreError;
@@ -11,6 +11,10 @@ use crate::testing::{MemDisk, rng};
 
 fn set(topic: Topic, key: &[u8], value: &[u8]) -> Op {
     Op::Note { topic, key: key.to_vec(), bytes: value.into() }
+}
+
+fn encode_frame(salt: &[u8; 16], sequence: u64, heads: Heads, ops: &[Op]) -> Vec<u8> {
+    super::encode_frame(salt, sequence, heads, ops, &mut Sources::new(SHARED_NOTES))
 }
 
 fn keys(live: &Live) -> Vec<Vec<u8>> {
@@ -71,11 +75,13 @@ fn operations_survive_encoding() {
     let frame = encode_frame(&[3; 16], 5, HEADS, &ops);
     let (sequence, payload, end) = super::FRAMING.parse(&[3; 16], &frame, 0).expect("good");
     assert_eq!((sequence, end), (5, frame.len()));
-    assert_eq!(super::decode_payload(payload), Some((HEADS, ops)));
+    let (mut rest, live) = (&payload[32..], Live::default());
+    let decoded: Vec<_> = std::iter::from_fn(|| Op::decode(&mut rest, &live, false)).collect();
+    assert_eq!(decoded, ops);
     assert_eq!(super::FRAMING.parse(&[4; 16], &frame, 0), None, "another segment's salt");
     for cut in 0..payload.len() {
         // No panic, whatever is cut off.
-        let _ = super::decode_payload(&payload[..cut]);
+        let _ = Live::default().replay(&payload[..cut], false);
     }
 }
 
@@ -142,4 +148,76 @@ fn compaction_keeps_order_heads_and_all_that_lives() {
     assert_eq!((notes, log.live().secrets.clone(), log.live().snapshots.clone()), before);
     assert_eq!(log.live().heads, HEADS);
     assert!(!disk.exists("journal_1").expect("asks"));
+}
+
+fn random(seed: u64) -> Vec<u8> {
+    let mut bytes = vec![0; 20_000];
+    rng(seed).fill_bytes(&mut bytes);
+    bytes
+}
+
+#[test]
+fn bytes_of_live_notes_are_written_once_and_outlive_these_notes() {
+    let mut disk = MemDisk::default();
+    let mut log = NoteLog::create(&mut disk, 1, [9; 16], 1, Live::default()).expect("creates");
+    let (own, other) = (random(1), random(2));
+    let proposal = [&b"time"[..], &other[..], b"length", &own].concat();
+    let block = [&b"header"[..], &own[5..], &other[5..]].concat();
+    log.append(&mut disk, HEADS, vec![set(Topic::Pool, b"own", &own)]).expect("appends");
+    let ops = vec![set(Topic::Vote, b"write", &proposal), set(Topic::Group, b"pending", &block)];
+    log.append(&mut disk, HEADS, ops).expect("appends");
+    log.append(&mut disk, HEADS, vec![set(Topic::Pool, b"own", b"")]).expect("appends");
+    for compacted in [false, true] {
+        assert!(log.bytes() < 41_000, "{} bytes", log.bytes());
+        let found = NoteLog::recover(&mut disk).expect("good").expect("there").live().notes();
+        assert!(found.iter().map(|note| &note.2[..]).eq([&proposal[..], &block]), "{compacted}");
+        log.compact(&mut disk, [8; 16]).expect("compacts");
+    }
+}
+
+#[test]
+fn notes_that_repeat_each_other_recover_after_any_operations_and_failures() {
+    for seed in 0..20 {
+        let (mut disk, mut rng) = (MemDisk::default(), rng(seed));
+        let mut log = NoteLog::create(&mut disk, 1, [9; 16], 1, Live::default()).expect("creates");
+        let (text, mut pick) = (random(seed), |below: usize| rng.next_u32() as usize % below);
+        for round in 0..40 {
+            let op = |_| {
+                let (topic, key) = ([Topic::Vote, Topic::Pool][pick(2)], [pick(3) as u8]);
+                match pick(6) {
+                    0 => Op::Forget { topic, prefix: key[..pick(2)].to_vec() },
+                    1 => set(topic, &key, b""),
+                    _ => set(topic, &key, &text[pick(10_000)..][..pick(10_000)]),
+                }
+            };
+            let ops: Vec<Op> = (0..3).map(op).collect();
+            match pick(8) {
+                0 => log.compact(&mut disk, [round; 16]).expect("compacts"),
+                1 => {
+                    let mut full = MemDisk::default();
+                    full.full_for("");
+                    log.append(&mut full, HEADS, ops).expect_err("the disk is full");
+                    log.scrub(&mut disk).expect("scrubs");
+                }
+                _ => log.append(&mut disk, HEADS, ops).expect("appends"),
+            }
+            let found = NoteLog::recover(&mut disk).expect("good").expect("there");
+            assert!(found.live().notes() == log.live().notes(), "seed {seed}, round {round}");
+        }
+    }
+}
+
+#[test]
+fn a_repair_keeps_own_trxs_and_no_note_whose_pieces_are_lost() {
+    let mut disk = MemDisk::default();
+    let mut log = NoteLog::create(&mut disk, 1, [9; 16], 1, Live::default()).expect("creates");
+    for (topic, seed) in [(Topic::Vote, 1), (Topic::Vote, 2), (Topic::Group, 2), (Topic::Pool, 2)] {
+        log.append(&mut disk, HEADS, vec![set(topic, b"key", &random(seed))]).expect("appends");
+    }
+    // In the second note, so that its key has the bytes of the first.
+    disk.tamper("journal_1", |bytes| bytes[30_000] ^= 1);
+    assert!(matches!(read_segment(&disk, 1, false), Err(StoreError::Corrupt(_))));
+    let notes = read_segment(&disk, 1, true).expect("salvages").live.notes();
+    let found = notes.iter().map(|note| (note.0, note.2.to_vec()));
+    assert!(found.eq([(Topic::Vote, random(1)), (Topic::Pool, random(2))]));
 }

@@ -240,7 +240,8 @@ fn a_compaction_survives_a_crash_at_each_call() {
             model = model.after(records);
         }
         assert!(disk.files().contains_key("journal_1"), "not yet");
-        let last = [note(Topic::Vote, "a", "short"), note(Topic::Vote, "c", "c")];
+        // The journal then has many times the bytes of its live notes.
+        let last = [first[0].clone(), note(Topic::Vote, "a", "short"), note(Topic::Vote, "c", "c")];
         disk.fault(n, Fault::Crash);
         let appended = store.append(&last);
         let compacted = appended.is_ok() && disk.no_fault();

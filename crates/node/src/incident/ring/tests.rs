@@ -3,10 +3,17 @@
 use std::fs;
 use std::path::Path;
 
+use quorate_consensus::core::{Durable as _, Record};
 use quorate_consensus::image::Saver;
+use quorate_ledger::ids::BlockId;
 use quorate_replica::incident::{Form, copy_segment};
+use quorate_storage::disk::RealDisk;
+use quorate_storage::store::{GroupStore, Options};
+use rand_core::{Rng as _, SeedableRng as _};
 
 use super::*;
+use crate::data_dir::group_dir;
+use crate::incident::ledger::{HOLD, decoder};
 use crate::incident::segments::{self, files_of};
 
 const KEY: SymmetricKey = SymmetricKey([7; 32]);
@@ -37,7 +44,8 @@ fn turn(bytes: usize) -> Vec<Entry> {
 fn turns(dir: &Path, group: Subject, key: &SymmetricKey) -> Vec<u64> {
     let count = |(_, path): (u64, PathBuf)| {
         let Ok(mut entries) = segments::read(&path, key) else { return 0 };
-        copy_segment(&mut entries, Form::Secrets, &mut std::io::sink()).expect("written")
+        copy_segment(&mut entries, Form::Secrets, &mut |_| None, &mut std::io::sink())
+            .expect("written")
     };
     files_of(dir, &group).into_iter().map(count).collect()
 }
@@ -104,7 +112,7 @@ fn small_and_large_entries_of_two_groups_keep_their_order() {
         let mut entries =
             segments::read(&files_of(dir, &group(number))[0].1, &KEY).expect("a file");
         let mut stored = Vec::new();
-        copy_segment(&mut entries, Form::Secrets, &mut stored).expect("written");
+        copy_segment(&mut entries, Form::Secrets, &mut |_| None, &mut stored).expect("written");
         assert!(stored == sent);
     }
 }
@@ -116,7 +124,7 @@ fn the_ring_keeps_its_size_and_a_busy_group_does_not_push_out_a_quiet_one() {
     let mut segments = Segments::open(dir);
     let mut append = |number, entries: Vec<Entry>| {
         let mut batch = Batch::default();
-        batch.extend(entries);
+        batch.extend(entries, None);
         let result = segments.append((&group(number), &KEY), &batch, limit);
         let files = [1, 2].into_iter().flat_map(|number| files_of(dir, &group(number)));
         let bytes: u64 = files.map(|(_, path)| fs::metadata(path).expect("a file").len()).sum();
@@ -182,4 +190,99 @@ fn a_node_that_records_nothing_removes_earlier_recordings() {
     assert!(second.sink(group(1), &KEY).is_none());
     second.flush();
     assert_eq!(files_of(dir.path(), &group(1)), []);
+}
+
+fn random(seed: u64) -> Arc<[u8]> {
+    let mut bytes = vec![0; 100_000];
+    rand_chacha::ChaCha20Rng::seed_from_u64(seed).fill_bytes(&mut bytes);
+    bytes.into()
+}
+
+fn causes(trx: &Arc<[u8]>) -> Entry {
+    Entry { kind: Kind::Causes, image: Saver::of(trx) }
+}
+
+#[test]
+fn the_ring_names_what_the_ledger_has_and_a_copy_has_it_again() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (dir, ring) = (dir.path(), ring(dir.path(), 64 << 20));
+    let disk = RealDisk::open(group_dir(dir, group(1).group)).expect("a directory");
+    let options = Options::new(KEY, rand_chacha::ChaCha20Rng::seed_from_u64(0), |_| Vec::new());
+    let mut store =
+        GroupStore::open(disk, Options { chunk_size: 250_000, ..options }).expect("new").0;
+    let mut sink = ring.sink(group(1), &KEY).expect("it records");
+    // What a copy has with the ledger, and without it.
+    let (mut whole, mut without) = (Vec::new(), Vec::new());
+    let mut append = |sink: &mut dyn Sink, entries: Vec<Entry>, is_named: bool| {
+        for entry in &entries {
+            entry.write(&mut whole).expect("written");
+            let lost = Entry { kind: Kind::Causes, image: Saver::default() };
+            let is_lost = is_named && entry.kind == Kind::Causes;
+            (if is_lost { &lost } else { entry }).write(&mut without).expect("written");
+        }
+        assert!(sink.append(entries));
+    };
+    append(&mut *sink, start(), false);
+    for id in 1..=10 {
+        let bytes: Arc<[u8]> = [&b"header"[..], &random(id)[3..]].concat().into();
+        let block =
+            Record::Block { id: BlockId(id), bytes: Arc::clone(&bytes), trx_ids: Vec::new() };
+        store.append(&[block]).expect("stored");
+        sink.filed(vec![(id, bytes)]);
+        // No block has the trx of the fifth turn.
+        let trx = random(if id == 5 { 0 } else { id });
+        append(&mut *sink, vec![causes(&trx), entry(Kind::Outline, 9)], id != 5);
+    }
+    ring.flush();
+    let path = &files_of(dir, &group(1))[0].1;
+    assert!(fs::metadata(path).expect("a file").len() < 110_000);
+    let copy = || {
+        let (mut entries, mut copy) = (segments::read(path, &KEY).expect("a file"), Vec::new());
+        let turns =
+            copy_segment(&mut entries, Form::Secrets, &mut decoder(dir, &group(1)), &mut copy);
+        assert_eq!(turns.expect("written"), 10);
+        copy
+    };
+    assert!(copy() == whole);
+    fs::remove_dir_all(group_dir(dir, group(1).group)).expect("removed");
+    assert!(copy() == without);
+}
+
+#[test]
+fn causes_wait_for_their_block_in_their_order_and_for_a_limited_time() {
+    let (began, mut held) = (Instant::now(), Held::default());
+    let released = |held: &mut Held, now| {
+        let mut batch = Batch::default();
+        held.release(now, false, &mut batch);
+        (batch.named() / 100_000, batch.size() / 100_000)
+    };
+    held.extend(began, ([1, 2, 3].map(|seed| causes(&random(seed))).into(), Vec::new()));
+    assert_eq!(released(&mut held, began), (0, 0));
+    held.extend(began, (Vec::new(), vec![(7, random(1)), (8, random(3))]));
+    assert_eq!(released(&mut held, began), (1, 0));
+    assert_eq!(released(&mut held, began + HOLD), (1, 1));
+    assert_eq!(held.bytes(), 0);
+}
+
+#[test]
+fn causes_that_wait_stay_in_their_segment() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (dir, ring) = (dir.path(), ring(dir.path(), 64 << 20));
+    let mut sink = ring.sink(group(1), &KEY).expect("it records");
+    let mut sent = [Vec::new(), Vec::new()];
+    for (seed, sent) in (0..).zip(&mut sent) {
+        for entries in [start(), vec![causes(&random(seed)), entry(Kind::Outline, 9)]] {
+            entries.iter().for_each(|entry| entry.write(sent).expect("written"));
+            sink.filed(vec![(1, random(9))]);
+            assert!(sink.append(entries));
+        }
+    }
+    drop(ring);
+    let copies = files_of(dir, &group(1)).into_iter().map(|(_, path)| {
+        let (mut entries, mut copy) = (segments::read(&path, &KEY).expect("a file"), Vec::new());
+        copy_segment(&mut entries, Form::Secrets, &mut decoder(dir, &group(1)), &mut copy)
+            .expect("written");
+        copy
+    });
+    assert!(copies.eq(sent));
 }
