@@ -16,6 +16,7 @@ pub mod part;
 pub(crate) mod path;
 mod recorder;
 pub mod records;
+mod reversal;
 mod small_map;
 mod tree;
 mod undo;
@@ -29,11 +30,13 @@ use std::sync::Arc;
 use compact_str::CompactString;
 use quorate_crypto::hash::{Digest, Hasher};
 
-use self::entry::{Entry, Version};
+use self::entries::EntryMaps;
+use self::entry::Version;
 pub use self::key::Key;
 pub use self::path::{Leaf, PathEnd, StatePath};
 pub use self::recorder::Recorder;
 use self::records::Records;
+pub use self::reversal::Reversal;
 use self::small_map::SmallMap;
 pub use self::tree::{StateTree, WrongState};
 use self::undo::Undo;
@@ -58,10 +61,12 @@ pub(crate) type Rows = SmallMap<Key, Option<Value>>;
 /// Named maps. Cloning takes as long as there are maps, not entries.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct State {
-    /// Never holds an empty map, so that equal contents are equal states.
+    /// The values before format 5. It never holds an empty map, so that equal contents are equal states.
     maps: BTreeMap<MapName, Entries>,
-    /// From format 5 on: the entry of each value, and the tombstones. Never holds an empty map.
-    entries: BTreeMap<MapName, imbl::OrdMap<Key, Entry>>,
+    /// From format 5 on, in their place: the entries that have a value.
+    entries: EntryMaps,
+    /// The other entries. They stand apart, so that a reader of values need not step over them.
+    tombstones: EntryMaps,
     /// See [`State::size`].
     size: u64,
 }
@@ -117,18 +122,23 @@ impl State {
     /// The empty state.
     #[must_use]
     pub const fn new() -> Self {
-        Self { maps: BTreeMap::new(), entries: BTreeMap::new(), size: 0 }
+        let entries = EntryMaps(BTreeMap::new());
+        let tombstones = EntryMaps(BTreeMap::new());
+        Self { maps: BTreeMap::new(), entries, tombstones, size: 0 }
     }
 
     /// The value of a key.
     #[must_use]
     pub fn get(&self, map: &str, key: &[u8]) -> Option<&Value> {
-        self.maps.get(map)?.get(key)
+        match self.maps.get(map) {
+            Some(values) => values.get(key),
+            None => self.entries.get(map, key)?.stored(),
+        }
     }
 
     /// The entries of a map in key order.
     pub fn iter(&self, map: &str) -> impl DoubleEndedIterator<Item = (&[u8], &Value)> {
-        self.maps.get(map).into_iter().flatten().map(|(key, value)| (&**key, value))
+        self.iter_from(map, &[])
     }
 
     /// The entries of a map from key `from` on, in key order.
@@ -139,24 +149,26 @@ impl State {
     ) -> impl DoubleEndedIterator<Item = (&'a [u8], &'a Value)> + use<'a> {
         let range = (Bound::Included(from), Bound::Unbounded);
         let entries = self.maps.get(map).map(|entries| entries.range::<_, [u8]>(range));
-        entries.into_iter().flatten().map(|(key, value)| (&**key, value))
+        let entered = self.entries.range(map, from);
+        let entered = entered.filter_map(|(key, entry)| Some((key, entry.stored()?)));
+        entries.into_iter().flatten().map(|(key, value)| (&**key, value)).chain(entered)
     }
 
     /// Names of the maps that have entries.
     pub fn maps(&self) -> impl Iterator<Item = &str> {
-        self.maps.keys().map(MapName::as_str)
+        self.maps.keys().chain(self.entries.0.keys()).map(MapName::as_str)
     }
 
     /// Number of entries of a map.
     #[must_use]
     pub fn len(&self, map: &str) -> usize {
-        self.maps.get(map).map_or(0, Entries::len)
+        self.maps.get(map).map_or_else(|| self.entries.len(map), Entries::len)
     }
 
     /// Number of entries of all maps.
     #[must_use]
     pub fn entries(&self) -> usize {
-        self.maps.values().map(Entries::len).sum()
+        self.maps().map(|map| self.len(map)).sum()
     }
 
     /// About how many bytes the state takes. It is the same on all nodes.
@@ -168,27 +180,45 @@ impl State {
     /// Whether there is nothing at all.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.maps.is_empty()
+        self.maps().next().is_none()
+    }
+
+    /// A copy with only the maps of the [`SYSTEM`], and the [size](Self::size) of the whole. Unlike a whole copy, it does
+    /// not slow down writes to the other maps.
+    #[must_use]
+    pub fn system_maps(&self) -> Self {
+        fn of<T: Clone>(maps: &BTreeMap<MapName, T>) -> BTreeMap<MapName, T> {
+            let from = maps.range::<str, _>((Bound::Included(SYSTEM), Bound::Unbounded));
+            let system = from.take_while(|(map, _)| map.starts_with(SYSTEM));
+            system.map(|(map, rows)| (map.clone(), rows.clone())).collect()
+        }
+        let entries = EntryMaps(of(&self.entries.0));
+        Self { maps: of(&self.maps), entries, tombstones: EntryMaps::default(), size: self.size }
     }
 
     /// Applies the writes.
-    pub fn apply(&mut self, writes: &WriteSet) {
-        self.replace(writes, drop);
-    }
-
-    /// Applies the writes, and gives `replaced` what each key had before, in the order of the set.
     ///
     /// # Panics
     /// If the state has entries and the writes have no records.
-    pub fn replace(&mut self, writes: &WriteSet, mut replaced: impl FnMut(Option<Value>)) {
-        assert!(
-            !self.has_entries() || writes.has_records() || writes.is_empty(),
-            "formats never go back"
-        );
+    pub fn apply(&mut self, writes: &WriteSet) {
+        if !writes.has_records() {
+            return self.replace(writes, drop);
+        }
         if let Some(converted) = writes.converted() {
             self.clone_from(converted);
         }
-        writes.records().iter().for_each(|write| self.enter(write));
+        for write in writes.records() {
+            self.enter(write);
+        }
+    }
+
+    /// Applies writes without records, and gives `replaced` what each key had before, in the order of the set.
+    ///
+    /// # Panics
+    /// If the state has entries, or the writes have records.
+    pub fn replace(&mut self, writes: &WriteSet, mut replaced: impl FnMut(Option<Value>)) {
+        assert!(!self.has_entries() || writes.is_empty(), "formats never go back");
+        assert!(!writes.has_records(), "records replace entries, not values");
         for (map, rows) in writes.maps.iter() {
             let entries = match self.maps.get_mut(map) {
                 Some(entries) => entries,
@@ -220,10 +250,10 @@ impl State {
     /// Digest of all contents.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        let mut hasher = Hasher::new("quorate.state.v1").u64(self.maps.len() as u64);
-        for (map, entries) in &self.maps {
-            hasher = hasher.field(map.as_bytes()).u64(entries.len() as u64);
-            for (key, value) in entries {
+        let mut hasher = Hasher::new("quorate.state.v1").u64(self.maps().count() as u64);
+        for map in self.maps() {
+            hasher = hasher.field(map.as_bytes()).u64(self.len(map) as u64);
+            for (key, value) in self.iter(map) {
                 hasher = hasher.field(key).field(value);
             }
         }
@@ -283,7 +313,7 @@ impl Canonical for State {
             }
             maps.insert(map, entries);
         }
-        Ok(Self { maps, entries: BTreeMap::new(), size })
+        Ok(Self { maps, size, ..Self::new() })
     }
 }
 

@@ -76,7 +76,7 @@ impl<'a> Recorder<'a> {
         let mut add = |map: &str, key: &[u8], value: Value| {
             let entry =
                 self.entry((map, &key_hash(map, key)), Version::CONVERTED, NOBODY, Some(value));
-            converted.add_entry(map, key, entry);
+            converted.set_entry(map, key, Some(entry));
         };
         for map in state.maps().filter(|map| ![GROUP, MAPS].contains(map)) {
             for (key, value) in state.iter(map) {

@@ -165,3 +165,22 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn reversals_lead_back_through_puts_deletes_and_new_maps() {
+    let (mut state, mut earlier) = (State::new(), Vec::new());
+    for round in 0..6_u8 {
+        let mut writes = WriteSet::new();
+        writes.put(["a", "quorate.b"][usize::from(round % 2)], [round / 3], [round]).unwrap();
+        writes.delete("quorate.b", [round]).unwrap();
+        earlier.push((state.clone(), state.apply_reversibly(&writes)));
+    }
+    let system = state.system_maps();
+    assert!(
+        system.maps().eq(["quorate.b"]) && system.iter("quorate.b").eq(state.iter("quorate.b"))
+    );
+    for (before, reversal) in earlier.iter().rev() {
+        state.reverse(reversal);
+        assert_eq!(state, *before);
+    }
+}

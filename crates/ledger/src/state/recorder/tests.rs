@@ -55,7 +55,12 @@ impl Ledger {
         let changes = BlockWrites::new(writes.clone(), log, |m, k| self.state.get(m, k).into());
         let writes = writes.with_converted(converted);
         self.tree = self.tree.after(&writes);
-        self.state.apply(&writes);
+        let (before, reversal) = (self.state.clone(), self.state.apply_reversibly(&writes));
+        let (mut applied, mut reversed) = (before.clone(), self.state.clone());
+        applied.apply(&writes);
+        reversed.reverse(&reversal);
+        assert!(applied == self.state && reversed == before);
+        assert!(writes.iter().all(|(map, key, value)| self.state.get(map, key) == value));
         assert_eq!(self.tree.root(), StateTree::of(&self.state).root());
         assert_eq!(State::from_bytes(&self.state.to_bytes()).as_ref(), Ok(&self.state));
         changes

@@ -4,7 +4,7 @@
 use std::sync::{Arc, OnceLock};
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern;
+use quorate_ledger::govern::{self, maps::RULES};
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proto::{MapWrite, TrxAuthMode};
 use quorate_ledger::state::State;
@@ -44,7 +44,9 @@ impl BlockWorker {
             return;
         };
         if self.port.permissions.load().as_ref().is_none_or(|known| known.head != head) {
-            let (state, view, lists) = (state.clone(), Arc::clone(view), OnceLock::new());
+            // A copy of all maps makes the next block's writes slower. Only the check of rules reads other maps.
+            let state = if state.len(RULES) > 0 { state.clone() } else { state.system_maps() };
+            let (view, lists) = (Arc::clone(view), OnceLock::new());
             self.port.permissions.store(Some(Arc::new(Permissions { head, state, view, lists })));
         }
     }
@@ -60,7 +62,7 @@ impl Group {
 }
 
 impl Permissions {
-    /// The state after that block.
+    /// The maps of the system after that block. If the group has rules for values, also all other maps.
     #[must_use]
     pub const fn state(&self) -> &State {
         &self.state

@@ -9,7 +9,7 @@ pub(super) mod history;
 pub(super) mod lineage;
 mod rebuild;
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
 use quorate_ledger::keyring::{GENERATIONS, Generation, KEYS, KeyRing, Wrap};
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::state::{State, StateTree, WriteSet, WrongState};
+use quorate_ledger::state::{Reversal, State, StateTree, WriteSet, WrongState};
 use quorate_ledger::summary;
 use quorate_ledger::view::{Link, View};
 
@@ -130,7 +130,7 @@ impl Chain {
     }
 
     /// Applies the next block. State, tree, head, views and edge always move together. Returns the records of
-    /// the tiles that the block fills.
+    /// the tiles that the block fills, and what the state had before.
     fn extend(
         &mut self,
         header: &BlockHeader,
@@ -138,8 +138,8 @@ impl Chain {
         writes: &WriteSet,
         next_view: Option<View>,
         tree: Option<StateTree>,
-    ) -> Vec<Record> {
-        self.state.apply(writes);
+    ) -> (Vec<Record>, Reversal) {
+        let reversal = self.state.apply_reversibly(writes);
         if writes.iter().any(|(map, ..)| map == KEYS || map == GENERATIONS) {
             self.keys.follow(&self.state);
         }
@@ -149,7 +149,7 @@ impl Chain {
         self.views
             .extend(next_view.map(|view| Arc::new(View { parent: (header.id, hash), ..view })));
         self.find_origin();
-        self.extend_edge(header, hash)
+        (self.extend_edge(header, hash), reversal)
     }
 
     /// Counts the block that has just become the head. Returns the record of the state, if members store it there.
@@ -224,7 +224,26 @@ enum ChainBefore {
     Same,
     /// The turn has begun the ledger.
     Absent,
-    Other(Box<Chain>),
+    Other(Box<EarlierChain>),
+}
+
+/// A chain whose state is computed only if the disk refuses the turn.
+struct EarlierChain {
+    /// With an empty state.
+    rest: Chain,
+    /// What the turn's changes of the state have replaced, in their order.
+    reversals: Vec<Reversal>,
+    whole: OnceCell<Chain>,
+}
+
+impl EarlierChain {
+    fn before(&self, present: &Chain) -> &Chain {
+        self.whole.get_or_init(|| {
+            let mut state = present.state.clone();
+            self.reversals.iter().rev().for_each(|reversal| state.reverse(reversal));
+            Chain { state, ..self.rest.clone() }
+        })
+    }
 }
 
 /// The certified ledger of a member, and how much of it the journal has.
@@ -258,17 +277,26 @@ impl Ledger {
         match &self.chain_before {
             ChainBefore::Same => self.chain(),
             ChainBefore::Absent => None,
-            ChainBefore::Other(chain) => Some(chain),
+            ChainBefore::Other(earlier) => self.chain().map(|present| earlier.before(present)),
         }
     }
 
-    /// Lends the chain for a change that this turn records. The copy shares the entries of the state.
+    /// Lends the chain for a change that this turn records. A change of its state needs [`Self::keep_reversal`].
     fn change_chain(&mut self) -> &mut Chain {
         let chain = self.chain.as_mut().expect("blocks and states follow the genesis documents");
         if matches!(self.chain_before, ChainBefore::Same) {
-            self.chain_before = ChainBefore::Other(Box::new(chain.clone()));
+            let rest = Chain { state: State::new(), ..chain.clone() };
+            let earlier = EarlierChain { rest, reversals: Vec::new(), whole: OnceCell::new() };
+            self.chain_before = ChainBefore::Other(Box::new(earlier));
         }
         chain
+    }
+
+    /// Keeps the way back from a change of the state, for [`Self::chain_before_turn`].
+    fn keep_reversal(&mut self, reversal: Reversal) {
+        if let ChainBefore::Other(earlier) = &mut self.chain_before {
+            earlier.reversals.push(reversal);
+        }
     }
 
     /// Records the genesis documents of the chain, which the journal lacks.
@@ -449,7 +477,7 @@ impl Ledger {
             .next_view
             .clone()
             .map(|view| View { start_epoch: Epoch(view.start_epoch.0 + late), ..view });
-        let tiles = chain.extend(
+        let (tiles, reversal) = chain.extend(
             &pending.block.header,
             pending.hash,
             &pending.writes,
@@ -462,7 +490,9 @@ impl Ledger {
         for record in tiles.into_iter().chain(snapshot).chain(edge) {
             out.record(record);
         }
-        chain.head
+        let head = chain.head;
+        self.keep_reversal(reversal);
+        head
     }
 
     /// BST-4: continues after a downloaded state, and records block, state and links in one step.
@@ -481,8 +511,10 @@ impl Ledger {
             out.record(record);
         }
         let chain = self.change_chain();
+        let earlier = chain.state.clone();
         chain.jump_to(&block, state, tree, views);
         chain.keep_certificate(&certificate);
+        self.keep_reversal(earlier.into());
         let text = format!("begins with the state after block {id}, {bytes} bytes");
         out.trace(Trace::said("BST-4", text));
         tracing::info!(%group, block = id.0, bytes, "begins with a stored state");
