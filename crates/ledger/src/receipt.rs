@@ -202,7 +202,7 @@ impl Block {
             return Err(ReceiptError::Path);
         }
         for trx in &self.trxs {
-            trx::check_in(trx, &self.header)?;
+            trx::check_in_body(trx, &self.header)?;
         }
         Ok(view)
     }

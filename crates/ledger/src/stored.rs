@@ -9,10 +9,11 @@ use crate::batch::BatchItem;
 use crate::block::{Block, BlockHeader, MAX_TRXS, RawBody, RawTrx};
 use crate::codec::{Canonical as _, CodecError, Reader};
 use crate::ids::{BlockId, TrxId};
+use crate::keyring::Generations;
 use crate::post::Opener;
 use crate::proto::{Trx, TrxType};
 use crate::result::TrxResult;
-use crate::trx::MAX_TRX;
+use crate::trx::{MAX_TRX, decrypt_payload};
 
 /// The fields of a [`Trx`] that searches and indexes ask for. The decoder skips the others.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -55,6 +56,25 @@ impl<'a> StoredTrx<'a> {
         };
         let is_post = kind == TrxType::Post as i32;
         Ok(Self { place: place as usize, count, id, is_post, sender, raw })
+    }
+
+    /// The payloads of those of its items that are stored with `least` bytes or more, if `keys` open them.
+    #[must_use]
+    pub fn long_payloads(&self, least: usize, keys: &dyn Generations) -> Vec<Vec<u8>> {
+        match &self.raw {
+            RawTrx::Single(bytes) if bytes.len() < least => Vec::new(),
+            RawTrx::Single(bytes) => {
+                let trx = Trx::decode(*bytes).ok().filter(|trx| trx.data.len() >= least);
+                Vec::from_iter(
+                    trx.and_then(|trx| decrypt_payload(keys.key_in_force()?, &trx.data).ok()),
+                )
+            }
+            RawTrx::Batch(batch) => {
+                let keys = batch.head.keys(keys);
+                let long = (0..).zip(batch.stored_items()).filter(|(_, item)| item.len() >= least);
+                long.filter_map(|(index, item)| keys.as_ref()?.open(index, item)).collect()
+            }
+        }
     }
 
     /// Its posts, in their order.

@@ -277,6 +277,19 @@ pub fn check_in(trx: &Trx, block: &BlockHeader) -> Result<TrxId, TrxError> {
     check(trx, block.group)
 }
 
+/// As [`check_in`] for a trx of a block whose body [fits](crate::block::Block::body_fits), as that of any decoded block
+/// does. It does not hash the items of a batch again.
+///
+/// # Errors
+/// [`TrxError`].
+pub fn check_in_body(trx: &Trx, block: &BlockHeader) -> Result<TrxId, TrxError> {
+    if !trx.is_envelope() {
+        return check_in(trx, block);
+    }
+    trx.fits(block.format())?;
+    crate::batch::signed_batch(trx, block.group).map(|batch| batch.id())
+}
+
 /// Checks everything that can be told from the trx alone, cheap things first. It hashes each item of an envelope once.
 pub fn check(trx: &Trx, group: GroupId) -> Result<TrxId, TrxError> {
     if trx.version != VERSION && !trx.is_envelope() {

@@ -76,7 +76,7 @@ impl Group {
         let keys = self.keys.ring().at(header.id);
         for trx in &block.trxs {
             if trx.items().any(|item| wanted.contains_key(&item.id)) {
-                trx::check_in(trx, header)
+                trx::check_in_body(trx, header)
                     .map_err(|error| ProofError::Block(header.id, error.into()))?;
             }
         }

@@ -90,7 +90,7 @@ impl Whole {
         let writes: WriteSet = writes.map_err(|_| FollowError::WritesUnknown(header.id))?;
         // Decoding has compared the trxs and results with the header.
         for trx in &block.trxs {
-            trx::check_in(trx, header).map_err(|error| wrong(header.id, error))?;
+            trx::check_in_body(trx, header).map_err(|error| wrong(header.id, error))?;
         }
         if writes.digest() != header.write_set {
             return Err(wrong(header.id, "it has written something else"));

@@ -3,11 +3,9 @@
 use std::collections::BTreeSet;
 
 use quorate_crypto::hash::{Digest, sha256};
-use quorate_ledger::block::Block;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::keyring::KeyRing;
-use quorate_ledger::proto::TrxType;
 use quorate_ledger::stored;
 use quorate_ledger::witness::{RECORDS, Record};
 
@@ -24,17 +22,9 @@ const SHORTEST_RECORD: usize = 512;
 
 /// The contents of those posts of a stored block that are long enough for a record.
 fn long_posts(keys: &KeyRing, id: BlockId, bytes: &[u8]) -> Vec<Vec<u8>> {
-    // Decoding a whole block of an earlier format would hash all its trxs.
-    if !Block::peek(bytes).is_ok_and(|header| header.format().has_history()) {
-        let posts = stored::posts(bytes).unwrap_or_default();
-        let trxs = posts.iter().filter_map(|post| post.trx().ok());
-        let long = trxs.filter(|trx| trx.data.len() >= SHORTEST_RECORD);
-        return long.filter_map(|trx| keys.open(id, &trx.data)).collect();
-    }
-    let Ok(block) = stored::block(bytes) else { return Vec::new() };
-    let posts = block.items().filter(|item| item.kind() == Some(TrxType::Post));
-    let long = posts.filter(|post| post.stored().len() >= SHORTEST_RECORD);
-    long.filter_map(|post| post.open(&keys.at(id))).collect()
+    let (trxs, keys) = (stored::transactions(bytes).unwrap_or_default(), keys.at(id));
+    let posts = trxs.iter().filter(|trx| trx.is_post);
+    posts.flat_map(|trx| trx.long_payloads(SHORTEST_RECORD, &keys)).collect()
 }
 
 /// How far the lookout has read one group.
