@@ -8,6 +8,7 @@
 //! as portable code. With these instructions, a call of it costs more than hashing a Merkle node, so the
 //! crate `sha2` hashes short inputs.
 
+use std::cell::Cell;
 use std::fmt;
 use std::io::{self, BufRead};
 use std::str::FromStr;
@@ -19,6 +20,21 @@ use sha3::{Digest as _, Keccak256};
 /// Parts of at most so many bytes together are copied and hashed in one call: a [`Context`] costs as much as half
 /// a block. A Merkle node with its prefix, or a `cft` leaf, fits.
 const COPIED: usize = 128;
+
+thread_local! {
+    static BLOCKS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// How many blocks of SHA-256 this module and [`crate::mac`] have computed on this thread. Tests bound costs by it.
+#[must_use]
+pub fn hashed_blocks() -> u64 {
+    BLOCKS.get()
+}
+
+/// Counts the blocks of a message of so many bytes, with its padding.
+pub(crate) fn count(length: usize) {
+    BLOCKS.set(BLOCKS.get() + (length as u64 + 9).div_ceil(64));
+}
 
 /// A SHA-256 digest. Shown and serialised as 64 lowercase hex digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -115,6 +131,7 @@ impl<'de> Deserialize<'de> for Digest {
 /// SHA-256 of `data`.
 #[must_use]
 pub fn sha256(data: &[u8]) -> Digest {
+    count(data.len());
     if data.len() <= COPIED {
         return Digest(sha2::Sha256::digest(data).into());
     }
@@ -137,6 +154,7 @@ pub fn sha256_concat(parts: &[&[u8]]) -> Digest {
 }
 
 fn sha256_long(parts: &[&[u8]]) -> Digest {
+    count(parts.iter().map(|part| part.len()).sum());
     let mut state = Context::new(&SHA256);
     parts.iter().for_each(|part| state.update(part));
     state.finish().into()
@@ -147,13 +165,15 @@ fn sha256_long(parts: &[&[u8]]) -> Digest {
 /// # Errors
 /// The first error of `input`.
 pub fn sha256_read(mut input: impl BufRead) -> io::Result<Digest> {
-    let mut state = Context::new(&SHA256);
+    let (mut state, mut total) = (Context::new(&SHA256), 0_usize);
     loop {
         let part = input.fill_buf()?;
         let length = part.len();
         if length == 0 {
+            count(total);
             return Ok(state.finish().into());
         }
+        total = total.saturating_add(length);
         state.update(part);
         input.consume(length);
     }
@@ -174,20 +194,24 @@ pub fn keccak256(data: &[u8]) -> [u8; 32] {
 /// Canonical hasher: the domain and every field are written with their length, so that two
 /// different sequences of fields never hash alike, nor two domains.
 #[derive(Clone)]
-pub struct Hasher(Context);
+pub struct Hasher {
+    state: Context,
+    length: usize,
+}
 
 impl Hasher {
     /// Starts a hash in `domain`, for example `quorate.block.v1`.
     #[must_use]
     pub fn new(domain: &str) -> Self {
-        Self(Context::new(&SHA256)).field(domain.as_bytes())
+        Self { state: Context::new(&SHA256), length: 0 }.field(domain.as_bytes())
     }
 
     /// Adds a field: its length as 8 bytes big-endian, then its bytes.
     #[must_use]
     pub fn field(mut self, bytes: &[u8]) -> Self {
-        self.0.update(&(bytes.len() as u64).to_be_bytes());
-        self.0.update(bytes);
+        self.state.update(&(bytes.len() as u64).to_be_bytes());
+        self.state.update(bytes);
+        self.length += 8 + bytes.len();
         self
     }
 
@@ -200,7 +224,8 @@ impl Hasher {
     /// The digest of all fields.
     #[must_use]
     pub fn finish(self) -> Digest {
-        self.0.finish().into()
+        count(self.length);
+        self.state.finish().into()
     }
 }
 

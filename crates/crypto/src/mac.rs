@@ -2,6 +2,14 @@
 
 use aws_lc_rs::hmac::{self, HMAC_SHA256, Key};
 
+use crate::hash::count;
+
+/// Counts the blocks of the inner and the outer hash of a message of so many bytes.
+fn count_tag(length: usize) {
+    count(length);
+    count(32);
+}
+
 /// A key. `Debug` does not show it.
 #[derive(Clone)]
 pub struct MacKey(Key);
@@ -16,6 +24,8 @@ impl MacKey {
     /// The key with these bytes, of any length.
     #[must_use]
     pub fn new(key: &[u8]) -> Self {
+        // The key makes the first block of both hashes.
+        count_tag(0);
         Self(Key::new(HMAC_SHA256, key))
     }
 
@@ -25,6 +35,7 @@ impl MacKey {
     /// Never: the tags of this HMAC have 32 bytes.
     #[must_use]
     pub fn tag(&self, message: &[u8]) -> [u8; 32] {
+        count_tag(message.len());
         hmac::sign(&self.0, message).as_ref().try_into().expect("a tag has 32 bytes")
     }
 
@@ -34,6 +45,7 @@ impl MacKey {
     /// Never: the tags of this HMAC have 32 bytes.
     #[must_use]
     pub fn derive(&self, label: &str, parts: &[&[u8]]) -> [u8; 32] {
+        count_tag(label.len() + 1 + parts.iter().map(|part| part.len()).sum::<usize>());
         let mut context = hmac::Context::with_key(&self.0);
         context.update(label.as_bytes());
         context.update(&[0]);
@@ -51,6 +63,7 @@ impl MacKey {
     /// Whether a tag is the message's; takes as long for a wrong one as for the right one.
     #[must_use]
     pub fn verify(&self, message: &[u8], tag: &[u8]) -> bool {
+        count_tag(message.len());
         hmac::verify(&self.0, message, tag).is_ok()
     }
 }

@@ -25,6 +25,8 @@ pub use self::ring::Ring;
 use self::sealed::{Seal, Unsealing};
 pub use self::segments::recorded;
 pub use self::subject::Subject;
+#[cfg(test)]
+pub(crate) use self::{batch::Batch, ledger::Held};
 use crate::config::Secret;
 use crate::groups::blocks::Ordering;
 use crate::groups::cft::keys::NodeKeys;

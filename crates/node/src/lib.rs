@@ -35,6 +35,8 @@ pub mod backup;
 pub mod clock;
 pub mod config;
 pub mod cosigner;
+#[cfg(test)]
+mod costs;
 pub mod data_dir;
 pub mod dropped;
 pub mod govern;

@@ -61,3 +61,20 @@ proptest! {
         prop_assert_ne!(split, Hasher::new("e").field(&text[..at]).field(&text[at..]).finish());
     }
 }
+
+#[test]
+fn every_way_to_hash_counts_its_blocks() {
+    fn blocks<T>(work: impl FnOnce() -> T) -> u64 {
+        let before = super::hashed_blocks();
+        work();
+        super::hashed_blocks() - before
+    }
+    for (length, expected) in [(0, 1), (55, 1), (56, 2), (305, 5)] {
+        let bytes = vec![0; length];
+        assert_eq!(blocks(|| super::sha256(&bytes)), expected);
+        assert_eq!(blocks(|| super::sha256_concat(&[&bytes, &[]])), expected);
+        assert_eq!(blocks(|| super::sha256_read(&bytes[..])), expected);
+    }
+    assert_eq!(blocks(|| super::Hasher::new("").field(&[0; 40]).finish()), 2);
+    assert_eq!(blocks(|| crate::mac::MacKey::new(b"key").derive("label", &[])), 4);
+}

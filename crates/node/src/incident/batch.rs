@@ -14,7 +14,7 @@ const LATE_FROM: u64 = 4 * 1024;
 
 /// Entries in their order.
 #[derive(Default)]
-pub(super) struct Batch {
+pub(crate) struct Batch {
     starts: bool,
     /// The small entries, encoded.
     encoded: Vec<u8>,

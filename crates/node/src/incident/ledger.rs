@@ -23,7 +23,7 @@ use crate::limits::RING_REACH;
 pub(super) const HOLD: Duration = Duration::from_secs(1);
 
 /// The causes of one segment that are not written yet, and the latest blocks of its group.
-pub(super) struct Held {
+pub(crate) struct Held {
     causes: VecDeque<(Instant, Entry)>,
     /// When each source was added, its id, and its length.
     blocks: VecDeque<(Instant, u64, u64)>,
