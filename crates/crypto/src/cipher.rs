@@ -124,12 +124,21 @@ pub fn commit(key: &SymmetricKey) -> Digest {
 /// AES-GCM alone lets a writer make a text that opens under two keys. The commitment leaves one.
 #[must_use]
 pub fn seal_committed(key: &SymmetricKey, plaintext: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(COMMITTED_OVERHEAD + plaintext.len());
-    out.extend_from_slice(&commit(key).0);
-    out.extend_from_slice(plaintext);
-    let tag = GcmKey::new(key).seal_in_place([0; NONCE], &[], &mut out[32..]);
-    out.extend_from_slice(&tag);
+    let mut out = vec![0; COMMITTED_OVERHEAD + plaintext.len()];
+    seal_committed_into(key, plaintext, &mut out);
     out
+}
+
+/// As [`seal_committed`], into the caller's buffer.
+///
+/// # Panics
+/// Unless `out` is [`COMMITTED_OVERHEAD`] longer than the plaintext.
+pub fn seal_committed_into(key: &SymmetricKey, plaintext: &[u8], out: &mut [u8]) {
+    let (commitment, rest) = out.split_at_mut(32);
+    let (text, tag) = rest.split_at_mut(plaintext.len());
+    commitment.copy_from_slice(&commit(key).0);
+    text.copy_from_slice(plaintext);
+    tag.copy_from_slice(&GcmKey::new(key).seal_in_place([0; NONCE], &[], text));
 }
 
 /// Opens what [`seal_committed`] made.

@@ -1,6 +1,9 @@
 //! HMAC-SHA-256: says that a text was written by whoever holds the key (access tokens), and derives keys and salts.
+//!
+//! Each write to a map derives a salt and a key from short messages. So this uses the crate `sha2`, as [`crate::hash`]
+//! does for short inputs.
 
-use aws_lc_rs::hmac::{self, HMAC_SHA256, Key};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 
 use crate::hash::count;
 
@@ -12,7 +15,7 @@ fn count_tag(length: usize) {
 
 /// A key. `Debug` does not show it.
 #[derive(Clone)]
-pub struct MacKey(Key);
+pub struct MacKey(Hmac<sha2::Sha256>);
 
 impl std::fmt::Debug for MacKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -22,35 +25,32 @@ impl std::fmt::Debug for MacKey {
 
 impl MacKey {
     /// The key with these bytes, of any length.
+    ///
+    /// # Panics
+    /// Never: HMAC takes keys of any length.
     #[must_use]
     pub fn new(key: &[u8]) -> Self {
         // The key makes the first block of both hashes.
         count_tag(0);
-        Self(Key::new(HMAC_SHA256, key))
+        Self(Hmac::new_from_slice(key).expect("HMAC takes keys of any length"))
     }
 
     /// The tag of a message.
-    ///
-    /// # Panics
-    /// Never: the tags of this HMAC have 32 bytes.
     #[must_use]
     pub fn tag(&self, message: &[u8]) -> [u8; 32] {
         count_tag(message.len());
-        hmac::sign(&self.0, message).as_ref().try_into().expect("a tag has 32 bytes")
+        self.0.clone().chain_update(message).finalize().into_bytes().into()
     }
 
     /// The tag of a label, a zero byte and the parts. The parts have no lengths, so a label must fix them.
-    ///
-    /// # Panics
-    /// Never: the tags of this HMAC have 32 bytes.
     #[must_use]
     pub fn derive(&self, label: &str, parts: &[&[u8]]) -> [u8; 32] {
         count_tag(label.len() + 1 + parts.iter().map(|part| part.len()).sum::<usize>());
-        let mut context = hmac::Context::with_key(&self.0);
+        let mut context = self.0.clone();
         context.update(label.as_bytes());
         context.update(&[0]);
         parts.iter().for_each(|part| context.update(part));
-        context.sign().as_ref().try_into().expect("a tag has 32 bytes")
+        context.finalize().into_bytes().into()
     }
 
     /// The first half of [`Self::derive`].
@@ -64,7 +64,7 @@ impl MacKey {
     #[must_use]
     pub fn verify(&self, message: &[u8], tag: &[u8]) -> bool {
         count_tag(message.len());
-        hmac::verify(&self.0, message, tag).is_ok()
+        self.0.clone().chain_update(message).verify_slice(tag).is_ok()
     }
 }
 

@@ -216,6 +216,17 @@ impl Canonical for BlockWrites {
         self.writes.version().max(if self.keys.is_empty() { VERSION } else { VERSION_WITH_AUTHORS })
     }
 
+    fn expected_bytes(&self) -> usize {
+        // About what a record, the head of an entry and all lengths take.
+        const FRAMING: usize = 192;
+        let written = self.writes.iter().map(|(map, key, value)| {
+            FRAMING + map.len() + key.len() + value.map_or(0, |value| value.len())
+        });
+        let replaced = self.keys.iter().map(|change| change.before.size());
+        let authors = self.authors.iter().map(|author| 8 + author.trx.len() + author.sender.len());
+        written.chain(replaced).chain(authors).sum()
+    }
+
     fn write(&self, writer: &mut Writer) {
         self.writes.write(writer);
         if self.keys.is_empty() {

@@ -173,15 +173,21 @@ impl Entry {
         Self { version, payer, salt, kind, held }
     }
 
-    /// The rest of an entry that seals a value. A salt must serve one value only.
-    pub(super) fn seal(
+    /// The entry that seals a value. A salt must serve one value only.
+    pub(super) fn sealing(
         (generation, group): &(Generation, MacKey),
         key_hash: &Digest,
-        salt: &Salt,
+        (salt, version, payer): (Salt, Version, Address),
         value: &[u8],
-    ) -> Value {
-        let sealed = cipher::seal_committed(&value_key(group, key_hash, salt), value);
-        [&generation.to_array()[..], &sealed[..]].concat().into()
+    ) -> Self {
+        let length = HELD.len() + salt.len() + GENERATION + COMMITTED_OVERHEAD + value.len();
+        let mut held: Value = std::iter::repeat_n(0, length).collect();
+        let mut rest = Value::get_mut(&mut held).expect("it is new");
+        for part in [HELD, &salt[..], &generation.to_array()[..]] {
+            rest.split_off_mut(..part.len()).expect("the length has it").copy_from_slice(part);
+        }
+        cipher::seal_committed_into(&value_key(group, key_hash, &salt), value, rest);
+        Self { version, payer, salt, kind: Kind::Sealed, held }
     }
 
     /// How it has its value.

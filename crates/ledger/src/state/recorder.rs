@@ -61,11 +61,12 @@ impl<'a> Recorder<'a> {
     ) -> Entry {
         let salt = self.secret.salt("entry", &[&hash.0, &version.to_array()]);
         let kind = Kind::of(map, value.as_ref(), self.private);
-        let rest = match value {
-            Some(value) if kind == Kind::Sealed => Entry::seal(&self.group, hash, &salt, &value),
-            other => other.unwrap_or_default(),
-        };
-        Entry::new(salt, version, payer, kind, rest)
+        match value {
+            Some(value) if kind == Kind::Sealed => {
+                Entry::sealing(&self.group, hash, (salt, version, payer), &value)
+            }
+            other => Entry::new(salt, version, payer, kind, other.unwrap_or_default()),
+        }
     }
 
     /// A state of an earlier format with each value as an entry, and with the counts of its maps. It leaves out
@@ -98,14 +99,27 @@ impl<'a> Recorder<'a> {
     #[must_use]
     pub fn record(&self, base: &State, log: WriteLog, ends: &[usize]) -> (WriteSet, WriteLog) {
         let last = last_writes(base, &log, ends);
-        let mut made = Made::default();
-        for ((place, map, key), (write, payer)) in last {
+        // A few more for the counts and the usage.
+        let room = last.len() + 16;
+        let (list, logged) = (Vec::with_capacity(room), Vec::with_capacity(room));
+        let (mut made, mut item) =
+            (Made { list, logged, ..Made::default() }, (None, WriteRecord::NO_ITEM));
+        for LastWrite { name: (place, map, key), write, payer } in last {
             let author = write.author.filter(|_| !map.starts_with(SYSTEM));
-            let item =
-                author.map(|author| &log.authors[author].trx).map_or(WriteRecord::NO_ITEM, |id| {
-                    TrxId::from_canonical(id).expect("the rules have checked the id")
-                });
-            self.write(base, &mut made, (place, map, key), (item, payer), write);
+            if author != item.0 {
+                let id = author.map(|author| TrxId::from_canonical(&log.authors[author].trx));
+                item = (
+                    author,
+                    id.map_or(WriteRecord::NO_ITEM, |id| id.expect("the rules have checked it")),
+                );
+            }
+            self.write(
+                base,
+                &mut made,
+                (place, map.clone(), key.clone()),
+                (item.1, payer),
+                write.clone(),
+            );
         }
         for (map, counted) in &made.counts {
             if counted.now != counted.before && base.entry(MAPS, map.as_bytes()).is_none() {
@@ -145,7 +159,8 @@ impl<'a> Recorder<'a> {
         changes::Version { author, value }: changes::Version,
     ) {
         let hash = key_hash(&map, &key);
-        let before = made.newest.get(&hash).or_else(|| base.entry(&map, &key));
+        let newest = made.newest.get(&hash).map(|at| &made.list[*at].shown.entry);
+        let before = newest.or_else(|| base.entry(&map, &key));
         let had_value = before.is_some_and(|entry| entry.stored().is_some());
         if value.is_none() && !had_value {
             return;
@@ -154,12 +169,13 @@ impl<'a> Recorder<'a> {
         let payer = payer.or(before.map(|entry| entry.payer)).unwrap_or(NOBODY);
         let version = Version { block: self.block, place };
         let entry = self.entry((&map, &hash), version, payer, value);
-        let write = recorded((&map, &key, hash), before, item, entry.clone());
+        let write = recorded((&map, &key, hash), before, item, entry);
+        let entry = &write.shown.entry;
         let charge = |entry: Option<&Entry>| {
             entry.map(|entry| Charge::of(&map, &key, entry)).unwrap_or_default()
         };
         let refunded = before.filter(|_| !mutated(Mutant::GovernNoRefund));
-        made.usage.replace(charge(refunded), charge(write.stays().then_some(&entry)));
+        made.usage.replace(charge(refunded), charge(write.stays().then_some(entry)));
         let first = if is_system { NOBODY } else { payer };
         let counted = made.counts.entry(map.clone()).or_insert_with(|| count_in(base, &map, first));
         counted.now.count += u64::from(entry.stored().is_some());
@@ -167,9 +183,9 @@ impl<'a> Recorder<'a> {
         if !write.stays() {
             counted.now.forgotten = version;
         }
-        made.list.push(write);
         made.logged.push((map, key, changes::Version { author, value: entry.stored().cloned() }));
-        made.newest.insert(hash, entry);
+        made.newest.insert(hash, made.list.len());
+        made.list.push(write);
     }
 }
 
@@ -181,32 +197,44 @@ type Name = (u32, MapName, Key);
 struct Made {
     list: Vec<RecordedWrite>,
     logged: Vec<(MapName, Key, changes::Version)>,
-    newest: BTreeMap<Digest, Entry>,
+    /// The index in `list` of the latest record of each key.
+    newest: BTreeMap<Digest, usize>,
     counts: BTreeMap<MapName, Counted>,
     usage: Changes,
 }
 
-/// The writes that get a record, each with the payer that it gives its key.
-fn last_writes(
-    base: &State,
-    log: &WriteLog,
-    ends: &[usize],
-) -> BTreeMap<Name, (changes::Version, Option<Address>)> {
-    let (mut last, mut payers) = (BTreeMap::new(), Payers::new(base));
+/// A write that gets a record.
+struct LastWrite<'a> {
+    name: (u32, &'a MapName, &'a Key),
+    write: &'a changes::Version,
+    /// The payer that it gives its key.
+    payer: Option<Address>,
+}
+
+/// The writes that get a record, in the order of their names.
+fn last_writes<'a>(base: &State, log: &'a WriteLog, ends: &[usize]) -> Vec<LastWrite<'a>> {
+    let (mut all, mut payers) = (Vec::with_capacity(log.writes.len()), Payers::new(base));
     for (index, (map, key, write)) in log.writes.iter().enumerate() {
-        let mut payer = payers.of(log, index);
-        let mut name = (Version::SYSTEM_PLACE, map.clone(), key.clone());
+        let (mut place, mut payer) = (Version::SYSTEM_PLACE, payers.of(log, index));
         if !map.starts_with(SYSTEM) {
-            name.0 = u32::try_from(ends.partition_point(|end| *end <= index)).unwrap_or(name.0);
+            place = u32::try_from(ends.partition_point(|end| *end <= index)).unwrap_or(place);
         } else if write.value.is_none() {
             payer = Some(NOBODY);
-        } else {
-            // One record stands for all writes of the block to this key.
-            payer = payer.or_else(|| last.get(&name).and_then(|(_, payer)| *payer));
         }
-        last.insert(name, (write.clone(), payer));
+        all.push(LastWrite { name: (place, map, key), write, payer });
     }
-    last
+    // The sort is stable, so the writes of one name stay in the order of execution.
+    all.sort_by(|a, b| a.name.cmp(&b.name));
+    all.dedup_by(|later, kept| {
+        let is_same = later.name == kept.name;
+        if is_same {
+            // In a system map one record stands for all writes of the block to this key.
+            let earlier = kept.payer.filter(|_| kept.name.1.starts_with(SYSTEM));
+            (kept.write, kept.payer) = (later.write, later.payer.or(earlier));
+        }
+        is_same
+    });
+    all
 }
 
 fn recorded(

@@ -6,7 +6,6 @@
 
 mod part;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::hint::black_box;
 use std::sync::Arc;
@@ -88,17 +87,19 @@ impl StateTree {
     }
 
     fn after_records(&self, writes: &WriteSet) -> Self {
-        let mut last = BTreeMap::new();
-        for write in writes.records() {
-            last.insert(write.record.key, write.stays().then_some(write.record.entry));
-        }
-        self.changed(last.into_iter().collect())
+        // The latest record of a key comes first, and so stays.
+        let records = writes.records().iter().rev();
+        self.changed(
+            records.map(|it| (it.record.key, it.stays().then_some(it.record.entry))).collect(),
+        )
     }
 
+    /// Of several changes of one key the first counts.
     fn changed(&self, mut changes: Vec<Change>) -> Self {
         // Nearly all comparisons end at the first word, which is faster than comparing bytes.
         let word = |key: &Digest| key.0.first_chunk().copied().map(u64::from_be_bytes);
-        changes.sort_unstable_by(|(a, _), (b, _)| word(a).cmp(&word(b)).then_with(|| a.cmp(b)));
+        changes.sort_by(|(a, _), (b, _)| word(a).cmp(&word(b)).then_with(|| a.cmp(b)));
+        changes.dedup_by_key(|(key, _)| *key);
         Self(self.0.changed(&changes, 0, false))
     }
 
