@@ -445,7 +445,7 @@ impl WriteSet {
     }
 
     /// What is written to a map.
-    pub(crate) fn rows(&self, map: &str) -> impl Iterator<Item = (&Key, Option<&Value>)> {
+    pub fn rows(&self, map: &str) -> impl Iterator<Item = (&Key, Option<&Value>)> {
         let rows = self.maps.get(map).map(Rows::iter);
         rows.into_iter().flatten().map(|(key, value)| (key, value.as_ref()))
     }

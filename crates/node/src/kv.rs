@@ -61,6 +61,7 @@ use quorate_replica::cft::api::Command;
 pub use quorate_replica::kv::{Code, Consistency, Op, Wait};
 
 pub use self::blocks::match_conditions;
+pub use self::bulk::Packing;
 pub use self::call::{Answer, Call, Content, Found, Position, Terms, only_gets};
 use self::call::{Mode, status_of};
 pub use self::error::{Current, Error};
@@ -203,9 +204,14 @@ impl<C: Caller> Store<C> {
             Mode::Read(level) => {
                 Command::Read { ops, consistency: level.unwrap_or_default(), session }
             }
-            Mode::Write { idempotency, wait } => {
-                Command::Write { ops, idempotency, wait, session, caller: self.caller.stamp() }
-            }
+            Mode::Write { idempotency, wait, shares } => Command::Write {
+                ops,
+                idempotency,
+                wait,
+                session,
+                caller: self.caller.stamp(),
+                shares,
+            },
         }
     }
 

@@ -7,7 +7,7 @@ use quorate_client::group::{Error, Options, Signer, Write};
 use quorate_ledger::ids::TrxId;
 use quorate_tests::prelude::*;
 
-use super::{Lie, World};
+use super::{Lie, MAP, World};
 
 #[test]
 fn concurrent_calls_share_batches_and_each_has_its_own_proved_outcome() {
@@ -75,4 +75,45 @@ fn a_node_cannot_pass_off_other_items_as_those_of_a_request() {
             assert_eq!(lies(missing, "fourth").await, [false, false]);
         });
     }
+}
+
+#[test]
+fn writes_that_share_an_entry_of_a_cft_group_are_proved_each_by_its_key() {
+    run(async {
+        let world = World::new("cft").await;
+        let mut group = world.client(0, None);
+        let put = |key| Write::put(MAP, key, "paid");
+        let writes =
+            [put("a"), put("b").expecting(Some(b"open")), put("c")].map(|write| vec![write]);
+        let outcomes = group.write_all(&writes, Some("first")).await;
+        let [Ok(first), Err(refused), Ok(last)] = &outcomes[..] else { panic!("{outcomes:?}") };
+        assert!(refused.is_condition_failed() && first.transaction_id == last.transaction_id);
+        for key in ["a", "c"] {
+            let read = group.get(MAP, key).await.expect("a proof");
+            assert_eq!(
+                (read.value, read.position.block),
+                (Some(b"paid".to_vec()), first.position.block)
+            );
+        }
+
+        // The node claims that the entry also has the refused write, and those of another request.
+        let line =
+            |id| json!({ "id": id, "transaction_id": first.transaction_id, "status": "Committed" });
+        world.tell(Lie::Answer("&share=true", json!({ "writes": [line(0), line(1), line(2)] })));
+        for (key, lies) in [("first", [false, true, false]), ("second", [true; 3])] {
+            let outcomes = group.write_all(&writes, Some(key)).await;
+            let found = outcomes.iter().map(|it| matches!(it, Err(Error::False(_))));
+            assert!(found.eq(lies), "{outcomes:?}");
+        }
+
+        // Without the caller's consent each write has an entry.
+        let (api, id) = (world.cluster.api("p1"), &world.groups[0].0);
+        let line = |key| json!({ "ops": [{ "op": "put", "map": MAP, "key": key, "value": "v" }] });
+        let body = format!("{}\n{}", line("d"), line("e"));
+        let path = format!("/api/v1/group/{id}/app/writes");
+        let answer =
+            api.call(reqwest::Method::POST, &path, body.into(), &[]).await.expect("answers");
+        let answer: Value = serde_json::from_slice(&answer.body).expect("JSON");
+        assert_ne!(answer["writes"][0]["transaction_id"], answer["writes"][1]["transaction_id"]);
+    });
 }

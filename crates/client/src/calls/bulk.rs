@@ -83,7 +83,8 @@ impl Api {
 }
 
 impl KvApi {
-    /// Sends independent writes, each the body of a batch on one line, and waits so long for their commit.
+    /// Sends independent writes, each the body of a batch on one line, and waits so long for their commit. In a
+    /// `cft` group they may share entries, and so transaction ids.
     ///
     /// # Errors
     /// [`ApiError`] of the request as a whole; status 404 from a node of an earlier release.
@@ -94,7 +95,8 @@ impl KvApi {
         idempotency_key: Option<&str>,
     ) -> Result<Vec<WrittenLine>, ApiError> {
         let wait = wait.as_millis();
-        let path = format!("{}/app/writes?wait=committed&timeout_ms={wait}", self.root());
+        let path =
+            format!("{}/app/writes?wait=committed&timeout_ms={wait}&share=true", self.root());
         let (WrittenLines { writes }, _) =
             self.api().send_lines(&path, lines, idempotency_key).await?;
         one_for_each(path, writes, lines.len())

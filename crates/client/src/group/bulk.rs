@@ -70,7 +70,7 @@ impl Request<'_> {
 }
 
 /// Whether the node has done nothing, and may take the lines one by one. An earlier release lacks the path.
-fn goes_alone(error: &Error) -> bool {
+pub(super) fn goes_alone(error: &Error) -> bool {
     matches!(error, Error::Node(error) if matches!(error.status(), Some(400 | 404 | 413)))
 }
 
@@ -112,7 +112,13 @@ impl Group {
         for part in parts_of(&Vec::from_iter(lines), MAX_WRITES_AT_ONCE, MAX_SIGNED_BYTES) {
             let first = outcomes.len();
             let batches = &batches[first..][..part.len()];
-            let written = match self.write_together(batches, part, &keys.of_part(first)).await {
+            let key = keys.of_part(first);
+            let written = if self.is_service {
+                self.write_entries(batches, part, &key).await
+            } else {
+                self.write_together(batches, part, &key).await
+            };
+            let written = match written {
                 Ok(written) => written,
                 Err(error) => Some(vec![Err(error); part.len()]),
             };

@@ -1,6 +1,6 @@
 //! Verified answers of `cft` groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -24,16 +24,19 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::bulk::{Outcomes, goes_alone};
 use super::trail::check_age;
+use super::trxs::PATIENCE;
 use super::{
     Committed, Error, Group, OTHER_HISTORY, OTHER_KEY, OTHER_REQUEST, Position, Proved, Write,
     if_found, require,
 };
-use crate::ApiError;
+use crate::answers::bulk::WrittenLine;
 use crate::answers::cft::CftNetwork;
 use crate::answers::kv::{Entries, History, TxStatus};
 use crate::limits::{MAX_RECALLED, MAX_RECOVERIES, MAX_REMEMBERED_KEYS, MAX_SIGNATURES_IN_A_ROW};
 use crate::stream::{EventKind, Events};
+use crate::{ApiError, KvApi};
 
 /// How long the node may take to send one entry.
 const ENTRY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -288,26 +291,69 @@ impl Group {
         writes: &[Write],
         key: &str,
     ) -> Result<Committed, Error> {
-        if self.cft.certificate.is_none() {
-            self.learn_certificate().await?;
-        }
-        self.match_seen().await?;
+        self.prepare_entries().await?;
         let answer = self.send(writes, key).await?;
         let answer = answer.filter(|answer| answer.status == TxStatus::Committed);
         let id = answer.and_then(|answer| answer.transaction_id.parse::<TxId>().ok());
-        let id = id.ok_or(Error::NotFinal)?;
-        let mut events = self.frames(id.seqno, true).await?;
+        let entry = self.final_entry(id.ok_or(Error::NotFinal)?.seqno).await?;
+        committed_by(&entry, writes, key)
+    }
+
+    /// Sends independent writes, which may share entries, and verifies each entry once. `None` if they must go one by one.
+    pub(super) async fn write_entries(
+        &mut self,
+        batches: &[Vec<Write>],
+        lines: &[String],
+        key: &str,
+    ) -> Result<Option<Outcomes>, Error> {
+        let is_valid =
+            |write: &Write| write.check(false).is_ok() && self.require_readable(&write.map).is_ok();
+        if batches.iter().any(|writes| writes.is_empty() || !writes.iter().all(is_valid)) {
+            return Ok(None);
+        }
+        self.seed()?;
+        self.prepare_entries().await?;
+        let kv = KvApi::new(self.api.clone(), Some(&self.id.to_string()));
+        let answers = match kv.write_all(lines, PATIENCE, Some(key)).await.map_err(Error::from) {
+            Err(error) if goes_alone(&error) => return Ok(None),
+            answers => answers?,
+        };
+        let seqno_of = |mut answer: WrittenLine| {
+            answer.take_error().map_or(Ok(()), Err)?;
+            let id = answer.transaction_id.filter(|_| answer.status == Some(TxStatus::Committed));
+            id.and_then(|id| id.parse::<TxId>().ok()).map(|id| id.seqno).ok_or(Error::NotFinal)
+        };
+        let seqnos = Vec::from_iter(answers.into_iter().map(seqno_of));
+        let mut outcomes =
+            Vec::from_iter(seqnos.iter().map(|it| it.clone().and(Err(Error::NotFinal))));
+        for seqno in BTreeSet::from_iter(seqnos.iter().flatten().copied()) {
+            let entry = self.final_entry(seqno).await;
+            for line in
+                (0..seqnos.len()).filter(|line| seqnos[*line].as_ref().is_ok_and(|it| *it == seqno))
+            {
+                let entry = entry.as_ref().map_err(Error::clone);
+                outcomes[line] =
+                    entry.and_then(|it| committed_by(it, &batches[line], &format!("{key} {line}")));
+            }
+        }
+        Ok(Some(outcomes))
+    }
+
+    async fn prepare_entries(&mut self) -> Result<(), Error> {
+        if self.cft.certificate.is_none() {
+            self.learn_certificate().await?;
+        }
+        self.match_seen().await
+    }
+
+    /// Waits for the node's committed entry with this seqno, and verifies it.
+    async fn final_entry(
+        &mut self,
+        seqno: u64,
+    ) -> Result<(Transaction, Position, Standing), Error> {
+        let mut events = self.frames(seqno, true).await?;
         let frame = self.next_frame(&mut events).await?.ok_or(Error::NotFinal)?;
-        let (transaction, position, standing) = self.accept(&frame).await?;
-        let row = transaction.writes.get(IDEMPOTENCY, key.as_bytes()).flatten();
-        require(row.is_some_and(|row| row.ends_with(&request_digest(writes).0)), OTHER_REQUEST)?;
-        Ok(Committed {
-            transaction_id: transaction.id.to_string(),
-            sender: None,
-            version: None,
-            position,
-            standing,
-        })
+        self.accept(&frame).await
     }
 
     /// What a verified entry has written to a key.
@@ -323,6 +369,23 @@ impl Group {
         require(position.is(entry), OTHER_HISTORY)?;
         Ok(transaction.writes.get(map, key).flatten().map(|value| value.to_vec()))
     }
+}
+
+/// Checks that a verified entry has carried out the request with these writes and this idempotency key.
+fn committed_by(
+    (transaction, position, standing): &(Transaction, Position, Standing),
+    writes: &[Write],
+    key: &str,
+) -> Result<Committed, Error> {
+    let row = transaction.writes.get(IDEMPOTENCY, key.as_bytes()).flatten();
+    require(row.is_some_and(|row| row.ends_with(&request_digest(writes).0)), OTHER_REQUEST)?;
+    Ok(Committed {
+        transaction_id: transaction.id.to_string(),
+        sender: None,
+        version: None,
+        position: *position,
+        standing: standing.clone(),
+    })
 }
 
 /// When the leader has appended a transaction, if it says so.

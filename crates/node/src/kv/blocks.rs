@@ -73,7 +73,7 @@ pub async fn call(
             permit.take().await;
             read(group, ops).await
         }
-        Mode::Write { idempotency, wait } => {
+        Mode::Write { idempotency, wait, .. } => {
             catch_up(group, caller, None, session, deadline).await?;
             write(group, caller, &ops, idempotency.as_deref(), (wait, deadline), permit).await
         }

@@ -14,6 +14,15 @@ use crate::groups::{AskError, Hosted};
 /// How often a wait looks for writes that have had no answer in time.
 const LOOK: Duration = Duration::from_secs(1);
 
+/// What the caller of [`Store::write_all`] says about putting its writes together.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Packing {
+    /// The writes must be the items of batches.
+    pub must_batch: bool,
+    /// In a `cft` group they may [share entries](super::Call::sharing).
+    pub may_share: bool,
+}
+
 impl<C: Caller + Clone + 'static> Store<C> {
     /// Carries out each list of writes as a transaction, in any order, and returns the answer to each. With an
     /// idempotency key, a repetition at this node writes nothing twice.
@@ -25,7 +34,7 @@ impl<C: Caller + Clone + 'static> Store<C> {
         &self,
         terms: Terms,
         lines: Vec<Vec<Op>>,
-        must_batch: bool,
+        Packing { must_batch, may_share }: Packing,
     ) -> Result<Vec<Result<Answer, Error>>, Error> {
         if lines.iter().flatten().any(|op| matches!(op, Op::Get { .. })) {
             return Err(Error::new(Code::InvalidInput, "independent writes take no get"));
@@ -33,7 +42,9 @@ impl<C: Caller + Clone + 'static> Store<C> {
         let key = terms.idempotency.as_deref();
         let call = |(line, ops)| {
             let idempotency = key.map(|key| IdempotencyKey(line_key(key, line)));
-            Terms { idempotency, ..terms }.transaction(self, ops)
+            Terms { idempotency, ..terms }
+                .transaction(self, ops)
+                .map(|call| call.sharing(may_share))
         };
         let calls = lines.into_iter().enumerate().map(call).collect::<Result<Vec<_>, _>>()?;
         if let (Hosted::Group(group), Some(first)) = (&self.group, calls.first()) {

@@ -109,8 +109,8 @@ impl Terms {
             return Err(Error::new(Code::InvalidQueryParameterValue, message));
         }
         let wait = self.wait(needs_commit || store.has_blocks());
-        let mode =
-            Mode::Write { idempotency: self.idempotency.filter(|_| writes).map(|key| key.0), wait };
+        let idempotency = self.idempotency.filter(|_| writes).map(|key| key.0);
+        let mode = Mode::Write { idempotency, wait, shares: false };
         Ok(Call { ops, mode, session: self.session, timeout_ms: self.timeout_ms })
     }
 
@@ -130,6 +130,7 @@ pub(super) enum Mode {
     Write {
         idempotency: Option<Vec<u8>>,
         wait: Wait,
+        shares: bool,
     },
 }
 
@@ -142,6 +143,16 @@ pub struct Call {
 }
 
 impl Call {
+    /// Says whether a `cft` group may put this write into one entry with other such writes of its caller at this node.
+    /// They then have the same [`Position`]. Reads and other groups ignore it.
+    #[must_use]
+    pub const fn sharing(mut self, allowed: bool) -> Self {
+        if let Mode::Write { shares, .. } = &mut self.mode {
+            *shares = allowed;
+        }
+        self
+    }
+
     /// Whether it is a write that can be an item of any batch: no key fixes its id, and it waits for no earlier state.
     pub(super) fn can_share_a_batch(&self) -> bool {
         matches!(self.mode, Mode::Write { idempotency: None, .. })

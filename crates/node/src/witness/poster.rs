@@ -240,6 +240,7 @@ impl Poster {
             wait: Wait::Committed { timeout_ms: PATIENCE_MS },
             session: None,
             caller: Caller::Unknown,
+            shares: false,
         });
         let written = write.await.map_err(refused)?;
         if written.status != TxStatus::Committed {

@@ -137,6 +137,9 @@ pub enum Command {
         session: Option<TxId>,
         /// Who has asked this node. The leader records it in the stamp of the transaction.
         caller: Caller,
+        /// Whether the write may share its entry with other such writes of this caller at this node.
+        #[added]
+        shares: bool,
     },
     /// Reads without a transaction. Only reading operations.
     Read {

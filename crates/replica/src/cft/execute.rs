@@ -18,6 +18,8 @@ use crate::limits::MAX_VERSION;
 pub enum ReadState<'a> {
     /// The state after the last appended transaction.
     Head(&'a Store),
+    /// The same, with the writes that the next transaction has so far.
+    Ahead(&'a Store, &'a WriteSet),
     /// The committed state.
     Committed(&'a State),
     /// The state that was committed and durable before the present turn, whose writes to the disk
@@ -30,6 +32,7 @@ impl<'a> ReadState<'a> {
     pub fn get(self, map: &str, key: &[u8]) -> Option<&'a Value> {
         match self {
             Self::Head(store) => store.head(map, key),
+            Self::Ahead(store, writes) => current(Self::Head(store), writes, map, key),
             Self::Committed(state) => state.get(map, key),
             Self::Settled(store) => store.settled(map, key),
         }
@@ -43,6 +46,11 @@ impl<'a> ReadState<'a> {
     ) -> Box<dyn Iterator<Item = (&'a [u8], &'a Value)> + 'a> {
         match self {
             Self::Head(store) => Box::new(store.head_from(map, from)),
+            Self::Ahead(store, writes) => {
+                let own = writes.rows(map).map(|(key, value)| (&**key, value));
+                let own = Vec::from_iter(own.filter(|(key, _)| *key >= from));
+                Box::new(merge(store.head_from(map, from), own.into_iter()))
+            }
             Self::Committed(state) => Box::new(state.iter_from(map, from)),
             Self::Settled(store) => Box::new(store.settled_from(map, from)),
         }

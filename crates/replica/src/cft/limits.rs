@@ -29,6 +29,10 @@ pub const MAX_VERSIONED: usize = 4 * 1024 * 1024;
 /// rest waits for the next turn, so that heartbeats stay in time.
 pub const TURN_UNITS: u64 = 256 * 1024;
 
+/// Largest weight of the writes that share an entry, in bytes: their names, keys and values, and about 200 for each write.
+/// A further write begins the next entry. It is small because the proof of each write has the whole entry.
+pub const SHARED_BYTES: usize = 64 * 1024;
+
 /// Longest idempotency key, in bytes.
 pub const MAX_IDEMPOTENCY_KEY: usize = 128;
 

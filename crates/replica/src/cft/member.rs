@@ -4,7 +4,8 @@
 //! | module | what it does |
 //! |---|---|
 //! | `open` | opens a member, with what its log has |
-//! | `commands` | writes, reads, waits, and the leader's answers to forwarded commands |
+//! | `commands` | the queue of writes; reads, waits, and the leader's answers to forwarded commands |
+//! | `writes` | executes writes at the leader, and makes entries of them |
 //! | `protocol` | gives Raft its events and handles its outputs, one step at a time |
 //! | `log_state` | everything that follows from the log: checks, appends, commits and rolls back entries |
 //! | `entries` | the leader's own entries and signatures |
@@ -41,6 +42,7 @@ mod settling;
 mod snapshots;
 mod stalled;
 mod waiting;
+mod writes;
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -12,6 +12,7 @@ mod replays;
 mod restarts;
 mod rules;
 mod settling;
+mod shared;
 mod stalled;
 mod versions;
 mod waiting;

@@ -79,7 +79,14 @@ const NAMED_WRITE: &[Field] = &[
     may("absent", Boolean),
 ];
 const BATCH: &[Field] = &[must("ops", ListOf(schema::<Operation<'static>>)), ENCODING];
-const WRITES: &[Field] = &[WAIT, TIMEOUT, CONSISTENCY, may("batch", Boolean), may("sender", Text)];
+const WRITES: &[Field] = &[
+    WAIT,
+    TIMEOUT,
+    CONSISTENCY,
+    may("batch", Boolean),
+    may("share", Boolean),
+    may("sender", Text),
+];
 const NODES: &[Field] =
     &[may("host", Text), may("port", Text), may("status", Word(schema::<NodeStatus>))];
 const SINCE: &[Field] = &[may("since", Integer)];

@@ -160,6 +160,9 @@ struct Request<'a> {
     #[serde(borrow, default)]
     session: Option<Text<'a>>,
     consistency: Option<Consistency>,
+    /// Whether the write may share an entry of a `cft` group.
+    #[serde(default)]
+    share: bool,
 }
 
 impl Request<'_> {
@@ -177,7 +180,11 @@ impl Request<'_> {
             idempotency: key.transpose()?,
             session,
         };
-        Ok(if only_gets(&ops) { terms.read(ops) } else { terms.transaction(store, ops)? })
+        Ok(if only_gets(&ops) {
+            terms.read(ops)
+        } else {
+            terms.transaction(store, ops)?.sharing(self.share)
+        })
     }
 }
 

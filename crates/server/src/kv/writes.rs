@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use quorate_client::answers::bulk::{WrittenLine, WrittenLines};
 use quorate_node::groups::Hosted;
-use quorate_node::kv::Op;
+use quorate_node::kv::{Op, Packing};
 use serde_json::json;
 
 use super::app::Batch;
@@ -45,11 +45,13 @@ pub async fn write(State(ctx): State<Context>, store: Store, request: Request) -
     if let Some(elsewhere) = redirection(&ctx, &store, &parts) {
         return Ok(elsewhere);
     }
-    let must_batch =
-        parameter(parts.uri.query().unwrap_or_default(), "batch")?.map_or(Ok(false), str::parse);
-    let must_batch =
-        must_batch.map_err(|_| Refusal::parameter("batch must be `true` or `false`"))?;
-    let answers = store.write_all(terms_of(&store, &parts)?, writes, must_batch).await?;
+    let flag = |name| {
+        let given = parameter(parts.uri.query().unwrap_or_default(), name)?;
+        let wrong = |_| Refusal::parameter(format!("{name} must be `true` or `false`"));
+        given.map_or(Ok(false), str::parse::<bool>).map_err(wrong)
+    };
+    let packing = Packing { must_batch: flag("batch")?, may_share: flag("share")? };
+    let answers = store.write_all(terms_of(&store, &parts)?, writes, packing).await?;
     let writes = (0..).zip(answers).zip(encodings).map(|((id, answer), encoding)| {
         match answer.map_err(Refusal::from).and_then(|answer| answer_to(id, encoding, &answer)) {
             Ok(answer) => WrittenLine::from(answer),

@@ -191,6 +191,7 @@ impl History {
                     idempotency: again.then(|| format!("op-{number}").into_bytes()),
                     wait: *wait,
                     session: operation.session,
+                    shares: false,
                 }
             }
             Request::Read { ops, consistency } => Command::Read {

@@ -72,6 +72,8 @@ pub struct Cft {
     /// How many ms after the growth of the group the leader is lost; `None` if this seed does not lose it.
     leader_lost_after: Option<u64>,
     from_snapshot: bool,
+    /// Whether clients send messages whose writes may share entries.
+    shares: bool,
     /// Whether the ledger names an owner, which only parallel chains and rules need.
     has_owner: bool,
     checker: Checker,
@@ -163,7 +165,8 @@ impl CftWorld {
                 SecondLife::new(seed),
                 Recording::new(seed, machines.len()),
             );
-            Cft { leader_lost_after: founder::is_lost_after(seed), ..cft }
+            let shares = seed >= clients::FIRST_SHARING_SEED && seed.is_multiple_of(2);
+            Cft { leader_lost_after: founder::is_lost_after(seed), shares, ..cft }
         })
     }
 }
@@ -220,6 +223,7 @@ impl Cft {
             first_keys: 0,
             second_life,
             leader_lost_after: None,
+            shares: false,
             from_snapshot: keys.random_bool(0.5),
             has_owner: plan.rules,
             checker,

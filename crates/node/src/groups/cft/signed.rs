@@ -42,6 +42,7 @@ impl CftGroup {
             idempotency: Some(id.0.as_bytes().to_vec()),
             wait: Wait::Committed { timeout_ms: COMMIT_MS },
             session: None,
+            shares: false,
         };
         committed(self.write(command).await?)
     }

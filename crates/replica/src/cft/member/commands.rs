@@ -2,32 +2,19 @@
 
 use quorate_consensus::core::{Env, Time};
 use quorate_consensus::raft::{Event, Refusal};
-use quorate_crypto::hash::sha256;
 use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::maps::IDEMPOTENCY;
-use quorate_ledger::cft::stamp::{Caller, Stamp};
-use quorate_ledger::codec::Writer;
+use quorate_ledger::cft::stamp::Caller;
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::proto::TrxType;
-use quorate_ledger::state::WriteSet;
 use rand_core::Rng as _;
 
-use super::keyed::KeyedRow;
 use super::reads::{AfterConfirmation, PendingRead};
+use super::writes::{Draft, may_share};
 use super::{Member, refused};
-use crate::cft::api::{Command, NodeId, Reply, Ticket, TxStatus};
-use crate::cft::execute::{ExecutionResult, ReadState, check, execute};
-use crate::cft::govern::{self, Governed};
+use crate::cft::api::{Command, Reply, Ticket, TxStatus};
+use crate::cft::execute::{ReadState, check, execute};
 use crate::cft::keys::Keys;
-use crate::cft::limits::{
-    IDEMPOTENCY_FORGET, IDEMPOTENCY_MS, MAX_FORWARDS, MAX_IDEMPOTENCY, MAX_QUEUED, MAX_WAIT_MS,
-    MAX_WAITERS,
-};
-use crate::cft::parallel;
-use crate::cft::rules::{InForce, Stated};
-use crate::cft::signed::SignedTrx;
+use crate::cft::limits::{MAX_FORWARDS, MAX_QUEUED, MAX_WAIT_MS, MAX_WAITERS};
 use crate::cft::waits::{Origin, PendingAnswer, Waiter};
-use crate::cft::wire::codec::write_ops;
 use crate::cft::wire::later;
 use crate::kv::{Code, Consistency, Error, Op, OpResult, Wait};
 
@@ -103,7 +90,7 @@ impl<K: Keys> Member<K> {
     }
 
     /// Keeps a command for the leader. A write gets an idempotency key, so that it can be sent again.
-    fn forward(&mut self, env: &mut Env, origin: Origin, mut command: Command) {
+    pub(super) fn forward(&mut self, env: &mut Env, origin: Origin, mut command: Command) {
         let Some(ticket) = self.admit_forward(&origin) else { return };
         if let Command::Write { idempotency: idempotency @ None, .. } = &mut command
             && !mutated(Mutant::CftForwardUnkeyed)
@@ -162,10 +149,14 @@ impl<K: Keys> Member<K> {
         self.stopped.is_none() && self.leads() && !self.retires() && self.is_signing()
     }
 
-    /// Carries out a write now, or queues it for the next batch.
+    /// Carries out a write now, or queues it for the next batch. Writes that may share an entry meet in the queue, and
+    /// leave it at the end of the turn at the earliest.
     fn write_or_queue(&mut self, env: &mut Env, origin: Origin, command: Command) {
-        if !self.queues(&command) {
-            return self.write(env, origin, command);
+        let gathers = may_share(&command) && self.leads() && !self.retires();
+        if !gathers && !self.queues(&command) {
+            let mut draft = Draft::default();
+            self.write(env, &mut draft, origin, command);
+            return self.append_draft(env, draft);
         }
         if self.queued.len() >= MAX_QUEUED {
             let message = "too many writes wait at the leader";
@@ -177,123 +168,19 @@ impl<K: Keys> Member<K> {
 
     /// Carries out queued writes that no longer have to wait.
     pub(super) fn write_queued(&mut self, env: &mut Env) {
+        let mut draft = Draft::default();
         while let Some((_, command)) = self.queued.front()
             && !self.queues(command)
         {
             let Some((origin, command)) = self.queued.pop_front() else { break };
-            self.write(env, origin, command);
+            self.write(env, &mut draft, origin, command);
         }
-    }
-
-    /// Executes a write and appends it. Answers at once, or when the write is decided.
-    fn write(&mut self, env: &mut Env, origin: Origin, command: Command) {
-        let Command::Write { ops, idempotency, wait, session, caller } = &command else { return };
-        if let Err(error) = check(ops, false, idempotency.as_deref()) {
-            return self.reply(&origin, Err(error));
-        }
-        if !self.leads() || self.retires() {
-            return self.forward(env, origin, command);
-        }
-        if let Err(error) = self.may_write(*session, *wait) {
-            return self.reply(&origin, Err(error));
-        }
-        let deadline = match wait {
-            Wait::Response => None,
-            Wait::Committed { timeout_ms } => Some(env.now.after((*timeout_ms).min(MAX_WAIT_MS))),
-        };
-        let keyed = idempotency.as_ref().map(|key| (key.as_slice(), request_digest(ops)));
-        if let Some((key, request)) = keyed
-            && let Some(row) =
-                self.log.store().head(IDEMPOTENCY, key).and_then(|row| KeyedRow::read(row))
-            && (row.tx.view == self.raft.view() || !mutated(Mutant::CftKeysOfOwnView))
-        {
-            return self.written_before(origin, &row, request, deadline);
-        }
-        let at = TxId::new(self.raft.view(), self.raft.last_idx() + 1);
-        let node = match &origin {
-            Origin::Local(_) => self.raft.me(),
-            Origin::Remote(peer, _) => self.log.nodes().of_peer(peer).unwrap_or(NodeId([0; 32])),
-        };
-        let mut change = None;
-        let outcome = match ops.as_slice() {
-            [Op::Signed(trx)] => self.execute_signed(env.now, at, trx).map(|done| {
-                change = done.change;
-                ExecutionResult { writes: done.writes, results: vec![OpResult::Done] }
-            }),
-            ops => self.execute_plain(env.now, ops, (&node, caller)),
-        };
-        let outcome = match outcome {
-            Ok(outcome) => outcome,
-            Err(error) => return self.refuse_by_state(env, origin, error, deadline),
-        };
-        if outcome.writes.is_empty() {
-            return self.answer_by_state(env, origin, outcome.results, deadline);
-        }
-        let mut writes = outcome.writes;
-        if let Some((key, request)) = keyed
-            && let Err(error) = self.remember_key(env.now, &mut writes, key, request)
-        {
-            return self.reply(&origin, Err(error));
-        }
-        let stamp = Stamp::new(env.now.0, &node.0, caller.clone());
-        match self.append_stamped(env, writes, &stamp, true) {
-            Ok(tx) => {
-                if let Some(change) = &change {
-                    self.follow_change(env, change);
-                }
-                let answer = PendingAnswer::Written { results: outcome.results, repeated: false };
-                self.respond(origin, tx, deadline, answer);
-            }
-            Err(error) => self.reply(&origin, Err(error)),
-        }
-    }
-
-    fn execute_plain(
-        &mut self,
-        now: Time,
-        ops: &[Op],
-        (node, caller): (&NodeId, &Caller),
-    ) -> Result<ExecutionResult, Error> {
-        let state = ReadState::Head(self.log.store());
-        self.effort.count_versions(state, ops)?;
-        let mut done = execute(state, ops)?;
-        if let Some(rules) = InForce::at(state, now) {
-            let stated = Stated::new(node, caller);
-            rules.apply(&mut self.effort.judge, stated.asker(), &mut done.writes)?;
-        }
-        Ok(done)
-    }
-
-    fn execute_signed(&mut self, now: Time, at: TxId, trx: &[u8]) -> Result<Governed, Error> {
-        let (store, group) = (self.log.store(), self.config.group);
-        let trx = SignedTrx::read(trx, group, now)?;
-        if trx.kind == TrxType::Govern {
-            let change_rows = |change: &_| self.change_rows(now, change);
-            return govern::execute(store, (group, now, at), &trx, change_rows);
-        }
-        let rules = InForce::at(ReadState::Head(store), now);
-        let now = rules.as_ref().map_or(now, |rules| rules.time);
-        let mut writes = parallel::execute(store, (group, now, at), &trx)?;
-        if let Some(rules) = rules {
-            rules.apply(&mut self.effort.judge, (&trx.sender).into(), &mut writes)?;
-        }
-        Ok(Governed { writes, change: None })
-    }
-
-    fn may_write(&self, session: Option<TxId>, wait: Wait) -> Result<(), Error> {
-        if !self.log.is_open() {
-            return Err(Error::new(Code::FrontendNotOpen, "the service is not open"));
-        }
-        self.raft.admits(&self.probe).map_err(refused)?;
-        if wait != Wait::Response && self.waits.len() >= MAX_WAITERS {
-            return Err(Error::new(Code::TooManyPendingTransactions, "too many callers wait"));
-        }
-        self.check_session(session)
+        self.append_draft(env, draft);
     }
 
     /// Checks that the transaction that a session has seen was not rolled back. In its own view a
     /// leader's log decides that.
-    fn check_session(&self, session: Option<TxId>) -> Result<(), Error> {
+    pub(super) fn check_session(&self, session: Option<TxId>) -> Result<(), Error> {
         let Some(tx) = session else { return Ok(()) };
         let lost = match self.status(tx) {
             TxStatus::Committed | TxStatus::Pending => false,
@@ -307,48 +194,14 @@ impl<K: Keys> Member<K> {
         Ok(())
     }
 
-    /// Answers a request whose idempotency key was used before, without carrying it out again.
-    fn written_before(
+    /// Answers a write that is in the log, at once or after its commit.
+    pub(super) fn respond(
         &mut self,
         origin: Origin,
-        row: &KeyedRow,
-        request: [u8; 32],
+        tx: TxId,
         deadline: Option<Time>,
+        answer: PendingAnswer,
     ) {
-        if row.request != request {
-            let message = format!("the key was used for another request, transaction {}", row.tx);
-            return self.reply(&origin, Err(Error::new(Code::IdempotencyKeyReused, message)));
-        }
-        let answer = PendingAnswer::Written { results: Vec::new(), repeated: true };
-        self.respond(origin, row.tx, deadline, answer);
-    }
-
-    fn remember_key(
-        &self,
-        now: Time,
-        writes: &mut WriteSet,
-        key: &[u8],
-        request: [u8; 32],
-    ) -> Result<(), Error> {
-        let too_large = |e: quorate_ledger::state::WriteError| {
-            Error::new(Code::RequestBodyTooLarge, e.to_string())
-        };
-        let tx = TxId::new(self.raft.view(), self.raft.last_idx() + 1);
-        let row = KeyedRow { tx, at_ms: now.0, request };
-        writes.put(IDEMPOTENCY, key, row.to_value()).map_err(too_large)?;
-        let known = self.log.keyed().0.len();
-        let oldest = self.log.keyed().0.iter().take(IDEMPOTENCY_FORGET);
-        for (at, (seqno, (old, at_ms))) in oldest.enumerate() {
-            let expired = at_ms.saturating_add(IDEMPOTENCY_MS) <= now.0 && self.ages.is_old(*seqno);
-            if expired || known + 1 - at > MAX_IDEMPOTENCY {
-                writes.delete(IDEMPOTENCY, old.as_slice()).map_err(too_large)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Answers a write that is in the log, at once or after its commit.
-    fn respond(&mut self, origin: Origin, tx: TxId, deadline: Option<Time>, answer: PendingAnswer) {
         let mut status = self.status(tx);
         if mutated(Mutant::CftCommittedAtOnce) && deadline.is_some() {
             status = TxStatus::Committed;
@@ -391,7 +244,7 @@ impl<K: Keys> Member<K> {
     /// Refuses a request that the state does not allow. A caller that waits for commits gets this
     /// answer only when the state that was read is committed and this node is known to have led
     /// since.
-    fn refuse_by_state(
+    pub(super) fn refuse_by_state(
         &mut self,
         env: &mut Env,
         origin: Origin,
@@ -413,7 +266,7 @@ impl<K: Keys> Member<K> {
 
     /// Answers a request that has written nothing. Its transaction id is that of the last one that
     /// it may have seen.
-    fn answer_by_state(
+    pub(super) fn answer_by_state(
         &mut self,
         env: &mut Env,
         origin: Origin,
@@ -543,12 +396,4 @@ impl<K: Keys> Member<K> {
             }
         }
     }
-}
-
-/// A digest of a request's operations. It shows whether an idempotency key is used for another
-/// request.
-fn request_digest(ops: &[Op]) -> [u8; 32] {
-    let mut writer = Writer::new();
-    write_ops(&mut writer, ops);
-    sha256(&writer.finish()).0
 }

@@ -13,9 +13,9 @@ use quorate_ledger::state::{Value, WriteSet};
 use crate::cft::kv::Store;
 use crate::cft::limits::{IDEMPOTENCY_MS, MAX_AGE_STEP_MS};
 
-/// Idempotency keys in the order of their transactions, with the time of each.
+/// Idempotency keys in the order of their transactions, with the time of each. A shared entry has several.
 #[derive(Debug, Default, Image)]
-pub struct Keyed(pub BTreeMap<Seqno, (Vec<u8>, u64)>);
+pub struct Keyed(pub BTreeMap<(Seqno, Vec<u8>), u64>);
 
 /// Finds the entries that this member has had for [`IDEMPOTENCY_MS`]. The time in a key's row cannot tell
 /// that: it may be of another leader's clock, or this clock may have jumped since.
@@ -89,10 +89,10 @@ impl Keyed {
                 continue;
             }
             if let Some(before) = store.head(map, key).and_then(|row| KeyedRow::read(row)) {
-                self.0.remove(&before.tx.seqno);
+                self.0.remove(&(before.tx.seqno, key.to_vec()));
             }
             if let Some(row) = row.and_then(|row| KeyedRow::read(row)) {
-                self.0.insert(row.tx.seqno, (key.to_vec(), row.at_ms));
+                self.0.insert((row.tx.seqno, key.to_vec()), row.at_ms);
             }
         }
     }
@@ -102,7 +102,7 @@ impl Keyed {
         self.0.clear();
         for (key, row) in store.head_from(IDEMPOTENCY, b"") {
             if let Some(row) = KeyedRow::read(row) {
-                self.0.insert(row.tx.seqno, (key.to_vec(), row.at_ms));
+                self.0.insert((row.tx.seqno, key.to_vec()), row.at_ms);
             }
         }
     }

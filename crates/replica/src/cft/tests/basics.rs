@@ -153,6 +153,7 @@ fn writes_on_a_follower_are_forwarded_and_done_once() {
         idempotency: Some(b"once".to_vec()),
         wait: committed(1_000),
         session: Some(tx),
+        shares: false,
     };
     let mut seen = Vec::new();
     for name in [follower, &leader, follower] {

@@ -123,6 +123,7 @@ fn a_retry_after_the_leader_died_is_not_done_twice() {
             idempotency: Some(vec![key]),
             wait: committed(20_000),
             session: None,
+            shares: false,
         };
         let tickets: Vec<_> = (0..20).map(|key| world.command(follower, add(key))).collect();
         world.run(1 + seed % 4);

@@ -139,7 +139,14 @@ impl Fixture {
         let idempotency = Some(id.0.as_bytes().to_vec());
         self.world.command(
             node,
-            Command::Write { caller: Caller::Local, ops, idempotency, wait, session: None },
+            Command::Write {
+                caller: Caller::Local,
+                ops,
+                idempotency,
+                wait,
+                session: None,
+                shares: false,
+            },
         )
     }
 

@@ -27,7 +27,7 @@ fn act(map: &str, expression: Option<&str>) -> Act {
 
 impl World {
     /// Sets a rule as the founder of a group without an owners' record.
-    fn rule(&mut self, map: &str, expression: &str) {
+    pub(super) fn rule(&mut self, map: &str, expression: &str) {
         let proposal = self.draft(act(map, Some(expression)));
         assert_eq!(self.hand_in(&proposal, &[0]), Ok(Status::Done));
     }
@@ -142,7 +142,8 @@ fn the_sender_is_the_caller_of_the_node_that_was_asked() {
     {
         let (ops, caller, wait) =
             (vec![put("k", "1")], Caller::from_text(caller), committed(1_000));
-        let command = Command::Write { ops, caller, wait, idempotency: None, session: None };
+        let command =
+            Command::Write { ops, caller, wait, idempotency: None, session: None, shares: false };
         assert_eq!(world.answer_within(1_000, node, command).is_ok(), passes, "{node}");
     }
 }

@@ -241,7 +241,14 @@ pub fn committed(timeout_ms: u64) -> Wait {
 }
 
 pub fn write(ops: Vec<Op>, wait: Wait) -> Command {
-    Command::Write { caller: Caller::Local, ops, idempotency: None, wait, session: None }
+    Command::Write {
+        caller: Caller::Local,
+        ops,
+        idempotency: None,
+        wait,
+        session: None,
+        shares: false,
+    }
 }
 
 /// Sets `k` if it has a value, once, under an idempotency key.
@@ -249,7 +256,14 @@ pub fn compare(key: u8, from: &str, to: &str) -> Command {
     let (expected, value) = (Some(from.as_bytes().into()), Some(to.as_bytes().into()));
     let op = Op::CompareAndSet { map: "records".into(), key: b"k".to_vec(), expected, value };
     let (idempotency, wait) = (Some(vec![key]), committed(5_000));
-    Command::Write { caller: Caller::Local, ops: vec![op], idempotency, wait, session: None }
+    Command::Write {
+        caller: Caller::Local,
+        ops: vec![op],
+        idempotency,
+        wait,
+        session: None,
+        shares: false,
+    }
 }
 
 pub fn other_than(leader: &str) -> &'static str {

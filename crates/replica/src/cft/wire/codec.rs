@@ -264,6 +264,7 @@ fn read_command(reader: &mut Reader<'_>) -> Result<Command, CodecError> {
                 wait,
                 session: reader.option(read_tx)?,
                 caller: Caller::Unknown,
+                shares: false,
             }
         }
         1 => {
@@ -283,20 +284,26 @@ fn read_command(reader: &mut Reader<'_>) -> Result<Command, CodecError> {
     })
 }
 
+const SHARING: Consistency = Consistency::Committed;
+
 /// Writes forwarded commands. Where the caller changes, a read of the map without a name comes
 /// first, whose key names the caller of the following writes. Leaders of releases that record no
 /// callers refuse that read, and the sender ignores the refusal, because it has no command 0.
+///
+/// The read's consistency is [`SHARING`] if these writes may share entries. Leaders of release 0.3
+/// ignore it, and give each write an entry.
 fn write_forwards(writer: &mut Writer, commands: &[(u64, Command)]) {
-    let (mut all, mut named) = (Vec::with_capacity(commands.len() + 1), &Caller::Unknown);
+    let (mut all, mut named) = (Vec::with_capacity(commands.len() + 1), (&Caller::Unknown, false));
     for (id, command) in commands {
-        if let Command::Write { caller, .. } = command
-            && caller != named
+        if let Command::Write { caller, shares, .. } = command
+            && (caller, *shares) != named
         {
-            named = caller;
+            named = (caller, *shares);
             let mut key = caller.text().unwrap_or_default().into_bytes();
             key.truncate(MAX_KEY);
             let ops = vec![Op::Get { map: "".into(), key }];
-            let read = Command::Read { ops, consistency: Consistency::Local, session: None };
+            let consistency = if *shares { SHARING } else { Consistency::Local };
+            let read = Command::Read { ops, consistency, session: None };
             all.push((0, Cow::Owned(read)));
         }
         all.push((*id, Cow::Borrowed(command)));
@@ -310,15 +317,17 @@ fn write_forwards(writer: &mut Writer, commands: &[(u64, Command)]) {
 fn read_forwards(reader: &mut Reader<'_>) -> Result<Vec<(u64, Command)>, CodecError> {
     let mut commands = reader
         .list("commands", MAX_FORWARDS, |reader| Ok((reader.u64()?, read_command(reader)?)))?;
-    let mut named = Caller::Unknown;
+    let (mut named, mut sharing) = (Caller::Unknown, false);
     commands.retain_mut(|(id, command)| {
-        if let Command::Write { caller, .. } = command {
+        if let Command::Write { caller, shares, .. } = command {
             caller.clone_from(&named);
-        } else if let (0, Command::Read { ops, .. }) = (*id, &*command)
+            *shares = sharing;
+        } else if let (0, Command::Read { ops, consistency, .. }) = (*id, &*command)
             && let [Op::Get { map, key }] = ops.as_slice()
             && map.is_empty()
         {
             named = Caller::from_text(&String::from_utf8_lossy(key));
+            sharing = *consistency == SHARING;
             return false;
         }
         true

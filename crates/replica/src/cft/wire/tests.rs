@@ -41,6 +41,7 @@ fn samples() -> Vec<Packet> {
         idempotency: Some(vec![1, 2]),
         wait: Wait::Committed { timeout_ms: 5 },
         session: Some(tx),
+        shares: false,
     };
     let read = Command::Read { ops, consistency: Consistency::Committed, session: None };
     let replace = MemberChange::Replace { joins: vec![node("a")], leaves: vec![node("b")] };
@@ -139,16 +140,18 @@ fn damaged_packets_are_refused_and_never_panic() {
 }
 
 #[test]
-fn each_forwarded_write_keeps_its_caller() {
-    let write = |caller| Command::Write {
+fn each_forwarded_write_keeps_its_caller_and_its_consent_to_share() {
+    let write = |(caller, shares)| Command::Write {
         ops: Vec::new(),
         idempotency: None,
         wait: Wait::Response,
         session: None,
         caller: Caller::from_text(caller),
+        shares,
     };
     let callers = ["", "local", "local", "token:a", "token:b", "", "token:a"];
-    let packet = Packet::Forward((1..).zip(callers.map(write)).collect());
+    let consents = [true, false, true, true, true, false, false];
+    let packet = Packet::Forward((1..).zip(callers.into_iter().zip(consents).map(write)).collect());
     let group = GroupId(uuid::Uuid::nil());
     assert_eq!(Packet::decode(&packet.encode(group)), Ok((group, packet)));
 }

@@ -156,3 +156,18 @@ async fn a_stream_has_limits() {
     assert_eq!(stranger.status(), StatusCode::UNAUTHORIZED);
     service.host.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_writes_that_allow_it_share_an_entry() {
+    let service = Service::start().await;
+    let mut stream = Stream::open(&service, "").await;
+    for (share, entries) in [(None, 20), (Some(false), 20), (Some(true), 1)] {
+        let mut puts = Vec::from_iter((0..20).map(|n| put(n, &format!("k{n}"), "v")));
+        puts.iter_mut().filter(|_| share.is_some()).for_each(|put| put["share"] = json!(share));
+        let answers = stream.ask(&puts).await;
+        assert!(answers.values().all(|answer| answer["status"] == "Committed"));
+        let ids = answers.values().map(|answer| answer["transaction_id"].as_str());
+        assert_eq!(std::collections::BTreeSet::from_iter(ids).len(), entries);
+    }
+    service.host.stop().await;
+}

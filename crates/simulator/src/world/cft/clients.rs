@@ -20,6 +20,10 @@ const TRIES: u32 = 12;
 const KEYS: u8 = 5;
 /// Maps that clients write to: one is encrypted in the ledger.
 const MAPS: [&str; 2] = ["public:table", "table"];
+/// From this seed on, the clients of every second seed let writes share entries. Earlier seeds keep their runs.
+pub(super) const FIRST_SHARING_SEED: u64 = 10_000;
+/// Maximum number of further writes in the message of a write that may share its entry.
+const COMPANIONS: usize = 4;
 
 /// A client.
 #[derive(Debug, Default)]
@@ -84,13 +88,33 @@ impl CftWorld {
             }
         };
         self.play.clients[client].at = Some((number, tries + 1));
-        let (command, attempt) = self.play.history.attempt(number);
+        let (mut command, attempt) = self.play.history.attempt(number);
+        if self.play.shares
+            && self.clients.random_bool(0.7)
+            && allow_sharing(&mut command)
+            && tries == 0
+        {
+            self.send_companions(client, node);
+        }
         let ticket = self.ask(node, Asker::Client(client, (number, attempt)), command);
         self.play.clients[client].waits = Some(ticket);
         let patience = self.clients.random_range(PATIENCE_MS / 10..PATIENCE_MS);
         self.in_ms(patience, WorldEvent::Play(CftEvent::Patience { ticket }));
         if self.clients.random_bool(0.3) {
             self.look_around(node);
+        }
+    }
+
+    /// Sends further writes in the same message. The history checks their answers, and the client repeats none.
+    fn send_companions(&mut self, client: usize, node: usize) {
+        for _ in 0..self.clients.random_range(1..=COMPANIONS) {
+            let (ops, again) = (vec![self.writing(node)], self.clients.random_bool(0.5));
+            let wish =
+                Request::Write { ops, again, wait: Wait::Committed { timeout_ms: PATIENCE_MS } };
+            let number = self.play.history.begin(wish, None, self.now);
+            let (mut command, attempt) = self.play.history.attempt(number);
+            allow_sharing(&mut command);
+            self.ask(node, Asker::Client(client, (number, attempt)), command);
         }
     }
 
@@ -282,6 +306,13 @@ impl CftWorld {
     pub(super) fn order(&mut self, node: usize, command: Command) {
         self.ask(node, Asker::Operator, command);
     }
+}
+
+/// Lets a write share its entry. Returns `false` for any other command.
+fn allow_sharing(command: &mut Command) -> bool {
+    let Command::Write { shares, .. } = command else { return false };
+    *shares = true;
+    true
 }
 
 fn committed(result: &Result<Reply, Error>) -> bool {

@@ -79,6 +79,7 @@ impl MainProtocol for Cft {
             idempotency: trx.id().map(|id| id.0.as_bytes().to_vec()),
             wait: Wait::Committed { timeout_ms: COMMIT_MS },
             session: None,
+            shares: false,
         };
         world.ask(node, Asker::Chain, command)
     }

@@ -104,7 +104,10 @@ impl CftWorld {
     fn request(&mut self, node: usize, caller: Caller, ops: Vec<Op>) {
         let idempotency = Some(self.clients.random::<[u8; 16]>().into());
         let wait = Wait::Committed { timeout_ms: PATIENCE_MS };
-        self.repeat(node, Command::Write { caller, ops, idempotency, wait, session: None });
+        self.repeat(
+            node,
+            Command::Write { caller, ops, idempotency, wait, session: None, shares: false },
+        );
     }
 
     fn repeat(&mut self, node: usize, command: Command) {
