@@ -272,6 +272,7 @@ bench: program $(OLD) ## The figures of docs/develop/benchmarks.md.
 	$(PROGRAM) bench posts committee far overload killed --protocol poa --write docs/develop/benchmarks.md
 	$(PROGRAM) bench posts idle --protocol poa --write docs/develop/benchmarks.md
 	$(PROGRAM) bench kv --kill-leader --retire-leader --write docs/develop/benchmarks.md
+	$(PROGRAM) bench kv --packed --keys 1000000 --clients 1000 --seconds 4 --write docs/develop/benchmarks.md
 	$(PROGRAM) bench kv --wire http1 --clients 64,256 --write docs/develop/benchmarks.md
 	$(PROGRAM) bench rules throughput --write docs/develop/benchmarks.md
 	$(PROGRAM) bench rules block --write docs/develop/benchmarks.md

@@ -76,6 +76,16 @@ fn the_cost_of_snapshots_is_measured() {
 }
 
 #[test]
+fn single_and_packed_writes_are_measured() {
+    let load = words("--systems quorate --keys 300 --clients 2 --seconds 1 --rounds 1");
+    let (code, value) = outcome(&[&["bench", "kv", "--packed"], &load[..]].concat());
+    assert_eq!(code, 0, "{value}");
+    let rate =
+        |row: usize| value["rows"][row]["quorate"]["per_second"].as_f64().unwrap_or_default();
+    assert!(rate(0) > 0.0 && rate(1) >= 100.0, "{value}");
+}
+
+#[test]
 fn every_command_has_help_and_completions_are_written() {
     let commands =
         "node bootstrap group trx block consensus announce keys seed verify doctor dev sim bench";

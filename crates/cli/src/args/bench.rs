@@ -237,6 +237,10 @@ pub struct KvArgs {
     /// takes them and one that does not.
     #[arg(long, conflicts_with_all = ["systems", "kill_leader", "retire_leader", "write"])]
     pub snapshots: bool,
+    /// Instead, measure writes to scattered keys of a large store: one in a request, and 100, which
+    /// share entries in quorate and are a `Txn` in etcd.
+    #[arg(long, conflicts_with_all = ["snapshots", "kill_leader", "retire_leader", "wire"])]
+    pub packed: bool,
     /// The etcd executable.
     #[arg(long, value_name = "FILE", default_value = "etcd")]
     pub etcd: PathBuf,

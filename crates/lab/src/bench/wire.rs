@@ -88,6 +88,11 @@ impl Prepared {
         Self { head, body, line: line.into(), said: Bytes::new() }
     }
 
+    /// A request for the websocket stream alone: a JSON object without its opening brace.
+    pub fn only_on_stream(said: String) -> Self {
+        Self { head: Request::new(()), body: Bytes::new(), line: Bytes::new(), said: said.into() }
+    }
+
     /// Sets the request's form for the websocket stream: a JSON object, to which the sender adds an
     /// id.
     pub fn on_stream(self, said: &serde_json::Value) -> Self {

@@ -21,6 +21,8 @@ const LIMIT: Duration = Duration::from_secs(30);
 const HEADERS: [(&str, &str); 2] = [("content-type", "application/grpc"), ("te", "trailers")];
 /// The gRPC method that writes a key.
 const PUT: &str = "/etcdserverpb.KV/Put";
+/// The gRPC method that carries out several operations as one transaction.
+const TXN: &str = "/etcdserverpb.KV/Txn";
 /// The gRPC method that reads keys. It is linearizable by default.
 const RANGE: &str = "/etcdserverpb.KV/Range";
 
@@ -30,6 +32,19 @@ struct PutRequest {
     key: Vec<u8>,
     #[prost(bytes = "vec", tag = "2")]
     value: Vec<u8>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct TxnRequest {
+    /// The operations if all comparisons hold. The benchmark has none.
+    #[prost(message, repeated, tag = "2")]
+    success: Vec<RequestOp>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct RequestOp {
+    #[prost(message, optional, tag = "2")]
+    put: Option<PutRequest>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -183,6 +198,18 @@ impl Etcd {
     pub fn put(at: SocketAddr, key: &str, value: &[u8]) -> Prepared {
         let message = PutRequest { key: key.into(), value: value.to_owned() };
         Prepared::new("POST", &at.to_string(), PUT, &HEADERS, grpc_frame(&message))
+    }
+
+    /// A `Put` of one key, or a `Txn` of several.
+    pub fn put_all<'a>(at: SocketAddr, rows: impl Iterator<Item = (String, &'a [u8])>) -> Prepared {
+        let put =
+            |(key, value): (String, &[u8])| PutRequest { key: key.into(), value: value.into() };
+        let success = Vec::from_iter(rows.map(|row| RequestOp { put: Some(put(row)) }));
+        let (path, body) = match &success[..] {
+            [RequestOp { put: Some(only) }] => (PUT, grpc_frame(only)),
+            _ => (TXN, grpc_frame(&TxnRequest { success })),
+        };
+        Prepared::new("POST", &at.to_string(), path, &HEADERS, body)
     }
 
     /// A linearizable read.

@@ -1,6 +1,7 @@
 //! The load generator. In a closed loop each client waits for a response before it sends the next
 //! request. An open loop sends requests at a fixed rate.
 
+use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,15 +21,44 @@ const OPEN_LIMIT: Duration = Duration::from_secs(15);
 /// How long to wait before connecting again to a server that did not answer.
 const RECONNECT: Duration = Duration::from_millis(10);
 
+/// The requests of a closed loop. Clones are cheap.
+pub trait Requests: Clone + Send + Sync + 'static {
+    /// How many there are.
+    fn count(&self) -> usize;
+
+    /// The request with this number, which is less than [`Self::count`].
+    fn nth(&self, n: usize) -> Cow<'_, Prepared>;
+
+    /// How many writes or reads each request has.
+    fn writes(&self) -> usize {
+        1
+    }
+
+    /// Finds failures in an answer that its transport calls a success.
+    fn check(&self, _answer: &[u8]) -> Result<(), WireError> {
+        Ok(())
+    }
+}
+
+impl Requests for Arc<[Prepared]> {
+    fn count(&self) -> usize {
+        self.len()
+    }
+
+    fn nth(&self, n: usize) -> Cow<'_, Prepared> {
+        Cow::Borrowed(&self[n])
+    }
+}
+
 /// The servers, transport and requests of a load.
 #[derive(Clone, Debug)]
-pub struct LoadTarget {
+pub struct LoadTarget<R = Arc<[Prepared]>> {
     /// The servers, to which clients are assigned round-robin.
     pub to: Vec<SocketAddr>,
     /// The transport.
     pub wire: Transport,
     /// The requests. Each client cycles through them from its own offset.
-    pub requests: Arc<[Prepared]>,
+    pub requests: R,
 }
 
 /// What a closed loop measured.
@@ -59,7 +89,7 @@ impl Measured {
 /// # Errors
 /// If a request fails, because failures would distort the figures.
 pub async fn closed_loop(
-    target: &LoadTarget,
+    target: &LoadTarget<impl Requests>,
     clients: usize,
     length: Duration,
 ) -> Result<Measured> {
@@ -69,7 +99,7 @@ pub async fn closed_loop(
     let end = from + length;
     let mut tasks = JoinSet::new();
     for (n, channel) in channels.into_iter().enumerate() {
-        let first = n * target.requests.len() / clients;
+        let first = n * target.requests.count() / clients;
         tasks.spawn(client(channel, target.requests.clone(), first, from, end));
     }
     let mut measured = Measured { seconds: length.as_secs_f64(), ..Measured::default() };
@@ -81,7 +111,7 @@ pub async fn closed_loop(
     Ok(measured)
 }
 
-async fn connect(target: &LoadTarget, clients: usize) -> Result<Vec<Channel>, WireError> {
+async fn connect<R>(target: &LoadTarget<R>, clients: usize) -> Result<Vec<Channel>, WireError> {
     let connections = clients.div_ceil(SHARE).max(target.to.len().min(clients));
     let mut channels: Vec<Channel> = Vec::with_capacity(clients);
     for n in 0..clients {
@@ -99,7 +129,7 @@ async fn connect(target: &LoadTarget, clients: usize) -> Result<Vec<Channel>, Wi
 /// microseconds.
 async fn client(
     mut channel: Channel,
-    requests: Arc<[Prepared]>,
+    requests: impl Requests,
     first: usize,
     from: Instant,
     end: Instant,
@@ -108,7 +138,8 @@ async fn client(
     let mut next = first;
     let mut sent = Instant::now();
     while sent < end {
-        channel.call(&requests[next % requests.len()]).await?;
+        let answer = channel.call(&requests.nth(next % requests.count())).await?;
+        requests.check(&answer)?;
         next += 1;
         let now = Instant::now();
         if now >= from && now < end {

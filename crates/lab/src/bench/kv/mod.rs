@@ -11,6 +11,7 @@
 mod etcd;
 mod failover;
 mod generator;
+mod packed;
 mod quorate;
 mod report;
 mod snapshots;
@@ -36,7 +37,7 @@ use super::process_usage::cpu_seconds;
 
 use super::wire::{Channel, Prepared, Transport, WireError};
 use etcd::Etcd;
-use generator::{LoadTarget, closed_loop};
+use generator::{LoadTarget, Requests, closed_loop};
 use quorate::Quorate;
 use report::{Failover, Figures, Point};
 
@@ -60,18 +61,28 @@ pub async fn run(args: &KvArgs) -> Result<Report> {
         figures.etcd_version = Some(Etcd::version(&args.etcd)?);
     }
     figures.sync_us = raw_sync(workdir.path())?;
-    let steps = args.rounds * args.systems.len() * (2 + args.clients.len() + 1 + args.events());
-    let bar = progress(steps as u64, "bench kv");
-    for round in 0..args.rounds {
+    // Filling a large store takes longer than all its rounds, so `--packed` starts each system once.
+    let (starts, steps) = if args.packed {
+        (1, 1 + 2 * args.rounds * args.clients.len())
+    } else {
+        (args.rounds, 2 + args.clients.len() + 1 + args.events())
+    };
+    let bar = progress((starts * args.systems.len() * steps) as u64, "bench kv");
+    for round in 0..starts {
         for system in &args.systems {
             let bench = Bench { args, system: *system, program: &program, bar: &bar };
             let dir = workdir.path().join(format!("{round}-{}", system.name()));
-            bench.round(&dir, &mut figures).await?;
+            if args.packed {
+                packed::run(&bench, &dir, &mut figures).await?;
+            } else {
+                bench.round(&dir, &mut figures).await?;
+            }
         }
     }
     bar.finish_and_clear();
     if let Some(path) = &args.write {
         let section = match args.wire {
+            _ if args.packed => "kv-packed",
             KvWire::Stream => "kv",
             KvWire::Http1 => "kv-http1",
             KvWire::Http2 => "kv-http2",
@@ -298,24 +309,26 @@ impl Bench<'_> {
     async fn point(
         &self,
         kind: &'static str,
-        target: &LoadTarget,
+        target: &LoadTarget<impl Requests>,
         clients: usize,
         system: &System,
         figures: &mut Figures,
     ) -> Result<()> {
-        self.bar.set_message(format!("{}: {kind}s by {clients}", self.system.name()));
+        self.bar.set_message(format!("{}: {kind}, {clients} clients", self.system.name()));
         let (servers, own) = (system.pids(), [std::process::id()]);
         let before = (cpu(&servers)?, cpu(&own)?);
         let length = Duration::from_secs(self.args.seconds);
         let measured = closed_loop(target, clients, length).await?;
         let after = (cpu(&servers)?, cpu(&own)?);
         // The processor time covers the warm-up as well.
-        let all = measured.rate() * (length + generator::WARM_UP).as_secs_f64();
+        let per_second = measured.rate() * target.requests.writes() as f64;
+        let all = per_second * (length + generator::WARM_UP).as_secs_f64();
         let each = |seconds: f64| seconds * 1e6 / all.max(1.0);
         figures.points.push(Point {
             system: self.system,
             kind,
             clients,
+            per_second,
             client_us: each(after.1 - before.1),
             server_us: each(after.0 - before.0),
             measured,

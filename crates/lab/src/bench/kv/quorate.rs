@@ -1,5 +1,6 @@
 //! A `cft` group of three local quorate nodes.
 
+use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -88,6 +89,33 @@ impl Quorate {
             "encoding": "base64", "wait": "committed", "timeout_ms": COMMIT_WAIT_MS,
         });
         Prepared::new("PUT", &at.to_string(), &path, &headers, value.to_owned()).on_stream(&said)
+    }
+
+    /// One write for a stream, or several that may share entries for HTTP. The values are in base64.
+    pub fn put_all<'a>(
+        at: SocketAddr,
+        group: &str,
+        rows: impl ExactSizeIterator<Item = (String, &'a str)>,
+    ) -> Prepared {
+        let is_single = rows.len() == 1;
+        let mut text = String::with_capacity(512 * rows.len());
+        for (key, value) in rows {
+            let (begin, key) = (if is_single { "" } else { "\n{" }, BASE64.encode(key));
+            let op =
+                format_args!(r#"{{"op":"put","map":"{MAP}","key":"{key}","value":"{value}"}}"#);
+            write!(text, r#"{begin}"ops":[{op}],"encoding":"base64""#).expect("a text takes all");
+            if is_single {
+                write!(text, r#","wait":"committed","timeout_ms":{COMMIT_WAIT_MS}"#)
+                    .expect("a text takes all");
+            }
+            text.push('}');
+        }
+        if is_single {
+            return Prepared::only_on_stream(text);
+        }
+        let query = format!("share=true&wait=committed&timeout_ms={COMMIT_WAIT_MS}");
+        let path = format!("/api/v1/group/{group}/app/writes?{query}");
+        Prepared::new("POST", &at.to_string(), &path, &[], text)
     }
 
     /// A linearizable read.

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::failover::FailoverResult;
 use super::generator::Measured;
+use super::packed::{PACKED, WRITES};
 use crate::bench::figures::{command_line, human_table, markdown_table, median};
 
 /// One measurement of one system in one round.
@@ -12,15 +13,17 @@ use crate::bench::figures::{command_line, human_table, markdown_table, median};
 pub struct Point {
     /// The system.
     pub system: KvSystem,
-    /// `write` or `read`.
+    /// `write`, `packed` or `read`.
     pub kind: &'static str,
     /// Number of clients.
     pub clients: usize,
-    /// Throughput and latencies.
+    /// Writes or reads per second.
+    pub per_second: f64,
+    /// Throughput and latencies of the requests.
     pub measured: Measured,
-    /// Processor time of the load generator, microseconds per request.
+    /// Processor time of the load generator, microseconds per write or read.
     pub client_us: f64,
-    /// Processor time of all three servers, microseconds per request.
+    /// Processor time of all three servers, microseconds per write or read.
     pub server_us: f64,
 }
 
@@ -103,7 +106,7 @@ impl Figures {
             median(points.map(what).collect())
         };
         Some(Cell {
-            rate: of(|p| p.measured.rate())?,
+            rate: of(|p| p.per_second)?,
             p50_ms: of(|p| p.measured.quantile_ms(0.50))?,
             p99_ms: of(|p| p.measured.quantile_ms(0.99))?,
             client_us: of(|p| p.client_us)?,
@@ -111,12 +114,43 @@ impl Figures {
         })
     }
 
+    /// The figures of `--packed`, each with its goal and its ratio. Each load counts with its best number of clients.
+    fn goals(&self) -> Vec<(&'static str, Option<u32>, f64)> {
+        let rows = self.rows();
+        let best = |system, kind| {
+            let cells = rows.iter().filter(|row| row.kind == kind).flat_map(|row| &row.cells);
+            cells.filter(|(of, _)| *of == system).map(|(_, cell)| cell.rate).reduce(f64::max)
+        };
+        let figures = [
+            ("request for request", Some(2), "write", "write"),
+            ("packed, over etcd's Put", Some(5), PACKED, "write"),
+            ("packed, over etcd's Txn", None, PACKED, PACKED),
+        ];
+        let ratio = |(name, goal, ours, theirs)| {
+            Some((name, goal, best(KvSystem::Quorate, ours)? / best(KvSystem::Etcd, theirs)?))
+        };
+        figures.into_iter().filter(|_| self.args.packed).filter_map(ratio).collect()
+    }
+
+    fn goal_lines(&self) -> Vec<[String; 3]> {
+        let line = |(name, goal, ratio): (&str, Option<u32>, f64)| {
+            [
+                name.to_owned(),
+                goal.map_or("-".to_owned(), |it| it.to_string()),
+                format!("{ratio:.2}"),
+            ]
+        };
+        self.goals().into_iter().map(line).collect()
+    }
+
     /// The results as JSON.
     pub fn to_json(&self) -> Value {
         let rows: Vec<Value> = self.rows().iter().map(Row::to_json).collect();
         let points: Vec<Value> = self.points.iter().map(Point::to_json).collect();
         let failovers: Vec<Value> = self.failovers.iter().map(Failover::to_json).collect();
+        let goal = |(figure, goal, ratio)| json!({ "figure": figure, "goal": goal, "ratio": round(ratio) });
         json!({
+            "goals": Vec::from_iter(self.goals().into_iter().map(goal)),
             "command": command_line(),
             "keys": self.args.keys,
             "value_bytes": self.args.size,
@@ -139,19 +173,26 @@ impl Figures {
         if !self.failovers.is_empty() {
             text += &format!("\n{}", human_table(LOST, &self.losses()));
         }
+        if !self.goals().is_empty() {
+            text += &format!("\n{}", human_table(GOALS, &self.goal_lines()));
+        }
         text
     }
 
     /// The results as a Markdown section.
     pub fn markdown(&self) -> String {
-        let mut text = format!(
-            "## Key-value over {}: committed writes and linearizable reads, beside etcd\n\n`{}`\n\n",
-            self.args.wire.name(),
-            command_line()
-        );
+        let title = if self.args.packed {
+            "with many keys: single and packed writes".to_owned()
+        } else {
+            format!("over {}: committed writes and linearizable reads", self.args.wire.name())
+        };
+        let mut text = format!("## Key-value {title}, beside etcd\n\n`{}`\n\n", command_line());
         text += &format!("{}\n{}\n", markdown_table(HEADINGS, &self.lines()), self.notes());
         if !self.failovers.is_empty() {
             text += &format!("\n{}", markdown_table(LOST, &self.losses()));
+        }
+        if !self.goals().is_empty() {
+            text += &format!("\n{}", markdown_table(GOALS, &self.goal_lines()));
         }
         text
     }
@@ -184,7 +225,13 @@ impl Figures {
             self.args.election_timeout,
             self.sync_us,
         );
-        format!("{setup}\n{systems}")
+        let packed = self.args.packed.then(|| {
+            format!(
+                "\nA packed request has {WRITES} writes to scattered keys: `POST /app/writes?share=true`, or etcd's \
+                 `Txn`. Its rate and processor time count each write."
+            )
+        });
+        format!("{setup}\n{systems}{}", packed.unwrap_or_default())
     }
 }
 
@@ -199,6 +246,8 @@ const HEADINGS: [&str; 9] = [
     "ratio to etcd",
     "p99 / p99 of etcd",
 ];
+
+const GOALS: [&str; 3] = ["writes per second / etcd's", "goal", "measured"];
 
 const LOST: [&str; 7] =
     ["event", "system", "gap ms", "gap before ms", "writes", "failed", "procedure ms"];
@@ -252,7 +301,7 @@ impl Point {
             "load": self.kind,
             "clients": self.clients,
             "count": self.measured.latencies_us.len(),
-            "per_second": round(self.measured.rate()),
+            "per_second": round(self.per_second),
             "p50_ms": round(self.measured.quantile_ms(0.50)),
             "p99_ms": round(self.measured.quantile_ms(0.99)),
             "max_ms": round(self.measured.quantile_ms(1.0)),
