@@ -80,7 +80,7 @@ pub enum EntryKind {
 }
 
 /// One entry of the log.
-#[derive(Clone, PartialEq, Eq, Debug, Image)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Entry {
     /// The view it was created in.
     pub view: View,

@@ -169,6 +169,7 @@ mod reads;
 mod replication;
 pub mod restart;
 pub mod retirement;
+pub mod runs;
 mod turn;
 
 use std::collections::{BTreeMap, BTreeSet};

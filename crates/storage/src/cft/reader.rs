@@ -17,7 +17,7 @@ const LOOKS: usize = 4;
 /// A reader of one log, with handles of its own.
 #[derive(Debug)]
 pub struct Reader<D> {
-    disk: D,
+    pub(super) disk: D,
     archive: Archive<D>,
 }
 

@@ -589,3 +589,19 @@ fn secrets_are_sealed_replaced_and_erased() {
     log.remove_secret("node-key").expect("removes");
     assert_eq!(log.secret("node-key"), Ok(None));
 }
+
+#[test]
+fn a_lookup_finds_the_entries_of_chunks_and_journal_and_none_that_was_replaced() {
+    assert!(super::Lookup::open(MemDisk::default(), Vec::new()).is_none());
+    let ((disk, mut log), mut model) = (new_log(), Model::default());
+    let replaced = [LogRecord::Truncate { after: 98 }, framed(99, 3, 0, 50)];
+    for record in in_chunks(100, 35, 400).into_iter().chain(replaced) {
+        model.apply(&record);
+        log.append(&[record]).expect("appended");
+    }
+    let mut lookup = super::Lookup::open(disk, Vec::new()).expect("a log");
+    for seqno in (0..=100).chain((0..=100).rev()) {
+        let entry = (seqno as usize).checked_sub(1).and_then(|at| model.entries.get(at));
+        assert_eq!(lookup.get(seqno).as_ref(), entry, "{seqno}");
+    }
+}
