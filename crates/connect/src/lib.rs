@@ -17,6 +17,7 @@ mod limits;
 pub mod nats;
 mod position;
 pub mod postgres;
+pub mod source;
 
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ use quorate_client::Api;
 use quorate_client::stream::Selection;
 use quorate_client::stream::data::Gap;
 
-pub use self::error::Error;
+pub use self::error::{Error, SinkError};
 
 /// What to copy.
 pub struct Job<'a> {

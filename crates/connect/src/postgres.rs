@@ -3,11 +3,11 @@
 //! One transaction writes the events of a batch and the position after them. So the database has
 //! each event exactly once, whatever crashes.
 
-mod defaults;
+pub(crate) mod defaults;
 pub mod parameters;
 mod rows;
 pub mod servers;
-mod session;
+pub(crate) mod session;
 pub mod text;
 pub mod url;
 

@@ -14,7 +14,6 @@ use tokio_postgres::config::{Host, SslMode};
 use super::parameters::Parameters;
 use super::servers::{DEFAULT_SOCKETS, Servers};
 use super::url;
-use crate::Job;
 use crate::error::{Result, lasting};
 
 /// Maximum size of a service file or password file, in bytes. It has room for thousands of servers.
@@ -23,7 +22,7 @@ const MOST_BYTES: u64 = 1024 * 1024;
 const SYSTEM_DIRECTORY: &str = "/etc/postgresql-common";
 
 /// The servers of a URL, with all that the environment adds. `ca` replaces `sslrootcert`.
-pub fn servers(job: &Job<'_>, url: &str, ca: Option<&Path>) -> Result<Servers> {
+pub fn servers(note: &dyn Fn(String), url: &str, ca: Option<&Path>) -> Result<Servers> {
     let (mut given, home) = (url::parse(url)?, std::env::home_dir());
     let in_home = |name: &str| home.as_ref().map(|home| home.join(name)).filter(|f| f.exists());
     add_service(&mut given, in_home(".pg_service.conf"))?;
@@ -56,7 +55,7 @@ pub fn servers(job: &Job<'_>, url: &str, ca: Option<&Path>) -> Result<Servers> {
     if given.bytes("password").is_none()
         && let Some(file) = given.text("passfile").map(PathBuf::from).or(in_home(".pgpass"))
     {
-        add_passwords(job, &mut servers.configs, &file);
+        add_passwords(note, &mut servers.configs, &file);
     }
     Ok(servers)
 }
@@ -111,7 +110,7 @@ fn add_service(given: &mut Parameters, in_home: Option<PathBuf>) -> Result<()> {
 
 /// Gives each server its password from a password file. Like libpq it goes on without a file that it cannot use,
 /// because the server may ask for no password.
-fn add_passwords(job: &Job<'_>, configs: &mut [Config], file: &Path) {
+fn add_passwords(note: &dyn Fn(String), configs: &mut [Config], file: &Path) {
     static NOTE: Once = Once::new();
     let lines = match file.metadata() {
         Ok(about) if about.is_file() && about.mode() & 0o077 != 0 => {
@@ -120,7 +119,7 @@ fn add_passwords(job: &Job<'_>, configs: &mut [Config], file: &Path) {
         _ => read(file),
     };
     let lines = lines.unwrap_or_else(|error| {
-        NOTE.call_once(|| job.note(format!("not using {}: {error}", file.display())));
+        NOTE.call_once(|| note(format!("not using {}: {error}", file.display())));
         Vec::new()
     });
     for config in configs {

@@ -23,7 +23,7 @@ pub(super) const DEFAULT_SOCKETS: &str = "/var/run/postgresql";
 pub struct Servers {
     /// One configuration for each server, in the order of the attempts. The library would try all servers itself, but
     /// waits for ever at one that accepts the connection and stays silent.
-    pub(super) configs: Vec<Config>,
+    pub(crate) configs: Vec<Config>,
     pub(super) tls: tls::Settings,
     versions: Vec<&'static SupportedProtocolVersion>,
     sends_name: bool,
@@ -94,7 +94,7 @@ impl Servers {
     }
 
     /// Reads the files of TLS.
-    pub(super) fn tls_config(&self) -> Result<ClientConfig> {
+    pub(crate) fn tls_config(&self) -> Result<ClientConfig> {
         let mut config = self.tls.config_with(&self.versions)?;
         config.enable_sni = self.sends_name;
         if self.is_direct {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_client::http::innermost;
 use quorate_client::tls;
 use tokio::task::JoinHandle;
-use tokio_postgres::error::{DbError, SqlState};
+use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Config, Error, Row};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -17,8 +17,8 @@ use super::{ANOTHER_COPY, Options, defaults};
 use crate::Job;
 use crate::error::{Result, SinkError, first_of, lasting, passing, within};
 
-const SERVER: &str = "PostgreSQL";
-const PASSWORD: &str = "give the role and its password as postgres://USER:PASSWORD@HOST/DATABASE, in PGPASSWORD, or in ~/.pgpass";
+pub const SERVER: &str = "PostgreSQL";
+pub const PASSWORD: &str = "give the role and its password as postgres://USER:PASSWORD@HOST/DATABASE, in PGPASSWORD, or in ~/.pgpass";
 
 /// A parameter of a statement. With its type the statement needs no preparation.
 pub type Parameter<'a> = (&'a (dyn ToSql + Sync), Type);
@@ -45,7 +45,8 @@ impl Drop for Session {
 impl Session {
     /// Connects to the first host of the URL that takes writes.
     pub async fn open(job: &Job<'_>, options: &Options) -> Result<Self> {
-        let servers = defaults::servers(job, &options.url, options.ca.as_deref())?;
+        let servers =
+            defaults::servers(&|text| job.note(text), &options.url, options.ca.as_deref())?;
         let tls = MakeRustlsConnect::new(servers.tls_config()?);
         let schema = format!("\"{}\"", options.schema.replace('"', "\"\""));
         let limit = job.timeout;
@@ -113,8 +114,24 @@ impl Session {
 }
 
 fn sort(error: &Error, schema: &str) -> SinkError {
+    sort_with(error, &|code| match code {
+        "42501" => format!(
+            "the role needs CONNECT, and an administrator runs `create schema {schema} authorization ROLE` or, if it \
+             exists, `grant usage, create on schema {schema} to ROLE; grant select, insert, update, delete on all \
+             tables in schema {schema} to ROLE`"
+        ),
+        // A constraint violation, or an unknown table or column.
+        _ if code.starts_with("23") || ["42P01", "42703"].contains(&code) => {
+            format!("the tables are not as the command has left them: {ANOTHER_COPY}")
+        }
+        _ => "look at the URL and the server's log".to_owned(),
+    })
+}
+
+/// Classifies an error. `other` gives the hint for a SQLSTATE that has nothing to do with connecting.
+pub fn sort_with(error: &Error, other: &dyn Fn(&str) -> String) -> SinkError {
     if let Some(refusal) = error.as_db_error() {
-        return sort_refusal(refusal, schema);
+        return sort_refusal(refusal.code().code(), refusal.message(), other);
     }
     let why = format!("{SERVER}: {}", innermost(error));
     if let Some(advice) = tls::advice(&why, "--ca FILE") {
@@ -138,8 +155,8 @@ fn sort(error: &Error, schema: &str) -> SinkError {
     lasting(why, hint)
 }
 
-fn sort_refusal(refusal: &DbError, schema: &str) -> SinkError {
-    let (code, message) = (refusal.code().code(), refusal.message());
+/// As [`sort_with`], for an error that the server has sent.
+pub fn sort_refusal(code: &str, message: &str, other: &dyn Fn(&str) -> String) -> SinkError {
     let why = format!("{SERVER}: {message} (SQLSTATE {code})");
     let is = |classes: &[&str]| classes.iter().any(|class| code.starts_with(class));
     // pgbouncer has one code for all its errors.
@@ -162,17 +179,8 @@ fn sort_refusal(refusal: &DbError, schema: &str) -> SinkError {
         // Transient errors: connection, read-only server, timeouts, conflicts, resources, locks,
         // shutdown, system.
         return passing(why);
-    } else if is(&["42501"]) {
-        format!(
-            "the role needs CONNECT, and an administrator runs `create schema {schema} authorization ROLE` or, if it \
-             exists, `grant usage, create on schema {schema} to ROLE; grant select, insert, update, delete on all \
-             tables in schema {schema} to ROLE`"
-        )
-    } else if is(&["23", "42P01", "42703"]) {
-        // A constraint violation, or an unknown table or column.
-        format!("the tables are not as the command has left them: {ANOTHER_COPY}")
     } else {
-        "look at the URL and the server's log".to_owned()
+        other(code)
     };
     lasting(why, hint)
 }

@@ -1,0 +1,168 @@
+//! The events of rows, their values and their keys.
+
+use std::collections::BTreeMap;
+
+use quorate_crypto::hash::sha256;
+use quorate_ledger::state::MAX_KEY;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio_postgres::types::Type;
+
+use super::record::{Column, TableName};
+
+/// The key of the event that truncates a table. No row has it, because [`row_key`] escapes `%`.
+pub const TRUNCATE_KEY: &str = "%truncate";
+
+/// The values of a row by the names of their columns.
+pub type Row = BTreeMap<String, Value>;
+
+/// What has happened to a row.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Op {
+    /// A snapshot has read it.
+    #[serde(rename = "r")]
+    Read,
+    /// It was inserted.
+    #[serde(rename = "c")]
+    Create,
+    /// It was updated.
+    #[serde(rename = "u")]
+    Update,
+    /// It was deleted.
+    #[serde(rename = "d")]
+    Delete,
+    /// Its table was truncated.
+    #[serde(rename = "t")]
+    Truncate,
+}
+
+/// A change of a row, with Debezium's field names.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Event {
+    /// The old row, as far as the table's replica identity has it.
+    pub before: Option<Row>,
+    /// The new row.
+    pub after: Option<Row>,
+    /// What has happened.
+    pub op: Op,
+    /// The time of the commit by the database's clock, in milliseconds since 1970.
+    pub ts_ms: i64,
+    /// Where it has happened.
+    pub source: Origin,
+}
+
+/// The place of an event in the database and on the ledger.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Origin {
+    /// The table's schema.
+    pub schema: String,
+    /// The table.
+    pub table: String,
+    /// The transaction; `None` in a snapshot.
+    #[serde(rename = "txId")]
+    pub tx_id: Option<u32>,
+    /// Where the transaction's commit record begins, or the place of the snapshot.
+    pub lsn: u64,
+    /// Counts the events and gaps of a source from 1.
+    pub seq: u64,
+}
+
+/// An event with the key that it gets in its table's map.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Change {
+    /// The result of [`row_key`] or [`seq_key`], or [`TRUNCATE_KEY`].
+    pub key: String,
+    /// The event.
+    pub event: Event,
+}
+
+impl Origin {
+    /// The table.
+    #[must_use]
+    pub fn name(&self) -> TableName {
+        TableName { schema: self.schema.clone(), table: self.table.clone() }
+    }
+}
+
+/// The JSON of a value, from the OID of its column's type and PostgreSQL's text.
+#[must_use]
+pub fn value(type_oid: u32, text: Option<&str>) -> Value {
+    let Some(text) = text else { return Value::Null };
+    if type_oid == Type::BOOL.oid() {
+        return Value::Bool(text == "t");
+    }
+    let is_integer = [Type::INT2.oid(), Type::INT4.oid(), Type::INT8.oid()].contains(&type_oid);
+    let number = is_integer.then(|| text.parse::<i64>().ok()).flatten();
+    number.filter(|n| n.unsigned_abs() <= 1 << 53).map_or_else(|| text.into(), Value::from)
+}
+
+/// A row, from the texts of its values in the order of `columns`.
+pub fn row<'a>(columns: &[Column], texts: impl IntoIterator<Item = Option<&'a str>>) -> Row {
+    let pair = |(column, text): (&Column, _)| (column.name.clone(), value(column.type_oid, text));
+    columns.iter().zip(texts).map(pair).collect()
+}
+
+/// Stands for an unchanged large value that neither the database has sent nor the ledger has.
+#[must_use]
+pub fn unavailable() -> Value {
+    json!({ "unavailable": true })
+}
+
+/// Whether an event's value is the one that [`value`] has made of the database's. The event may have only the hash of a
+/// long text.
+#[must_use]
+pub fn is_same(recorded: &Value, present: &Value) -> bool {
+    match (recorded.get("sha256"), present) {
+        (Some(hash), Value::String(text)) => *hash == sha256(text.as_bytes()).to_string(),
+        _ => recorded == present,
+    }
+}
+
+/// The key of a row in its table's map; `None` if the table has no key, or the row lacks one of its columns.
+#[must_use]
+pub fn row_key(key: &[String], row: &Row) -> Option<String> {
+    let text = |name: &String| match row.get(name)? {
+        Value::String(text) => Some(text.replace('%', "%25").replace('/', "%2F")),
+        Value::Bool(is_true) => Some(if *is_true { "t" } else { "f" }.to_owned()),
+        Value::Number(number) => Some(number.to_string()),
+        _ => None,
+    };
+    let joined = key.iter().map(text).collect::<Option<Vec<_>>>()?.join("/");
+    if joined.len() > MAX_KEY {
+        return Some(format!("%#{}", sha256(joined.as_bytes())));
+    }
+    (!key.is_empty()).then_some(joined)
+}
+
+/// The key of a gap, and of an event in a table without a key. Such keys sort as their numbers do.
+#[must_use]
+pub fn seq_key(seq: u64) -> String {
+    format!("{seq:020}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn different_rows_have_different_keys() {
+        let key = |a: &str, b: &str| {
+            let row = Row::from([("a".into(), a.into()), ("b".into(), b.into())]);
+            row_key(&["a".into(), "b".into()], &row).expect("a key")
+        };
+        assert_eq!([key("x/y", "z"), key("x", "y/z")], ["x%2Fy/z", "x/y%2Fz"]);
+        assert_eq!(key("%2F", ""), "%252F/");
+        let long = "k".repeat(MAX_KEY);
+        assert_ne!(key(&long, "1"), key(&long, "2"));
+        assert_eq!(key(&long, "1").len(), 66);
+        assert_eq!(row_key(&[], &Row::new()), None);
+    }
+
+    #[test]
+    fn numbers_that_javascript_would_round_stay_text() {
+        assert_eq!(value(20, Some("-9007199254740992")), json!(-9_007_199_254_740_992_i64));
+        assert_eq!(value(20, Some("9007199254740993")), json!("9007199254740993"));
+        assert_eq!(value(1700, Some("1")), json!("1"));
+        assert_eq!([value(16, Some("f")), value(16, None)], [json!(false), Value::Null]);
+    }
+}
