@@ -18,6 +18,7 @@ mod quorum;
 mod rules;
 mod simulate;
 mod sink;
+mod source;
 mod stream;
 mod token;
 mod verify;
@@ -62,6 +63,7 @@ pub use self::quorum::QuorumArgs;
 pub use self::rules::{CoveredArgs, DraftArgs, EvalArgs, RuleTestArgs, RulesCommand};
 pub use self::simulate::{DevArgs, PlanArgs, ScenarioArgs, SimArgs, SimCommand};
 pub use self::sink::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand};
+pub use self::source::{RecordArgs, SourceArgs, SourceCommand};
 pub use self::stream::{HistoryArgs, Selection, StreamArgs, WatchArgs};
 pub use self::token::{
     CreateTokenArgs, ResumeTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace,
@@ -155,6 +157,9 @@ pub enum Command {
     /// Copy the events of a group into another system, each exactly once.
     #[command(subcommand)]
     Sink(SinkCommand),
+    /// Put the changes of a database on the ledger of a group.
+    #[command(subcommand)]
+    Source(SourceCommand),
     /// Read the ledger of a group.
     #[command(subcommand)]
     Ledger(LedgerCommand),

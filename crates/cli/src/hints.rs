@@ -13,6 +13,7 @@ impl From<quorate_connect::Error> for CliError {
         match error {
             Error::GroupId(_) => Self::usage(error.to_string()).hint("`quorate group list` shows the ids"),
             Error::Node(error) => error.into(),
+            Error::Api(error) => error.into(),
             Error::Ahead(error) => Self::from(error).hint(
                 "the copy is ahead of this node; it goes on when the node has caught up or, after a restore, has made new blocks",
             ),

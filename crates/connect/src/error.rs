@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_client::stream::FollowError;
-use quorate_client::tls;
+use quorate_client::{ApiError, tls};
 
 /// The lowest bandwidth that the timeouts allow for, in bytes per second (128 kbit/s).
 const SLOWEST_LINE: usize = 16_000;
@@ -20,6 +20,9 @@ pub enum Error {
     /// The node refuses the position of the copy, because its ledger ends before it.
     #[error(transparent)]
     Ahead(FollowError),
+    /// The node has failed or refused a request of a source.
+    #[error(transparent)]
+    Api(#[from] ApiError),
     /// The target has failed, or does not fit the job or the node.
     #[error("{message}")]
     Failed {

@@ -1,4 +1,4 @@
-//! Sinks: copies the events of a group into another system, each exactly once.
+//! Sinks: copies the events of a group into another system, each exactly once. A [`source`] goes the other way.
 //!
 //! The target stores the position of the copy. After any failure a sink connects again, reads
 //! the position, compares it with the node's history, and goes on from there.

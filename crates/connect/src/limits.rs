@@ -7,3 +7,25 @@ pub const MAX_BATCH_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum number of digits of a number written without an exponent. `jsonb` accepts 16,383 after
 /// the point.
 pub const MAX_DIGITS: usize = 16_383;
+
+/// Maximum size of a message of the replication stream, in bytes. PostgreSQL allocates no more for one.
+pub const MAX_REPLICATION_MESSAGE: usize = 1024 * 1024 * 1024;
+/// Maximum size of a row's JSON in an event, in bytes. The old and the new row fit into one transaction.
+pub const MAX_ROW_BYTES: usize = 64 * 1024;
+/// Maximum size of a piece of a longer value, in bytes. Three fit into a transaction.
+pub const MAX_PIECE_BYTES: usize = 60 * 1024;
+/// Bytes at which a source ends a transaction of the ledger, and a request. The node makes one batch of so many.
+pub const MAX_LINE_BYTES: usize = 192 * 1024;
+/// Maximum number of writes in such a transaction. A private group adds about 300 bytes to each.
+pub const MAX_LINE_WRITES: usize = 250;
+/// Maximum number of transactions in a request. A node takes no more.
+pub const MAX_REQUEST_LINES: usize = 1024;
+/// Bytes that the node has accepted from a source and that are not final. With several full blocks waiting, a `poa`
+/// group does not pause between epochs.
+pub const MAX_BYTES_IN_FLIGHT: usize = 3 * 1024 * 1024;
+/// Bytes that are not final, at which a source stops reading. It bounds the source's memory.
+pub const MAX_QUEUED_BYTES: usize = MAX_BYTES_IN_FLIGHT + 1024 * 1024;
+/// Maximum number of changes that a source collects before it packs them.
+pub const MAX_PENDING_STEPS: usize = 1000;
+/// Maximum number of long values of which a source remembers that the ledger has their pieces: 2 MiB of hashes.
+pub const MAX_REMEMBERED_VALUES: usize = 65_536;

@@ -1,7 +1,249 @@
-//! Sources: puts the committed transactions of a PostgreSQL database on a ledger.
+//! Sources: puts the committed transactions of a PostgreSQL database on a ledger, each once and in order.
 //!
-//! `docs/reference/source-format.md` describes what the ledger then has.
+//! ```text
+//! replication -> pgoutput -> recorder -> packer -> ledger
+//!      ^         snapshot ------^                    |
+//!      '------------------ final position -----------'
+//! ```
+//!
+//! The ledger has all state. After any failure a source connects again, and goes on from the ledger's position.
+//! `docs/reference/source-format.md` describes what it writes.
 
 pub mod database;
 pub mod event;
+pub mod hashes;
+mod ledger;
+mod packer;
+pub mod pgoutput;
 pub mod record;
+mod recorder;
+mod replication;
+mod session;
+mod setup;
+mod snapshot;
+
+use std::cell::{Cell, RefCell};
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use quorate_client::Api;
+use tokio::time::Instant;
+
+use self::database::Database;
+use self::ledger::Ledger;
+use self::record::{ABOUT_KEY, About, Maps, Reason, quoted};
+use self::recorder::Recorder;
+use crate::Error;
+use crate::error::{Result, SinkError, lasting};
+
+/// The first and the longest pause before another attempt.
+const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(2)];
+
+/// What to record, and where.
+pub struct Job<'a> {
+    /// The node.
+    pub api: &'a Api,
+    /// The group's id.
+    pub group: String,
+    /// The source's name, with which its maps begin.
+    pub name: String,
+    /// The database, as for psql.
+    pub url: String,
+    /// A file with the certificate of the server's authority.
+    pub ca: Option<PathBuf>,
+    /// Tables for the source's own publication, named as in SQL.
+    pub tables: Vec<String>,
+    /// An existing publication in their place. Without both, the source goes on with what the ledger names.
+    pub publication: Option<String>,
+    /// The replication slot. Without it, one that is named after source and group.
+    pub slot: Option<String>,
+    /// Whether the ledger gets salted hashes in place of keys and rows.
+    pub hashes: bool,
+    /// Whether to begin with a new snapshot of all tables.
+    pub snapshot_again: bool,
+    /// Whether to end when the ledger has all that was committed at the start.
+    pub once: bool,
+    /// Timeout for the database's answers. With `once` it also limits how long the source retries.
+    pub timeout: Duration,
+    /// Gets what an operator should know.
+    pub progress: &'a (dyn Fn(Progress) + Sync),
+}
+
+/// News of a source that goes on.
+#[derive(Debug)]
+pub enum Progress {
+    /// A sentence about a start, a retry or a gap.
+    Note(String),
+    /// How far the snapshot of a table is.
+    Snapshot {
+        /// The table.
+        table: String,
+        /// The rows that were read.
+        rows: u64,
+        /// An estimate of all its rows.
+        of: u64,
+        /// Whether these were all.
+        is_whole: bool,
+    },
+}
+
+/// What outlasts a connection.
+#[derive(Default)]
+struct State {
+    slot: RefCell<String>,
+    /// Only the first connection changes the publication, so that none undoes what an administrator does later.
+    is_prepared: Cell<bool>,
+    copies_again: Cell<bool>,
+    has_slot: Cell<bool>,
+    /// Whether the last connection has written to the ledger, and has lasted some seconds.
+    has_worked: Cell<bool>,
+    seq: Cell<u64>,
+    /// Since when the ledger may lack a committed transaction, in milliseconds since 1970.
+    lacks_since: Cell<Option<i64>>,
+}
+
+impl State {
+    fn show(&self, job: &Job<'_>, is_up: bool, oldest_ms: Option<i64>) {
+        let since = if is_up { oldest_ms } else { self.lacks_since.get().or(Some(now_ms())) };
+        self.lacks_since.set(since);
+        let lag = since.map_or(0, |since| (now_ms() - since).max(0));
+        metrics::gauge!("quorate_source_lag_seconds", &job.labels()).set(lag as f64 / 1000.0);
+        metrics::gauge!("quorate_source_up", &job.labels()).set(u8::from(is_up));
+    }
+}
+
+fn now_ms() -> i64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as i64)
+}
+
+impl Job<'_> {
+    fn note(&self, text: impl Into<String>) {
+        (self.progress)(Progress::Note(text.into()));
+    }
+
+    fn labels(&self) -> [(&'static str, String); 2] {
+        [("group", self.group.clone()), ("source", self.name.clone())]
+    }
+
+    fn default_slot(&self) -> String {
+        let group = self.group.chars().filter(char::is_ascii_hexdigit).take(12);
+        format!("quorate_{}_{}", self.name, String::from_iter(group).to_ascii_lowercase())
+    }
+
+    async fn connect(&self) -> Result<Database> {
+        Database::open(&self.url, self.ca.as_deref(), self.timeout, &|text| self.note(text)).await
+    }
+
+    fn check_names(&self) -> Result<(), Error> {
+        let is_plain = |name: &str, most| {
+            let is_allowed = |c| matches!(c, b'a'..=b'z' | b'0'..=b'9' | b'_');
+            (1..=most).contains(&name.len()) && name.bytes().all(is_allowed)
+        };
+        let hint = |most| format!("use 1 to {most} small letters, digits and `_`");
+        if !is_plain(&self.name, 32) || self.name == "public" {
+            return Err(Error::failed(
+                format!("a source cannot be called `{}`", self.name),
+                hint(32),
+            ));
+        }
+        match self.slot.as_ref().filter(|slot| !is_plain(slot, 63)) {
+            Some(slot) => Err(Error::failed(format!("a slot cannot be called `{slot}`"), hint(63))),
+            None => Ok(()),
+        }
+    }
+
+    async fn check_group(&self) -> Result<()> {
+        let status = self.api.status(&self.group).await.map_err(ledger::sort)?.answer;
+        if status.head_hash.is_none() && status.ready {
+            let hint = "make one with `quorate group create --name NAME --block-format 5`";
+            return Err(lasting("a source needs a poa or bft group", hint));
+        }
+        Ok(())
+    }
+}
+
+/// Records the database, and tries again after every transient error. With `once` it returns the number of the
+/// ledger's last event.
+pub async fn record(job: &Job<'_>) -> Result<u64, Error> {
+    job.check_names()?;
+    let state = State::default();
+    state.slot.replace(job.slot.clone().unwrap_or_else(|| job.default_slot()));
+    state.copies_again.set(job.snapshot_again);
+    // An alert on the increase of a counter needs its zero.
+    metrics::counter!("quorate_source_gaps_total", &job.labels()).increment(0);
+    let (mut pause, mut failing_since, mut said) = (PAUSES[0], Instant::now(), String::new());
+    loop {
+        state.show(job, false, None);
+        let error = match session::run(job, &state).await {
+            Ok(()) => return Ok(state.seq.get()),
+            Err(SinkError::Lasting(error)) => {
+                if state.has_slot.get() {
+                    let slot = state.slot.borrow();
+                    job.note(format!("the slot {slot} retains WAL until the source runs again, or `quorate source remove`"));
+                }
+                state.show(job, false, None);
+                return Err(error);
+            }
+            Err(SinkError::Passing(error)) => error,
+        };
+        if state.has_worked.take() {
+            (pause, failing_since, said) = (PAUSES[0], Instant::now(), String::new());
+        }
+        if job.once && failing_since.elapsed() >= job.timeout {
+            return Err(error);
+        }
+        if said != error.to_string() {
+            said = error.to_string();
+            job.note(format!("{said}; trying again"));
+        }
+        tokio::time::sleep(pause).await;
+        pause = PAUSES[1].min(pause * 2);
+    }
+}
+
+/// Drops the slot and the source's own publication, and records that on the ledger. Returns a phrase for each step.
+pub async fn remove(job: &Job<'_>) -> Result<Vec<String>, Error> {
+    job.check_names()?;
+    try_remove(job).await.map_err(|(SinkError::Lasting(error) | SinkError::Passing(error))| error)
+}
+
+async fn try_remove(job: &Job<'_>) -> Result<Vec<String>> {
+    let (database, ledger, mut done) = (job.connect().await?, Ledger::new(job), Vec::new());
+    // The slot may be filling the disk because the node is gone.
+    let about = ledger.get::<About>(&Maps(&job.name).source(), ABOUT_KEY).await;
+    let about = about.unwrap_or_else(|(SinkError::Lasting(error) | SinkError::Passing(error))| {
+        job.note(format!("the ledger will not show the removal: {error}"));
+        None
+    });
+    let name = job.slot.clone().or(about.as_ref().map(|it| it.slot.clone()));
+    let name = name.unwrap_or_else(|| job.default_slot());
+    if let Some(slot) = setup::slot(&database, &name).await? {
+        if slot.is_active {
+            return Err(lasting(format!("a source uses the slot {name}"), "stop it first"));
+        }
+        setup::drop_slot(&database, &name).await?;
+        done.push(format!("dropped the slot {name}"));
+    }
+    let (own, sql) = (job.default_slot(), "select from pg_publication where pubname = $1");
+    if !database.query(sql, &[(&own, tokio_postgres::types::Type::TEXT)]).await?.is_empty() {
+        let statement = format!("drop publication {};", quoted(&own));
+        match database.client.batch_execute(&statement).await {
+            Ok(()) => done.push(format!("dropped the publication {own}")),
+            Err(error) if error.code().is_some_and(|code| code.code() == "42501") => {
+                job.note(format!("the publication's owner runs: {statement}"));
+            }
+            Err(error) => return Err(database::sort(error)),
+        }
+    }
+    if about.is_some() && !done.is_empty() {
+        let mut recorder = Recorder::load(job, &ledger).await?;
+        let gap = recorder.gap(Reason::Removed, None, None);
+        recorder.commit(vec![gap]);
+        recorder.flush().await?;
+        tokio::select! {
+            Err(error) = ledger.run() => return Err(error),
+            () = ledger.drain() => done.push("recorded the end on the ledger".to_owned()),
+        }
+    }
+    Ok(done)
+}

@@ -24,7 +24,7 @@ pub use self::readers::{millis, size};
 use self::table::ROWS;
 pub use self::table::{
     ApiConfig, ArchiveConfig, FilesCleanup, IncidentConfig, KeystoreConfig, LogConfig,
-    NetworkConfig, NodeConfig, ParallelConfig, ServiceConfig,
+    NetworkConfig, NodeConfig, ParallelConfig, ServiceConfig, SourceConfig,
 };
 use crate::limits::MAX_CONNECTION_THREADS;
 

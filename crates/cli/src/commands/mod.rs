@@ -37,6 +37,7 @@ mod rules;
 pub mod seed;
 #[doc(hidden)]
 mod sink;
+mod source;
 mod standing;
 mod stream;
 mod token;
@@ -100,6 +101,7 @@ async fn dispatch(api: Api, cli: Cli) -> Result<Option<Report>> {
             return Ok(None);
         }
         Command::Sink(command) => sink::run(&api, command).await?,
+        Command::Source(command) => source::run(&api, command).await?,
         Command::Para(command) => return para::run(&api, command, global.output).await,
         Command::Consensus(command) => consensus::run(&api, command).await?,
         Command::Announce(args) => announce::run(&api, args).await?,

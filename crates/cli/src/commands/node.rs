@@ -10,7 +10,7 @@ use quorate_node::NodeKind;
 use quorate_node::config::{NodeConfig, Overrides};
 use quorate_server::Server;
 
-use super::keys;
+use super::{keys, source};
 use crate::args::{Format, NodeCommand, QuorumArgs, RunArgs};
 use crate::cluster::Ready;
 use crate::error::{CliError, Result};
@@ -99,6 +99,7 @@ async fn run_node(
 ) -> Result<Option<Report>> {
     config.keystore.password = Some(keys::password(&config)?);
     quorate_node::telemetry::init(&config.log).map_err(|e| CliError::usage(e.to_string()))?;
+    let source = source::InNode::of(&config.source)?;
     let server = Server::start(config, kind).await.map_err(|e| CliError::failed(e.to_string()))?;
     let node = server.node();
     let ready = Ready {
@@ -121,6 +122,7 @@ async fn run_node(
     let end = tokio::select! {
         () = signals::stop() => Ok("stopping".to_owned()),
         () = parent_gone(), if exit_with_parent => Ok("stopping".to_owned()),
+        never = source.run(server.address()) => match never {},
         end = node.ended() => end.map(|why| format!("the node ends: {why}")),
     };
     if let Ok(why) = &end {

@@ -102,6 +102,18 @@ impl KvApi {
         one_for_each(path, writes, lines.len())
     }
 
+    /// As [`Self::write_all`], but returns when the writes are durable on the node. With `as_batch` the node refuses
+    /// them unless it can keep their order.
+    pub async fn submit_all(
+        &self,
+        lines: &[impl AsRef<str>],
+        as_batch: bool,
+    ) -> Result<Vec<WrittenLine>, ApiError> {
+        let path = format!("{}/app/writes?wait=response&batch={as_batch}", self.root());
+        let (WrittenLines { writes }, _) = self.api().send_lines(&path, lines, None).await?;
+        one_for_each(path, writes, lines.len())
+    }
+
     /// Reads keys of a map in one state. The results have the values in base64.
     pub async fn read_all(
         &self,

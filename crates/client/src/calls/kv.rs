@@ -330,6 +330,12 @@ impl KvApi {
         }
     }
 
+    /// Status of a transaction once it is decided, or after `wait`.
+    pub async fn decided(&self, id: &str, wait: Duration) -> Result<TransactionStatus, ApiError> {
+        let (id, wait) = (escape(id), wait.as_millis());
+        self.get(format!("/app/tx?transaction_id={id}&wait=committed&timeout_ms={wait}")).await
+    }
+
     /// Status of a transaction.
     pub async fn tx(&self, id: &str) -> Result<TransactionStatus, ApiError> {
         self.get(format!("/node/tx?transaction_id={}", escape(id))).await

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::{Stream, TryStreamExt as _};
+use rustls::ClientConfig;
 use tokio::task::JoinHandle;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Config, SimpleQueryMessage};
@@ -12,8 +13,8 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use super::event::{self, Row};
 use super::record::{Column, TableName, quoted};
 use crate::error::{Result, SinkError, first_of, lasting, within};
+use crate::postgres::defaults;
 use crate::postgres::session::{SERVER, sort_with};
-use crate::postgres::{defaults, servers::Servers};
 
 /// Fixes the text of values, whatever the server, the database and the role have set. With `row_security` off a policy
 /// is an error, and cannot hide rows.
@@ -67,7 +68,7 @@ pub struct Database {
     connection: JoinHandle<Result<(), tokio_postgres::Error>>,
     /// The server that has accepted the connection.
     pub(super) config: Config,
-    pub(super) tls: MakeRustlsConnect,
+    pub(super) tls: ClientConfig,
     /// How long the server may take for a small statement.
     pub(super) limit: Duration,
 }
@@ -87,8 +88,8 @@ impl Database {
         limit: Duration,
         note: &(dyn Fn(String) + Sync),
     ) -> Result<Self> {
-        let servers: Servers = defaults::servers(note, url, ca)?;
-        let tls = MakeRustlsConnect::new(servers.tls_config()?);
+        let servers = defaults::servers(note, url, ca)?;
+        let tls = servers.tls_config()?;
         first_of(&servers.configs, async |config| Self::connect(config, &tls, limit).await).await
     }
 
@@ -97,13 +98,14 @@ impl Database {
         Self::connect(&self.config, &self.tls, self.limit).await
     }
 
-    async fn connect(config: &Config, tls: &MakeRustlsConnect, limit: Duration) -> Result<Self> {
+    async fn connect(config: &Config, tls: &ClientConfig, limit: Duration) -> Result<Self> {
         let (mut config, tls) = (config.clone(), tls.clone());
         if config.get_application_name() == Some("quorate sink") {
             config.application_name("quorate source");
         }
         let patience = config.get_connect_timeout().copied().unwrap_or(limit);
-        let connected = within(SERVER, patience, config.connect(tls.clone())).await?;
+        let connected =
+            within(SERVER, patience, config.connect(MakeRustlsConnect::new(tls.clone()))).await?;
         let (client, connection) = connected.map_err(sort)?;
         let database = Self { client, connection: tokio::spawn(connection), config, tls, limit };
         database.run(SETTINGS).await?;

@@ -100,6 +100,10 @@ fn list<T>(of: &str, value: Value, read: fn(Value) -> Read<T>) -> Read<Vec<T>> {
     }
 }
 
+pub fn texts(value: Value) -> Read<Vec<String>> {
+    list("texts", value, text)
+}
+
 pub fn paths(value: Value) -> Read<Vec<PathBuf>> {
     list("paths", value, path)
 }

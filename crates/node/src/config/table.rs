@@ -10,7 +10,7 @@ use quorate_replica::parallel::commits::Settings as CommitSettings;
 
 use super::readers::{
     addresses, bytes, flag, long_time, number, origins, parsed, path, paths, place, relays,
-    restart, ring_size, some, text, time,
+    restart, ring_size, some, text, texts, time,
 };
 use super::rows::{Row, Writer, settings};
 use super::{Restart, Secret, password};
@@ -45,6 +45,8 @@ settings! {
         network: NetworkConfig = NetworkConfig::default();
         /// Where the node sends copies of its ledgers.
         archive: ArchiveConfig = ArchiveConfig::default();
+        /// The database that the program `quorate` records beside the node.
+        source: SourceConfig = SourceConfig::default();
         /// How much the node records for `quorate incident`.
         incident: IncidentConfig = IncidentConfig::default();
         /// How the node takes part in `cft` groups.
@@ -117,6 +119,24 @@ settings! {
         to: Option<String> = None => ("archive.to", place, Plain);
         /// Time between two runs, in milliseconds.
         interval_ms: u64 = HOUR_MS => ("archive.interval", long_time, Millis);
+    }
+
+    /// The database that the program `quorate` records beside the node. The fields are those of `quorate source postgres`.
+    SourceConfig [source] {
+        /// Id or name of the group.
+        group: Option<String> = None => ("source.group", place, Plain);
+        /// The database. `None`: the node records none.
+        url: Option<Secret> = None => ("source.url", some(|v| text(v).map(Secret::new)), Never);
+        /// The source's name.
+        name: String = "pg".into() => ("source.name", text, Plain);
+        /// Tables for the source's own publication.
+        tables: Vec<String> = Vec::new() => ("source.tables", texts, Plain);
+        /// An existing publication in their place.
+        publication: Option<String> = None => ("source.publication", place, Plain);
+        /// Whether the ledger gets salted hashes in place of keys and rows.
+        hashes: bool = false => ("source.hashes", flag, Plain);
+        /// A token with the role `post`, if the node's API demands one.
+        token: Option<Secret> = None => ("source.token", some(|v| text(v).map(Secret::new)), Never);
     }
 
     /// How much the node records for `quorate incident`.

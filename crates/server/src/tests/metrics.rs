@@ -62,7 +62,7 @@ async fn every_metric_has_its_help_and_its_row_in_the_manual() {
         assert!(existing.insert(name.to_owned()), "{name} comes twice");
     }
     // Many metrics exist only after a rare event.
-    for sources in ["src", "../node/src", "../p2p/src"] {
+    for sources in ["src", "../node/src", "../p2p/src", "../connect/src"] {
         recorded(&Path::new(env!("CARGO_MANIFEST_DIR")).join(sources), &mut existing);
     }
     let table: BTreeSet<String> = METRICS.iter().map(|(name, _)| (*name).to_owned()).collect();

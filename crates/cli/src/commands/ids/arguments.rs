@@ -8,11 +8,11 @@ use crate::args::{
     GroupCommand, HistoryArgs, ImportCommand, ImportPostsArgs, IncidentArgs, KvCommand,
     KvImportArgs, LedgerCommand, MemberCommand, MembersCommand, NatsArgs, OwnersArgs,
     OwnersCommand, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed,
-    ParaStream, ParaSubject, PostgresArgs, ProposalCommand, RecoverArgs, RestoreArgs,
+    ParaStream, ParaSubject, PostgresArgs, ProposalCommand, RecordArgs, RecoverArgs, RestoreArgs,
     RevokeTokenArgs, RuleArgs, RuleTestArgs, RulesCommand, ShowArgs, SinkArgs, SinkCommand,
-    StreamArgs, TakeoverArgs, TokenCommand, TokenPlace, TrxCommand, TrxListArgs, TxCommand,
-    UserArgs, UserCommand, VerifyCommand, VerifyHistoryArgs, VoteArgs, WatchArgs, WitnessCommand,
-    WitnessPair, WriteFlags, WritersCommand,
+    SourceArgs, SourceCommand, StreamArgs, TakeoverArgs, TokenCommand, TokenPlace, TrxCommand,
+    TrxListArgs, TxCommand, UserArgs, UserCommand, VerifyCommand, VerifyHistoryArgs, VoteArgs,
+    WatchArgs, WitnessCommand, WitnessPair, WriteFlags, WritersCommand,
 };
 
 /// The groups that a command names at a running node. Only `token create` and `witness` can have several.
@@ -117,6 +117,10 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
         ))
         | Command::Incident(IncidentArgs { group, data_dir: None, .. })
         | Command::Stream(StreamArgs { group, .. })
+        | Command::Source(
+            SourceCommand::Postgres(RecordArgs { source: SourceArgs { group, .. }, .. })
+            | SourceCommand::Remove(SourceArgs { group, .. }),
+        )
         | Command::Sink(
             SinkCommand::Postgres(PostgresArgs { sink: SinkArgs { group, .. }, .. })
             | SinkCommand::Nats(NatsArgs { sink: SinkArgs { group, .. }, .. }),

@@ -1,0 +1,64 @@
+//! Commands that put the changes of a database on a ledger.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+/// `quorate source`.
+#[derive(Subcommand, Clone, Debug)]
+pub enum SourceCommand {
+    /// Record the rows of PostgreSQL tables, and then each committed transaction, once and in order.
+    Postgres(RecordArgs),
+    /// Drop the replication slot and the publication of a stopped source. The ledger keeps the record.
+    Remove(SourceArgs),
+}
+
+/// Which source.
+#[derive(Args, Clone, Debug)]
+pub struct SourceArgs {
+    /// Id or name of the group.
+    pub group: String,
+    /// The database, as for psql: `postgres://USER:PASSWORD@HOST/DATABASE`, or `NAME=VALUE` pairs. The variable keeps
+    /// the password out of the list of processes.
+    #[arg(env = "QUORATE_POSTGRES_URL", hide_env_values = true)]
+    pub url: String,
+    /// Name of the source, with which its maps begin. Each database of a group needs its own.
+    #[arg(long, default_value = "pg")]
+    pub name: String,
+    /// The replication slot. Without it: `quorate_NAME_` and the beginning of the group's id.
+    #[arg(long)]
+    pub slot: Option<String>,
+    /// File with the certificate of the server's authority, or with the server's self-signed certificate.
+    #[arg(long, value_name = "FILE")]
+    pub ca: Option<PathBuf>,
+    /// Timeout for the database's responses. With --once it also limits how long the command retries.
+    #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    pub timeout: u64,
+}
+
+/// `quorate source postgres`.
+#[derive(Args, Clone, Debug)]
+pub struct RecordArgs {
+    /// Which source.
+    #[command(flatten)]
+    pub source: SourceArgs,
+    /// A table to record, as in SQL. The command adds it to a publication of its own. Later runs need not repeat it.
+    #[arg(long, conflicts_with = "publication")]
+    pub table: Vec<String>,
+    /// Record the tables of this existing publication.
+    #[arg(long)]
+    pub publication: Option<String>,
+    /// Put only salted hashes of keys and rows on the ledger. The salts stay in the database, in `quorate.salts`.
+    #[arg(long)]
+    pub hashes: bool,
+    /// Begin with a new snapshot of all tables, which accepts their present rows. The ledger shows that as a gap.
+    #[arg(long)]
+    pub snapshot_again: bool,
+    /// End when the ledger has all that was committed at the start.
+    #[arg(long)]
+    pub once: bool,
+    /// Serve `/metrics` for Prometheus at this address, such as 127.0.0.1:9187.
+    #[arg(long, value_name = "ADDRESS")]
+    pub metrics: Option<SocketAddr>,
+}

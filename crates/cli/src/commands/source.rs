@@ -1,0 +1,162 @@
+//! `quorate source`, and the source inside a node.
+
+use std::convert::Infallible;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use indicatif::ProgressBar;
+use quorate_client::Api;
+use quorate_connect::source::{self, Job, Progress};
+use quorate_node::config::SourceConfig;
+use quorate_node::telemetry;
+use serde_json::json;
+
+use crate::args::{Command, RecordArgs, SourceArgs, SourceCommand};
+use crate::error::{CliError, Result};
+use crate::output::{Report, print_note, progress};
+
+/// Pause of a node's source after an error that an operator must mend.
+const NODE_PAUSE: Duration = Duration::from_secs(5);
+
+/// Runs the command.
+pub async fn run(api: &Api, command: SourceCommand) -> Result<Report> {
+    let bar = Mutex::new(None);
+    let show = |news| show(&mut bar.lock().expect("no holder panics"), news);
+    match command {
+        SourceCommand::Postgres(args) => {
+            let RecordArgs {
+                source,
+                table: tables,
+                publication,
+                hashes,
+                snapshot_again,
+                once,
+                metrics,
+            } = args;
+            if let Some(address) = metrics {
+                serve_metrics(address).await?;
+            }
+            let job = Job {
+                tables,
+                publication,
+                hashes,
+                snapshot_again,
+                once,
+                ..job(api, source, &show)
+            };
+            let seq = source::record(&job).await?;
+            Ok(Report::new(json!({ "seq": seq }), format!("the ledger has {seq} events")))
+        }
+        SourceCommand::Remove(source) => {
+            let done = source::remove(&job(api, source, &show)).await?;
+            let human = if done.is_empty() { "nothing to remove".into() } else { done.join("\n") };
+            Ok(Report::new(json!({ "done": done }), human))
+        }
+    }
+}
+
+fn job<'a>(api: &'a Api, source: SourceArgs, progress: &'a (dyn Fn(Progress) + Sync)) -> Job<'a> {
+    let SourceArgs { group, url, name, slot, ca, timeout } = source;
+    Job {
+        api,
+        group,
+        name,
+        url,
+        ca,
+        slot,
+        tables: Vec::new(),
+        publication: None,
+        hashes: false,
+        snapshot_again: false,
+        once: false,
+        timeout: Duration::from_secs(timeout),
+        progress,
+    }
+}
+
+fn show(bar: &mut Option<ProgressBar>, news: Progress) {
+    let note = match news {
+        Progress::Snapshot { table, rows, of, is_whole: false } => {
+            let name = table.escape_debug();
+            let bar = bar.get_or_insert_with(|| progress(of, &format!("copying {name}")));
+            bar.set_length(of);
+            return bar.set_position(rows);
+        }
+        Progress::Snapshot { table, rows, .. } => format!("read {rows} rows of {table}"),
+        Progress::Note(text) => text,
+    };
+    if let Some(bar) = bar.take() {
+        bar.finish_and_clear();
+    }
+    print_note(&note);
+}
+
+async fn serve_metrics(address: SocketAddr) -> Result<()> {
+    let listener = tokio::net::TcpListener::bind(address).await;
+    let listener =
+        listener.map_err(|error| CliError::failed(format!("--metrics {address}: {error}")))?;
+    let recorder = telemetry::metrics();
+    let render = move || async move {
+        recorder.map(|it| telemetry::catalog::with_help(&it.render())).unwrap_or_default()
+    };
+    let router = axum::Router::new().route("/metrics", axum::routing::get(render));
+    tokio::spawn(axum::serve(listener, router).into_future());
+    Ok(())
+}
+
+/// The source of a node's settings, if they have one, and its token.
+pub struct InNode(Option<(RecordArgs, Option<String>)>);
+
+impl InNode {
+    pub fn of(config: &SourceConfig) -> Result<Self> {
+        let SourceConfig { group, url, name, tables, publication, hashes, token } = config.clone();
+        let (group, url) = match (group, url) {
+            (Some(group), Some(url)) => (group, url.expose().to_owned()),
+            (None, None) => return Ok(Self(None)),
+            _ => return Err(CliError::usage("set both source.group and source.url, or neither")),
+        };
+        if publication.is_some() && !tables.is_empty() {
+            return Err(CliError::usage("set source.tables or source.publication, not both"));
+        }
+        let source = SourceArgs { group, url, name, slot: None, ca: None, timeout: 10 };
+        let (snapshot_again, once, metrics) = (false, false, None);
+        let args = RecordArgs {
+            source,
+            table: tables,
+            publication,
+            hashes,
+            snapshot_again,
+            once,
+            metrics,
+        };
+        Ok(Self(Some((args, token.map(|token| token.expose().to_owned())))))
+    }
+
+    /// Records through the node's API at `address`. No error of the source ends the node.
+    pub async fn run(self, mut address: SocketAddr) -> Infallible {
+        let Some((args, token)) = self.0 else { return std::future::pending().await };
+        match address.ip() {
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
+            IpAddr::V6(Ipv6Addr::UNSPECIFIED) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
+            _ => {}
+        }
+        let (api, mut said) = (Api::new(&address.to_string(), token), None);
+        loop {
+            // The group may not exist yet.
+            let mut command = Command::Source(SourceCommand::Postgres(args.clone()));
+            let error = match (super::ids::complete(&api, &mut command).await, command) {
+                (Ok(_), Command::Source(command)) => run(&api, command).await.err(),
+                (completed, _) => completed.err(),
+            };
+            let text = error.map(|CliError { message, hint, .. }| {
+                format!("the source waits: {message}\n{}", hint.unwrap_or_default())
+            });
+            if text != said {
+                text.iter().for_each(|text| print_note(text));
+                said = text;
+            }
+            tokio::time::sleep(NODE_PAUSE).await;
+        }
+    }
+}

@@ -1,0 +1,364 @@
+//! Sends transactions to the node, many at a time, and learns which are final.
+//!
+//! Each [`Line`] replaces the position that the one before has written. So a line that is repeated, or that a block takes
+//! too early, has no effect, and a final line proves all earlier ones final. A group keeps the order of one node's batches
+//! unless the proposal of one `poa` producer misses its epoch. Then the lines after the break are sent again, fewer at a time.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_client::answers::error::Cause;
+use quorate_client::answers::kv::{TransactionStatus, TxStatus};
+use quorate_client::calls::kv::{Consistency, KeyRange};
+use quorate_client::{ApiError, KvApi};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::Notify;
+
+use super::Job;
+use super::record::POSITIONS;
+use crate::Error;
+use crate::error::{Result, SinkError, lasting};
+use crate::limits::{MAX_BYTES_IN_FLIGHT, MAX_LINE_BYTES, MAX_QUEUED_BYTES, MAX_REQUEST_LINES};
+
+/// How long a request that is not full waits for more lines. It bounds the batches and blocks of a second.
+const LINGER: Duration = Duration::from_millis(50);
+/// How long the node may take to decide a line before the source tells the operator and begins again.
+const DECISION_TIME: Duration = Duration::from_secs(30);
+
+/// A write to a key.
+pub struct Put {
+    pub map: Arc<str>,
+    pub key: String,
+    pub value: String,
+}
+
+impl Put {
+    pub fn json(map: impl Into<Arc<str>>, key: String, value: &impl Serialize) -> Self {
+        Self { map: map.into(), key, value: serde_json::to_string(value).expect("it is JSON") }
+    }
+
+    /// About its size in a transaction.
+    pub fn bytes(&self) -> usize {
+        self.map.len() + self.key.len() + self.value.len() + 16
+    }
+}
+
+/// One transaction of the ledger.
+pub struct Line {
+    pub puts: Vec<Put>,
+    /// The text of the position that it expects, and that it writes.
+    pub before: Option<String>,
+    pub after: String,
+    /// The LSN of the position that it writes.
+    pub lsn: u64,
+    /// When the database has committed its changes, in milliseconds since 1970.
+    pub ts_ms: i64,
+}
+
+struct Queued {
+    line: Line,
+    bytes: usize,
+    /// The id of its last transaction.
+    id: String,
+}
+
+/// The lines that are not final yet, oldest first.
+#[derive(Default)]
+struct Queue {
+    lines: VecDeque<Queued>,
+    bytes: usize,
+    /// The number of lines of each request that the node has accepted.
+    requests: VecDeque<usize>,
+    sent_lines: usize,
+    sent_bytes: usize,
+}
+
+impl Queue {
+    /// Removes the first lines, and returns the LSN of the last of them.
+    fn settle(&mut self, count: usize) -> Option<u64> {
+        let bytes: usize = self.lines.range(..count).map(|queued| queued.bytes).sum();
+        self.bytes -= bytes;
+        self.sent_bytes = self.sent_bytes.saturating_sub(bytes);
+        self.sent_lines = self.sent_lines.saturating_sub(count);
+        self.lines.drain(..count).next_back().map(|queued| queued.line.lsn)
+    }
+
+    /// How many of the unsent lines fit into one batch, and at least one.
+    fn next_request(&self, most: usize) -> usize {
+        let mut bytes = 0;
+        let fitting = self.lines.range(self.sent_lines..).take(most).take_while(|queued| {
+            bytes += queued.bytes;
+            bytes <= MAX_LINE_BYTES
+        });
+        fitting.count().max(1)
+    }
+}
+
+/// The maps of a group, for the futures of one task.
+pub struct Ledger<'a> {
+    job: &'a Job<'a>,
+    kv: KvApi,
+    queue: RefCell<Queue>,
+    changed: Notify,
+    /// Bytes that may be sent and not final.
+    window: Cell<usize>,
+    /// The LSN of the last final line; 0 before the first.
+    final_lsn: Cell<u64>,
+}
+
+/// Tells whether another attempt can succeed after an error of the node.
+pub fn sort(error: ApiError) -> SinkError {
+    let is_passing = match &error {
+        ApiError::Unreachable { .. } => true,
+        ApiError::Refused { status, .. } => matches!(status, 408 | 412 | 429 | 500..),
+        ApiError::Unexpected { .. } => false,
+    };
+    if is_passing { SinkError::Passing(error.into()) } else { SinkError::Lasting(error.into()) }
+}
+
+fn waits(message: &str) -> SinkError {
+    let hint = "`quorate group status GROUP` shows what the group waits for";
+    SinkError::Passing(Error::failed(message, hint))
+}
+
+/// Reads a value of the source's maps.
+pub fn parse<T: DeserializeOwned>(map: &str, value: &[u8]) -> Result<T> {
+    serde_json::from_slice(value).map_err(|error| {
+        let hint = "somebody else writes to this map; choose another --name";
+        lasting(format!("a value of the map {map} is not that of a source: {error}"), hint)
+    })
+}
+
+impl<'a> Ledger<'a> {
+    pub fn new(job: &'a Job<'a>) -> Self {
+        Self {
+            job,
+            kv: KvApi::new(job.api.clone(), Some(&job.group)),
+            queue: RefCell::default(),
+            changed: Notify::new(),
+            window: Cell::new(MAX_BYTES_IN_FLIGHT),
+            final_lsn: Cell::new(0),
+        }
+    }
+
+    /// The value that a key has after all lines.
+    pub async fn get<T: DeserializeOwned>(&self, map: &str, key: &str) -> Result<Option<T>> {
+        let queued = {
+            let queue = self.queue.borrow();
+            let mut puts = queue.lines.iter().flat_map(|queued| &queued.line.puts);
+            let put = puts.rfind(|put| put.key == key && *put.map == *map);
+            put.map(|put| parse(map, put.value.as_bytes()))
+        };
+        match queued {
+            Some(value) => value.map(Some),
+            None => self.read(map, key).await?.map(|value| parse(map, &value)).transpose(),
+        }
+    }
+
+    async fn read(&self, map: &str, key: &str) -> Result<Option<Vec<u8>>> {
+        let answer = self.kv.read(map, key, Consistency::Committed).await.map_err(sort)?;
+        Ok(answer.map(|answer| answer.body))
+    }
+
+    /// The text of the final position.
+    pub async fn position(&self) -> Result<Option<String>> {
+        let value = self.read(POSITIONS, &self.job.name).await?;
+        Ok(value.map(|value| String::from_utf8_lossy(&value).into_owned()))
+    }
+
+    /// All final values of a map.
+    pub async fn list<T: DeserializeOwned>(&self, map: &str) -> Result<Vec<T>> {
+        let (mut values, mut from) = (Vec::new(), None);
+        loop {
+            let range = KeyRange { from: from.as_deref(), ..KeyRange::default() };
+            let page =
+                self.kv.list(map, range, 1000, Consistency::Committed).await.map_err(sort)?;
+            for (_, value) in page.entries {
+                values.push(parse(map, &value.unwrap_or_default())?);
+            }
+            from = page.token;
+            if from.is_none() {
+                return Ok(values);
+            }
+        }
+    }
+
+    async fn until(&self, holds: impl Fn(&Queue) -> bool) {
+        while !holds(&self.queue.borrow()) {
+            self.changed.notified().await;
+        }
+    }
+
+    /// Queues a line as soon as there is room. [`Self::run`] sends it.
+    pub async fn push(&self, line: Line) {
+        self.until(|queue| queue.bytes < MAX_QUEUED_BYTES).await;
+        let position = POSITIONS.len() + self.job.name.len() + 2 * line.after.len() + 64;
+        let bytes = position + line.puts.iter().map(Put::bytes).sum::<usize>();
+        let mut queue = self.queue.borrow_mut();
+        queue.bytes += bytes;
+        queue.lines.push_back(Queued { line, bytes, id: String::new() });
+        self.changed.notify_waiters();
+    }
+
+    /// Waits until all lines are final.
+    pub async fn drain(&self) {
+        self.until(|queue| queue.lines.is_empty()).await;
+    }
+
+    /// The LSN up to which the slot may advance; 0 before the first final line.
+    pub const fn final_lsn(&self) -> u64 {
+        self.final_lsn.get()
+    }
+
+    /// The time of the oldest line that is not final.
+    pub fn oldest_ms(&self) -> Option<i64> {
+        self.queue.borrow().lines.front().map(|queued| queued.line.ts_ms)
+    }
+
+    /// Sends the queued lines.
+    pub async fn run(&self) -> Result<Infallible> {
+        let mut most = MAX_REQUEST_LINES;
+        loop {
+            tokio::select! {
+                failed = self.send(&mut most) => return failed,
+                broken = self.confirm() => broken?,
+            }
+            self.go_back().await?;
+        }
+    }
+
+    /// Sends one request after the other, so that the node signs them in their order.
+    async fn send(&self, most: &mut usize) -> Result<Infallible> {
+        loop {
+            let has_room = |queue: &Queue| queue.sent_bytes < self.window.get();
+            self.until(|queue| queue.sent_lines < queue.lines.len() && has_room(queue)).await;
+            let is_full = |queue: &Queue| {
+                queue.bytes - queue.sent_bytes >= MAX_LINE_BYTES
+                    || queue.lines.len() - queue.sent_lines >= *most
+            };
+            let _ = tokio::time::timeout(LINGER, self.until(is_full)).await;
+            let texts: Vec<String> = {
+                let queue = self.queue.borrow();
+                let lines = queue.lines.range(queue.sent_lines..).take(queue.next_request(*most));
+                lines.map(|queued| text_of(&self.job.name, &queued.line)).collect()
+            };
+            let answers = match self.kv.submit_all(&texts, texts.len() > 1).await {
+                Err(ApiError::Refused { cause: Some(Cause::NotABatch), .. }) => {
+                    // The transactions of one request would get any order.
+                    *most = 1;
+                    self.job.note(
+                        "the group takes no batches, so the source is slower. They need block format 5 \
+                         (`quorate group upgrade GROUP`), and a group without rules for values",
+                    );
+                    continue;
+                }
+                answers => answers.map_err(sort)?,
+            };
+            let queue = &mut *self.queue.borrow_mut();
+            for (queued, mut answer) in queue.lines.range_mut(queue.sent_lines..).zip(answers) {
+                if let Some(error) = answer.take_error() {
+                    return Err(sort(error));
+                }
+                queued.id = answer.transaction_id.unwrap_or_default();
+                queue.sent_bytes += queued.bytes;
+            }
+            queue.sent_lines += texts.len();
+            queue.requests.push_back(texts.len());
+            self.changed.notify_waiters();
+        }
+    }
+
+    async fn decided(&self, line: usize) -> Result<TransactionStatus> {
+        let id = self.queue.borrow().lines[line].id.clone();
+        let status = self.kv.decided(&id, DECISION_TIME).await.map_err(sort)?;
+        if status.status == TxStatus::Pending {
+            return Err(waits("the group does not order the source's transactions"));
+        }
+        Ok(status)
+    }
+
+    fn settle(&self, count: usize) {
+        if let Some(lsn) = self.queue.borrow_mut().settle(count) {
+            self.final_lsn.set(lsn);
+        }
+        self.changed.notify_waiters();
+    }
+
+    /// Removes the lines that become final. Returns when one has had no effect.
+    async fn confirm(&self) -> Result<()> {
+        loop {
+            self.until(|queue| !queue.requests.is_empty()).await;
+            // Small requests share a block, so one question settles many.
+            let (requests, count) = {
+                let (queue, mut lines) = (self.queue.borrow(), 0);
+                let few = queue.requests.iter().take_while(|&&count| {
+                    lines += count;
+                    count == 1 && lines <= 64
+                });
+                let requests = few.count().max(1);
+                (requests, queue.requests.range(..requests).sum::<usize>())
+            };
+            if self.decided(count - 1).await?.status != TxStatus::Committed {
+                return Ok(());
+            }
+            self.queue.borrow_mut().requests.drain(..requests);
+            self.window.set(MAX_BYTES_IN_FLIGHT.min(self.window.get() + MAX_LINE_BYTES / 8));
+            self.settle(count);
+        }
+    }
+
+    /// Marks the lines after the final position as unsent.
+    async fn go_back(&self) -> Result<()> {
+        let sent = self.queue.borrow().sent_lines;
+        self.decided(sent - 1).await?;
+        let position = self.position().await?;
+        let done = {
+            let lines = &self.queue.borrow().lines;
+            let last = lines.iter().position(|it| Some(&it.line.after) == position.as_ref());
+            last.map(|last| last + 1).or((lines[0].line.before == position).then_some(0))
+        };
+        let done = done.ok_or_else(|| waits("somebody else has written the source's position"))?;
+        if done < sent
+            && let Some(reason) = self.decided(done).await?.reason
+            && !["condition_failed", "trx_dropped", "trx_expired"].contains(&reason.as_str())
+        {
+            let hint =
+                "the group's writers, rules and quota must allow the writes of this node's member";
+            return Err(lasting(format!("the group refuses a transaction: {reason}"), hint));
+        }
+        self.settle(done);
+        let queue = &mut *self.queue.borrow_mut();
+        self.window.set((self.window.get().min(queue.sent_bytes) / 2).max(1));
+        (queue.sent_lines, queue.sent_bytes) = (0, 0);
+        queue.requests.clear();
+        Ok(())
+    }
+}
+
+/// A line of `/app/writes`.
+fn text_of(name: &str, line: &Line) -> String {
+    #[derive(Serialize)]
+    struct Operation<'a> {
+        op: &'a str,
+        map: &'a str,
+        key: &'a str,
+        value: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        expected: Option<&'a str>,
+    }
+    let expected = line.before.as_deref();
+    let position = Operation { op: "cas", map: POSITIONS, key: name, value: &line.after, expected };
+    let puts = line.puts.iter().map(|Put { map, key, value }| Operation {
+        op: "put",
+        map,
+        key,
+        value,
+        expected: None,
+    });
+    let ops = Vec::from_iter(std::iter::once(position).chain(puts));
+    format!(r#"{{"ops":{}}}"#, serde_json::to_string(&ops).expect("operations are JSON"))
+}

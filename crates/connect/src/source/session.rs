@@ -1,0 +1,436 @@
+//! One connection of a source: takes the slot, records what has happened without it, and follows the stream.
+//!
+//! The server lets one connection use a slot, so a second source waits. Only progress depends on that: the conditions of
+//! the ledger's transactions keep the record right in any case.
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::TryStreamExt as _;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_postgres::error::SqlState;
+
+use super::database::{Database, sort};
+use super::hashes::Hashes;
+use super::ledger::{Ledger, Put};
+use super::pgoutput::{self, Message};
+use super::record::{ABOUT_KEY, About, MESSAGE_PREFIX, Maps, Reason, VERSION, quoted};
+use super::recorder::Recorder;
+use super::replication::{Reader, Replication, Writer, parse_lsn, unexpected};
+use super::{Job, Progress, State, now_ms, setup, snapshot};
+use crate::error::{Result, lasting, passing, within};
+use crate::postgres::session::SERVER;
+
+/// How often the source tells the server what is final.
+const CONFIRM_INTERVAL: Duration = Duration::from_millis(100);
+/// How often it measures the slot, and asks the server for a keepalive.
+const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
+/// How often it compares the publication with the recorded tables.
+const CATALOG_INTERVAL: Duration = Duration::from_secs(5);
+/// How often it writes the position of idle tables. Each time costs a block.
+const IDLE_INTERVAL: Duration = Duration::from_secs(10);
+/// A server that is silent for so long is gone. While it decodes a large transaction it answers every 30 s by default.
+const SILENCE: Duration = Duration::from_secs(90);
+
+/// What the server has, once the slot is taken.
+struct Server {
+    confirmed: u64,
+    has_new_slot: bool,
+    flushed: u64,
+    /// The timelines before the present one, each with its end.
+    history: Vec<(u32, u64)>,
+}
+
+/// Runs until an error, or with `--once` until the ledger has what was committed at the start.
+pub async fn run(job: &Job<'_>, state: &State) -> Result<()> {
+    let (database, ledger) = (job.connect().await?, Ledger::new(job));
+    // A source whose node is down must still show how much WAL it retains.
+    let slot = state.slot.borrow().clone();
+    measure(job, &database, &slot).await?;
+    job.check_group().await?;
+    let stored: Option<About> = ledger.get(&Maps(&job.name).source(), ABOUT_KEY).await?;
+    let mut about = identify(job, state, &database, stored.as_ref()).await?;
+    state.slot.replace(about.slot.clone());
+    if !state.is_prepared.get() {
+        setup::prepare(job, &database, &about).await?;
+        state.is_prepared.set(true);
+    }
+
+    let mut hashes = None;
+    if about.hashes {
+        hashes = Some(Hashes::open(&database, &job.name, &job.group).await?);
+    }
+
+    let mut replication = Replication::open(&database).await?;
+    let history = within(SERVER, job.timeout, history(&mut replication, &mut about)).await??;
+    if stored.as_ref().is_some_and(|it| it.system != about.system) && !state.copies_again.get() {
+        return Err(another_database(job));
+    }
+    let has_new_slot = match setup::slot(&database, &about.slot).await? {
+        Some(slot) if slot.is_active => {
+            return Err(passing(format!("another source uses the slot {}", about.slot)));
+        }
+        Some(slot) if !slot.is_lost => false,
+        _ => {
+            setup::drop_slot(&database, &about.slot).await?;
+            job.note(format!(
+                "making the slot {}, after the transactions that are writing",
+                about.slot
+            ));
+            setup::create_slot(&database, &about.slot).await?;
+            true
+        }
+    };
+    state.has_slot.set(true);
+    let start = format!(
+        "START_REPLICATION SLOT {} LOGICAL 0/0 (proto_version '1', messages 'true', publication_names '{}')",
+        quoted(&about.slot),
+        quoted(&about.publication).replace('\'', "''")
+    );
+    within(SERVER, SILENCE, replication.command(&start)).await??;
+
+    let Replication { mut reader, mut writer } = replication;
+    let work = async {
+        let mut recorder = Recorder::load(job, &ledger).await?;
+        recorder.hashes = hashes;
+        let slot = setup::slot(&database, &about.slot).await?;
+        let confirmed = slot.ok_or_else(|| passing("the slot has gone"))?.confirmed;
+        // Another source may have written until the slot became free, so these are read after the position.
+        let stored: Option<About> = ledger.get(&Maps(&job.name).source(), ABOUT_KEY).await?;
+        let flushed = database.one("select pg_current_wal_flush_lsn()::text", &[]).await?;
+        let server =
+            Server { confirmed, has_new_slot, flushed: parse_lsn(flushed.get(0))?, history };
+        let puts = resume(job, &mut recorder, stored.as_ref(), &about, &server);
+        recorder.commit(puts);
+        let (database, about, reader) = (&database, &about, &mut reader);
+        Session { job, state, database, about, ledger: &ledger, recorder, reader, held: None }
+            .run()
+            .await
+    };
+    let ended = tokio::select! {
+        biased;
+        Err(error) = ledger.run() => Err(error),
+        Err(error) = confirm(&ledger, &mut writer) => Err(error),
+        Err(error) = watch(job, state, &database, &ledger, &about.slot) => Err(error),
+        ended = work => ended,
+    };
+    if ended.is_ok() {
+        writer.confirm(ledger.final_lsn(), false).await?;
+        // The server releases the slot before it closes the connection.
+        let _ = timeout(job.timeout, Replication { reader, writer }.close()).await;
+    } else if reader.refusal == "42704" {
+        // Before PostgreSQL 18 a slot never gets past a change that was made while its publication did not exist.
+        let _ = timeout(job.timeout, Replication { reader, writer }.close()).await;
+        setup::drop_slot(&database, &about.slot).await?;
+        state.has_slot.set(false);
+        state.is_prepared.set(false);
+        return Err(passing(format!("the publication {} was dropped", about.publication)));
+    }
+    ended
+}
+
+fn another_database(job: &Job<'_>) -> crate::SinkError {
+    let hint = "check the URL. --name begins another record; after a dump or pg_upgrade, --snapshot-again continues this one";
+    lasting(format!("the source {} of this group records another database", job.name), hint)
+}
+
+/// What the ledger is to say about the database, apart from the server's identity.
+async fn identify(
+    job: &Job<'_>,
+    state: &State,
+    database: &Database,
+    stored: Option<&About>,
+) -> Result<About> {
+    let db: String = database.one("select current_database()::text", &[]).await?.get(0);
+    let slot = job.slot.clone().or(stored.map(|it| it.slot.clone()));
+    let slot = slot.unwrap_or_else(|| job.default_slot());
+    let (publication, owns_publication) = match (&job.publication, stored) {
+        (Some(name), _) => {
+            (name.clone(), stored.is_some_and(|it| it.publication == *name && it.owns_publication))
+        }
+        (None, Some(it)) if job.tables.is_empty() => (it.publication.clone(), it.owns_publication),
+        (None, _) => (job.default_slot(), true),
+    };
+    if let Some(stored) = stored {
+        if stored.version != VERSION {
+            return Err(lasting("a later release has written this record", "upgrade quorate"));
+        }
+        if stored.db != db && !state.copies_again.get() {
+            return Err(another_database(job));
+        }
+        if stored.hashes != job.hashes {
+            let message =
+                format!("the source {} has begun with another choice of --hashes", job.name);
+            return Err(lasting(message, "keep that choice, or begin another record with --name"));
+        }
+        if (&stored.slot, &stored.publication) != (&slot, &publication)
+            && setup::slot(database, &stored.slot).await?.is_some()
+        {
+            let About { slot, publication, .. } = stored;
+            let message =
+                format!("the source uses the slot {slot} and the publication {publication}");
+            let hint =
+                "leave out --table, --publication and --slot, or run `quorate source remove` first";
+            return Err(lasting(message, hint));
+        }
+    }
+    let (system, hashes) = (String::new(), job.hashes);
+    Ok(About {
+        version: VERSION,
+        system,
+        timeline: 0,
+        db,
+        slot,
+        publication,
+        owns_publication,
+        hashes,
+    })
+}
+
+/// Adds the server's identity to `about`. Returns the timelines before the present one, each with its end.
+async fn history(replication: &mut Replication, about: &mut About) -> Result<Vec<(u32, u64)>> {
+    let [system, timeline] = replication.row("IDENTIFY_SYSTEM").await?;
+    (about.system, about.timeline) = (system, timeline.parse().map_err(unexpected)?);
+    let mut history = Vec::new();
+    if about.timeline > 1 {
+        let [_, file] = replication.row(&format!("TIMELINE_HISTORY {timeline}")).await?;
+        for mut words in file.lines().map(str::split_whitespace) {
+            if let (Some(Ok(timeline)), Some(end)) = (words.next().map(str::parse), words.next()) {
+                history.push((timeline, parse_lsn(end)?));
+            }
+        }
+    }
+    Ok(history)
+}
+
+/// Compares the slot with the ledger's position. Returns the writes of the connection's first transaction.
+fn resume(
+    job: &Job<'_>,
+    recorder: &mut Recorder<'_>,
+    stored: Option<&About>,
+    about: &About,
+    server: &Server,
+) -> Vec<Put> {
+    let (mut puts, confirmed) = (Vec::new(), server.confirmed);
+    if stored != Some(about) {
+        puts.push(Put::json(Maps(&job.name).source(), ABOUT_KEY.to_owned(), about));
+    }
+    let Some(stored) = stored else {
+        recorder.jump(confirmed);
+        return puts;
+    };
+    // The end of the WAL that the server shares with the one that the ledger has recorded.
+    let shared = if stored.system != about.system {
+        0
+    } else if stored.timeline == about.timeline {
+        server.flushed
+    } else {
+        server
+            .history
+            .iter()
+            .find(|(timeline, _)| *timeline == stored.timeline)
+            .map_or(0, |it| it.1)
+    };
+    let mark = recorder.mark;
+    let (reason, lsn) = if mark.open.map_or(mark.lsn, |open| open.lsn + 1) > shared {
+        (
+            Reason::Diverged,
+            if stored.timeline == about.timeline { confirmed } else { confirmed.max(shared) },
+        )
+    } else if confirmed > mark.lsn {
+        (if server.has_new_slot { Reason::SlotLost } else { Reason::SlotAdvanced }, confirmed)
+    } else {
+        return puts;
+    };
+    puts.push(recorder.gap(reason, None, Some(lsn)));
+    recorder.jump(lsn);
+    puts
+}
+
+/// Lets the slot follow the final position. It never goes further, so a slot that is ahead proves a gap.
+async fn confirm(ledger: &Ledger<'_>, writer: &mut Writer) -> Result<Infallible> {
+    let (mut told, mut asked) = (0, Instant::now());
+    loop {
+        sleep(CONFIRM_INTERVAL).await;
+        let is_due = asked.elapsed() >= MEASURE_INTERVAL;
+        if is_due || told != ledger.final_lsn() {
+            told = ledger.final_lsn();
+            writer.confirm(told, is_due).await?;
+        }
+        if is_due {
+            asked = Instant::now();
+        }
+    }
+}
+
+async fn measure(job: &Job<'_>, database: &Database, slot: &str) -> Result<()> {
+    if let Some(slot) = setup::slot(database, slot).await? {
+        metrics::gauge!("quorate_source_retained_wal_bytes", &job.labels()).set(slot.retained);
+        metrics::gauge!("quorate_source_lag_bytes", &job.labels()).set(slot.behind);
+    }
+    Ok(())
+}
+
+async fn watch(
+    job: &Job<'_>,
+    state: &State,
+    database: &Database,
+    ledger: &Ledger<'_>,
+    slot: &str,
+) -> Result<Infallible> {
+    let began = Instant::now();
+    loop {
+        sleep(MEASURE_INTERVAL).await;
+        state.has_worked.set(ledger.final_lsn() > 0 && began.elapsed() >= CATALOG_INTERVAL);
+        state.show(job, ledger.final_lsn() > 0, ledger.oldest_ms());
+        measure(job, database, slot).await?;
+    }
+}
+
+struct Session<'a> {
+    job: &'a Job<'a>,
+    state: &'a State,
+    database: &'a Database,
+    about: &'a About,
+    ledger: &'a Ledger<'a>,
+    recorder: Recorder<'a>,
+    reader: &'a mut Reader,
+    /// The beginning of the first transaction after a snapshot.
+    held: Option<Bytes>,
+}
+
+impl Session<'_> {
+    async fn run(mut self) -> Result<()> {
+        self.reconcile(self.state.copies_again.get()).await?;
+        self.settle().await?;
+        self.state.copies_again.set(false);
+        let mut end = None;
+        if self.job.once {
+            let sql = format!("select pg_logical_emit_message(true, '{MESSAGE_PREFIX}', '')::text");
+            end = Some(parse_lsn(self.database.one(&sql, &[]).await?.get(0))?);
+        }
+        self.job.note(format!(
+            "recording {} tables of {}",
+            self.recorder.tables.len(),
+            self.about.db
+        ));
+        let (mut compared, mut written) =
+            (Instant::now(), (Instant::now(), self.recorder.mark.lsn));
+        loop {
+            if self.recorder.uncopied().next().is_some() {
+                self.copy().await?;
+                continue;
+            }
+            let pause = Instant::now() + MEASURE_INTERVAL;
+            let has_ended = |it: &Recorder<'_>| end.is_some_and(|end| it.reached >= end);
+            self.follow(u64::MAX, |it| it.is_asked || has_ended(it) || Instant::now() >= pause)
+                .await?;
+            let is_asked = std::mem::take(&mut self.recorder.is_asked) || has_ended(&self.recorder);
+            if is_asked || compared.elapsed() >= CATALOG_INTERVAL {
+                self.reconcile(false).await?;
+                compared = Instant::now();
+            }
+            if self.recorder.mark.lsn != written.1 {
+                written = (Instant::now(), self.recorder.mark.lsn);
+            }
+            if self.recorder.reached > written.1
+                && (is_asked || written.0.elapsed() >= IDLE_INTERVAL)
+            {
+                self.recorder.commit(Vec::new());
+            }
+            if has_ended(&self.recorder) && self.recorder.uncopied().next().is_none() {
+                return self.settle().await;
+            }
+            self.recorder.flush().await?;
+        }
+    }
+
+    async fn settle(&mut self) -> Result<()> {
+        self.recorder.flush().await?;
+        self.ledger.drain().await;
+        self.state.seq.set(self.recorder.mark.seq);
+        Ok(())
+    }
+
+    async fn reconcile(&mut self, again: bool) -> Result<()> {
+        let published = setup::published(self.database, &self.about.publication).await?;
+        self.recorder.reconcile(&published, again);
+        Ok(())
+    }
+
+    /// Records the transactions that commit before `limit`. Between two of them, `pauses` can end that earlier.
+    async fn follow(&mut self, limit: u64, pauses: impl Fn(&Recorder<'_>) -> bool) -> Result<()> {
+        while !(self.recorder.is_between()
+            && (self.recorder.reached >= limit || pauses(&self.recorder)))
+        {
+            let next = match self.held.take() {
+                None => self.reader.data()?,
+                held => held,
+            };
+            let Some(bytes) = next else {
+                self.recorder.flush().await?;
+                let silent =
+                    |_| passing(format!("{SERVER} has been silent for {} s", SILENCE.as_secs()));
+                timeout(SILENCE, self.reader.fill()).await.map_err(silent)??;
+                continue;
+            };
+            match pgoutput::decode(&bytes).map_err(unexpected)? {
+                Message::Begin { lsn, .. } if lsn >= limit && self.recorder.is_between() => {
+                    (self.recorder.reached, self.held) = (limit, Some(bytes.clone()));
+                }
+                message => self.recorder.take(message, bytes.len()).await?,
+            }
+            if self.recorder.is_full() {
+                self.recorder.flush().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Records a snapshot of the tables that need one, at its place among the transactions.
+    async fn copy(&mut self) -> Result<()> {
+        self.recorder.flush().await?;
+        let snapshot::Snapshot { database, lsn } = snapshot::begin(self.database).await?;
+        let (ts_ms, mut tables) = (now_ms(), Vec::new());
+        let published = setup::published(&database, &self.about.publication).await?;
+        for name in self.recorder.uncopied() {
+            tables.extend(published.iter().map(|it| &it.table).find(|table| table.name == *name));
+        }
+        // An older snapshot sees a table as empty once a statement has rewritten it.
+        for table in &tables {
+            let lock = format!("lock table {} in access share mode", table.name.sql());
+            database.client.batch_execute(&lock).await.map_err(|error| match error.code() {
+                Some(&SqlState::UNDEFINED_TABLE) => passing(format!("{} has gone", table.name)),
+                _ => sort(error),
+            })?;
+        }
+        // A new record begins with its snapshot.
+        if self.recorder.mark.seq == 0 && tables.len() == self.recorder.tables.len() {
+            self.recorder.jump(lsn);
+        }
+        self.follow(lsn, |_| false).await?;
+        self.recorder.reconcile(&published, false);
+        for table in tables {
+            let (map, mut rows) = (self.recorder.begin_copy(table), 0);
+            let tell = |rows: u64, is_whole| {
+                let (of, table) = (table.estimated_rows.max(rows), table.name.to_string());
+                (self.job.progress)(Progress::Snapshot { table, rows, of, is_whole });
+            };
+            let mut stream = pin!(database.rows(table).await?);
+            while let Some(row) = stream.try_next().await? {
+                self.recorder.copy(&map, table, (lsn, ts_ms), row);
+                rows += 1;
+                if self.recorder.is_full() {
+                    self.recorder.flush().await?;
+                    tell(rows, false);
+                }
+            }
+            self.recorder.end_copy(&table.name);
+            self.recorder.flush().await?;
+            tell(rows, true);
+        }
+        Ok(())
+    }
+}
