@@ -74,6 +74,7 @@ NOT_TRIED = [
     ("wire-format.md", "10 s to open, 30 s to write, 8 streams", OUTGOING),
 ]
 EXEMPT_PAGES = {
+    "source-format.md": "they refuse nothing, and the tests of crates/connect/src/source try them",
     "ledger-format-5.md": "they are limits of the format, which the tests of crates/ledger and crates/replica try",
 }
 
