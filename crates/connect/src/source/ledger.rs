@@ -17,6 +17,7 @@ use quorate_client::{ApiError, KvApi};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::Job;
 use super::record::POSITIONS;
@@ -28,6 +29,10 @@ use crate::limits::{MAX_BYTES_IN_FLIGHT, MAX_LINE_BYTES, MAX_QUEUED_BYTES, MAX_R
 const LINGER: Duration = Duration::from_millis(50);
 /// How long the node may take to decide a line before the source tells the operator and begins again.
 const DECISION_TIME: Duration = Duration::from_secs(30);
+
+/// The code with which a node refuses writes while the group is behind, and the pause before the next attempt.
+const POOL_FULL: &str = "TooManyPendingTransactions";
+const POOL_PAUSE: Duration = Duration::from_millis(250);
 
 /// A write to a key.
 pub struct Put {
@@ -233,6 +238,7 @@ impl<'a> Ledger<'a> {
 
     /// Sends one request after the other, so that the node signs them in their order.
     async fn send(&self, most: &mut usize) -> Result<Infallible> {
+        let mut refused: Option<Instant> = None;
         loop {
             let has_room = |queue: &Queue| queue.sent_bytes < self.window.get();
             self.until(|queue| queue.sent_lines < queue.lines.len() && has_room(queue)).await;
@@ -258,6 +264,14 @@ impl<'a> Ledger<'a> {
                 }
                 answers => answers.map_err(sort)?,
             };
+            let mut errors = answers.iter().filter_map(|answer| answer.error.as_ref());
+            if errors.any(|error| error.body.code == POOL_FULL)
+                && refused.get_or_insert_with(Instant::now).elapsed() < DECISION_TIME
+            {
+                tokio::time::sleep(POOL_PAUSE).await;
+                continue;
+            }
+            refused = None;
             let queue = &mut *self.queue.borrow_mut();
             for (queued, mut answer) in queue.lines.range_mut(queue.sent_lines..).zip(answers) {
                 if let Some(error) = answer.take_error() {
@@ -321,7 +335,9 @@ impl<'a> Ledger<'a> {
             let last = lines.iter().position(|it| Some(&it.line.after) == position.as_ref());
             last.map(|last| last + 1).or((lines[0].line.before == position).then_some(0))
         };
-        let done = done.ok_or_else(|| waits("somebody else has written the source's position"))?;
+        let done = done.ok_or_else(|| {
+            waits("an earlier connection or another writer has moved the source's position")
+        })?;
         if done < sent
             && let Some(reason) = self.decided(done).await?.reason
             && !["condition_failed", "trx_dropped", "trx_expired"].contains(&reason.as_str())
@@ -362,3 +378,6 @@ fn text_of(name: &str, line: &Line) -> String {
     let ops = Vec::from_iter(std::iter::once(position).chain(puts));
     format!(r#"{{"ops":{}}}"#, serde_json::to_string(&ops).expect("operations are JSON"))
 }
+
+#[cfg(test)]
+mod tests;

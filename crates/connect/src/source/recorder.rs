@@ -101,7 +101,10 @@ impl<'a> Recorder<'a> {
         self.pending_bytes = 0;
         if let Some(hashes) = &mut self.hashes {
             let changes = steps.iter_mut().flat_map(|step| &mut step.changes);
-            hashes.conceal(&mut Vec::from_iter(changes.map(|(_, change)| change))).await?;
+            let mut changes = Vec::from_iter(changes.map(|(_, change)| change));
+            if !changes.is_empty() {
+                hashes.conceal(&mut changes).await?;
+            }
         }
         let events: usize = steps.iter().map(|step| step.changes.len()).sum();
         metrics::counter!("quorate_source_events_total", &self.job.labels())

@@ -40,7 +40,8 @@ async fn version(database: &Database) -> Result<i32> {
 
 /// The tables of a publication; none if it does not exist.
 pub async fn published(database: &Database, publication: &str) -> Result<Vec<Published>> {
-    // A row of these catalogs gets a new OID when its table or schema returns, and a new `xmin` when it is altered.
+    // A row of these catalogs gets a new OID when its table or schema returns, and a new `xmin` when the publication is
+    // altered or a partition is attached again.
     let schemas = match version(database).await? {
         ..150_000 => "null",
         _ => {
@@ -49,9 +50,11 @@ pub async fn published(database: &Database, publication: &str) -> Result<Vec<Pub
         }
     };
     let sql = format!(
-        "select t.relid, concat_ws('.', t.relid, p.oid, p.xmin, {schemas}, (select min(r.oid) from pg_publication_rel r \
-         where r.prpubid = p.oid and r.prrelid = any(array(select pg_partition_ancestors(t.relid)::oid) || t.relid))) \
-         from pg_publication p, pg_get_publication_tables(p.pubname::text) t where p.pubname = $1"
+        "select t.relid, concat_ws('.', t.relid, p.oid, p.xmin, {schemas}, \
+         (select min(oid) from pg_publication_rel where prpubid = p.oid and prrelid = any(line)), \
+         (select sum(xmin::text::int8) from pg_inherits where inhrelid = any(line))) \
+         from pg_publication p, pg_get_publication_tables(p.pubname::text) t, \
+         lateral (select array(select pg_partition_ancestors(t.relid)::oid) || t.relid) as a(line) where p.pubname = $1"
     );
     let rows = database.query(&sql, &[(&publication, Type::TEXT)]).await?;
     let mut found: BTreeMap<u32, String> =
