@@ -235,15 +235,30 @@ async fn try_remove(job: &Job<'_>) -> Result<Vec<String>> {
             Err(error) => return Err(database::sort(error)),
         }
     }
-    if about.is_some() && !done.is_empty() {
+    if done.is_empty() {
+        let sql = "select string_agg(slot_name::text, ', ' order by slot_name) from pg_replication_slots \
+            where starts_with(slot_name::text, 'quorate_') and not temporary and not active";
+        if let Some(others) = database.one(sql, &[]).await?.get::<_, Option<String>>(0) {
+            let hint = format!(
+                "these unused slots retain WAL: {others}. Check --name, or name one with --slot"
+            );
+            return Err(lasting(format!("the server has no slot {name}"), hint));
+        }
+    } else if about.is_some() {
         let mut recorder = Recorder::load(job, &ledger).await?;
         let gap = recorder.gap(Reason::Removed, None, None);
         recorder.commit(vec![gap]);
-        recorder.flush().await?;
+        recorder.leave(None);
+        let write = async {
+            recorder.flush().await?;
+            ledger.drain().await;
+            Ok::<_, SinkError>(())
+        };
         tokio::select! {
             Err(error) = ledger.run() => return Err(error),
-            () = ledger.drain() => done.push("recorded the end on the ledger".to_owned()),
+            written = write => written?,
         }
+        done.push("recorded the end on the ledger".to_owned());
     }
     Ok(done)
 }

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use crate::args::{Command, RecordArgs, SourceArgs, SourceCommand};
 use crate::error::{CliError, Result};
-use crate::output::{Report, print_note, progress};
+use crate::output::{Report, count, print_note, progress};
 
 /// Pause of a node's source after an error that an operator must mend.
 const NODE_PAUSE: Duration = Duration::from_secs(5);
@@ -46,7 +46,10 @@ pub async fn run(api: &Api, command: SourceCommand) -> Result<Report> {
                 ..job(api, source, &show)
             };
             let seq = source::record(&job).await?;
-            Ok(Report::new(json!({ "seq": seq }), format!("the ledger has {seq} events")))
+            Ok(Report::new(
+                json!({ "seq": seq }),
+                format!("the ledger has {}", count(seq, "event")),
+            ))
         }
         SourceCommand::Remove(source) => {
             let done = source::remove(&job(api, source, &show)).await?;
@@ -83,7 +86,7 @@ fn show(bar: &mut Option<ProgressBar>, news: Progress) {
             bar.set_length(of);
             return bar.set_position(rows);
         }
-        Progress::Snapshot { table, rows, .. } => format!("read {rows} rows of {table}"),
+        Progress::Snapshot { table, rows, .. } => format!("read {} of {table}", count(rows, "row")),
         Progress::Note(text) => text,
     };
     if let Some(bar) = bar.take() {

@@ -158,18 +158,23 @@ impl<'a> Recorder<'a> {
         }
     }
 
-    /// Records how the publication differs from the recorded tables. With `again` each needs a new snapshot.
-    pub fn reconcile(&mut self, published: &[Published], again: bool) {
-        self.keys =
-            published.iter().map(|it| (it.table.name.clone(), it.table.key.clone())).collect();
+    /// Marks the tables as left that the last comparison has not found; before the first one, all.
+    pub fn leave(&mut self, gap: Option<Reason>) {
         let has_left =
             |it: &&Table| it.state != TableState::Left && !self.keys.contains_key(&it.name);
         for mut table in Vec::from_iter(self.tables.values().filter(has_left).cloned()) {
             if table.state == TableState::Copying {
                 table.since = 0;
             }
-            self.change_table(Table { state: TableState::Left, ..table }, Some(Reason::TableLeft));
+            self.change_table(Table { state: TableState::Left, ..table }, gap);
         }
+    }
+
+    /// Records how the publication differs from the recorded tables. With `again` each needs a new snapshot.
+    pub fn reconcile(&mut self, published: &[Published], again: bool) {
+        self.keys =
+            published.iter().map(|it| (it.table.name.clone(), it.table.key.clone())).collect();
+        self.leave(Some(Reason::TableLeft));
         for Published { table: Described { name, key, columns, .. }, membership } in published {
             let mut table = self
                 .tables

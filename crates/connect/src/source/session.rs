@@ -311,11 +311,7 @@ impl Session<'_> {
             let sql = format!("select pg_logical_emit_message(true, '{MESSAGE_PREFIX}', '')::text");
             end = Some(parse_lsn(self.database.one(&sql, &[]).await?.get(0))?);
         }
-        self.job.note(format!(
-            "recording {} tables of {}",
-            self.recorder.tables.len(),
-            self.about.db
-        ));
+        self.job.note(format!("recording the database {}", self.about.db));
         let (mut compared, mut written) =
             (Instant::now(), (Instant::now(), self.recorder.mark.lsn));
         loop {

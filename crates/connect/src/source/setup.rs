@@ -184,6 +184,14 @@ pub async fn prepare(job: &Job<'_>, database: &Database, about: &About) -> Resul
             ));
         }
     }
+    let heirs = "not c.relispartition and c.oid <> all($1) \
+        and c.oid in (select inhrelid from pg_inherits where inhparent = any($1))";
+    for heir in database.describe_all(heirs, &[(&roots, Type::OID_ARRAY)]).await? {
+        job.note(format!(
+            "{} inherits from a recorded table, and needs a --table of its own",
+            heir.name
+        ));
+    }
     let oids = Vec::from_iter(tables.iter().map(|table| table.oid));
     missing.extend(rights(database, &about.slot, &oids).await?);
     if !missing.is_empty() {
