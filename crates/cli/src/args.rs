@@ -1,5 +1,6 @@
 //! The command line, as clap parses it. [`crate::commands`] implements the commands.
 
+mod audit;
 mod backup;
 mod bench;
 mod cft;
@@ -29,6 +30,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
+pub use self::audit::{AuditArgs, AuditCommand, AuditTrust, ProveRowArgs};
 pub use self::backup::{BackupArgs, BackupLedgers, RestoreArgs};
 pub use self::bench::{
     BenchCommand, KvArgs, KvSystem, KvWire, LedgerArgs, LoadArgs, PostsArgs, PostsWay, RulesArgs,
@@ -160,6 +162,9 @@ pub enum Command {
     /// Put the changes of a database on the ledger of a group.
     #[command(subcommand)]
     Source(SourceCommand),
+    /// Compare a database with its record on the ledger.
+    #[command(subcommand)]
+    Audit(AuditCommand),
     /// Read the ledger of a group.
     #[command(subcommand)]
     Ledger(LedgerCommand),

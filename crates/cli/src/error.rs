@@ -16,6 +16,8 @@ pub enum ErrorKind {
     Unreachable,
     /// The node answered, and refused (4).
     Refused,
+    /// An audit cannot compare, because the ledger lacks the latest transactions of the database (5).
+    Behind,
     /// A signal stopped the command, or the user did not confirm it (130, as in shells).
     Interrupted,
 }
@@ -28,6 +30,7 @@ impl ErrorKind {
             Self::Usage => 2,
             Self::Unreachable => 3,
             Self::Refused => 4,
+            Self::Behind => 5,
             Self::Interrupted => 130,
         }
     }
@@ -38,6 +41,7 @@ impl ErrorKind {
             Self::Usage => "usage",
             Self::Unreachable => "unreachable",
             Self::Refused => "refused",
+            Self::Behind => "behind",
             Self::Interrupted => "interrupted",
         }
     }

@@ -10,6 +10,7 @@
 //!
 //! Messages and hints name the options by their flags in `quorate sink`.
 
+pub mod audit;
 mod copier;
 mod error;
 mod history;

@@ -15,6 +15,7 @@ pub mod hashes;
 mod ledger;
 mod packer;
 pub mod pgoutput;
+pub mod prove;
 pub mod record;
 mod recorder;
 mod replication;

@@ -5,11 +5,15 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+use super::ProveRowArgs;
+
 /// `quorate source`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum SourceCommand {
     /// Record the rows of PostgreSQL tables, and then each committed transaction, once and in order.
     Postgres(RecordArgs),
+    /// Write the proof of one row's history, for `quorate verify row`. It discloses no other row.
+    Prove(ProveRowArgs),
     /// Drop the replication slot and the publication of a stopped source. The ledger keeps the record.
     Remove(SourceArgs),
 }

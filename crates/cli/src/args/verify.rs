@@ -43,6 +43,8 @@ pub enum VerifyCommand {
         #[command(flatten)]
         written: WrittenArgs,
     },
+    /// Check the history of a row of a database: a file written by `source prove`.
+    Row(VerifyArgs),
     /// Check every entry of a cft ledger directory.
     Ledger {
         /// The directory with the files `ledger_...`, or its parent. Further directories supply

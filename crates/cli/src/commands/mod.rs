@@ -4,6 +4,7 @@
 mod announce;
 mod application;
 mod archive;
+mod audit;
 mod backup;
 pub(crate) mod block;
 mod bulk;
@@ -102,6 +103,7 @@ async fn dispatch(api: Api, cli: Cli) -> Result<Option<Report>> {
         }
         Command::Sink(command) => sink::run(&api, command).await?,
         Command::Source(command) => source::run(&api, command).await?,
+        Command::Audit(command) => audit::run(&api, command, global.output).await?,
         Command::Para(command) => return para::run(&api, command, global.output).await,
         Command::Consensus(command) => consensus::run(&api, command).await?,
         Command::Announce(args) => announce::run(&api, args).await?,

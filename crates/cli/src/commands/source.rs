@@ -51,6 +51,7 @@ pub async fn run(api: &Api, command: SourceCommand) -> Result<Report> {
                 format!("the ledger has {}", count(seq, "event")),
             ))
         }
+        SourceCommand::Prove(args) => super::verify::prove_row(api, &args).await,
         SourceCommand::Remove(source) => {
             let done = source::remove(&job(api, source, &show)).await?;
             let human = if done.is_empty() { "nothing to remove".into() } else { done.join("\n") };

@@ -9,6 +9,7 @@ mod fork;
 mod history;
 mod past;
 mod receipt;
+mod row;
 #[cfg(test)]
 mod tests;
 mod trust;
@@ -32,6 +33,8 @@ use serde_json::{Value, json};
 use self::contents::describe;
 pub(super) use self::footing::Footing;
 use self::footing::Origin;
+pub(super) use self::row::prove as prove_row;
+pub(super) use self::trust::anchor_of;
 pub(super) use self::value::show as show_content;
 use super::cft_ledger;
 use crate::args::{VerifyArgs, VerifyCommand};
@@ -54,6 +57,7 @@ pub async fn run(command: VerifyCommand) -> Result<Report> {
         VerifyCommand::Value { args, service_cert, at, written } => {
             value::run(args, service_cert.as_deref(), (written, *at))
         }
+        VerifyCommand::Row(args) => row::check(args),
         VerifyCommand::History(args) => history::run(args).await,
         VerifyCommand::Anchors { one, other, proof } => {
             anchors::run([one, other], proof.as_deref())

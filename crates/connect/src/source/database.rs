@@ -175,9 +175,22 @@ impl Database {
         &self,
         table: &'a Described,
     ) -> Result<impl Stream<Item = Result<Row>> + use<'a>> {
+        self.rows_where(table, "true").await
+    }
+
+    /// Those of the [`Self::rows`] that meet a condition in SQL.
+    pub async fn rows_where<'a>(
+        &self,
+        table: &'a Described,
+        condition: &str,
+    ) -> Result<impl Stream<Item = Result<Row>> + use<'a>> {
         let names = Vec::from_iter(table.columns.iter().map(|column| quoted(&column.name)));
         let only = if table.is_partitioned { "" } else { "only " };
-        let sql = format!("select {} from {only}{}", names.join(", "), table.name.sql());
+        let sql = format!(
+            "select {} from {only}{} where {condition}",
+            names.join(", "),
+            table.name.sql()
+        );
         let messages = self.client.simple_query_raw(&sql).await.map_err(sort)?;
         Ok(messages.map_err(sort).try_filter_map(move |message| {
             std::future::ready(Ok(match message {

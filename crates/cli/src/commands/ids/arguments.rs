@@ -3,16 +3,17 @@
 use std::path::Path;
 
 use crate::args::{
-    AnnounceArgs, ApplicationCommand, BlockCommand, ChangeArgs, ChangeFlags, CloseArgs, Command,
-    CommitteeCommand, CommitteeSettings, ConsensusCommand, CoveredArgs, CreateTokenArgs,
-    GroupCommand, HistoryArgs, ImportCommand, ImportPostsArgs, IncidentArgs, KvCommand,
-    KvImportArgs, LedgerCommand, MemberCommand, MembersCommand, NatsArgs, OwnersArgs,
-    OwnersCommand, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed,
-    ParaStream, ParaSubject, PostgresArgs, ProposalCommand, RecordArgs, RecoverArgs, RestoreArgs,
-    RevokeTokenArgs, RuleArgs, RuleTestArgs, RulesCommand, ShowArgs, SinkArgs, SinkCommand,
-    SourceArgs, SourceCommand, StreamArgs, TakeoverArgs, TokenCommand, TokenPlace, TrxCommand,
-    TrxListArgs, TxCommand, UserArgs, UserCommand, VerifyCommand, VerifyHistoryArgs, VoteArgs,
-    WatchArgs, WitnessCommand, WitnessPair, WriteFlags, WritersCommand,
+    AnnounceArgs, ApplicationCommand, AuditArgs, AuditCommand, BlockCommand, ChangeArgs,
+    ChangeFlags, CloseArgs, Command, CommitteeCommand, CommitteeSettings, ConsensusCommand,
+    CoveredArgs, CreateTokenArgs, GroupCommand, HistoryArgs, ImportCommand, ImportPostsArgs,
+    IncidentArgs, KvCommand, KvImportArgs, LedgerCommand, MemberCommand, MembersCommand, NatsArgs,
+    OwnersArgs, OwnersCommand, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember,
+    ParaProposed, ParaStream, ParaSubject, PostgresArgs, ProposalCommand, ProveRowArgs, RecordArgs,
+    RecoverArgs, RestoreArgs, RevokeTokenArgs, RuleArgs, RuleTestArgs, RulesCommand, ShowArgs,
+    SinkArgs, SinkCommand, SourceArgs, SourceCommand, StreamArgs, TakeoverArgs, TokenCommand,
+    TokenPlace, TrxCommand, TrxListArgs, TxCommand, UserArgs, UserCommand, VerifyCommand,
+    VerifyHistoryArgs, VoteArgs, WatchArgs, WitnessCommand, WitnessPair, WriteFlags,
+    WritersCommand,
 };
 
 /// The groups that a command names at a running node. Only `token create` and `witness` can have several.
@@ -125,6 +126,8 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
             SinkCommand::Postgres(PostgresArgs { sink: SinkArgs { group, .. }, .. })
             | SinkCommand::Nats(NatsArgs { sink: SinkArgs { group, .. }, .. }),
         )
+        | Command::Source(SourceCommand::Prove(ProveRowArgs { group, .. }))
+        | Command::Audit(AuditCommand::Postgres(AuditArgs { group, .. }))
         | Command::Witness(WitnessCommand::Fork { group, .. })
         | Command::Announce(AnnounceArgs { group, .. }) => vec![group],
         Command::Witness(

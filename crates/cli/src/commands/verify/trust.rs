@@ -14,7 +14,7 @@ use crate::commands::seed;
 use crate::error::{CliError, Result};
 
 /// Reads an anchor: the argument itself, or a file with it.
-pub(super) fn anchor_of(argument: &str) -> Result<Anchor> {
+pub fn anchor_of(argument: &str) -> Result<Anchor> {
     seed::url_of(argument)?.parse::<Anchor>().map_err(|error| CliError::usage(error.to_string()))
 }
 

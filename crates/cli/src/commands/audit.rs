@@ -1,0 +1,157 @@
+//! `quorate audit`.
+
+use std::time::Duration;
+
+use quorate_client::Api;
+use quorate_client::group;
+use quorate_connect::SinkError;
+use quorate_connect::audit::{self, Audit, Difference, Kind, Outcome, Version};
+use quorate_connect::source::event::Row;
+use serde_json::{Value, json};
+
+use super::{seed, verify};
+use crate::args::{AuditArgs, AuditCommand, Format};
+use crate::error::{CliError, ErrorKind, Result};
+use crate::output::{Report, count, inline, print_line, print_note, spinner};
+
+/// Runs the command.
+pub async fn run(api: &Api, command: AuditCommand, format: Format) -> Result<Report> {
+    let AuditCommand::Postgres(args) = command;
+    let AuditArgs { group, url, name, trust, accept, strict, limit, timeout, ca } = args;
+    let bar = spinner("auditing");
+    let audit = Audit {
+        api,
+        group,
+        name,
+        url,
+        ca,
+        anchor: trust.anchor.as_deref().map(verify::anchor_of).transpose()?,
+        seed: trust.seed.as_deref().map(seed::url_of).transpose()?,
+        allow_takeover: trust.allow_takeover,
+        accept,
+        limit,
+        timeout: Duration::from_secs(timeout),
+        progress: &|text| bar.set_message(inline(&text)),
+        note: &|text| bar.suspend(|| print_note(&inline(&text))),
+    };
+    if let Some(anchor) = audit.anchor.filter(|anchor| anchor.group.to_string() != audit.group) {
+        return Err(CliError::usage(format!("the anchor is of the group {}", anchor.group)));
+    }
+    let outcome = audit.run().await;
+    bar.finish_and_clear();
+    let outcome = outcome.map_err(failure)?;
+    let is_ok = outcome.is_clean() && (!strict || outcome.unchecked.is_empty());
+    let (mut value, text) = (json!(outcome), describe(&outcome));
+    value["ok"] = json!(is_ok);
+    if is_ok {
+        return Ok(Report::new(value, text + "\nno row was changed, added or deleted in secret"));
+    }
+    if format == Format::Human {
+        print_line(&text);
+    }
+    Err(verdict(&outcome).with(value))
+}
+
+fn verdict(outcome: &Outcome) -> CliError {
+    if outcome.is_clean() {
+        return CliError::failed("some rows or columns cannot be compared (--strict)");
+    }
+    let problems = count(outcome.problems.len() as u64, "other finding");
+    let rows = count(outcome.differences, "secret change");
+    CliError::failed(format!("the audit has found {rows} of rows and {problems}")).hint(format!(
+        "put the rows right, or record them as they are with `quorate source postgres --snapshot-again`. Once you have \
+         examined what the ledger shows so far, audit with --accept {}",
+        outcome.block
+    ))
+}
+
+/// Keeps exit code 1 for findings and for answers that do not verify.
+fn failure(error: audit::Error) -> CliError {
+    let message = inline(&error.to_string());
+    match error {
+        audit::Error::Behind(_) => CliError::new(ErrorKind::Behind, message).hint(
+            "nothing was compared. Start `quorate source postgres`, ask another node with --api URL, or wait longer with \
+             --timeout SECONDS",
+        ),
+        audit::Error::Stream(error) => error.into(),
+        audit::Error::Head(group::Error::Node(error)) => error.into(),
+        audit::Error::Head(group::Error::Seed(_)) => CliError::usage(message),
+        audit::Error::Head(group::Error::Unverifiable(_)) => CliError::usage(message).hint(
+            "a group before block format 5 needs --seed; `quorate group upgrade GROUP` raises its format",
+        ),
+        audit::Error::Head(_) => CliError::failed(format!("the node's ledger does not verify: {message}"))
+            .hint("check the anchor, and ask another node with --api URL"),
+        audit::Error::Database(error) => of_database(error),
+        audit::Error::Disk(_) => {
+            CliError::usage(message).hint("name a directory with more room in TMPDIR")
+        }
+        audit::Error::Unfit { hint, .. } => CliError::usage(message).hint(hint),
+    }
+}
+
+/// An error of the database, with the exit code that a node's would have.
+pub(super) fn of_database(error: SinkError) -> CliError {
+    let (kind, error) = match error {
+        SinkError::Passing(error) => (ErrorKind::Unreachable, error),
+        SinkError::Lasting(error) => (ErrorKind::Refused, error),
+    };
+    CliError { kind, ..error.into() }
+}
+
+fn describe(outcome: &Outcome) -> String {
+    let mut lines = Vec::from_iter(outcome.warnings.iter().map(|it| format!("warning: {it}")));
+    lines.extend(outcome.rows.iter().flat_map(describe_row));
+    let more = outcome.differences - outcome.rows.iter().map(|row| row.count).sum::<u64>();
+    lines.extend((more > 0).then(|| format!("and {more} more; --limit ROWS names them")));
+    for problem in &outcome.problems {
+        let table = problem.table.as_deref().unwrap_or("all tables");
+        let noticed = problem.noticed.map(|stamp| format!(" ({stamp})")).unwrap_or_default();
+        lines.push(format!("{table}: {}{noticed}", problem.text));
+    }
+    for unchecked in &outcome.unchecked {
+        lines.push(format!("not compared in {}: {}", unchecked.table, unchecked.text));
+        lines.extend(unchecked.keys.iter().map(|key| format!("  row {key:?}")));
+    }
+    for table in &outcome.tables {
+        let erased =
+            if table.erased > 0 { format!(", {} erased", table.erased) } else { String::new() };
+        lines.push(format!("compared {}: {}{erased}", table.table, count(table.rows, "row")));
+    }
+    lines.extend(
+        (outcome.accepted > 0).then(|| format!("{} accepted", count(outcome.accepted, "finding"))),
+    );
+    let how = if outcome.verified { "verified" } else { "read" };
+    lines.push(format!("{how} the ledger up to block {}", outcome.block));
+    lines.extend(outcome.anchor.map(|anchor| format!("anchor for the next audit: {anchor}")));
+    Vec::from_iter(lines.iter().map(|line| inline(line))).join("\n")
+}
+
+fn describe_row(difference: &Difference) -> Vec<String> {
+    let Difference { table, key, kind, count: rows, columns, recorded, found, noticed } =
+        difference;
+    let row = match key {
+        Some(key) if *rows == 1 => format!("row {key:?}"),
+        _ => count(*rows, "row"),
+    };
+    let verb = match kind {
+        Kind::Changed => format!("changed in secret, in {}", columns.join(", ")),
+        Kind::Added => "added in secret".to_owned(),
+        Kind::Deleted => "deleted in secret".to_owned(),
+    };
+    let mut lines = vec![format!("{table}: {row} {verb}")];
+    lines.extend(recorded.iter().map(|Version { stamp, row }| {
+        format!("  recorded in {stamp}: {}", row.as_ref().map_or("deleted".to_owned(), values))
+    }));
+    match (found, noticed) {
+        (Some(row), None) => lines.push(format!("  in the table: {}", values(row))),
+        (Some(row), Some(stamp)) => lines.push(format!("  found by {stamp}: {}", values(row))),
+        (None, Some(stamp)) => lines.push(format!("  found by {stamp}")),
+        (None, None) => {}
+    }
+    lines
+}
+
+/// A row on one line. JSON quotes its texts.
+pub(super) fn values(row: &Row) -> String {
+    Value::from_iter(row.clone()).to_string()
+}

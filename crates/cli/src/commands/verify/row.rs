@@ -1,0 +1,139 @@
+//! `quorate source prove` and `quorate verify row`: the history of one row of a recorded database.
+
+use std::time::Duration;
+
+use quorate_client::Api;
+use quorate_connect::source::database::Database;
+use quorate_connect::source::event::Op;
+use quorate_connect::source::prove::{self, ProvedRow, Request, Revision, RowFile};
+use quorate_connect::source::record::TableState;
+use quorate_ledger::proofs::Trust;
+use serde_json::json;
+
+use super::footing::Footing;
+use super::{read, trust, typed};
+use crate::args::{ProveRowArgs, VerifyArgs};
+use crate::commands::audit::{of_database, values};
+use crate::commands::trx::write_json;
+use crate::error::{CliError, Result};
+use crate::output::{Report, count, inline, print_note, utc};
+
+/// Timeout for the database, which looks up one row.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// `quorate source prove`.
+pub async fn prove(api: &Api, args: &ProveRowArgs) -> Result<Report> {
+    let note = |text: String| print_note(&text);
+    let database = match &args.url {
+        Some(url) => Some(
+            Database::open(url, args.ca.as_deref(), TIMEOUT, &note).await.map_err(of_database)?,
+        ),
+        None => None,
+    };
+    let schema = if args.table.contains('.') { "" } else { "public." };
+    let request = Request {
+        api,
+        group: &args.group,
+        name: &args.name,
+        table: &format!("{schema}{}", args.table),
+        key: &args.key,
+        anchor: args.proof.anchor,
+        cosigned: args.proof.cosigned,
+        database: database.as_ref(),
+        values: &args.values,
+    };
+    let file = request.file().await.map_err(failure)?;
+    // Whether a takeover is acceptable is the verifier's decision.
+    let trust = Trust { anchor: args.proof.anchor, allow_takeover: true, ..Trust::NOTHING };
+    let events = file.check(&trust).map_err(failure)?.revisions.len() as u64;
+    write_json(&args.out, &json!(file))?;
+    let (path, number) = (args.out.display(), count(events, "event"));
+    let mut text = format!(
+        "wrote {path} with {number}; check it with `quorate verify row {path} --anchor ANCHOR`"
+    );
+    if file.salt.is_some() {
+        text += "\nthe file has the row's salt, so erasing the row does not erase it for those who keep the file";
+    }
+    Ok(Report::new(
+        json!({ "file": args.out, "table": file.table, "key": file.key, "events": events }),
+        text,
+    ))
+}
+
+fn failure(error: prove::Error) -> CliError {
+    let message = inline(&error.to_string());
+    match error {
+        prove::Error::Node(error) => error.into(),
+        prove::Error::Proof(error) => error.into(),
+        prove::Error::Database(error) => of_database(error),
+        prove::Error::False(_) => CliError::failed(message),
+        prove::Error::Unfit { hint, .. } => CliError::usage(message).hint(hint),
+    }
+}
+
+/// `quorate verify row`.
+pub(super) fn check(args: &VerifyArgs) -> Result<Report> {
+    let (trust, file) = (trust::of_blocks(args, None)?, read(&args.file)?);
+    if file["kind"] != RowFile::KIND {
+        return Err(CliError::usage("the file is no history of a row")
+            .hint("write it with `quorate source prove`"));
+    }
+    let file: RowFile = typed(file)?;
+    let ProvedRow { claim, table, revisions, gaps, is_swept, has_earlier } =
+        file.check(&trust).map_err(failure)?;
+    let RowFile { source, table: name, key, .. } = &file;
+    let number = count(revisions.len() as u64, "event");
+    let mut lines =
+        vec![format!("row {key:?} of {name} in the source {source:?} has had {number}")];
+    lines.extend(has_earlier.then(|| "the file lacks those before block format 5".to_owned()));
+    lines.extend(revisions.iter().map(describe));
+    lines.extend(
+        is_swept
+            .then(|| "then the table was truncated, or copied again without the row".to_owned()),
+    );
+    lines.extend(gaps.iter().map(|gap| {
+        let time = utc(gap.ts_ms.saturating_mul(1_000_000));
+        format!("warning: changes before {time} may be missing: {}", gap.reason)
+    }));
+    if table.state != TableState::Recorded {
+        lines.push("warning: the table is being copied, or is not in the publication".to_owned());
+    }
+    lines.push(format!(
+        "no later event up to block {} of group {}",
+        claim.block.id, claim.block.group
+    ));
+    let events = revisions.iter().map(|Revision { write, event }| {
+        let block = write.entry.version.map(|version| version.block);
+        json!({ "block": block, "time": utc(write.time), "trx_id": write.item, "event": event })
+    });
+    let value = json!({
+        "kind": "row",
+        "source": source,
+        "table": name,
+        "key": key,
+        "events": Vec::from_iter(events),
+        "complete": !has_earlier,
+        "swept": is_swept,
+        "state": table.state,
+        "gaps": gaps,
+    });
+    let text = Vec::from_iter(lines.iter().map(|line| inline(line))).join("\n  ");
+    Ok(Footing::of_claim(&trust, &claim).finish(Report::new(value, text)))
+}
+
+fn describe(Revision { write, event }: &Revision) -> String {
+    let what = event.as_ref().map_or("a write that is closed, or no event".to_owned(), |event| {
+        let verb = match event.op {
+            Op::Read => "copied",
+            Op::Create => "inserted",
+            Op::Update => "updated",
+            Op::Delete | Op::Truncate => "deleted",
+        };
+        event.after.as_ref().map_or(verb.to_owned(), |row| format!("{verb} {}", values(row)))
+    });
+    format!(
+        "block {} of {}: {what}",
+        write.entry.version.unwrap_or_default().block,
+        utc(write.time)
+    )
+}

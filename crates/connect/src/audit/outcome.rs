@@ -1,0 +1,219 @@
+//! What an audit finds.
+
+use std::fmt;
+
+use quorate_ledger::anchor::Anchor;
+use serde::{Serialize, Serializer};
+use serde_json::Value;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+
+use crate::limits::MAX_SHOWN_TEXT;
+use crate::source::event::Row;
+
+/// The result of an audit. Texts from the database and the ledger are not escaped.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Outcome {
+    /// Whether the blocks were verified from an anchor or a seed.
+    pub verified: bool,
+    /// Who alone could have forged the blocks, or hidden the latest ones.
+    pub warnings: Vec<String>,
+    /// The anchor for the next audit. It fixes the ledger as it was when this one began.
+    pub anchor: Option<Anchor>,
+    /// The last block that was read.
+    pub block: u64,
+    /// The compared tables.
+    pub tables: Vec<Summary>,
+    /// The number of differences. `rows` can have fewer.
+    pub differences: u64,
+    /// The rows that were changed, added or deleted in secret.
+    pub rows: Vec<Difference>,
+    /// What else is wrong.
+    pub problems: Vec<Problem>,
+    /// What the audit could not compare.
+    pub unchecked: Vec<Unchecked>,
+    /// The number of differences and problems in accepted blocks.
+    pub accepted: u64,
+    #[serde(skip)]
+    pub(super) accept: u64,
+    #[serde(skip)]
+    pub(super) limit: usize,
+}
+
+/// A compared table.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Summary {
+    /// Its name.
+    pub table: String,
+    /// Its rows in the database.
+    pub rows: u64,
+    /// The rows on the ledger whose salts are deleted.
+    pub erased: u64,
+}
+
+/// A block with its time.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct Stamp {
+    /// Its number.
+    pub block: u64,
+    /// Nanoseconds since 1970; in JSON as in RFC 3339.
+    #[serde(serialize_with = "as_date")]
+    pub time: i64,
+}
+
+fn date(time: i64) -> String {
+    let time = OffsetDateTime::from_unix_timestamp(time / 1_000_000_000).ok();
+    time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default()
+}
+
+fn as_date<S: Serializer>(time: &i64, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&date(*time))
+}
+
+impl fmt::Display for Stamp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "block {} of {}", self.block, date(self.time))
+    }
+}
+
+/// A row as the ledger has it.
+#[derive(Clone, Debug, Serialize)]
+pub struct Version {
+    /// The block of its event.
+    #[serde(flatten)]
+    pub stamp: Stamp,
+    /// Its values or their hashes; `None` if the event has deleted it.
+    pub row: Option<Row>,
+}
+
+/// What has happened to a row in secret.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kind {
+    /// It has other values than the ledger.
+    Changed,
+    /// The ledger lacks it.
+    Added,
+    /// Only the ledger has it.
+    Deleted,
+}
+
+/// A change of a row that has no event.
+#[derive(Clone, Debug, Serialize)]
+pub struct Difference {
+    /// The table.
+    pub table: String,
+    /// The row's key, or its hash if the salt is deleted; `None` if the table has no key.
+    pub key: Option<String>,
+    /// What has happened.
+    pub kind: Kind,
+    /// To how many equal rows.
+    pub count: u64,
+    /// The columns that differ.
+    pub columns: Vec<String>,
+    /// The last version before the change.
+    pub recorded: Option<Version>,
+    /// The row after the change.
+    pub found: Option<Row>,
+    /// The later event or snapshot that shows the change; `None` if the database does.
+    pub noticed: Option<Stamp>,
+}
+
+/// The kind of a [`Problem`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ProblemKind {
+    /// The source has recorded that changes may be missing.
+    Gap,
+    /// A table is not in the publication.
+    TableLeft,
+    /// The database lacks a recorded table.
+    TableMissing,
+    /// The database's WAL ends before the ledger's position.
+    DatabaseBehind,
+    /// A map of the source has a write that no source makes.
+    ForeignWrite,
+    /// The rows without salts are more or fewer than the erased ones.
+    Erasures,
+}
+
+/// A finding that is not about one row.
+#[derive(Clone, Debug, Serialize)]
+pub struct Problem {
+    /// Its kind.
+    pub kind: ProblemKind,
+    /// The table, unless it concerns all.
+    pub table: Option<String>,
+    /// The block that shows it; `None` if the database does.
+    pub noticed: Option<Stamp>,
+    /// A sentence.
+    pub text: String,
+}
+
+/// Rows or columns in which a secret change would not show.
+#[derive(Clone, Debug, Serialize)]
+pub struct Unchecked {
+    /// The table.
+    pub table: String,
+    /// A sentence.
+    pub text: String,
+    /// The keys of the rows, if they were erased.
+    pub keys: Vec<String>,
+}
+
+impl Outcome {
+    /// Whether the audit has found nothing wrong.
+    #[must_use]
+    pub const fn is_clean(&self) -> bool {
+        self.differences == 0 && self.problems.is_empty()
+    }
+
+    /// Whether the auditor has accepted what this block shows.
+    pub(super) fn accepts(&self, noticed: Option<Stamp>) -> bool {
+        noticed.is_some_and(|stamp| stamp.block <= self.accept)
+    }
+
+    pub(super) fn differ(&mut self, difference: Difference) {
+        if self.accepts(difference.noticed) {
+            self.accepted += difference.count;
+            return;
+        }
+        self.differences += difference.count;
+        if self.rows.len() < self.limit {
+            self.rows.push(difference.shortened());
+        }
+    }
+
+    pub(super) fn object(
+        &mut self,
+        kind: ProblemKind,
+        table: Option<String>,
+        noticed: Option<Stamp>,
+        text: impl Into<String>,
+    ) {
+        if self.accepts(noticed) {
+            self.accepted += 1;
+        } else if self.problems.len() < self.limit.max(1) {
+            self.problems.push(Problem { kind, table, noticed, text: text.into() });
+        }
+    }
+
+    pub(super) fn skip(&mut self, table: &str, text: String) {
+        self.unchecked.push(Unchecked { table: table.to_owned(), text, keys: Vec::new() });
+    }
+}
+
+impl Difference {
+    /// Cuts long texts, so that a list of differences stays small.
+    pub(super) fn shortened(mut self) -> Self {
+        let recorded = self.recorded.as_mut().and_then(|version| version.row.as_mut());
+        for value in recorded.into_iter().chain(&mut self.found).flat_map(Row::values_mut) {
+            if let Value::String(text) = value
+                && let Some((end, _)) = text.char_indices().nth(MAX_SHOWN_TEXT)
+            {
+                *text = format!("{}… ({} bytes)", &text[..end], text.len());
+            }
+        }
+        self
+    }
+}

@@ -1,0 +1,340 @@
+//! The proof of one row's history. It bundles ordinary proofs of block format 5, none of which opens another row.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+
+use futures::TryStreamExt as _;
+use quorate_client::calls::ledger::{Claimed, ProofRequest};
+use quorate_client::group::{begins_at, older};
+use quorate_client::{Api, ApiError};
+use quorate_crypto::hash::Digest;
+use quorate_ledger::anchor::Anchor;
+use quorate_ledger::proofs::proof::{Facts, KeyFact, ProvedClaim, WriteFact};
+use quorate_ledger::proofs::{ProofError, ProofFile, Trust};
+use quorate_ledger::state::entry::Version;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio_postgres::types::Type;
+
+use super::database::Database;
+use super::event::{self, Event, Row, row_key};
+use super::hashes::{self, Salt};
+use super::record::{ABOUT_KEY, About, Gap, Maps, Table, quoted};
+use crate::SinkError;
+use crate::limits::MAX_ROW_PROOF;
+
+/// Writes that one request asks for: all that a node gives.
+const PAGE: usize = 1000;
+
+/// The file.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RowFile {
+    /// [`Self::KIND`].
+    pub kind: String,
+    /// The source's name.
+    pub source: String,
+    /// The text of the table's name.
+    pub table: String,
+    /// The row's key, also if the ledger has only its hash.
+    pub key: String,
+    /// The row's salt, if the ledger has hashes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub salt: Option<Digest>,
+    /// Values that the row's columns may have had. One counts where the ledger has its hash.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub values: Vec<(String, Value)>,
+    /// The writes to the row's key, newest first.
+    pub history: Vec<ProofFile>,
+    /// The table's entry, which tells whether a truncation or a snapshot has removed the row.
+    pub entry: ProofFile,
+    /// The source's gaps.
+    pub gaps: ProofFile,
+}
+
+/// What a [`RowFile`] proves.
+#[derive(Clone, Debug)]
+pub struct ProvedRow {
+    /// The proof of the latest writes. The history is complete up to its block.
+    pub claim: ProvedClaim,
+    /// The table.
+    pub table: Table,
+    /// Oldest first.
+    pub revisions: Vec<Revision>,
+    /// The gaps that concern the table.
+    pub gaps: Vec<Gap>,
+    /// Whether a truncation or a snapshot without the row has followed its last event.
+    pub is_swept: bool,
+    /// Whether the key was written before block format 5, which no proof shows.
+    pub has_earlier: bool,
+}
+
+/// One write to a row's key.
+#[derive(Clone, Debug)]
+pub struct Revision {
+    /// Its block, time and transaction.
+    pub write: WriteFact,
+    /// `None` if the value is closed, or no event of this table. A hash whose value the file lacks is `{"hash": …}`.
+    pub event: Option<Event>,
+}
+
+/// Why a file cannot be made, or does not hold.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A request has failed.
+    #[error(transparent)]
+    Node(#[from] ApiError),
+    /// One of the proofs does not hold.
+    #[error(transparent)]
+    Proof(#[from] ProofError),
+    /// The proofs do not fit each other or the row.
+    #[error("{0}")]
+    False(&'static str),
+    /// The database has failed.
+    #[error("{}", match .0 { SinkError::Passing(error) | SinkError::Lasting(error) => error })]
+    Database(SinkError),
+    /// The request names no row that has a proof.
+    #[error("{message}")]
+    Unfit {
+        /// What is wrong.
+        message: String,
+        /// What the caller can do.
+        hint: String,
+    },
+}
+
+fn unfit(message: impl Into<String>, hint: impl Into<String>) -> Error {
+    Error::Unfit { message: message.into(), hint: hint.into() }
+}
+
+const OTHER_ROW: Error = Error::False("a proof is about another row, table or source");
+
+/// Which row to prove, and for whom.
+pub struct Request<'a> {
+    /// The node.
+    pub api: &'a Api,
+    /// The group's id.
+    pub group: &'a str,
+    /// The source's name.
+    pub name: &'a str,
+    /// The text of the table's name.
+    pub table: &'a str,
+    /// The texts of the key's columns, in the table's order.
+    pub key: &'a [String],
+    /// The verifier's anchor.
+    pub anchor: Option<Anchor>,
+    /// Whether to add the cosignatures of the node's witnesses.
+    pub cosigned: bool,
+    /// Where the salt and the present values are, if the ledger has hashes.
+    pub database: Option<&'a Database>,
+    /// Earlier values to disclose, as names of columns with texts.
+    pub values: &'a [(String, String)],
+}
+
+impl Request<'_> {
+    /// Collects the proofs. It does not check who has signed them.
+    pub async fn file(&self) -> Result<RowFile, Error> {
+        let (maps, name) = (Maps(self.name), self.name);
+        let about = self.fetch(Claimed::Value(&maps.source(), ABOUT_KEY.as_bytes())).await?.0;
+        let about: About = value_in(&about, &maps.source(), ABOUT_KEY)?.ok_or_else(|| {
+            unfit(format!("the group has no source named {name:?}"), "give its --name")
+        })?;
+        let entry = self.fetch(Claimed::Value(&maps.tables(), self.table.as_bytes())).await?.0;
+        let table: Table = value_in(&entry, &maps.tables(), self.table)?.ok_or_else(|| {
+            let hint =
+                format!("`quorate kv list {name}:tables --group {}` shows the tables", self.group);
+            unfit(format!("the source records no table {:?}", self.table), hint)
+        })?;
+        let key = self.key_in(&table)?;
+        let (salt, values) = match (about.hashes, self.database) {
+            (true, Some(database)) => self.disclose(database, &table, &key).await?,
+            (true, None) => {
+                return Err(unfit(
+                    "the ledger has only hashes",
+                    "give the database with the salts with --url",
+                ));
+            }
+            (false, _) => (None, Vec::new()),
+        };
+        let (map, stored) = (maps.rows(&table.name), stored_key(self.table, &key, salt));
+        let (mut history, mut from, mut bytes) = (Vec::new(), None, 0);
+        while history.is_empty() || from.is_some() {
+            let claim = Claimed::History(&map, stored.as_bytes(), from, PAGE);
+            let (Facts::History(page), file) = self.fetch(claim).await? else {
+                return Err(OTHER_ROW);
+            };
+            bytes += serde_json::to_string(&file).map_or(0, |text| text.len());
+            if page.writes.is_empty() {
+                let hint = "give the key's values as psql prints them with the time zone UTC";
+                return Err(unfit(format!("the ledger has no event of the row {key:?}"), hint));
+            } else if bytes > MAX_ROW_PROOF {
+                let hint = "`quorate kv history --prove` writes a history in several files";
+                return Err(unfit("the row's history is too long for one file", hint));
+            }
+            from = older(&page);
+            history.push(file);
+        }
+        // These must be no older than the history.
+        let entry = self.fetch(Claimed::Value(&maps.tables(), self.table.as_bytes())).await?.1;
+        let gaps = self.fetch(Claimed::Map(&maps.gaps())).await?.1;
+        let (kind, source, table) = (RowFile::KIND.into(), name.into(), self.table.into());
+        Ok(RowFile { kind, source, table, key, salt, values, history, entry, gaps })
+    }
+
+    async fn fetch(&self, claim: Claimed<'_>) -> Result<(Facts, ProofFile), Error> {
+        let (anchor, checkpoint) = (self.anchor, self.cosigned);
+        let request = ProofRequest { anchor, checkpoint, ..ProofRequest::of(claim) };
+        loop {
+            match self.api.prove(self.group, &request).await {
+                // The node answers so only after it has indexed for a while.
+                Err(error) if error.is_indexing() => {}
+                served => {
+                    let file = served?.answer.file;
+                    return Ok((file.proof.decode("proof")?.claimed()?, file));
+                }
+            }
+        }
+    }
+
+    fn key_in(&self, table: &Table) -> Result<String, Error> {
+        if table.key.is_empty() {
+            let message =
+                format!("{} has no key, so nothing links the versions of a row", self.table);
+            return Err(unfit(message, "give the table a primary key"));
+        }
+        let row = Row::from_iter(
+            table.key.iter().cloned().zip(self.key.iter().map(|it| it.as_str().into())),
+        );
+        row_key(&table.key, &row).filter(|_| self.key.len() == table.key.len()).ok_or_else(|| {
+            let message = format!("the key of {} has the columns {:?}", self.table, table.key);
+            unfit(message, "give one value for each, in this order")
+        })
+    }
+
+    /// The row's salt, its present values and the requested ones.
+    async fn disclose(
+        &self,
+        database: &Database,
+        table: &Table,
+        key: &str,
+    ) -> Result<(Option<Digest>, Vec<(String, Value)>), Error> {
+        let stored =
+            hashes::stored(database, (self.name, self.group), Some((self.table, key))).await;
+        let stored =
+            pin!(stored.map_err(Error::Database)?).try_next().await.map_err(Error::Database)?;
+        let salt = stored.and_then(|stored| Digest::from_slice(&stored.salt)).ok_or_else(|| {
+            let message = format!("the row {key:?} has no salt: it was erased, or never recorded");
+            unfit(message, "give the key's values as psql prints them with the time zone UTC")
+        })?;
+        let mut values = Vec::new();
+        for (name, text) in self.values {
+            let column = table.columns.iter().find(|column| column.name == *name);
+            let type_oid = column.map_or(Type::TEXT.oid(), |column| column.type_oid);
+            values.push((name.clone(), event::value(type_oid, Some(text))));
+        }
+        if let Some(described) = database.describe(&table.name).await.map_err(Error::Database)? {
+            // A literal takes the type of its column, so the key's index serves.
+            let is = |(name, text): (&String, &String)| {
+                format!("{} = '{}'", quoted(name), text.replace('\'', "''"))
+            };
+            let condition = Vec::from_iter(table.key.iter().zip(self.key).map(is)).join(" and ");
+            let rows =
+                database.rows_where(&described, &condition).await.map_err(Error::Database)?;
+            let rows: Vec<Row> = rows.try_collect().await.map_err(Error::Database)?;
+            let own =
+                rows.into_iter().filter(|row| row_key(&table.key, row).as_deref() == Some(key));
+            values.extend(own.flatten());
+        }
+        Ok((Some(salt), values))
+    }
+}
+
+fn stored_key(table: &str, key: &str, salt: Option<Digest>) -> String {
+    salt.map_or_else(|| key.to_owned(), |salt| Salt::new(&salt.0).key(table, key))
+}
+
+fn json_of<T: DeserializeOwned>(fact: &KeyFact) -> Option<T> {
+    serde_json::from_slice(fact.content.plain()?).ok()
+}
+
+/// The value that a proof shows for a key.
+fn value_in<T: DeserializeOwned>(facts: &Facts, map: &str, key: &str) -> Result<Option<T>, Error> {
+    let Facts::Values(facts) = facts else { return Err(OTHER_ROW) };
+    let fact = facts.iter().find(|fact| fact.map == map && fact.key == key.as_bytes());
+    Ok(json_of(fact.ok_or(OTHER_ROW)?))
+}
+
+impl RowFile {
+    /// The field `kind` of such a file.
+    pub const KIND: &str = "quorate.row.v1";
+
+    /// Verifies all proofs, and that no write is missing between or after them.
+    pub fn check(&self, trust: &Trust) -> Result<ProvedRow, Error> {
+        let maps = Maps(&self.source);
+        let mut claim = self.history.first().ok_or(OTHER_ROW)?.check(trust)?;
+        // Only the first page says how recent the history is.
+        let trust = Trust { max_age: None, ..trust.clone() };
+        let mut check = |file: &ProofFile, is_recent: bool| {
+            let ProvedClaim { block, facts, standing, .. } = file.check(&trust)?;
+            if block.group != claim.block.group || (is_recent && block.id < claim.block.id) {
+                return Err(Error::False("a proof is of another group, or older than the history"));
+            }
+            standing.rests_on.into_iter().for_each(|reliance| claim.standing.rely_on(reliance));
+            Ok(facts)
+        };
+        let table: Table =
+            value_in(&check(&self.entry, true)?, &maps.tables(), &self.table)?.ok_or(OTHER_ROW)?;
+        let gaps = match check(&self.gaps, true)? {
+            Facts::Map { map, entries } if map == maps.gaps() => entries,
+            _ => return Err(OTHER_ROW),
+        };
+        let gaps = gaps.iter().map(json_of::<Gap>).collect::<Option<Vec<_>>>();
+        let mut gaps = gaps.ok_or(Error::False("the proof does not open a gap"))?;
+        gaps.retain(|gap| gap.table.as_ref().is_none_or(|table| *table == self.table));
+        gaps.sort_by_key(|gap| gap.seq);
+
+        let (map, key) = (maps.rows(&table.name), stored_key(&self.table, &self.key, self.salt));
+        let (mut writes, mut from, mut has_earlier) = (Vec::new(), None, false);
+        for (index, file) in self.history.iter().enumerate() {
+            let Facts::History(page) = check(file, false)? else { return Err(OTHER_ROW) };
+            if page.map != map || page.key != key.as_bytes() || table.name.to_string() != self.table
+            {
+                return Err(OTHER_ROW);
+            }
+            let is_last = index + 1 == self.history.len();
+            if !begins_at(&page, from) || older(&page).is_none() != is_last {
+                return Err(Error::False("the file lacks a part of the row's history"));
+            }
+            (from, has_earlier) = (older(&page), page.next != Version::NONE);
+            writes.extend(page.writes);
+        }
+        let salt = self.salt.map(|salt| Salt::new(&salt.0));
+        let revision = |write: WriteFact| {
+            let event = json_of::<Event>(&write.entry).filter(|it| it.source.name() == table.name);
+            Revision { write, event }
+        };
+        let mut revisions = Vec::from_iter(writes.into_iter().rev().map(revision));
+        if let Some(salt) = salt {
+            self.reveal(&salt, &mut revisions);
+        }
+        let last = revisions.last().and_then(|last| last.event.as_ref());
+        let is_swept = last.is_some_and(|it| it.after.is_some() && it.source.seq < table.since);
+        Ok(ProvedRow { claim, table, revisions, gaps, is_swept, has_earlier })
+    }
+
+    /// Replaces each hash by the value that has it. Null and the booleans need no disclosure: the salt gives them away.
+    fn reveal(&self, salt: &Salt, revisions: &mut [Revision]) {
+        let known = self.values.iter().map(|(column, value)| (salt.value(column, value), value));
+        let known: BTreeMap<String, &Value> = known.collect();
+        let events = revisions.iter_mut().filter_map(|revision| revision.event.as_mut());
+        for row in events.flat_map(|event| event.before.iter_mut().chain(&mut event.after)) {
+            for (column, value) in row {
+                let Some(hash) = value.as_str() else { continue };
+                let mut simple = [Value::Null, true.into(), false.into()].into_iter();
+                let plain = known.get(hash).map(|plain| (*plain).clone());
+                let plain = plain.or_else(|| simple.find(|it| salt.value(column, it) == hash));
+                *value = plain.unwrap_or_else(|| serde_json::json!({ "hash": hash }));
+            }
+        }
+    }
+}
