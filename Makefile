@@ -140,7 +140,7 @@ test-typescript: test-build npm-package ## The installed TypeScript client: lint
 	QUORATE_BIN=$(TESTED) python3 clients/testbed/run.py node --test --test-reporter spec $(TS_APP)/tests/*.test.js
 
 test-web: test-build ## The dashboard: lints, its checks of proofs, and a browser on real networks.
-	.ci/setup build web
+	.ci/setup build web postgres
 	cd web && npm ci && npm run lint && npm run check-build && \
 	    QUORATE_BIN=$(TESTED) npm run test-all
 
@@ -154,7 +154,7 @@ test-conformance: test-build ## Other projects' Raft scenarios, age files and CE
 # These wait for pauses and failovers. The short form keeps the crashes of each kind of server.
 LONG_SERVICE_TESTS := outlasts leader_of_a_cluster_dies slow_transfers
 test-services: test-build ## PostgreSQL, NATS and MinIO (needs micromamba) under kills, pauses and failovers.
-	.ci/setup services buckets
+	.ci/setup services sources buckets
 	cd tests && QUORATE_BIN=$(TESTED) $(SUITE) --ignored --test-threads 1 services:: \
 	    $(call if_short,$(addprefix --skip ,$(LONG_SERVICE_TESTS)))
 

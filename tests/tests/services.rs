@@ -4,6 +4,7 @@
 mod buckets;
 mod nats;
 mod nats_replicas;
+mod pg_server;
 mod postgres;
 mod source;
 
@@ -97,7 +98,11 @@ struct Database {
 
 impl Database {
     fn make(place: &Path) -> Self {
-        let (programs, is_root) = (postgres_programs(), rustix::process::geteuid().is_root());
+        Self::make_with(postgres_programs(), place)
+    }
+
+    fn make_with(programs: PathBuf, place: &Path) -> Self {
+        let is_root = rustix::process::geteuid().is_root();
         if is_root {
             let id = |flag| says(Command::new("id").args([flag, "postgres"])).parse().ok();
             chown(place, id("-u"), id("-g")).expect("root may do this");

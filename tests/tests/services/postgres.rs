@@ -1,84 +1,17 @@
 //! Copies into PostgreSQL servers as operators run them.
 
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
+use std::os::unix::fs::PermissionsExt as _;
 
 use quorate_tests::prelude::*;
-use tempfile::TempDir;
 
+use super::pg_server::Server;
 use super::source::{Paused, SourceNode, becomes, fails, succeeds};
-use super::{Database, as_postgres, certify, free_port, start};
-
-/// A server that also listens on a port.
-struct Server {
-    process: Process,
-    database: Database,
-    port: String,
-    dir: TempDir,
-}
+use super::{as_postgres, certify, free_port, start};
 
 impl Server {
-    async fn start() -> Self {
-        let dir = tempfile::tempdir().expect("a folder");
-        Self::serve(Database::make(dir.path()), dir).await
-    }
-
-    async fn serve(database: Database, dir: TempDir) -> Self {
-        let port = free_port();
-        let mut command = as_postgres(&database.programs.join("postgres"), database.is_root);
-        command.args(["-F", "-h", "127.0.0.1", "-p", &port, "-k", "", "-D", "data"]);
-        let process = start(command.current_dir(dir.path()));
-        let server = Self { process, database, port, dir };
-        becomes("1", async || server.ask("select 1")).await;
-        server
-    }
-
-    /// A standby with the data that this server has now. It receives nothing later, as one that lags.
-    async fn standby(&self) -> Self {
-        let dir = tempfile::tempdir().expect("a folder");
-        self.give(dir.path());
-        let (programs, is_root) = (self.database.programs.clone(), self.database.is_root);
-        let mut command = as_postgres(&programs.join("pg_basebackup"), is_root);
-        command.args(words("-h 127.0.0.1 -U postgres -N -cfast -Ddata -p")).arg(&self.port);
-        says(command.current_dir(dir.path()));
-        let signal = dir.path().join("data/standby.signal");
-        std::fs::write(&signal, "").expect("written");
-        self.give(&signal);
-        Self::serve(Database { programs, place: dir.path().to_owned(), is_root }, dir).await
-    }
-
-    /// Makes the server's user the owner of a file.
-    fn give(&self, path: &std::path::Path) {
-        let owner = self.dir.path().metadata().expect("a folder").uid();
-        chown(path, Some(owner), None).expect("allowed");
-    }
-
     /// The arguments for a copy as `account`. `rest` follows the last slash of the URL.
     fn sink(&self, account: &str, rest: &str) -> String {
         format!("postgres --url postgres://{account}@127.0.0.1:{}/{rest}", self.port)
-    }
-
-    /// The rows of a query separated by spaces, or its error.
-    fn ask_at(&self, port: &str, database: &str, sql: &str) -> String {
-        let mut psql = Command::new(self.database.programs.join("psql"));
-        psql.args(["-XAtq", "-h", "127.0.0.1", "-p", port, "-U", "postgres", "-c", sql, database]);
-        let output = psql.env("PGCLIENTENCODING", "UTF8").output().expect("psql starts");
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().replace('\n', " ")
-    }
-
-    fn ask(&self, sql: &str) -> String {
-        self.ask_at(&self.port, "postgres", sql)
-    }
-
-    #[track_caller]
-    fn execute(&self, sql: &str) {
-        assert_eq!(self.ask(sql), "", "{sql}");
-    }
-
-    /// Changes a setting, and waits until new connections have it.
-    async fn set(&self, name: &str, value: &str) {
-        self.execute(&format!("alter system set {name} = '{value}'"));
-        self.ask("select pg_reload_conf()");
-        becomes(value, async || self.ask(&format!("show {name}"))).await;
     }
 
     async fn has(&self, words: &str) {
@@ -109,7 +42,7 @@ async fn a_copy_outlasts_a_server_that_is_read_only_silent_and_replaced() {
     source.post("a").await;
     let alone = primary.sink("postgres", "postgres");
     succeeds(&source.copy(&alone), "copied 1 events");
-    let standby = primary.standby().await;
+    let standby = primary.lagging_standby().await;
     let hosts = format!("127.0.0.1:{},127.0.0.1:{}", primary.port, standby.port);
     let copying = source
         .keep_copying(&format!("postgres --timeout 2 --url postgres://postgres@{hosts}/postgres"));

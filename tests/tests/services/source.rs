@@ -77,11 +77,9 @@ impl SourceNode {
 
     /// Starts `quorate sink` as a service.
     pub fn keep_copying(&self, line: &str) -> Copying {
-        let notes = NamedTempFile::new().expect("a file");
         let mut command = Command::new(binary());
         command.arg("sink").args(line.split_whitespace()).args([&self.id, "--api", &self.api]);
-        let child = command.stderr(notes.reopen().expect("open")).spawn().expect("it starts");
-        Copying { process: Process(child), notes }
+        Copying::start(&mut command)
     }
 
     /// Makes a backup of the stopped node.
@@ -112,17 +110,31 @@ impl SourceNode {
     }
 }
 
-/// A running `quorate sink`.
+/// A running `quorate sink` or `quorate source`.
 pub struct Copying {
     pub process: Process,
     notes: NamedTempFile,
 }
 
 impl Copying {
+    pub fn start(command: &mut Command) -> Self {
+        let notes = NamedTempFile::new().expect("a file");
+        let child = command.stderr(notes.reopen().expect("open")).spawn().expect("it starts");
+        Self { process: Process(child), notes }
+    }
+
     /// Waits until the command has written a text to standard error.
     pub async fn notes(&self, text: &str) {
         let notes = async || std::fs::read_to_string(self.notes.path()).expect("readable");
         wait_for(text, notes, |notes| notes.contains(text)).await;
+    }
+}
+
+impl Drop for Copying {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("{}", std::fs::read_to_string(self.notes.path()).unwrap_or_default());
+        }
     }
 }
 
