@@ -63,6 +63,7 @@ def postgres():
         ]
         subprocess.run(create, user=user, cwd=home, check=True, stdout=subprocess.DEVNULL)
         serve = [f"{programs}/postgres", "-D", "data", "-k", home, "-h", "", "-F", "--log-min-messages=panic"]
+        serve.append("--wal-level=logical")
         with subprocess.Popen(serve, user=user, cwd=home) as server:
             try:
                 wait_for("PostgreSQL", lambda: subprocess.call([programs / "pg_isready", "-q", "-h", home]) == 0)

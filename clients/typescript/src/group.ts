@@ -13,6 +13,7 @@ import { postMany } from "./many.js";
 import { momentIn, valueAt } from "./past.js";
 import { placed, textOf } from "./position.js";
 import { entriesOf, exportedProof, historyOf, startsWith } from "./reads.js";
+import { recorded } from "./rows.js";
 import { Rules } from "./rules.js";
 import { Together } from "./together.js";
 import type {
@@ -29,6 +30,9 @@ import type {
   Progress,
   ProgressOptions,
   Receipt,
+  RowChange,
+  RowGap,
+  RowsOptions,
   Subject,
   Value,
   Write,
@@ -244,6 +248,11 @@ export class Group {
       const changes = step.events.filter((event) => event.kind === "change");
       return changes.filter((change) => change.map === map && startsWith(change.key, prefix));
     });
+  }
+
+  /** The changes of the database that a source records, in the database's order, and the gaps in them. */
+  async *rows(options: RowsOptions = {}): AsyncGenerator<RowChange | RowGap, void> {
+    yield* recorded(this.#ledger, options);
   }
 
   /** The events that `choose` takes from each block. The callers' overloads add `Progress` to the type where it occurs. */

@@ -284,6 +284,39 @@ export interface Change extends KeyValue {
   basis: Basis | null;
 }
 
+export interface RowsOptions extends Omit<FollowOptions, "overwritten"> {
+  /** The source's `--name`. Default: `pg`. */
+  name?: string;
+}
+
+/** The values of a row by column. A string is PostgreSQL's text. */
+export type Row = Record<string, string | number | boolean | null | { unavailable: true }>;
+
+/** A change of a row in a recorded database, with Debezium's field names. */
+export interface RowChange {
+  kind: "row";
+  /** Read by a snapshot, inserted, updated, deleted, or the table truncated. */
+  op: "r" | "c" | "u" | "d" | "t";
+  before: Row | null;
+  after: Row | null;
+  /** `lsn` is the same in all events of a transaction. `seq` counts the events and gaps of the source from 1. */
+  source: { schema: string; table: string; txId: number | null; lsn: number; seq: number };
+  /** The time of the commit by the database's clock. */
+  ts_ms: number;
+  /** For `after` of `Group.rows`, and for nothing else. */
+  position: string;
+  /** The write that has recorded it, with its sender, its block and the block's time. */
+  write: Change;
+}
+
+/** Says that changes of a table may be missing, or with `table` null those of all tables. */
+export interface RowGap extends Pick<RowChange, "ts_ms" | "position" | "write"> {
+  kind: "gap";
+  reason: string;
+  table: string | null;
+  seq: number;
+}
+
 /** A verified block without a matching event. Store its `position`, so that a restart need not read that block again. */
 export interface Progress {
   kind: "progress";

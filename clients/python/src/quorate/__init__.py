@@ -44,6 +44,7 @@ from .results import (
     Vote,
     Write,
 )
+from .rows import RowChange, RowGap, RowSource
 from .rules import APPEND_ONLY, WRITE_ONCE, Rules
 from .signer import Signer
 from .verify.basis import Basis
@@ -85,6 +86,9 @@ __all__ = [
     "RefusedByRule",
     "RefusedEntry",
     "Rejected",
+    "RowChange",
+    "RowGap",
+    "RowSource",
     "Rule",
     "RuleTest",
     "Rules",

@@ -24,6 +24,7 @@ from ._request import Request, waiting
 from .errors import InvalidInput, StaleAnswer, Unverifiable
 from .governance import Governance
 from .results import ANY, Anything, Change, Post, Progress, Receipt, Value, Write
+from .rows import RowChange, RowGap, recorded
 from .rules import Rules
 from .verify.trx import MAP_WRITE, POST
 
@@ -338,6 +339,16 @@ class Group:
             return (self._allowed(one) for one in changes if one.map == map and one.key.startswith(start))
 
         yield from self._stream(after, live, progress, select)
+
+    def rows(
+        self, name: str = "pg", after: str | None = None, *, live: bool = True
+    ) -> Generator[RowChange | RowGap, None, None]:
+        """The changes of the database that the source `name` records, in the database's order, and the gaps in them.
+
+        `after` is the position of one of them, or `head()`. Otherwise it is as `follow`.
+        """
+        self._readable(f"{name}:gaps")
+        yield from recorded(self._ledger, self._allowed, name, after, live)
 
     def _stream(
         self, after: str | None, live: bool, progress: bool, select: Callable[[Step], Iterator[Post | Change]]
