@@ -120,6 +120,25 @@ export async function getBytes(path: string, signal: AbortSignal): Promise<Uint8
 }
 
 /** One header of what a path answers. */
+/** The server-sent events of a path, each with its fields. A reader that stops early ends the request. */
+export async function* getEvents(path: string, signal: AbortSignal): AsyncGenerator<Record<string, string>> {
+  const reader = (await call(path, { signal })).body?.pipeThrough(new TextDecoderStream()).getReader();
+  if (!reader) return;
+  try {
+    let rest = "";
+    for (let piece = await reader.read(); !piece.done; piece = await reader.read()) {
+      const events = (rest + piece.value).split("\n\n");
+      rest = events.pop() ?? "";
+      for (const event of events) {
+        const fields = event.split("\n").map((line) => /^(\w+): ?(.*)$/s.exec(line)?.slice(1) ?? []);
+        yield Object.fromEntries(fields) as Record<string, string>;
+      }
+    }
+  } finally {
+    await reader.cancel();
+  }
+}
+
 export const getHeader = async (path: string, name: string): Promise<string | null> =>
   (await call(path, {})).headers.get(name);
 

@@ -13,3 +13,4 @@ export const postsLink = (group: string, by: "text" | "sender", wanted: string):
   path`#/group/${group}/posts/${by}/${wanted}`;
 export const proposalLink = (group: string, id = ""): string => path`#/group/${group}/proposals/${id}`;
 export const rulesLink = (group: string): string => path`#/group/${group}/rules`;
+export const databaseLink = (group: string, name: string): string => path`#/group/${group}/database/${name}`;

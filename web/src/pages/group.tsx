@@ -5,6 +5,7 @@ import { useContext, useMemo } from "preact/hooks";
 import type { Group, GroupAnchor, Status } from "../answers";
 import { get, path, type Problem } from "../api";
 import { GroupOwners, Names, useNames, useOwners } from "../consortium";
+import { readSources } from "../database";
 import { Facts, Foreign, Key, Kind, Part, State, Trouble, Whole } from "../parts/basics";
 import { LatestBlocks } from "../parts/blocks";
 import { Health, Verdict, votersOf } from "../parts/health";
@@ -14,6 +15,7 @@ import { useApi, usePoll, useTitle } from "../use";
 import { BlockPage } from "./block";
 import { ChainsPage } from "./chains";
 import { ChangesPage } from "./changes";
+import { DatabasePage } from "./database";
 import { FirstMaps, MapsPage } from "./maps/page";
 import { MembersPage } from "./members";
 import { LatestPosts, PostsPage } from "./posts";
@@ -33,6 +35,7 @@ export interface GroupProps {
 const TABS = {
   blocks: [
     ["", "Overview"],
+    ["database", "Database"],
     ["posts", "Posts"],
     ["maps", "Maps"],
     ["rules", "Rules"],
@@ -148,6 +151,8 @@ function Content({ route, ...props }: GroupProps & { route: string[] }): JSX.Ele
       return <Overview {...props} />;
     case "posts":
       return <PostsPage key={route.join("/")} {...props} route={route.slice(1)} />;
+    case "database":
+      return <DatabasePage {...props} name={second} />;
     case "maps":
       return <MapsPage {...props} route={route.slice(1)} />;
     case "past":
@@ -193,8 +198,11 @@ function OpenGroup({ route, ...props }: GroupProps & { route: string[] }): JSX.E
   const { proposals_open: open = 0, proposals_waiting: waiting = 0, name } = status.membership ?? {};
   useTitle(`${waiting > 0 ? `(${waiting}) ` : ""}${group.group_name}`);
   const isGoverned = first === "proposals" || open > 0 || (owners?.owners.length ?? 0) > 1 || names.size > 0;
+  const { data: sources = [] } = usePoll(group.consensus_type === "CFT" ? undefined : id, 10_000, (signal) =>
+    readSources(id, signal),
+  );
   const tabs = (group.consensus_type === "CFT" ? TABS.service : TABS.blocks).filter(
-    ([to]) => to !== "proposals" || isGoverned,
+    ([to]) => (to !== "proposals" || isGoverned) && (to !== "database" || sources.length > 0),
   );
   return (
     <Names.Provider value={names}>
