@@ -263,7 +263,7 @@ fmt: $(LINTERS)/.installed ## Format the code.
 	cargo fmt --all
 
 bench: program $(OLD) ## The figures of docs/develop/benchmarks.md.
-	.ci/setup build etcd web
+	.ci/setup build etcd web postgres
 	$(PROGRAM) bench posts many single format4 --against $(OLD) --write docs/develop/benchmarks.md
 	$(PROGRAM) bench posts many single --protocol poa --against $(OLD) --write docs/develop/benchmarks.md
 	$(PROGRAM) bench posts light lone --against $(OLD) --write docs/develop/benchmarks.md
@@ -277,6 +277,7 @@ bench: program $(OLD) ## The figures of docs/develop/benchmarks.md.
 	$(PROGRAM) bench rules throughput --write docs/develop/benchmarks.md
 	$(PROGRAM) bench rules block --write docs/develop/benchmarks.md
 	$(PROGRAM) bench rules history --write docs/develop/benchmarks.md
+	$(PROGRAM) bench source --write docs/develop/benchmarks.md
 	$(PROGRAM) bench state --proof target/proof.json
 	cd web && npm ci && npm run bench -- ../target/proof.json --write ../docs/develop/benchmarks.md
 

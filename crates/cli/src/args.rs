@@ -34,7 +34,7 @@ pub use self::audit::{AuditArgs, AuditCommand, AuditTrust, ProveRowArgs};
 pub use self::backup::{BackupArgs, BackupLedgers, RestoreArgs};
 pub use self::bench::{
     BenchCommand, KvArgs, KvSystem, KvWire, LedgerArgs, LoadArgs, PostsArgs, PostsWay, RulesArgs,
-    RulesPart, StateArgs,
+    RulesPart, SourceBenchArgs, StateArgs,
 };
 pub use self::cft::{ChangeFlags, MemberCommand, RecoverArgs};
 pub use self::committee::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};

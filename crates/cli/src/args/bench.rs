@@ -24,6 +24,8 @@ pub enum BenchCommand {
     /// Measure what a rule costs in throughput, how long the most expensive block takes, and how
     /// long a client verifies the history of a key.
     Rules(RulesArgs),
+    /// Measure the lag of `source postgres` beside pgbench, and the memory of source and audit.
+    Source(SourceBenchArgs),
 }
 
 /// A measurement of `bench posts`.
@@ -175,6 +177,26 @@ pub struct StateArgs {
     #[arg(long, value_name = "FILE")]
     pub proof: Option<PathBuf>,
     /// Write the result into the section `state` of this Markdown file.
+    #[arg(long, value_name = "FILE")]
+    pub write: Option<PathBuf>,
+}
+
+/// Flags of `bench source`.
+#[derive(Args, Clone, Debug)]
+pub struct SourceBenchArgs {
+    /// Rows of the smaller table whose memory is measured. The larger has ten times as many.
+    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    pub rows: u64,
+    /// Number of clients of pgbench. Its tables get 100,000 accounts for each.
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=64))]
+    pub clients: u16,
+    /// Length of each run of pgbench in seconds.
+    #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    pub seconds: u64,
+    /// The folder with PostgreSQL's programs. Default: that of Debian's newest release.
+    #[arg(long, value_name = "FOLDER")]
+    pub postgres: Option<PathBuf>,
+    /// Write the result into the section `source` of this Markdown file.
     #[arg(long, value_name = "FILE")]
     pub write: Option<PathBuf>,
 }

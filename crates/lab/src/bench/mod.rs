@@ -11,6 +11,7 @@ mod posts;
 pub(crate) mod process_usage;
 mod rules;
 pub mod signed;
+mod source;
 mod state;
 mod traffic;
 mod wire;
@@ -28,6 +29,7 @@ pub async fn run(command: BenchCommand) -> Result<Report> {
         BenchCommand::Kv(args) => kv::run(&args).await,
         BenchCommand::State(args) => state::run(&args).await,
         BenchCommand::Rules(args) => rules::run(&args).await,
+        BenchCommand::Source(args) => source::run(&args).await,
         BenchCommand::Ledger(args) => ledger::run(&args).await,
     }
 }
