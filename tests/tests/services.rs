@@ -6,6 +6,7 @@ mod nats;
 mod nats_replicas;
 mod pg_server;
 mod postgres;
+mod record;
 mod source;
 
 use std::os::unix::fs::chown;

@@ -156,6 +156,8 @@ async fn beside_pgbench(server: &Server, args: &SourceBenchArgs) -> Result<Figur
     let (api, id) = (&record.group.owner().api, &record.group.id);
     let follower = Follower::new(api, id, "latest".to_owned(), &selection).await?;
     let mut source = record.source()?.spawn().map_err(failed)?;
+    // The source connects meanwhile.
+    server.ask("checkpoint; select pg_sleep(1)").await?;
     let (before, mut lags) = (record.events().await?, Vec::new());
     let kept_up = async {
         let count = load(server, args).await?;
