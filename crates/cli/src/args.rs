@@ -65,7 +65,7 @@ pub use self::quorum::QuorumArgs;
 pub use self::rules::{CoveredArgs, DraftArgs, EvalArgs, RuleTestArgs, RulesCommand};
 pub use self::simulate::{DevArgs, PlanArgs, ScenarioArgs, SimArgs, SimCommand};
 pub use self::sink::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand};
-pub use self::source::{RecordArgs, SourceArgs, SourceCommand};
+pub use self::source::{EventsArgs, RecordArgs, SourceArgs, SourceCommand};
 pub use self::stream::{HistoryArgs, Selection, StreamArgs, WatchArgs};
 pub use self::token::{
     CreateTokenArgs, ResumeTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace,

@@ -16,6 +16,7 @@ mod ledger;
 mod packer;
 pub mod pgoutput;
 pub mod prove;
+pub mod reader;
 pub mod record;
 mod recorder;
 mod replication;

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use quorate_ledger::anchor::Anchor;
 
 use super::ProveRowArgs;
 
@@ -14,8 +15,36 @@ pub enum SourceCommand {
     Postgres(RecordArgs),
     /// Write the proof of one row's history, for `quorate verify row`. It discloses no other row.
     Prove(ProveRowArgs),
+    /// Print the recorded changes in the database's order, with Debezium's field names.
+    Events(EventsArgs),
     /// Drop the replication slot and the publication of a stopped source. The ledger keeps the record.
     Remove(SourceArgs),
+}
+
+/// `quorate source events`.
+#[derive(Args, Clone, Debug)]
+#[command(group(clap::ArgGroup::new("trust").multiple(true)))]
+pub struct EventsArgs {
+    /// Id or name of the group.
+    pub group: String,
+    /// Name of the source.
+    #[arg(long, default_value = "pg")]
+    pub name: String,
+    /// Where to begin: `genesis`, `latest`, or the offset of an event, which is not repeated.
+    #[arg(long, default_value = "latest")]
+    pub from: String,
+    /// Exit after the last event that exists now.
+    #[arg(long)]
+    pub once: bool,
+    /// Seed URL of the group. With it the command verifies every block instead of trusting the node.
+    #[arg(long, value_name = "URL", group = "trust")]
+    pub seed: Option<String>,
+    /// Verify from this anchor. In block format 5 it needs no seed.
+    #[arg(long, group = "trust")]
+    pub anchor: Option<Anchor>,
+    /// Go on after the owners have ended a view of two or three producers. They and one producer can then forge.
+    #[arg(long, requires = "trust")]
+    pub allow_takeover: bool,
 }
 
 /// Which source.

@@ -39,6 +39,7 @@ pub mod seed;
 #[doc(hidden)]
 mod sink;
 mod source;
+mod source_events;
 mod standing;
 mod stream;
 mod token;
@@ -52,7 +53,7 @@ mod writers;
 use quorate_client::Api;
 use quorate_node::NodeKind;
 
-use crate::args::{Cli, Command, LedgerCommand};
+use crate::args::{Cli, Command, LedgerCommand, SourceCommand};
 use crate::error::Result;
 use crate::output::Report;
 use crate::{cluster, dev, programs};
@@ -102,6 +103,10 @@ async fn dispatch(api: Api, cli: Cli) -> Result<Option<Report>> {
             return Ok(None);
         }
         Command::Sink(command) => sink::run(&api, command).await?,
+        Command::Source(SourceCommand::Events(args)) => {
+            source_events::run(&api, args, global.output).await?;
+            return Ok(None);
+        }
         Command::Source(command) => source::run(&api, command).await?,
         Command::Audit(command) => audit::run(&api, command, global.output).await?,
         Command::Para(command) => return para::run(&api, command, global.output).await,

@@ -52,6 +52,7 @@ pub async fn run(api: &Api, command: SourceCommand) -> Result<Report> {
             ))
         }
         SourceCommand::Prove(args) => super::verify::prove_row(api, &args).await,
+        SourceCommand::Events(_) => unreachable!("it prints no report, and has its own arm"),
         SourceCommand::Remove(source) => {
             let done = source::remove(&job(api, source, &show)).await?;
             let human = if done.is_empty() { "nothing to remove".into() } else { done.join("\n") };

@@ -277,7 +277,7 @@ fn origin(write: &Write) -> Option<String> {
 }
 
 /// Escapes control characters, so that text from nodes and members can neither control the terminal nor add lines.
-fn visible(text: &str) -> String {
+pub(super) fn visible(text: &str) -> String {
     let shown = |c: char| if is_obeyed(c) { c.escape_default().to_string() } else { c.to_string() };
     text.chars().map(shown).collect()
 }

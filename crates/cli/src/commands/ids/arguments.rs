@@ -5,15 +5,15 @@ use std::path::Path;
 use crate::args::{
     AnnounceArgs, ApplicationCommand, AuditArgs, AuditCommand, BlockCommand, ChangeArgs,
     ChangeFlags, CloseArgs, Command, CommitteeCommand, CommitteeSettings, ConsensusCommand,
-    CoveredArgs, CreateTokenArgs, GroupCommand, HistoryArgs, ImportCommand, ImportPostsArgs,
-    IncidentArgs, KvCommand, KvImportArgs, LedgerCommand, MemberCommand, MembersCommand, NatsArgs,
-    OwnersArgs, OwnersCommand, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember,
-    ParaProposed, ParaStream, ParaSubject, PostgresArgs, ProposalCommand, ProveRowArgs, RecordArgs,
-    RecoverArgs, RestoreArgs, RevokeTokenArgs, RuleArgs, RuleTestArgs, RulesCommand, ShowArgs,
-    SinkArgs, SinkCommand, SourceArgs, SourceCommand, StreamArgs, TakeoverArgs, TokenCommand,
-    TokenPlace, TrxCommand, TrxListArgs, TxCommand, UserArgs, UserCommand, VerifyCommand,
-    VerifyHistoryArgs, VoteArgs, WatchArgs, WitnessCommand, WitnessPair, WriteFlags,
-    WritersCommand,
+    CoveredArgs, CreateTokenArgs, EventsArgs, GroupCommand, HistoryArgs, ImportCommand,
+    ImportPostsArgs, IncidentArgs, KvCommand, KvImportArgs, LedgerCommand, MemberCommand,
+    MembersCommand, NatsArgs, OwnersArgs, OwnersCommand, ParaAmount, ParaAsset, ParaCommand,
+    ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject, PostgresArgs, ProposalCommand,
+    ProveRowArgs, RecordArgs, RecoverArgs, RestoreArgs, RevokeTokenArgs, RuleArgs, RuleTestArgs,
+    RulesCommand, ShowArgs, SinkArgs, SinkCommand, SourceArgs, SourceCommand, StreamArgs,
+    TakeoverArgs, TokenCommand, TokenPlace, TrxCommand, TrxListArgs, TxCommand, UserArgs,
+    UserCommand, VerifyCommand, VerifyHistoryArgs, VoteArgs, WatchArgs, WitnessCommand,
+    WitnessPair, WriteFlags, WritersCommand,
 };
 
 /// The groups that a command names at a running node. Only `token create` and `witness` can have several.
@@ -120,6 +120,7 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
         | Command::Stream(StreamArgs { group, .. })
         | Command::Source(
             SourceCommand::Postgres(RecordArgs { source: SourceArgs { group, .. }, .. })
+            | SourceCommand::Events(EventsArgs { group, .. })
             | SourceCommand::Remove(SourceArgs { group, .. }),
         )
         | Command::Sink(
