@@ -53,7 +53,7 @@ mod writers;
 use quorate_client::Api;
 use quorate_node::NodeKind;
 
-use crate::args::{Cli, Command, LedgerCommand, SourceCommand};
+use crate::args::{Cli, Command, LedgerCommand};
 use crate::error::Result;
 use crate::output::Report;
 use crate::{cluster, dev, programs};
@@ -103,11 +103,7 @@ async fn dispatch(api: Api, cli: Cli) -> Result<Option<Report>> {
             return Ok(None);
         }
         Command::Sink(command) => sink::run(&api, command).await?,
-        Command::Source(SourceCommand::Events(args)) => {
-            source_events::run(&api, args, global.output).await?;
-            return Ok(None);
-        }
-        Command::Source(command) => source::run(&api, command).await?,
+        Command::Source(command) => return source::run(&api, command, global.output).await,
         Command::Audit(command) => audit::run(&api, command, global.output).await?,
         Command::Para(command) => return para::run(&api, command, global.output).await,
         Command::Consensus(command) => consensus::run(&api, command).await?,

@@ -12,7 +12,7 @@ use quorate_node::config::SourceConfig;
 use quorate_node::telemetry;
 use serde_json::json;
 
-use crate::args::{Command, RecordArgs, SourceArgs, SourceCommand};
+use crate::args::{Command, Format, RecordArgs, SourceArgs, SourceCommand};
 use crate::error::{CliError, Result};
 use crate::output::{Report, count, print_note, progress};
 
@@ -20,10 +20,10 @@ use crate::output::{Report, count, print_note, progress};
 const NODE_PAUSE: Duration = Duration::from_secs(5);
 
 /// Runs the command.
-pub async fn run(api: &Api, command: SourceCommand) -> Result<Report> {
+pub async fn run(api: &Api, command: SourceCommand, format: Format) -> Result<Option<Report>> {
     let bar = Mutex::new(None);
     let show = |news| show(&mut bar.lock().expect("no holder panics"), news);
-    match command {
+    let report = match command {
         SourceCommand::Postgres(args) => {
             let RecordArgs {
                 source,
@@ -46,19 +46,19 @@ pub async fn run(api: &Api, command: SourceCommand) -> Result<Report> {
                 ..job(api, source, &show)
             };
             let seq = source::record(&job).await?;
-            Ok(Report::new(
-                json!({ "seq": seq }),
-                format!("the ledger has {}", count(seq, "event")),
-            ))
+            Report::new(json!({ "seq": seq }), format!("the ledger has {}", count(seq, "event")))
         }
-        SourceCommand::Prove(args) => super::verify::prove_row(api, &args).await,
-        SourceCommand::Events(_) => unreachable!("it prints no report, and has its own arm"),
+        SourceCommand::Prove(args) => super::verify::prove_row(api, &args).await?,
+        SourceCommand::Events(args) => {
+            return super::source_events::run(api, args, format).await.map(|()| None);
+        }
         SourceCommand::Remove(source) => {
             let done = source::remove(&job(api, source, &show)).await?;
             let human = if done.is_empty() { "nothing to remove".into() } else { done.join("\n") };
-            Ok(Report::new(json!({ "done": done }), human))
+            Report::new(json!({ "done": done }), human)
         }
-    }
+    };
+    Ok(Some(report))
 }
 
 fn job<'a>(api: &'a Api, source: SourceArgs, progress: &'a (dyn Fn(Progress) + Sync)) -> Job<'a> {
@@ -151,7 +151,7 @@ impl InNode {
             // The group may not exist yet.
             let mut command = Command::Source(SourceCommand::Postgres(args.clone()));
             let error = match (super::ids::complete(&api, &mut command).await, command) {
-                (Ok(_), Command::Source(command)) => run(&api, command).await.err(),
+                (Ok(_), Command::Source(command)) => run(&api, command, Format::Human).await.err(),
                 (completed, _) => completed.err(),
             };
             let text = error.map(|CliError { message, hint, .. }| {

@@ -73,16 +73,18 @@ async fn chosen(job: &Job<'_>, database: &Database) -> Result<Vec<Described>> {
     let mut oids = Vec::new();
     database.run("set search_path to default").await?;
     for name in &job.tables {
-        let sql = "select pg_catalog.to_regclass($1)::pg_catalog.oid";
-        oids.push(database.one(sql, &[(name, Type::TEXT)]).await?.get::<_, Option<u32>>(0));
+        let sql = "select oid from pg_catalog.pg_class \
+            where oid = pg_catalog.to_regclass($1) and relpersistence = 'p'";
+        let found = database.query(sql, &[(name, Type::TEXT)]).await?;
+        oids.push(found.first().map(|row| row.get::<_, u32>(0)));
     }
     database.run("set search_path = pg_catalog").await?;
     let tables = describe(database, &Vec::from_iter(oids.iter().copied().flatten())).await?;
     for (name, oid) in job.tables.iter().zip(oids) {
         if !tables.iter().any(|it| Some(it.oid) == oid && it.name.schema != OWN_SCHEMA) {
             let hint = format!(
-                "name it as in SQL: SCHEMA.TABLE, with double quotes around capitals. Views and the schema {OWN_SCHEMA} \
-                 cannot be recorded"
+                "name it as in SQL: SCHEMA.TABLE, with double quotes around capitals, and repeat --table for each. Views, \
+                 unlogged tables and the schema {OWN_SCHEMA} cannot be recorded"
             );
             return Err(lasting(format!("the database has no table {name}"), hint));
         }

@@ -149,7 +149,8 @@ async fn each_way_around_the_source_leaves_a_gap() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
 async fn a_failover_leaves_no_gap_with_a_synchronised_slot_and_one_without() {
-    let primary = Server::start_of(Release::Newest, "hot_standby_feedback = on").await;
+    let settings = "hot_standby_feedback = on\nsync_replication_slots = on";
+    let primary = Server::start_of(Release::Newest, settings).await;
     primary.execute(NOTES);
     let standby = primary.standby(&words("-R -C -S standby -d dbname=postgres")).await;
     let mut record = Record::of(primary, "--consensus bft --block-format 5").await;
@@ -164,7 +165,6 @@ async fn a_failover_leaves_no_gap_with_a_synchronised_slot_and_one_without() {
         record
             .server
             .ask("select pg_log_standby_snapshot(), pg_logical_emit_message(true, 'quorate', '')");
-        standby.ask("select pg_sync_replication_slots()");
         standby.ask("select count(*) from pg_replication_slots where synced and not temporary")
     })
     .await;

@@ -27,7 +27,8 @@ fn of_wal2json(server: &Server) -> Vec<Value> {
         match one["action"].as_str().expect("an action") {
             "I" => push("c", &before, &after),
             "D" => push("d", &before, &after),
-            "T" => push("t", &before, &after),
+            // A partitioned table has no rows of its own.
+            "T" if one["table"] != "parts" => push("t", &before, &after),
             "U" if before["id"] != after["id"] => {
                 push("d", &before, &Value::Null);
                 push("c", &Value::Null, &after);
@@ -77,7 +78,7 @@ async fn the_events_are_those_of_wal2json() {
     }
     let source = record.keep_recording("--publication shop");
     let expected = of_wal2json(&record.server);
-    assert!(expected.len() > 30);
+    assert!(expected.len() >= 30);
     wait_for("all events", async || record.events().len(), |count| *count >= expected.len()).await;
     let ours = record.events().into_iter().map(|one| {
         json!([
