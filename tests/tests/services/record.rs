@@ -1,6 +1,8 @@
 //! `quorate source postgres` with real servers: what a user's database does, and what the ledger then has.
 
+mod audit;
 mod crashes;
+mod hashes;
 mod operation;
 mod readers;
 mod tables;

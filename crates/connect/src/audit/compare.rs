@@ -5,6 +5,7 @@ use std::ops::Bound::{Excluded, Included};
 
 use serde_json::Value;
 
+use super::erasures::Erasures;
 use super::history::Reset;
 use super::records::{Record, Tag};
 use super::scan::{Scanned, Subject};
@@ -153,7 +154,7 @@ impl Replay<'_> {
         match op {
             Op::Create if has_key => self.compare(&recorded, (0, None), Some(stamp)),
             Op::Update | Op::Delete if recorded.count == 0 => {
-                self.unknown(&recorded, before.or(after.clone()), stamp);
+                self.unknown(op, &recorded, before.or(after.clone()), stamp);
             }
             Op::Update | Op::Delete => {
                 self.compare(&recorded, (recorded.count, before), Some(stamp))
@@ -194,7 +195,7 @@ impl Replay<'_> {
     }
 
     /// Reports an event that changes a row which the ledger lacks.
-    fn unknown(&mut self, recorded: &Recorded, row: Option<Row>, stamp: Stamp) {
+    fn unknown(&mut self, op: Op, recorded: &Recorded, row: Option<Row>, stamp: Stamp) {
         if !self.subject.is_salted || self.is.has_existed {
             return self.compare(recorded, (1, row), Some(stamp));
         }
@@ -214,7 +215,9 @@ impl Replay<'_> {
         } else {
             let added =
                 Difference { found: row, noticed: Some(stamp), ..self.difference(Kind::Added) };
-            self.subject.erasures.found.add(added, self.outcome);
+            let Erasures { found, deleted, .. } = &mut self.subject.erasures;
+            let rows = if op == Op::Delete { deleted } else { found };
+            rows.add(added, self.outcome);
         }
     }
 

@@ -31,8 +31,10 @@ impl Rows {
 pub struct Erasures {
     /// Erased rows that no event has deleted.
     pub recorded: Rows,
-    /// Rows without salts, and events that change a row which the ledger lacks.
+    /// Rows without salts, and updates of rows that the ledger lacks.
     pub found: Rows,
+    /// Deletions of rows that the ledger lacks.
+    pub deleted: Rows,
     /// Further such events, in accepted blocks.
     pub accepted: u64,
 }
@@ -40,12 +42,13 @@ pub struct Erasures {
 impl Erasures {
     /// Reports the rows as unchecked if the sides match, and otherwise those of the larger side as differences.
     pub fn settle(self, table: &str, outcome: &mut Outcome) {
-        let Self { recorded, found, accepted } = self;
-        let (erased, unknown) = (recorded.count, found.count);
+        let Self { recorded, found, deleted, accepted } = self;
+        let (erased, unknown) = (recorded.count, found.count + deleted.count);
         if (unknown..=unknown + accepted).contains(&erased) {
-            if unknown > 0 {
+            if found.count > 0 {
                 let text = format!(
-                    "rows that were erased but not deleted before, so that a secret change to them would not show: {unknown}"
+                    "rows that were erased but not deleted, so that a secret change to them would not show: {}",
+                    found.count
                 );
                 let keys = found.first.into_iter().filter_map(|row| row.key).collect();
                 outcome.unchecked.push(Unchecked { table: table.to_owned(), text, keys });
@@ -59,6 +62,11 @@ impl Erasures {
             );
             outcome.object(ProblemKind::Erasures, Some(table.to_owned()), None, text);
         }
-        if erased > unknown { recorded } else { found }.report(outcome);
+        if erased > unknown {
+            recorded.report(outcome);
+        } else {
+            found.report(outcome);
+            deleted.report(outcome);
+        }
     }
 }

@@ -1,0 +1,182 @@
+//! `--hashes`, erasing, and the proof of one row's history.
+
+use quorate_tests::prelude::*;
+
+use super::Record;
+use super::audit::named;
+
+fn erase(record: &Record, key: u32) {
+    record.server.execute(&format!(
+        "delete from quorate.salts where relation = 'public.t' and key = '{key}'"
+    ));
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn the_ledger_has_no_key_or_value_and_the_audit_still_names_rows() {
+    let (record, source) = Record::of_two_tables("--hashes").await;
+    let _second = record.keep_recording("--publication p --hashes");
+    record.server.execute("insert into t select i, 'same', 0 from generate_series(10, 3000) i; update t set id = 6 where id = 5");
+    drop(source);
+    record
+        .server
+        .execute("update log set line = 'c' where line = 'b'; delete from t where id > 11");
+    record.report("--strict", 0);
+
+    let line =
+        format!("stream {} --from genesis --once --map pg:public.t --output json", record.group);
+    let is_hash = |it: &Value| it.as_str().is_some_and(|it| it.len() == 64);
+    for line in shown(&record.net.api("p1"), &line).lines() {
+        assert!(
+            is_hash(&serde_json::from_str::<Value>(line).expect("JSON")["data"]["key"]),
+            "{line}"
+        );
+    }
+    let events = record.events();
+    let rows =
+        events.iter().flat_map(|it| [&it["before"], &it["after"]]).filter_map(Value::as_object);
+    assert!(rows.flat_map(|row| row.values()).all(is_hash));
+    let inserted = Vec::from_iter(
+        events.iter().filter(|it| it["op"] == "c").map(|it| it["after"]["v"].to_string()),
+    );
+    assert_eq!(
+        std::collections::BTreeSet::from_iter(&inserted).len(),
+        inserted.len(),
+        "equal values look equal"
+    );
+
+    record.secretly(
+        "update t set v = 'forged' where id = 1; delete from t where id = 2; insert into t values (9, '', 0); \
+         delete from log where line = 'c'",
+    );
+    let report = record.report(&record.accepting().await, 1);
+    assert_eq!(named(&report), r#"added t 9, changed t 1, deleted log {"line":"c"}, deleted t 2"#);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn erased_rows_pass_the_audit_but_hide_no_change_silently() {
+    let (record, _source) = Record::of_two_tables("--hashes").await;
+    let erased = |report: &Value| report["tables"][1]["erased"].clone();
+    // The source sees this deletion only after its salt is gone.
+    record.server.execute("delete from t where id = 1; delete from quorate.salts where key = '1'");
+    assert_eq!(erased(&record.report("--strict", 0)), 1);
+    assert_eq!(record.server.ask("select count(*) from quorate.salts where key = '1'"), "0");
+
+    erase(&record, 2);
+    record.secretly("update t set v = 'forged' where id = 2");
+    let accept = record.accepting().await;
+    let report = record.report(&accept, 0);
+    assert_eq!((erased(&report), &report["unchecked"][0]["keys"]), (json!(2), &json!(["2"])));
+    let text = record.audit(&accept).printed();
+    assert!(text.contains("  row \"2\"") && text.contains("4 rows, 2 erased"), "{text}");
+    record.report(&format!("{accept} --strict"), 1);
+    // It goes on under a new salt, and the audit still shows it.
+    record.server.execute("update t set w = 1 where id = 2");
+    assert_eq!(record.report(&accept, 0)["unchecked"][0]["keys"], json!(["2"]));
+
+    erase(&record, 3);
+    record.secretly("delete from t where id = 3");
+    assert!(named(&record.report(&accept, 1)).contains("deleted t "));
+    record.secretly("insert into t values (3, 'value 3', 0)");
+    record.server.execute("update quorate.salts set salt = sha256(salt) where key = '4'");
+    assert!(named(&record.report(&accept, 1)).contains("added t 4"));
+}
+
+/// Writes the proof of a row of `t`.
+fn prove(record: &Record, key: &str, flags: &str) -> Value {
+    let path = record.net.file("row.json");
+    let line = format!(
+        "source prove {} t {key} --out {path} --anchor {} {flags}",
+        record.group, record.anchor
+    );
+    record.net.run(&words(line.trim()));
+    serde_json::from_slice(&std::fs::read(path).expect("written")).expect("JSON")
+}
+
+fn verify(record: &Record, file: &Value) -> (i32, Value) {
+    let path = record.net.file("given.json");
+    std::fs::write(&path, file.to_string()).expect("written");
+    outcome(&["verify", "row", &path, "--anchor", &record.anchor])
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_proof_has_the_whole_history_of_one_row_and_nothing_of_another() {
+    use base64::Engine as _;
+    let (mut record, _source) = Record::of_two_tables("").await;
+    let early = prove(&record, "1", "");
+    record.server.execute("update t set v = case id when 1 then 'mine' else 'neighbour' end");
+    record.server.execute(
+        "do $$ begin for i in 1..1000 loop update t set w = i where id = 1; end loop; end $$",
+    );
+    record.report("", 0);
+    let (file, other) = (prove(&record, "1", ""), prove(&record, "2", ""));
+    record.server.execute("truncate t");
+    record.report("", 0);
+    let swept = prove(&record, "2", "");
+    record.net.stop().await;
+
+    let (code, proved) = verify(&record, &file);
+    assert_eq!((code, proved["events"].as_array().map(Vec::len)), (0, Some(1002)));
+    assert_eq!(proved["events"][1]["event"]["after"], json!({ "id": 1, "v": "mine", "w": 0 }));
+    assert_eq!(
+        (&proved["swept"], &verify(&record, &swept).1["swept"]),
+        (&json!(false), &json!(true))
+    );
+    // All that a proof opens, `verify value` prints.
+    let pages = file["history"].as_array().expect("pages");
+    for part in pages.iter().chain([&file["entry"], &file["gaps"]]) {
+        let path = record.net.file("part.json");
+        std::fs::write(&path, part.to_string()).expect("written");
+        let opened = told(&["verify", "value", &path, "--anchor", &record.anchor]).to_string();
+        let bytes =
+            base64::engine::general_purpose::STANDARD.decode(part["proof"].as_str().expect("text"));
+        let bytes = bytes.expect("base64");
+        assert!(
+            !opened.contains("neighbour") && !String::from_utf8_lossy(&bytes).contains("neighbour")
+        );
+    }
+    for (field, value) in [
+        ("history", json!([pages[0]])),
+        ("history", json!([pages[1]])),
+        ("history", json!([pages[0], pages[1], pages[1]])),
+        ("history", json!([pages[0], early["history"][0]])),
+        ("history", other["history"].clone()),
+        ("history", json!([])),
+        ("entry", early["entry"].clone()),
+        ("gaps", early["gaps"].clone()),
+        ("key", json!("2")),
+        ("table", json!("public.log")),
+        ("source", json!("other")),
+    ] {
+        let mut forged = file.clone();
+        forged[field] = value;
+        assert_eq!(verify(&record, &forged).0, 1, "{field}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn with_hashes_a_proof_shows_the_values_that_the_owner_discloses_and_no_false_one() {
+    let (record, _source) = Record::of_two_tables("--hashes").await;
+    record.server.execute("update t set v = 'second', w = 5 where id = 1");
+    record.report("", 0);
+    let mut file =
+        prove(&record, "1", &format!("--url {} --value w=0 --value v=false", record.url));
+    let events = verify(&record, &file).1["events"].take();
+    let [first, second] = [0, 1].map(|index| &events[index]["event"]["after"]);
+    assert_eq!(*second, json!({ "id": 1, "v": "second", "w": 5 }));
+    assert!(first["w"] == 0 && first["v"]["hash"].is_string(), "{first}");
+    file["key"] = json!("2");
+    assert_eq!(verify(&record, &file).0, 1);
+
+    erase(&record, 1);
+    let line = format!(
+        "source prove {} t 1 --out {} --url {}",
+        record.group,
+        record.net.file("none"),
+        record.url
+    );
+    assert!(record.net.try_at("p1", &words(&line)).printed().contains("erased"));
+}
