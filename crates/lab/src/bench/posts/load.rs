@@ -181,7 +181,7 @@ impl Clients {
             let at = Instant::now();
             let ids = loop {
                 match channel.call(&request).await {
-                    Err(WireError::Refused { status: 429, .. }) => {
+                    Err(WireError::Refused { status: 429 | 503, .. }) => {
                         if !repeats || Instant::now() >= self.until {
                             break Vec::new();
                         }
