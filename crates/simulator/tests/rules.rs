@@ -36,8 +36,8 @@ fn no_caller_breaks_a_rule_of_a_cft_group() {
     holds(&options(Protocol::Cft, 3, 0, 32), &["rule_attacked"]);
 }
 
-/// A batch overtakes a single write of its sender, which waits for a turn. So two transfers change places.
+/// Two transfers travel in two packets, and the later one reaches the leader first.
 #[test]
 fn the_trade_expects_no_order_of_writes_that_are_under_way_together() {
-    holds(&Options { first: 70_017, seeds: 1, ..options(Protocol::Bft, 4, 0, 1) }, &[]);
+    holds(&Options { first: 70_017, seeds: 1, ..options(Protocol::Bft, 4, 1, 1) }, &[]);
 }
