@@ -224,6 +224,63 @@ async fn cft_members_and_their_parallel_chain_are_replayed_through_an_election()
 }
 
 #[tokio::test]
+async fn the_ring_of_a_cft_follower_names_its_entries_and_is_replayed_with_them() {
+    let mut cluster = peers_with(2, &[("service.ledger.chunk_size", "300KB")]).await;
+    let group = cluster.service("named").await;
+    let leader = group.leader().await.expect("a leader").name.clone();
+    let follower = if leader == "p1" { "p2" } else { "p1" };
+    let api = cluster.api(&leader);
+    let put =
+        |n| json!({ "op": "put", "map": "m", "key": format!("{n}"), "value": "v".repeat(500) });
+    let body: String = (0..500).map(|n| format!("{}\n", json!({ "ops": [put(n)] }))).collect();
+    for share in [false, true, false, true] {
+        let path = format!("/api/v1/group/{}/app/writes?wait=committed&share={share}", group.id);
+        api.call(reqwest::Method::POST, &path, body.clone().into(), &[]).await.expect("answers");
+    }
+    group.level(&["p1", "p2"]).await.expect("a commit");
+    cluster.stop_node(follower).await;
+    let dir = cluster.node(follower).dir().to_owned();
+    let size = |dir: PathBuf| -> u64 {
+        let files = fs::read_dir(dir).expect("a directory");
+        files.map(|file| file.and_then(|file| file.metadata()).expect("a file").len()).sum()
+    };
+    let ledger = dir.join("groups").join(&group.id).join("ledger");
+    let (ring, entries) = (size(dir.join("incidents").join(&group.id)), size(ledger.clone()));
+    assert!(ring < entries / 4, "the ring has {ring} bytes, and the ledger {entries}");
+
+    let [password, config] = ["password", "quorate.toml"].map(|name| cluster.dir().join(name));
+    fs::write(&password, "secret").expect("written");
+    let replayed = |name: &str, settings: &str| {
+        fs::write(&config, format!("keystore.work_factor = 4\n{settings}")).expect("written");
+        let file = cluster.dir().join(name);
+        let sealed = ["--secrets", "--seal-with", utf8(&password), "--config", utf8(&config)];
+        let arguments = [&[group.id.as_str(), "--file", utf8(&file)][..], &sealed].concat();
+        good(&of_directory(&cluster, follower, &arguments));
+        let result = good(&replay(&file, &["--password-file", utf8(&password)]));
+        assert_eq!(result["identical"], true, "{name}: {result}");
+        result["run"] == result["turns"]
+    };
+    assert!(replayed("whole", ""));
+
+    // As `service.files_cleanup` does. Without the journal only these files have the entries.
+    let copies = cluster.dir().join("copies");
+    fs::create_dir_all(copies.join(&group.id)).expect("made");
+    for file in fs::read_dir(&ledger).expect("the ledger").map(|file| file.expect("a file")) {
+        if file.file_name().to_string_lossy().ends_with(".committed") {
+            fs::rename(file.path(), copies.join(&group.id).join(file.file_name())).expect("moved");
+        }
+    }
+    for journal in ["raft_0", "raft_1"] {
+        let _ = fs::remove_file(ledger.with_file_name(journal));
+    }
+    assert!(!replayed("pruned", ""));
+    assert!(replayed(
+        "copied",
+        &format!("service.ledger.read_only_directories = [{:?}]", utf8(&copies))
+    ));
+}
+
+#[tokio::test]
 async fn a_node_says_what_it_does_not_record() {
     let cluster = peers_with(1, &[("incident.max_size", "0")]).await;
     let node = cluster.node("p1");

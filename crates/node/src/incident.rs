@@ -70,6 +70,7 @@ pub enum IncidentError {
 /// What the ring has of one group or chain. The node may run meanwhile.
 pub struct Recording {
     data_dir: PathBuf,
+    read_only: Vec<PathBuf>,
     subject: Subject,
     key: SymmetricKey,
     files: Vec<PathBuf>,
@@ -90,8 +91,14 @@ impl Recording {
         if files.is_empty() {
             Err(IncidentError::NotRecorded(subject))
         } else {
-            Ok(Self { data_dir: data_dir.to_owned(), subject, key, files })
+            Ok(Self { data_dir: data_dir.to_owned(), read_only: Vec::new(), subject, key, files })
         }
+    }
+
+    /// Also looks in these directories for the entries that the ring names: `service.ledger.read_only_directories`.
+    #[must_use]
+    pub fn with_read_only(self, directories: &[PathBuf]) -> Self {
+        Self { read_only: directories.to_vec(), ..self }
     }
 
     /// Writes a file without contents and keys.
@@ -120,7 +127,7 @@ impl Recording {
     }
 
     fn copy(&self, form: Form, out: &mut dyn Write) -> io::Result<()> {
-        let mut decode = ledger::decoder(&self.data_dir, &self.subject);
+        let mut decode = ledger::decoder(&self.data_dir, &self.read_only, &self.subject);
         for path in &self.files {
             // A running node may have removed the segment.
             if let Ok(mut entries) = segments::read(path, &self.key) {

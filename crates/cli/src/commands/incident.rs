@@ -100,7 +100,8 @@ fn of_directory(args: &IncidentArgs, dir: &Path, out: &File, target: &Path) -> R
         .map_err(|error| CliError::failed(error.to_string()))?;
     let subject = Subject { group, chain: args.chain.clone() };
     let recording = Recording::find(dir, subject, keystore.storage_key(group))
-        .map_err(|error| CliError::failed(error.to_string()).hint(WHAT_IS_RECORDED))?;
+        .map_err(|error| CliError::failed(error.to_string()).hint(WHAT_IS_RECORDED))?
+        .with_read_only(&config.service.read_only_directories);
     let mut out = BufWriter::new(out);
     let written = match &seal_with {
         Some(password) => recording.write_secrets(password, config.keystore.work_factor, &mut out),

@@ -2,21 +2,24 @@
 //!
 //! A trx is an input of a turn before it is in a block. So the ring writes large causes late: they wait in memory until
 //! the ledger has most of their bytes, or for [`HOLD`], and then go to the file as [pieces](quorate_storage::sharing)
-//! of blocks. What no block has by then is written whole.
+//! of blocks. What no block has by then is written whole. In a `cft` group runs of committed entries stand for blocks.
 
 use std::collections::VecDeque;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quorate_replica::cft::filed_entries;
 use quorate_replica::incident::{Entry, Filed};
 use quorate_storage::blocks::BlockFiles;
+use quorate_storage::cft::Lookup;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::sharing::{self, Sources};
 
 use super::Subject;
 use super::batch::Batch;
 use crate::data_dir::group_dir;
+use crate::groups::cft::files;
 use crate::limits::RING_REACH;
 
 /// How long causes wait for their blocks. A busy group orders a trx in less, and a node that is killed loses them.
@@ -86,12 +89,20 @@ impl Held {
     }
 }
 
-/// Returns a function that decodes the late causes of a subject with the help of its ledger files.
+/// Returns a function that decodes the late causes of a subject with the help of its ledger files. A `cft` group may
+/// have moved some of these to the `read_only` directories.
 pub(super) fn decoder(
     data_dir: &Path,
+    read_only: &[PathBuf],
     subject: &Subject,
 ) -> impl FnMut(&[u8]) -> Option<Vec<u8>> + use<> {
-    let mut blocks = BlockFiles::new(RealDisk::read_only(group_dir(data_dir, subject.group)));
-    let mut filed = move |id: u64| -> Option<Arc<[u8]>> { blocks.get(id) };
+    let disk = || RealDisk::read_only(group_dir(data_dir, subject.group));
+    let copies = files::read_only(read_only, subject.group).into_iter().map(RealDisk::read_only);
+    let (mut blocks, mut log) = (BlockFiles::new(disk()), Lookup::open(disk(), copies.collect()));
+    let mut filed = move |id: u64| -> Option<Arc<[u8]>> {
+        let Some(log) = &mut log else { return blocks.get(id) };
+        let entries: Option<Vec<_>> = filed_entries(id).map(|seqno| log.get(seqno)).collect();
+        Some(entries?.concat().into())
+    };
     move |late| sharing::decode(late, |name| filed(u64::from_le_bytes(name.try_into().ok()?)))
 }

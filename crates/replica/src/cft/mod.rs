@@ -31,6 +31,7 @@ mod download;
 pub mod driver;
 mod effort;
 mod execute;
+mod filed;
 mod forward;
 pub mod govern;
 pub mod history;
@@ -50,6 +51,7 @@ pub mod wire;
 
 pub use driver::{CftDriver, CftLedger, CftTurnOutput, DeferredWork, OpenError, Sender};
 pub use execute::{check_ops, read_state, version_of};
+pub use filed::filed_entries;
 pub use parallel::adds;
 
 #[cfg(test)]

@@ -239,7 +239,7 @@ fn the_ring_names_what_the_ledger_has_and_a_copy_has_it_again() {
     let copy = || {
         let (mut entries, mut copy) = (segments::read(path, &KEY).expect("a file"), Vec::new());
         let turns =
-            copy_segment(&mut entries, Form::Secrets, &mut decoder(dir, &group(1)), &mut copy);
+            copy_segment(&mut entries, Form::Secrets, &mut decoder(dir, &[], &group(1)), &mut copy);
         assert_eq!(turns.expect("written"), 10);
         copy
     };
@@ -280,7 +280,7 @@ fn causes_that_wait_stay_in_their_segment() {
     drop(ring);
     let copies = files_of(dir, &group(1)).into_iter().map(|(_, path)| {
         let (mut entries, mut copy) = (segments::read(&path, &KEY).expect("a file"), Vec::new());
-        copy_segment(&mut entries, Form::Secrets, &mut decoder(dir, &group(1)), &mut copy)
+        copy_segment(&mut entries, Form::Secrets, &mut decoder(dir, &[], &group(1)), &mut copy)
             .expect("written");
         copy
     });

@@ -13,6 +13,7 @@ use quorate_ledger::state::WriteSet;
 
 use super::Member;
 use crate::cft::api::Notice;
+use crate::cft::filed::file_committed;
 use crate::cft::keys::Keys;
 
 /// An event that Raft gets after all outputs of its last step are handled.
@@ -139,7 +140,9 @@ impl<K: Keys> Member<K> {
 
     /// Applies the commit of everything up to `seqno`.
     fn committed(&mut self, seqno: Seqno) -> Result<(), String> {
-        let before = self.raft.view_at(self.log.store().commit_idx());
+        let known = self.log.store().commit_idx();
+        file_committed(self.log.recent(), known + 1..seqno + 1, self.leads());
+        let before = self.raft.view_at(known);
         while let Some((at, writes, touched)) = self.log.commit_next(seqno)? {
             self.touched |= touched;
             self.clean_up |= touched.nodes;

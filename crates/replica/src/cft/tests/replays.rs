@@ -1,10 +1,11 @@
 //! Records members and replays them. The simulator does so under faults, and with real keys.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
-use super::world::World;
+use super::world::{World, committed, put, quiet, write};
+use crate::cft::filed_entries;
 use crate::incident::tests::{TestSink, identical, replayed};
-use crate::incident::{Form, Position};
+use crate::incident::{Entry, Filed, Form, Position, SegmentLimits, Sink};
 
 fn record(world: &mut World, name: &str) -> Arc<TestSink> {
     let (sink, host) = (TestSink::new(200), world.hosts.get_mut(name).expect("a host"));
@@ -47,4 +48,47 @@ fn a_replay_is_identical_through_a_join_from_a_snapshot_a_full_disk_and_an_elect
         let has_value = memchr::memmem::find(&file, b"after the election").is_some();
         assert_eq!(has_value, form == Form::Secrets);
     }
+}
+
+/// Keeps only what a member files.
+struct Files(Arc<Mutex<Vec<Filed>>>);
+
+impl Sink for Files {
+    fn limits(&self) -> Option<SegmentLimits> {
+        Some(SegmentLimits { turn_bytes: u64::MAX, age_ms: 1 << 30, memory_bytes: 1 << 30 })
+    }
+
+    fn about(&self) -> String {
+        String::new()
+    }
+
+    fn filed(&mut self, filed: Vec<Filed>) {
+        self.0.lock().expect("not poisoned").extend(filed);
+    }
+
+    fn append(&mut self, _: Vec<Entry>) -> bool {
+        true
+    }
+}
+
+#[test]
+fn a_member_files_only_what_its_log_keeps_also_if_it_loses_entries() {
+    let (mut world, filed) = (World::three(2, quiet), Arc::default());
+    let driver = world.hosts.get_mut("a").and_then(|host| host.driver.as_mut());
+    driver.expect("it runs").record(Box::new(Files(Arc::clone(&filed))));
+    world.put("a", "as leader", &"kept".repeat(500));
+    world.isolate("a");
+    world.command("a", write(vec![put("lost", &"lost".repeat(500))], committed(100)));
+    world.run(5_000);
+    world.fill("b", 5, "as follower");
+    world.heal();
+    world.assert_alike_after(3_000);
+    assert_eq!(world.value("a", "lost"), None);
+    let (filed, log) = (filed.lock().expect("not poisoned"), &world.driver("a").log().entries);
+    for (id, bytes) in filed.iter() {
+        let kept = Vec::from_iter(filed_entries(*id).map(|seqno| &*log[seqno as usize - 1]));
+        assert!(kept.concat() == **bytes, "{:?}", filed_entries(*id));
+    }
+    assert!(filed.iter().any(|(_, bytes)| bytes.len() > 2_000));
+    assert!(filed.iter().any(|(id, _)| filed_entries(*id).count() > 1));
 }
