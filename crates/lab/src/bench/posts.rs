@@ -40,7 +40,7 @@ const COLUMNS: [&str; 9] = [
     "p50, ms",
     "p99, ms",
     "processor time, us",
-    "bytes written; sent",
+    "bytes written; in pages; sent",
     "result",
 ];
 
@@ -53,6 +53,7 @@ struct Figures {
     p99_ms: f64,
     /// Processor time and bytes for each post or write, and each producer.
     cpu_us: f64,
+    passed: f64,
     written: f64,
     sent: f64,
     /// Acknowledged posts or writes, those of them that the verified ledger lacks, and checked receipts.
@@ -77,7 +78,7 @@ impl Figures {
             shown(timed, format!("{:.0}", self.p50_ms)),
             shown(timed, format!("{:.0}", self.p99_ms)),
             shown(loaded, format!("{:.1}", self.cpu_us)),
-            shown(loaded, format!("{:.0}; {:.0}", self.written, self.sent)),
+            shown(loaded, format!("{:.0}; {:.0}; {:.0}", self.passed, self.written, self.sent)),
             result,
         ]
     }

@@ -32,9 +32,18 @@ pub fn cpu_seconds(pid: u32) -> Result<f64> {
 
 /// Bytes that the process has caused to be written to disks, in whole pages.
 pub fn written_bytes(pid: u32) -> Result<u64> {
+    io_counter(pid, "write_bytes: ")
+}
+
+/// Bytes that the process has passed to the system's calls for writing.
+pub fn passed_bytes(pid: u32) -> Result<u64> {
+    io_counter(pid, "wchar: ")
+}
+
+fn io_counter(pid: u32, name: &str) -> Result<u64> {
     let io = read(pid, "io")?;
-    let bytes = io.lines().find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok());
-    bytes.ok_or_else(|| CliError::failed(format!("/proc/{pid}/io has no write_bytes")))
+    let bytes = io.lines().find_map(|line| line.strip_prefix(name)?.parse().ok());
+    bytes.ok_or_else(|| CliError::failed(format!("/proc/{pid}/io has no {name:?}")))
 }
 
 /// Processor time of a process's live threads, in nanoseconds. It is more precise than

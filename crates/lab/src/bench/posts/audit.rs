@@ -64,6 +64,7 @@ pub async fn figures(group: &Group, load: &Load, run: Run) -> Result<Figures> {
         p50_ms: percentile(50),
         p99_ms: percentile(99),
         cpu_us: 1e6 * usage.cpu_seconds / handled,
+        passed: usage.passed as f64 / handled,
         written: usage.written as f64 / handled,
         sent: usage.sent as f64 / handled,
         posts,

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::requests::{Bodies, Requests, acknowledged};
 use crate::bench::figures::failed;
-use crate::bench::process_usage::{cpu_seconds, written_bytes};
+use crate::bench::process_usage::{cpu_seconds, passed_bytes, written_bytes};
 use crate::bench::state::network::{connect, idle};
 use crate::bench::traffic::{SentBytes, counter};
 use crate::bench::wire::{Prepared, WireError};
@@ -64,6 +64,7 @@ pub struct Seen {
 #[derive(Clone, Copy)]
 pub struct Usage {
     pub cpu_seconds: f64,
+    pub passed: u64,
     pub written: u64,
     pub sent: u64,
 }
@@ -79,6 +80,7 @@ impl Usage {
         let pids = || cluster.members().filter_map(NodeProcess::pid);
         Ok(Self {
             cpu_seconds: pids().map(cpu_seconds).sum::<Result<_>>()?,
+            passed: pids().map(passed_bytes).sum::<Result<_>>()?,
             written: pids().map(written_bytes).sum::<Result<_>>()?,
             sent: 0,
         })
@@ -87,6 +89,7 @@ impl Usage {
     pub const fn since(self, before: Self) -> Self {
         Self {
             cpu_seconds: self.cpu_seconds - before.cpu_seconds,
+            passed: self.passed - before.passed,
             written: self.written - before.written,
             sent: self.sent - before.sent,
         }

@@ -34,6 +34,8 @@ pub enum Requests {
 }
 
 pub type Bodies = Box<dyn Iterator<Item = Vec<u8>>>;
+/// Appends a post or a trx to a body.
+type Append = Box<dyn Fn(&mut Vec<u8>)>;
 
 impl Requests {
     /// The posts or writes in a request.
@@ -68,7 +70,7 @@ impl Requests {
         seconds: usize,
     ) -> Result<(String, Bodies)> {
         let (id, count) = (&group.id, self.count());
-        let repeated = |path: &str, add: Box<dyn Fn(&mut Vec<u8>)>| -> (String, Bodies) {
+        let repeated = |path: &str, add: Append| -> (String, Bodies) {
             let body = move || {
                 let mut body = Vec::new();
                 (0..count / self.per_id()).for_each(|_| add(&mut body));
