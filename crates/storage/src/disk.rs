@@ -28,6 +28,10 @@ use thiserror::Error;
 use self::handles::{Handles, Mode, OpenFile};
 use crate::limits::MAX_DIRECT_WRITE;
 
+/// The zeros at the end of a write go to the system in such pieces. Linux caches a file in units as large as the writes
+/// that made them, and each later sync of a few bytes handles the whole unit.
+static ZERO_PIECE: [u8; 16 << 10] = [0; 16 << 10];
+
 /// Errors of a disk.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum DiskError {
@@ -343,7 +347,16 @@ impl Disk for RealDisk {
 
     fn write(&mut self, path: &str, offset: u64, bytes: &[u8]) -> Result<()> {
         self.assert_writable(path);
-        self.handle(path, true)?.write_all_at(bytes, offset).map_err(|e| DiskError::of(path, &e))
+        let file = self.handle(path, true)?;
+        let is_zero = |piece: &&[u8]| **piece == ZERO_PIECE;
+        let zeros = bytes.rchunks_exact(ZERO_PIECE.len()).take_while(is_zero).count();
+        let (data, zeros) = bytes.split_at(bytes.len() - zeros * ZERO_PIECE.len());
+        let mut at = offset;
+        for piece in std::iter::once(data).chain(zeros.chunks(ZERO_PIECE.len())) {
+            file.write_all_at(piece, at).map_err(|e| DiskError::of(path, &e))?;
+            at += piece.len() as u64;
+        }
+        Ok(())
     }
 
     fn len(&self, path: &str) -> Result<u64> {

@@ -25,6 +25,17 @@ fn reads_end_with_the_file_and_gaps_are_zero() {
 }
 
 #[test]
+fn zeros_at_the_end_of_a_write_replace_what_was_there() {
+    let (_dir, mut disk) = disk();
+    for data in [0, 3, 20_000] {
+        disk.write("f", 0, &vec![1; 60_000]).expect("writes");
+        let bytes = [vec![2; data], vec![0; 70_000 - data]].concat();
+        disk.write("f", 5, &bytes).expect("writes");
+        assert!(disk.read("f", 5, usize::MAX) == Ok(bytes), "{data}");
+    }
+}
+
+#[test]
 fn what_is_not_there_is_not_found() {
     let (_dir, mut disk) = disk();
     let missing = DiskError::NotFound { path: "f".to_owned() };
