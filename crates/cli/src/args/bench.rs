@@ -47,7 +47,7 @@ pub enum PostsWay {
     Committee,
     /// Lines of 100 Mbit/s, without delay and with a round trip of 100 ms.
     Far,
-    /// Twice the posts that lines of 2 Mbit/s carry.
+    /// Twice the posts that slow lines carry.
     Overload,
     /// Groups without posts.
     Idle,

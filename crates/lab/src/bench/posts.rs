@@ -192,7 +192,7 @@ pub async fn run(args: &PostsArgs) -> Result<Report> {
         for (place, (name, setup)) in setups.iter().enumerate() {
             let Some(figures) = median(setup) else { continue };
             let first = median(&setups[0].1).filter(|_| place > 0);
-            let mut result = ways::result(*way, args, figures, first);
+            let mut result = ways::result(*way, args, setup.site, figures, first);
             if setup.pace.is_none() && figures.p99_ms >= search::BOUND_MS {
                 result += " (no load had a p99 under 1 s)";
             }

@@ -12,8 +12,8 @@ use crate::bench::lines::Line;
 const WRITES: usize = 100;
 /// Lines between continents.
 const FAR: Line = Line { mbit: 100, trip_ms: 100 };
-/// Lines that one core can fill.
-const SLOW: Line = Line { mbit: 2, trip_ms: 100 };
+/// Lines that one core can fill. The second holds less than half of the smallest window of flow control.
+const SLOW: [Line; 2] = [Line { mbit: 4, trip_ms: 100 }, Line { mbit: 2, trip_ms: 100 }];
 
 /// The nodes and groups of a measurement.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -96,9 +96,9 @@ pub fn setups(way: PostsWay, args: &PostsArgs) -> Vec<(String, Setup)> {
             (format!("{nodes} producers"), Setup { site: Site { nodes, ..site }, ..full })
         })),
         PostsWay::Far => vec![behind(Line { trip_ms: 0, ..FAR }, full), behind(FAR, full)],
-        PostsWay::Overload => {
-            vec![behind(SLOW, Setup { pace: Some(Pace::PerSecond(2 * capacity(args))), ..many })]
-        }
+        PostsWay::Overload => Vec::from_iter(SLOW.map(|line| {
+            behind(line, Setup { pace: Some(Pace::PerSecond(2 * capacity(line, args))), ..many })
+        })),
         PostsWay::Idle => {
             let site = Site { groups: args.groups.into(), ..site };
             vec![(format!("{} groups", args.groups), Setup { site, requests: None, ..many })]
@@ -107,13 +107,19 @@ pub fn setups(way: PostsWay, args: &PostsArgs) -> Vec<(String, Setup)> {
     }
 }
 
-/// The posts per second that [`SLOW`] lines carry, if each has only the encrypted posts of its sender's clients.
-fn capacity(args: &PostsArgs) -> usize {
-    usize::from(args.nodes) * SLOW.rate() as usize / (args.size + COMMITTED_OVERHEAD)
+/// The posts per second that such lines carry, if each has only the encrypted posts of its sender's clients.
+fn capacity(line: Line, args: &PostsArgs) -> usize {
+    usize::from(args.nodes) * line.rate() as usize / (args.size + COMMITTED_OVERHEAD)
 }
 
 /// The figure that the way is about. `first` is its first measurement, if this is a later one.
-pub fn result(way: PostsWay, args: &PostsArgs, it: &Figures, first: Option<&Figures>) -> String {
+pub fn result(
+    way: PostsWay,
+    args: &PostsArgs,
+    site: Site,
+    it: &Figures,
+    first: Option<&Figures>,
+) -> String {
     let ratio = |figure: fn(&Figures) -> f64, of: &str| {
         first.map_or_else(String::new, |first| format!("{:.2} of {of}", figure(it) / figure(first)))
     };
@@ -121,7 +127,8 @@ pub fn result(way: PostsWay, args: &PostsArgs, it: &Figures, first: Option<&Figu
         PostsWay::Lone => ratio(|it| it.p50_ms, "the latency"),
         PostsWay::Committee => ratio(|it| it.cpu_us, "the processor time"),
         PostsWay::Overload => {
-            format!("{:.2} of the capacity", it.per_second / capacity(args) as f64)
+            let most = capacity(site.line.expect("the way has lines"), args);
+            format!("{:.2} of the capacity", it.per_second / most as f64)
         }
         PostsWay::Idle => {
             format!("{:.1} % of a core; {:.0} bytes to disk", it.core_percent, it.disk_bytes)
