@@ -157,7 +157,11 @@ async fn identify(
         if stored.version != VERSION {
             return Err(lasting("a later release has written this record", "upgrade quorate"));
         }
-        if stored.db != db && !state.copies_again.get() {
+        // The replication connection tells the system too, but only after the publication is made.
+        let system = database.one("select system_identifier from pg_control_system()", &[]).await;
+        let system = system.map(|row| row.get::<_, i64>(0).cast_unsigned().to_string());
+        let is_other = stored.db != db || system.is_ok_and(|system| system != stored.system);
+        if is_other && !state.copies_again.get() {
             return Err(another_database(job));
         }
         if stored.hashes != job.hashes {

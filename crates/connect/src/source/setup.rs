@@ -73,9 +73,15 @@ async fn chosen(job: &Job<'_>, database: &Database) -> Result<Vec<Described>> {
     let mut oids = Vec::new();
     database.run("set search_path to default").await?;
     for name in &job.tables {
-        let sql = "select oid from pg_catalog.pg_class \
-            where oid = pg_catalog.to_regclass($1) and relpersistence = 'p'";
-        let found = database.query(sql, &[(name, Type::TEXT)]).await?;
+        // `to_regclass` would need the right to use the schema, which the role may still lack.
+        let sql = "select c.oid from pg_class c join pg_namespace n on n.oid = relnamespace, parse_ident($1) as parts \
+            where relpersistence = 'p' and (array[nspname, relname] = parts::name[] \
+            or array[relname] = parts::name[] and pg_table_is_visible(c.oid))";
+        let found = match database.query(sql, &[(name, Type::TEXT)]).await {
+            // The text is no name.
+            Err(SinkError::Lasting(_)) => Vec::new(),
+            found => found?,
+        };
         oids.push(found.first().map(|row| row.get::<_, u32>(0)));
     }
     database.run("set search_path = pg_catalog").await?;
