@@ -169,12 +169,15 @@ async fn audits_pass_while_clients_insert_update_delete_and_truncate() {
             \\if :way = 1\ntruncate log;\n\\elif :way < 9\nupdate log set line = 'x' where line = '1';\n\\endif\n";
         std::fs::write(&script, lines).expect("written");
         let mut pgbench = record.server.client("pgbench");
-        pgbench.args(words("-n -c 3 -R 300 -T 600 -f")).arg(&script);
-        let mut clients = Process(pgbench.spawn().expect("it starts"));
-        for _ in 0..super::by_form(4, 40) {
+        // A fixed amount of work: on a busy machine endless clients would outrun the source.
+        let each = super::by_form(100, 3000);
+        pgbench.args(words(&format!("-n -c 3 -R 100 -t {each} -f"))).arg(&script);
+        let mut clients = Process(pgbench.stdout(Stdio::null()).spawn().expect("it starts"));
+        while clients.0.try_wait().expect("a child").is_none() {
             record.report("--strict", 0);
         }
-        assert!(clients.0.try_wait().expect("a child").is_none());
+        assert!(clients.0.wait().expect("a child").success());
+        record.report("--strict", 0);
     }
 }
 
