@@ -168,8 +168,13 @@ async fn with_hashes_a_proof_shows_the_values_that_the_owner_discloses_and_no_fa
     let [first, second] = [0, 1].map(|index| &events[index]["event"]["after"]);
     assert_eq!(*second, json!({ "id": 1, "v": "second", "w": 5 }));
     assert!(first["w"] == 0 && first["v"]["hash"].is_string(), "{first}");
-    file["key"] = json!("2");
-    assert_eq!(verify(&record, &file).0, 1);
+    for (field, value) in [("key", json!("2")), ("salt", json!("07".repeat(32)))] {
+        let mut forged = file.clone();
+        forged[field] = value;
+        assert_eq!(verify(&record, &forged).0, 1, "{field}");
+    }
+    file["values"] = json!([["v", "third"]]);
+    assert!(!verify(&record, &file).1.to_string().contains("third"));
 
     erase(&record, 1);
     let line = format!(

@@ -166,9 +166,11 @@ fn every_command_that_reads_one_ledger_has_a_vector() {
     let checks = Vec::from_iter(vectors().into_iter().map(|vector| vector.all["check"].clone()));
     let line = <Line as clap::CommandFactory>::command();
     let names = line.get_subcommands().map(clap::Command::get_name);
+    // The file of `row` bundles proofs of format 5, whose forgeries are in `vectors/proofs-5.json`.
+    // `tests/tests/services/record/hashes.rs` forges the bundle.
     assert_eq!(
         Vec::from_iter(names.filter(|name| !checks.contains(&json!(name)))),
-        ["history", "anchors"]
+        ["row", "history", "anchors"]
     );
 }
 
