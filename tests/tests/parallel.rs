@@ -66,9 +66,14 @@ async fn members_agree_though_one_dies_and_one_comes_late() {
     let proof = json_of(&verify());
     assert_eq!((&proof["ok"], &proof["height"]), (&json!(true), &json!(2)), "{proof}");
     assert_eq!((&proof["agreed"], &proof["members"]), (&json!(3), &json!(4)));
-    let forged =
-        std::fs::read_to_string(file).expect("written").replace("\"height\": 2", "\"height\": 3");
-    std::fs::write(file, forged).expect("written");
+    let mut forged: Value =
+        serde_json::from_slice(&std::fs::read(file).expect("written")).expect("JSON");
+    let mut text = forged["proof"].as_str().expect("an encoded proof").to_owned();
+    let middle = text.len() / 2;
+    let other = if text[middle..].starts_with('A') { "B" } else { "A" };
+    text.replace_range(middle..=middle, other);
+    forged["proof"] = text.into();
+    std::fs::write(file, forged.to_string()).expect("written");
     assert!(!verify().status.success());
 }
 

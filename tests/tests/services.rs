@@ -22,7 +22,7 @@ fn start(command: &mut Command) -> Process {
     Process(silent.spawn().expect("the program starts"))
 }
 
-/// The offsets of all posts of a group, in order.
+/// The offsets of all posts and writes of a group, in order.
 fn offsets(api: &str, group: &str) -> Vec<String> {
     let line = format!("stream {group} --from genesis --once --output json");
     let text = shown(&Api::new(api, None), &line);
@@ -166,7 +166,8 @@ fn a_database_gets_each_event_once_whatever_crashes() {
     let copied = async |_: &str| {
         database.ask(
             "select case when event = 0 then block::text else block || ':' || event end \
-             from quorate.posts order by block, event",
+             from (select block, event from quorate.posts union all select block, event from quorate.writes) events \
+             order by events.block, event",
         )
     };
     let sink = ["sink", "postgres", "--url", &database.url()];

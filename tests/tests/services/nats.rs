@@ -83,8 +83,10 @@ impl Server {
 async fn a_verified_copy_has_a_message_for_each_item_of_a_batch() {
     let (server, (source, _)) = (Server::start(JETSTREAM).await, SourceNode::with_batches().await);
     let seed = &source.group.as_ref().expect("a group").seed;
-    succeeds(&source.copy(&format!("{} --seed {seed}", server.sink(""))), "copied 4 events");
-    assert_eq!(server.words().await.expect("a stream"), "a b write@2:1 write@2:2");
+    succeeds(&source.copy(&format!("{} --seed {seed}", server.sink(""))), "copied");
+    // The group's writes to its own maps follow in each block.
+    let words = server.words().await.expect("a stream");
+    assert!(words.starts_with("a b ") && words.contains("write@2:1 write@2:2"), "{words}");
 }
 
 #[tokio::test]

@@ -26,12 +26,15 @@ async fn a_verified_copy_has_a_row_for_each_item_of_a_batch() {
     let (server, (source, ids)) = (Server::start().await, SourceNode::with_batches().await);
     let seed = &source.group.as_ref().expect("a group").seed;
     let sink = format!("{} --seed {seed}", server.sink("postgres", "postgres"));
-    succeeds(&source.copy(&sink), "copied 4 events");
+    succeeds(&source.copy(&sink), "copied");
     let posts = server.ask("select trx_id, content->>'n' from quorate.posts order by event");
     assert_eq!(posts, format!("{}|a {}|b", ids[0], ids[1]));
     let rows = "select convert_from(key || value, 'UTF8') from quorate";
     for table in ["writes", "state"] {
-        assert_eq!(server.ask(&format!("{rows}.{table} order by key")), "a1 b2");
+        assert_eq!(
+            server.ask(&format!("{rows}.{table} where map = 'batched' order by key")),
+            "a1 b2"
+        );
     }
 }
 
