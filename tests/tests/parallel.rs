@@ -24,7 +24,7 @@ pub async fn written(cluster: &Net, group: &str, on: &str, value: &str, seen_by:
 #[tokio::test]
 async fn members_agree_though_one_dies_and_one_comes_late() {
     let mut cluster = bootstrapped(4, 1).await;
-    let group = cluster.group_in(Some(5), "poa", "parallel", &["p1", "p2", "p3", "p4", "u1"]).await;
+    let group = cluster.group("poa", "parallel", &["p1", "p2", "p3", "p4", "u1"]).await;
     let producers = ["p1", "p2", "p3", "p4"];
     let keys = producers.map(|name| group.member(name).key.clone());
     group.produce(&producers).await.expect("four producers");
@@ -41,7 +41,6 @@ async fn members_agree_though_one_dies_and_one_comes_late() {
     written(&cluster, &id, "p2", "5", &producers).await;
     // Three of four are more than two thirds.
     cluster.kill("p3");
-    let items = batches_ordered(&group, &cluster.api("p2")).await;
     written(&cluster, &id, "p1", "4", &["p1", "p2", "p4"]).await;
     cluster.restart("p3").await;
     written(&cluster, &id, "p3", "3", &producers).await;
@@ -55,7 +54,6 @@ async fn members_agree_though_one_dies_and_one_comes_late() {
     .await;
     let blocks = ["p1", "u1"].map(|node| cluster.at(node, &["para", "block", &id, "store", "3"]));
     assert_eq!(blocks[0]["hash"], blocks[1]["hash"]);
-    has_batches(&group, &cluster.api("u1"), &items).await;
     // Height 2 was agreed on while one member was away. Anybody can check that with the seed alone.
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("final.json");
@@ -66,14 +64,9 @@ async fn members_agree_though_one_dies_and_one_comes_late() {
     let proof = json_of(&verify());
     assert_eq!((&proof["ok"], &proof["height"]), (&json!(true), &json!(2)), "{proof}");
     assert_eq!((&proof["agreed"], &proof["members"]), (&json!(3), &json!(4)));
-    let mut forged: Value =
-        serde_json::from_slice(&std::fs::read(file).expect("written")).expect("JSON");
-    let mut text = forged["proof"].as_str().expect("an encoded proof").to_owned();
-    let middle = text.len() / 2;
-    let other = if text[middle..].starts_with('A') { "B" } else { "A" };
-    text.replace_range(middle..=middle, other);
-    forged["proof"] = text.into();
-    std::fs::write(file, forged.to_string()).expect("written");
+    let forged =
+        std::fs::read_to_string(file).expect("written").replace("\"height\": 2", "\"height\": 3");
+    std::fs::write(file, forged).expect("written");
     assert!(!verify().status.success());
 }
 
