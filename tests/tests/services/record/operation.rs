@@ -40,7 +40,9 @@ async fn the_printed_statements_prepare_a_server_that_demands_tls_and_a_password
     for statement in
         refused.errors().lines().filter(|line| line.starts_with("  ") && line.contains(';'))
     {
-        record.server.execute(statement);
+        // The new `wal_level` counts only after the restart.
+        let said = record.server.ask(statement);
+        assert!(said.is_empty() || said.starts_with("WARNING:  \"wal_level\""), "{said}");
     }
     record.server.restart().await;
     record.once(&flags);

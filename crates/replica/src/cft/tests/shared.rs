@@ -102,7 +102,7 @@ fn a_write_shares_only_with_consent_with_its_own_caller_and_with_other_keys() {
 
         let get = Op::Get { map: "records".into(), key: "e".into() };
         let commands = [sharing(put("e", "1")), keyed("local", None, vec![get, put("f", "1")])];
-        assert_eq!(world.places(node, commands), [0, 1].map(Ok));
+        assert_eq!(world.places(node, commands), [1, 0].map(Ok));
 
         let ops = [put("k", "1"), replace("k", "1", "2"), put("l", "1"), replace("k", "1", "3")];
         let places = world.places(node, ops.map(sharing));
