@@ -35,7 +35,6 @@ pub use self::outline::{Difference, Outline, Start, Tally};
 pub use self::position::{Position, Until};
 pub use self::record::{SegmentLimits, Sink};
 pub use self::replay::{Event, Replayed, replay};
-
 pub(crate) use self::tape::filed;
 pub use self::tape::{Filed, Question, answer};
 
