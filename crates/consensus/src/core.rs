@@ -83,7 +83,7 @@ pub enum Event<M> {
     /// The replica proposes a batch (opaque to the core) for the epoch in progress.
     Propose(Vec<u8>),
     /// The same for a batch that all may read before it is ordered, in a `poa` view of block format 5. The decision has
-    /// it with 32 further bytes, which nobody knows before the decision is fixed.
+    /// it with 32 further bytes, which no member knows before the decision is fixed.
     Publish(Vec<u8>),
     /// A message of another member arrived.
     Receive(NodeIndex, Verified<M>),

@@ -283,7 +283,7 @@ impl<'a> Ledger<'a> {
             let table = self.index(entry.name.clone());
             self.tables[table as usize].note(entry, self.block.stamp);
         }
-        // Whoever can write to the maps could otherwise slip in an event that passes for an old one.
+        // A member that may write to the maps could otherwise slip in an event that passes for an old one.
         let (after, last) = (self.block.after, self.position.as_ref().map_or(0, |it| it.seq));
         self.block.seqs.sort_unstable();
         if last < after || !self.block.seqs.iter().copied().eq((after..last).map(|seq| seq + 1)) {

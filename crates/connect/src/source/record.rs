@@ -194,7 +194,7 @@ pub struct Gap {
 pub enum Reason {
     /// The slot was dropped or invalidated, or is missing after a failover.
     SlotLost,
-    /// Somebody else has moved the slot beyond the position.
+    /// Another client of the database has moved the slot beyond the position.
     SlotAdvanced,
     /// The database has lost transactions that the ledger has.
     Diverged,

@@ -88,7 +88,7 @@ pub enum Attack {
     Echo,
     /// Names other members as the senders of its messages.
     Impersonator,
-    /// Names batches that too few correct producers have, and sends them to nobody who asks.
+    /// Names batches that too few correct producers have, and answers no producer that asks for them.
     NameWithholder,
     /// Proposes false names, and answers questions for named trxs with other bytes.
     NameForger,

@@ -235,7 +235,7 @@ impl Hoard {
         sent
     }
 
-    /// Frames with questions for all these names, and with answers that nobody has asked for.
+    /// Frames with questions for all these names, and with answers that no producer has asked for.
     fn pester<M: Message>(
         &self,
         (purse, seat): (&TraitorKeys, &ViewCredentials),

@@ -45,7 +45,7 @@ impl Server {
                 .hint("run `.ci/setup postgres`, or name its programs' folder with --postgres")
         })?;
         let programs = std::path::absolute(programs).map_err(failed)?;
-        // The server trusts whoever reaches its socket.
+        // The server trusts each client that reaches its socket.
         let private = std::fs::Permissions::from_mode(0o700);
         let dir = tempfile::Builder::new().permissions(private).tempdir().map_err(failed)?;
         // PostgreSQL refuses to run as root.

@@ -28,7 +28,7 @@ pub(crate) struct Wanted {
     since: Time,
     /// How often it has asked.
     rounds: u32,
-    /// The producers that owe an answer. Nobody else can make this one check trxs.
+    /// The producers that owe an answer. No other producer can make this one check trxs.
     asked: BTreeSet<NodeIndex>,
 }
 

@@ -32,7 +32,7 @@ fn batch(net: &Net, index: usize, text: &str) -> CheckedTrx {
     author.batches(rng, now, TrxType::Post, &posts, &[], None).expect("a batch").remove(0)
 }
 
-/// Lets only these producers have a batch, which nobody repeats.
+/// Lets only these producers have a batch, which no node repeats.
 fn leak(net: &mut Net, to: &[usize]) -> TrxId {
     let trx = batch(net, 4, "x");
     let packet =
