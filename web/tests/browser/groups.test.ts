@@ -91,7 +91,11 @@ test("members, changes, epochs and parallel chains have their pages", async () =
     await view.page.route(epochs, (route) => route.fulfill({ status: 404, json: { code: "no_such_path" } }));
     await view.page.reload();
     await text(view, "This node runs an earlier release");
-    await text(view, "1 CONSENSUS");
+    await text(view, /^Latest of \d+ blocks$/);
+    await view.page
+      .getByRole("cell", { name: /^\d+ producers?$/ })
+      .first()
+      .waitFor();
     await view.page.unroute(epochs);
   });
   await visit(`${group}/chains/store`, (view) => text(view, "3 of 4"));
