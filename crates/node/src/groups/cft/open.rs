@@ -5,8 +5,8 @@
 //! | no node key | | makes one. It creates the service if this node has made the group, otherwise it joins |
 //! | a node key | | does the same with this key |
 //! | secrets of the service | has entries | resumes. If so configured and other members have the ledger, it joins anew with another key |
-//! | secrets of the service | is empty, as it always was | does the same as with only a node key |
-//! | secrets of the service | is empty, but had entries | has lost its log, and with it its votes. It joins anew with another key |
+//! | secrets of the service | has had no entry | does the same as with only a node key |
+//! | secrets of the service | is new, but had entries | has lost its log, and with it its votes. It joins anew with another key |
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -350,10 +350,13 @@ fn begin(
     };
     let mut node = NodeKeys::open(&node_key).map_err(wrong)?;
     let begin = match membership {
-        Some(membership) if found.last > 0 || (membership.began && !found.is_new) => {
+        Some(membership)
+            if found.last > 0 || (opening.create && membership.began && !found.is_new) =>
+        {
             Begin::Resume { secret: node.enter(&membership).map_err(wrong)? }
         }
         // A joiner that was admitted, and was stopped before its first entry, is admitted again. It may have stored a view.
+        // Release 0.3 notes `began` even for entries at which it stops without storing them.
         _ if !opening.create => {
             let encrypt = opening.keys.encrypt.clone();
             Begin::Join { encrypt, from_snapshot: true }
