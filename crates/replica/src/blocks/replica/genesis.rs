@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Env, Record, Recovered, Topic};
 use quorate_consensus::trace::Trace;
+use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::{KeyGeneration, KeygenError};
+use quorate_crypto::member::recover_eth_address;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
 use quorate_ledger::group::{DocumentsError, GenesisDocuments};
@@ -66,10 +68,31 @@ pub(crate) fn deal_alone<G: KeyGeneration>(
     Ok((log, keys))
 }
 
+/// Whether the parts that no signature covers are as the owner has made them. They become part of the state, so a node
+/// that took another spelling would never reach the root of a block.
+fn is_original(documents: &GenesisDocuments) -> bool {
+    let GenesisDocuments { genesis, announce: item, bundle, .. } = documents;
+    let owner = genesis.owner.eth_address();
+    let has_right_v = |digest: Digest, signature: &[u8]| {
+        matches!(signature.last(), Some(0 | 1))
+            && recover_eth_address(&digest, signature).is_some_and(|signer| signer == owner)
+    };
+    bundle.epoch == 0
+        // A later announcement of the owner has a valid signature, too.
+        && item.content.as_ref().is_some_and(|content| content.memo == announce::OWNER_MEMO)
+        && has_right_v(item.digest(), &item.signature)
+        && bundle.req.iter().all(|req| has_right_v(req.digest(), &req.sender_sign))
+        && bundle.resps.iter().all(|resp| has_right_v(resp.digest(), &resp.sender_sign))
+}
+
 impl<C: Core> Replica<C> {
     /// Handles genesis documents of a peer.
     pub(super) fn genesis(&mut self, env: &mut Env, documents: GenesisDocuments, out: &mut Out) {
         if self.ledger.chain().is_some() {
+            return;
+        }
+        if !is_original(&documents) {
+            out.trace(Trace::said("GENESIS", "genesis documents of a peer are altered".to_owned()));
             return;
         }
         let keys = self.config.key_ring(self.keeper.stored());

@@ -10,6 +10,7 @@ mod envelopes;
 mod formats;
 mod fresh;
 mod generations;
+mod genesis;
 mod history;
 mod intervals;
 mod late;
