@@ -27,7 +27,6 @@ fn a_burst_crosses_slow_lines_about_once() {
         }
         group.produce(&["p1", "p2", "p3", "p4"]).await.expect("all of them produce");
         let service = CftGroup::form(nodes, "slow").await.expect("a service forms");
-        lines.slow_down();
         lines.take_carried();
 
         // Each line needs 2.4 s, which is longer than every timer that repeats something.

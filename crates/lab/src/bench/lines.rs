@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_cli::cluster::{Cluster, Role};
@@ -43,16 +43,15 @@ pub struct Lines {
 #[derive(Debug)]
 struct State {
     line: Line,
-    are_slow: AtomicBool,
     carried: AtomicU64,
 }
 
 impl Lines {
-    /// Starts the nodes `p1`.., each of which dials the earlier ones through lines. These have no limit and no
-    /// delay until [`Self::slow_down`].
+    /// Starts the nodes `p1`.., each of which dials the earlier ones through lines. These are slow from the
+    /// start, because yamux sizes its windows by a round trip that it measures only every 10 s.
     pub async fn start_peers(cluster: &mut Cluster, count: usize, line: Line) -> Result<Self> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
-        let state = Arc::new(State { line, are_slow: false.into(), carried: 0.into() });
+        let state = Arc::new(State { line, carried: 0.into() });
         let (lines, mut peers) = (Self { state, runtime: Some(runtime.map_err(failed)?) }, vec![]);
         for name in (1..=count).map(|n| format!("p{n}")) {
             cluster.spawn_with_peers(&name, Role::Producer, &[], peers.clone())?;
@@ -60,11 +59,6 @@ impl Lines {
             peers.push(lines.to(&cluster.node(&name).info().listen[0]).map_err(failed)?);
         }
         Ok(lines)
-    }
-
-    /// Gives the lines their speed and delay.
-    pub fn slow_down(&self) {
-        self.state.are_slow.store(true, Ordering::Relaxed);
     }
 
     /// The bytes that all lines have carried since the last call.
@@ -120,13 +114,9 @@ impl State {
         // The bytes of one read arrive together, so a read takes only some milliseconds of the line.
         let (mut buffer, mut free) = (vec![0; rate as usize / 200], Instant::now());
         while let Ok(count @ 1..) = from.read(&mut buffer).await {
-            let mut arrives = Instant::now();
-            if self.are_slow.load(Ordering::Relaxed) {
-                free = free.max(arrives) + Duration::from_secs(count as u64) / rate;
-                arrives = free + delay;
-            }
+            free = free.max(Instant::now()) + Duration::from_secs(count as u64) / rate;
             self.carried.fetch_add(count as u64, Ordering::Relaxed);
-            let _ = enter.send((arrives, buffer[..count].to_vec()));
+            let _ = enter.send((free + delay, buffer[..count].to_vec()));
         }
     }
 }

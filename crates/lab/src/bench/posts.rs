@@ -109,7 +109,6 @@ impl Nodes {
             form_groups(&cluster, site.groups, &args.protocol, site.nodes, INTERVAL, &options);
         let group = groups.await?.swap_remove(0);
         fill(&group, site.keys, put).await?;
-        lines.iter().for_each(Lines::slow_down);
         Ok(Self { cluster, group, lines })
     }
 

@@ -61,6 +61,8 @@ pub fn setups(way: PostsWay, args: &PostsArgs) -> Vec<(String, Setup)> {
     };
     // These numbers under way keep two cores busy, and stay below the pools' limits.
     let full = Setup { pace: under_way(16_384), ..many };
+    // Where blocks are slow, one is being made while the posts of the next ones travel.
+    let deep = Setup { pace: under_way(49_152), ..many };
     let single = Setup {
         site: Site { shares_signatures: true, ..site },
         requests: Some(Requests::Single),
@@ -93,9 +95,9 @@ pub fn setups(way: PostsWay, args: &PostsArgs) -> Vec<(String, Setup)> {
             vec![earlier(ops), this(ops), ("this, independent".to_owned(), writes)]
         }
         PostsWay::Committee => Vec::from_iter([site.nodes, 4 * site.nodes].map(|nodes| {
-            (format!("{nodes} producers"), Setup { site: Site { nodes, ..site }, ..full })
+            (format!("{nodes} producers"), Setup { site: Site { nodes, ..site }, ..deep })
         })),
-        PostsWay::Far => vec![behind(Line { trip_ms: 0, ..FAR }, full), behind(FAR, full)],
+        PostsWay::Far => vec![behind(Line { trip_ms: 0, ..FAR }, deep), behind(FAR, deep)],
         PostsWay::Overload => Vec::from_iter(SLOW.map(|line| {
             behind(line, Setup { pace: Some(Pace::PerSecond(2 * capacity(line, args))), ..many })
         })),
