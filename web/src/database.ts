@@ -8,7 +8,7 @@ const PAGE = 25;
 const LISTED = 1000;
 /** Bytes of a table's description: 1,600 columns with the longest names fit. */
 const DESCRIPTION_BYTES = 160_000;
-/** Blocks in one request, and requests for one page. A block can have 900 KiB. */
+/** Blocks in one request, and requests for one page. A block can have megabytes. */
 const BLOCKS = 4;
 const REQUESTS = 16;
 

@@ -5,6 +5,10 @@
 /// broadcast that claims more.
 pub const MAX_PROPOSAL: usize = 2 * 1024 * 1024;
 
+/// Largest batch of a Mod-SMaRt leader, in bytes. It proposes for the whole committee, so the longest block must fit.
+/// A message with a larger one does not decode.
+pub const MAX_LEADER_BATCH: usize = 4 * 1024 * 1024;
+
 /// Longest batch proposed in clear, in bytes. The time of a proposal without trxs fits, a trx does
 /// not. Longer batches are encrypted; a longer one in clear counts as empty, and its proposer is at
 /// fault.

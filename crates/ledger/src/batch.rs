@@ -21,12 +21,12 @@ use crate::certificate::is_signed_by;
 use crate::codec::{Canonical, CodecError, Reader};
 use crate::ids::{GroupId, TrxId};
 use crate::keyring::Generations;
-use crate::limits::MAX_TRX_DATA;
 pub use crate::limits::{MAX_BATCH_BYTES, MAX_BATCH_ITEMS};
+use crate::limits::{MAX_TRX_DATA, POST_BYTES_PER_CONTENT};
 use crate::merkle::MerkleTree;
 use crate::mutants::{Mutant, mutated};
 use crate::proto::Trx;
-use crate::trx::{SIGNATURE, TrxError};
+use crate::trx::{SIGNATURE, TrxError, TrxType};
 
 /// `Version` of an envelope. The id cannot mark one, because blocks of earlier formats take any UUID.
 pub const ENVELOPE_VERSION: &str = "batch.5";
@@ -179,6 +179,14 @@ impl Trx {
     #[must_use]
     pub fn item_count(&self) -> usize {
         self.batch_head().map_or(1, |head| head.count.into())
+    }
+
+    /// What it takes of a block's [`MAX_CONTENT`](crate::limits::MAX_CONTENT): its length, but less for a batch of posts.
+    #[must_use]
+    pub fn content(&self) -> usize {
+        let has_posts = self.batch_head().is_some_and(|head| head.kind == TrxType::Post);
+        let length = prost::Message::encoded_len(self);
+        if has_posts { length.div_ceil(POST_BYTES_PER_CONTENT) } else { length }
     }
 
     /// The digest of the batch in an envelope.

@@ -384,7 +384,7 @@ impl Block {
 }
 
 impl Canonical for Block {
-    const MAX_BYTES: usize = BlockHeader::MAX_BYTES + MAX_CONTENT + body::MAX_FRAMING;
+    const MAX_BYTES: usize = BlockHeader::MAX_BYTES + body::MAX_LENGTH + body::MAX_FRAMING;
     const NEWEST_VERSION: u8 = BlockHeader::NEWEST_VERSION;
 
     fn version(&self) -> u8 {

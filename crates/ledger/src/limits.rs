@@ -14,8 +14,12 @@ pub const MAX_MEMO: usize = 4096;
 /// Longest encryption key text, in bytes.
 pub const MAX_ENCRYPT_KEY: usize = 256;
 
-/// Most bytes of encoded trxs in a block.
+/// Most [content](crate::proto::Trx::content) of the trxs in a block, in bytes.
 pub const MAX_CONTENT: usize = 900 * 1024;
+
+/// So many bytes of a batch of posts count as one of a block's content. Such a batch has one signature and executes
+/// nothing, so a block full of them takes less time than one of other trxs. A group far apart makes few blocks a second.
+pub const POST_BYTES_PER_CONTENT: usize = 4;
 
 /// Largest encrypted payload of a trx of any type but CONSENSUS, in bytes. It is quorum's limit.
 pub const MAX_TRX_DATA: usize = 300 * 1024;

@@ -9,7 +9,7 @@
 //! | EXE-3 | Every trx is checked by the rules TRX-1 to TRX-8 (`executor/rules.rs`) against the state at the parent. So every node leaves out the same trxs. |
 //! | EXE-4 | Of several trxs with the same id the one with the lowest (TimeStamp, encoding) stays. |
 //! | EXE-5 | Of several results that end the view the one with the lowest nonce stays. The others wait. |
-//! | EXE-6 | A block takes consensus results first, then the trxs with the oldest TimeStamps, up to 900 KiB, 8192 trxs, 16384 items and 65536 writes. The rest stays in the pools. From format 5 on the accounts take turns instead ([`order`]). |
+//! | EXE-6 | A block takes consensus results first, then the trxs with the oldest TimeStamps, up to 900 KiB, 8192 trxs, 16384 items and 65536 writes. A batch of posts counts with a quarter of its bytes. The rest stays in the pools. From format 5 on the accounts take turns instead ([`order`]). |
 //! | EXE-7 | Within the block the trxs are sorted by sender, in the order of the senders' key texts. The owner comes last. The trxs of one sender are sorted by TimeStamp, then by id. A result that ends the view comes last of all. From format 5 on a draw orders the senders' accounts ([`order`]). |
 //! | EXE-8 | Executing the trxs in that order gives the write set and the result of each trx. |
 //! | EXE-9 | A COMMITTEE, PARALLEL, WRITERS or MAP_WRITE trx that the state at the parent refuses is left out up to format 3. From format 4 on it is in the block, without effect and with the reason. So is one that earlier trxs of the block have made impossible. |
@@ -505,7 +505,7 @@ where
             return Ok(Err(ReplayError::Order));
         }
         last = place;
-        if !load.fits(checked.bytes.len(), &good.payload) {
+        if !load.fits(checked.content, &good.payload) {
             return Ok(Err(ReplayError::Size));
         }
         if !requests.is_first(&good.payload) || (follows.is_some() && next_view.is_some()) {

@@ -126,11 +126,14 @@ pub const RESEND_TRXS: usize = 1_024;
 /// A producer chooses the trxs of a proposal among so many of the oldest in its pool.
 pub const WINDOW_TRXS: usize = 4_096;
 
-/// Largest sum of bytes of the trxs among which a producer chooses, a little less than fits in a
+/// Largest content of the trxs among which a producer chooses, a little less than fits in a
 /// block (EXE-6). The oldest trx is always among them, however large it is.
 pub const WINDOW_BYTES: usize = 880 * 1024;
 
-/// A node cuts its member's items into batches of at most so many bytes, so that four of them fill a block. A longer
+/// The bytes of these trxs if all are batches of posts.
+pub const LONGEST_WINDOW: usize = WINDOW_BYTES * quorate_ledger::limits::POST_BYTES_PER_CONTENT;
+
+/// A node cuts its member's items into batches of at most so many bytes, so that four of them fit any block. A longer
 /// item is alone in its batch. The ids of a request with an idempotency key depend on the cuts, so the value must stay.
 pub const BATCH_BYTES: usize = 216 * 1024;
 
@@ -158,7 +161,7 @@ pub const MAX_COMPACT_PROPOSALS: usize = 4;
 pub const NAMED_AGAIN_MS: u64 = 500;
 
 /// More instances than a producer keeps named trxs of: those that its core keeps and one before them, and as many again
-/// if a restart has set the core back. Each has at most [`WINDOW_BYTES`], or one trx.
+/// if a restart has set the core back. Each has at most [`LONGEST_WINDOW`].
 pub const MAX_NAMED_INSTANCES: usize = 2 * (quorate_consensus::limits::PAST_EPOCHS as usize + 2);
 
 /// Largest number of decisions that wait until the block before them is certified. Further ones are
@@ -281,7 +284,7 @@ pub const LATE_MS: u64 = 250;
 pub const AFTER_LATE_MS: u64 = 1_000;
 
 /// FLW-7: longest delay of a timer by late links, in milliseconds. A faulty leader that trickles bytes stays no longer.
-/// It is the time for a full block at 0.5 Mbit/s.
+/// It is the time for a full block at 0.5 Mbit/s, and for one full of batches of posts at 2 Mbit/s.
 pub const MAX_FLOW_WAIT_MS: u64 = 15_000;
 
 /// CMP-4: how long a proposal waits for the packets of a few peers other than the leader, in milliseconds. They may be

@@ -13,6 +13,7 @@ import {
 import { readHeader, readResult, versionOf, type Header, type TrxResult } from "./block";
 import { concatBytes, same } from "./bytes";
 import { Reader, string, u16, u32, VERSION } from "./codec";
+import { POST } from "./content";
 import { leafHash, mac, merkleLevels, pathIn, rootOf, type Tree } from "./hash";
 import type { ContentHash, Keyring } from "./keyring";
 import { refuse } from "./refused";
@@ -21,6 +22,7 @@ import { MAX_TRX, readTrx } from "./trx";
 const MAX_TRXS = 8192;
 const MAX_ITEMS = 16_384;
 const MAX_CONTENT = 900 * 1024;
+const POST_BYTES_PER_CONTENT = 4;
 
 /** Reads the tag of a transaction of format 5. */
 export function readIsBatch(reader: Reader): boolean {
@@ -60,7 +62,7 @@ export interface Block extends UncheckedBlock {
   trees: { trxs: Tree; runs: Tree; items: Map<Batch, Tree> };
 }
 
-/** Reads the list of transactions, and returns the fewest bytes that their senders have sent. */
+/** Reads the list of transactions, and returns the least that they take of a block's content. */
 function readTrxs(reader: Reader, block: UncheckedBlock, secret: Uint8Array | undefined): number {
   const { header, trxs, leaves, contents, batches } = block;
   const sizes = reader.list("trxs", MAX_TRXS, () => {
@@ -80,9 +82,9 @@ function readTrxs(reader: Reader, block: UncheckedBlock, secret: Uint8Array | un
     if (reader.u32() !== batch.count) reader.wrong("a batch has another number of items than it names");
     for (let index = 0; index < batch.count; index += 1)
       trxs.push(trxOfItem(batch, index, reader.string("an item", MAX_ITEM)));
-    return reader.position - start > MAX_BATCH
-      ? reader.wrong("a batch is too long")
-      : reader.position - start;
+    const length = reader.position - start;
+    if (length > MAX_BATCH) reader.wrong("a batch is too long");
+    return batch.type === POST ? Math.ceil(length / POST_BYTES_PER_CONTENT) : length;
   });
   return sizes.reduce((sum, size) => sum + size, 0);
 }

@@ -16,7 +16,7 @@ use super::message::{Body, Collect, ModSmartMessage, Proof, Regency, Report, Sig
 use super::notes::NoteKind;
 use super::signatures;
 use crate::core::Message;
-use crate::limits::{MAX_COMMITTEE, MAX_PROPOSAL, MAX_WRITE_SET};
+use crate::limits::{MAX_COMMITTEE, MAX_LEADER_BATCH, MAX_WRITE_SET};
 
 /// Version byte. The versions of other protocols' messages count up from [`codec::VERSION`]; those
 /// of this protocol count up from here, so that none is taken for another's.
@@ -24,7 +24,7 @@ pub(crate) const VERSION: u8 = 0x80;
 const _: () = assert!(VERSION > codec::VERSION, "HoneyBadgerBFT's messages begin with that");
 
 /// Longest encoding: a SYNC of the largest committee in which every report is full, or a decision.
-const MAX_BYTES: usize = MAX_PROPOSAL + MAX_COMMITTEE * (MAX_WRITE_SET * 40 + 256) + 1_024;
+const MAX_BYTES: usize = MAX_LEADER_BATCH + MAX_COMMITTEE * (MAX_WRITE_SET * 40 + 256) + 1_024;
 
 fn write_map<T>(
     writer: &mut Writer,
@@ -84,7 +84,7 @@ impl Value {
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let origin = Regency::read(reader)?;
-        Ok(Self::new(origin, Arc::from(reader.bytes("batch", MAX_PROPOSAL)?)))
+        Ok(Self::new(origin, Arc::from(reader.bytes("batch", MAX_LEADER_BATCH)?)))
     }
 }
 
@@ -278,7 +278,7 @@ impl Message for ModSmartMessage {
 
     fn with_batch(&self, batch: Vec<u8>) -> Option<Self> {
         let Body::Propose { regency, .. } = self.body else { return None };
-        self.fresh_batch().filter(|_| batch.len() <= MAX_PROPOSAL)?;
+        self.fresh_batch().filter(|_| batch.len() <= MAX_LEADER_BATCH)?;
         let value = Value::new(regency, batch.into());
         Some(Self { epoch: self.epoch, body: Body::Propose { regency, value } })
     }

@@ -14,7 +14,7 @@ use super::synchronization::Opening;
 use super::{ModSmart, OwnStep};
 use crate::core::{Decision, Target, Time};
 use crate::evidence::{Evidence, Fault};
-use crate::limits::{FUTURE_EPOCHS, FUTURE_REGENCIES, MAX_PROPOSAL, MAX_WRITE_SET};
+use crate::limits::{FUTURE_EPOCHS, FUTURE_REGENCIES, MAX_LEADER_BATCH, MAX_WRITE_SET};
 
 impl<G: KeyGeneration> ModSmart<G> {
     /// Whether this member may propose a value of its own now.
@@ -34,7 +34,7 @@ impl<G: KeyGeneration> ModSmart<G> {
     /// If the batch is too large: our own mistake.
     pub(super) fn propose(&mut self, batch: Vec<u8>, step: &mut OwnStep) {
         assert!(
-            batch.len() <= MAX_PROPOSAL,
+            batch.len() <= MAX_LEADER_BATCH,
             "a batch of {} bytes does not fit a proposal",
             batch.len()
         );

@@ -7,7 +7,7 @@ use proptest::collection::{btree_map, vec};
 use proptest::option;
 use proptest::prelude::*;
 use quorate_consensus::core::Message;
-use quorate_consensus::limits::{MAX_COMMITTEE, MAX_PROPOSAL, MAX_WRITE_SET};
+use quorate_consensus::limits::{MAX_COMMITTEE, MAX_LEADER_BATCH, MAX_WRITE_SET};
 use quorate_consensus::modsmart::message::{Body, Collect, Proof, Report, Signatures, Value};
 use quorate_consensus::modsmart::{ModSmartMessage, Regency};
 use quorate_crypto::hash::Digest;
@@ -131,8 +131,8 @@ fn of(body: Body) -> Vec<u8> {
 fn what_is_over_a_limit_is_refused() {
     let decodes = |body| ModSmartMessage::decode(&of(body)).is_some();
     let value = |length: usize| Body::Value(Value::new(Regency(0), vec![0; length].into()));
-    assert!(decodes(value(MAX_PROPOSAL)));
-    assert!(!decodes(value(MAX_PROPOSAL + 1)));
+    assert!(decodes(value(MAX_LEADER_BATCH)));
+    assert!(!decodes(value(MAX_LEADER_BATCH + 1)));
     let stops = |count: usize| {
         let stops = (0..count).map(|i| (NodeIndex(i as u16), ViewSignature([0; 64]))).collect();
         Body::Installed { regency: Regency(1), stops }

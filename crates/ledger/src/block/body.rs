@@ -10,6 +10,7 @@ use crate::batch::Batch;
 use crate::codec::{Canonical, CodecError, Reader, Writer, decode_message};
 use crate::format::Format;
 use crate::ids::{BlockId, Epoch, GroupId, ViewNumber};
+use crate::limits::POST_BYTES_PER_CONTENT;
 use crate::merkle::MerkleTree;
 use crate::proto::Trx;
 use crate::result::TrxResult;
@@ -17,6 +18,8 @@ use crate::summary::Summary;
 use crate::trx::MAX_TRX;
 use crate::view::View;
 
+/// Most bytes of the trxs in a body.
+pub(super) const MAX_LENGTH: usize = MAX_CONTENT * POST_BYTES_PER_CONTENT;
 /// Most bytes of a body beside its trxs: the secret, two counts, and what each trx and each result add.
 pub(super) const MAX_FRAMING: usize =
     32 + 2 * 4 + MAX_TRXS * (1 + 4 + 32) + MAX_ITEMS * (4 + TrxResult::MAX_BYTES);
@@ -251,7 +254,7 @@ impl<'a> RawBody<'a> {
                 }
                 _ => return Err(CodecError::Invalid("kind of transaction")),
             };
-            within("block content", length, MAX_CONTENT)?;
+            within("block content", length, MAX_LENGTH)?;
             within("items", items, MAX_ITEMS).map(|()| (place, trx))
         })?;
         let mut results = vec![TrxResult::Done; items];
@@ -277,8 +280,7 @@ impl<'a> RawBody<'a> {
             },
         };
         let trxs: Vec<Trx> = self.trxs.into_iter().map(decode).collect::<Result<_, _>>()?;
-        // An envelope is longer than its batch.
-        within("block content", trxs.iter().map(Trx::encoded_len).sum(), MAX_CONTENT)?;
+        within("block content", trxs.iter().map(Trx::content).sum(), MAX_CONTENT)?;
         Ok(Block { header, trxs, results: self.results, salting: Some(self.salting) })
     }
 }

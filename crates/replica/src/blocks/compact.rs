@@ -15,7 +15,7 @@ use std::sync::Arc;
 use quorate_consensus::core::{Message, Time};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
-use quorate_consensus::limits::MAX_PROPOSAL;
+use quorate_consensus::limits::MAX_LEADER_BATCH;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::codec::{Canonical as _, CodecError, Reader, Writer};
@@ -72,7 +72,7 @@ impl<M: Message> CompactMessage<M> {
         let mut reader = Reader::new(bytes);
         let message = match reader.u8()? {
             1 => Self::Proposal {
-                shell: M::decode(reader.bytes("proposal", MAX_PROPOSAL)?)
+                shell: M::decode(reader.bytes("proposal", MAX_LEADER_BATCH)?)
                     .filter(|shell| {
                         shell
                             .fresh_batch()
@@ -131,7 +131,7 @@ impl<M> PartialProposal<M> {
             self.trxs[*place] = Some(Arc::clone(trx));
             false
         });
-        self.bytes <= MAX_PROPOSAL
+        self.bytes <= MAX_LEADER_BATCH
     }
 }
 

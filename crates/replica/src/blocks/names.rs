@@ -5,7 +5,7 @@
 //!
 //! | line | rule |
 //! |---|---|
-//! | NAM-1 | From block format 5 on, a producer that chooses among at least [`COMPACT_BYTES`] names each trx of which the names of all producers take at most half. It proposes its share of the others whole. |
+//! | NAM-1 | From block format 5 on, a producer that chooses among at least [`COMPACT_BYTES`] names each trx of which the names of all producers take at most half. It proposes its share of the others whole. What it may propose whole has at most [`WINDOW_BYTES`]; it names the rest. |
 //! | NAM-2 | It stores the named trxs in the step that sends the proposal, and keeps them as long as its core keeps the instance. By then `f + 1` correct producers have ended the instance, and others catch up from them. |
 //! | NAM-3 | A name counts if `n - 2f` proposals of the decision have it. At least one of them is a correct producer's. And so many proposals of each decision are, so no scheduling keeps out what all correct producers name. |
 //! | NAM-4 | A producer that lacks such a trx waits for gossip as in CMP-3 and CMP-4. Then it asks one of those that have named it, and after that all of them, with growing pauses. |
@@ -31,7 +31,7 @@ pub(crate) use self::shelf::Shelf;
 pub(crate) use self::wanted::Wanted;
 use crate::executor::proposal::{self, Name};
 #[cfg(doc)]
-use crate::limits::{COMPACT_BYTES, NAMED_AGAIN_MS, RESEND_MS};
+use crate::limits::{COMPACT_BYTES, NAMED_AGAIN_MS, RESEND_MS, WINDOW_BYTES};
 
 /// An instance of agreement.
 pub(crate) type Instance = (ViewNumber, Epoch);

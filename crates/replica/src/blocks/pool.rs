@@ -232,7 +232,9 @@ impl Pool {
     /// Whether more trxs wait than the proposals of one epoch take.
     #[must_use]
     pub fn fills_block(&self) -> bool {
-        self.entries.len() > WINDOW_TRXS || self.items.all > MAX_ITEMS || self.bytes > WINDOW_BYTES
+        self.entries.len() > WINDOW_TRXS
+            || self.items.all > MAX_ITEMS
+            || self.items.content > WINDOW_BYTES
     }
 
     /// Reports how full the pool is.
@@ -577,14 +579,16 @@ impl Pool {
     /// Trxs that had expired at `time_ns`, the time of the last block, are left out: no later block takes them.
     #[must_use]
     pub fn window(&self, time_ns: i64, accounts: Option<Accounts<'_>>) -> Vec<&CheckedTrx> {
-        let Some(mut accounts) = accounts.filter(|_| self.fills_block()) else {
-            return fitting(self.unexpired(time_ns));
-        };
+        let Some(mut accounts) = accounts else { return fitting(self.unexpired(time_ns), length) };
+        if !self.fills_block() {
+            return self.unexpired(time_ns).collect();
+        }
         let weight = |trx: &CheckedTrx| {
             let items = trx.items * (WINDOW_BYTES / MAX_ITEMS);
-            trx.bytes.len().max(items).max(WINDOW_BYTES / WINDOW_TRXS)
+            trx.content.max(items).max(WINDOW_BYTES / WINDOW_TRXS)
         };
-        fitting(shares::in_turns(self.unexpired(time_ns).collect(), &mut accounts, weight))
+        let in_turns = shares::in_turns(self.unexpired(time_ns).collect(), &mut accounts, weight);
+        fitting(in_turns, |trx| trx.content)
     }
 
     /// Chooses the trxs that a leader proposes for the whole committee: all that wait, if they fit in a block. If
@@ -598,19 +602,27 @@ impl Pool {
         let turns = turns(self.unexpired(time_ns).map(|trx| (&trx.trx.sender_pubkey, 1)));
         let mut waiting: Vec<_> = turns.into_iter().zip(self.unexpired(time_ns)).collect();
         waiting.sort_by_key(|(turn, _)| *turn);
-        fitting(waiting.into_iter().map(|(_, trx)| trx)).into_iter().cloned().collect()
+        fitting(waiting.into_iter().map(|(_, trx)| trx), length).into_iter().cloned().collect()
     }
 }
 
 /// As many of the first trxs as the proposals of one epoch take, and at least one.
-fn fitting<'a>(trxs: impl IntoIterator<Item = &'a CheckedTrx>) -> Vec<&'a CheckedTrx> {
-    let (mut bytes, mut items) = (0, 0);
+fn fitting<'a>(
+    trxs: impl IntoIterator<Item = &'a CheckedTrx>,
+    content_of: fn(&CheckedTrx) -> usize,
+) -> Vec<&'a CheckedTrx> {
+    let (mut content, mut items) = (0, 0);
     let fits = |(place, trx): (usize, &'a CheckedTrx)| {
-        bytes += trx.bytes.len();
+        content += content_of(trx);
         items += trx.items;
-        (place == 0 || (bytes <= WINDOW_BYTES && items <= MAX_ITEMS)).then_some(trx)
+        (place == 0 || (content <= WINDOW_BYTES && items <= MAX_ITEMS)).then_some(trx)
     };
     trxs.into_iter().take(WINDOW_TRXS).enumerate().map_while(fits).collect()
+}
+
+/// What a trx counts before block format 5. A node whose ledger was cut back to such a view may still hold batches.
+fn length(trx: &CheckedTrx) -> usize {
+    trx.bytes.len()
 }
 
 fn is_change(trx: &CheckedTrx) -> bool {

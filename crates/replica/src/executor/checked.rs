@@ -45,6 +45,8 @@ pub struct DecodedTrx {
     pub kind: TrxType,
     /// How many places it takes in a block: 1, or the number of its batch's items.
     pub items: usize,
+    /// What it takes of a block's content ([`Trx::content`]).
+    pub content: usize,
     /// Its sender.
     pub sender: Sender,
     /// The payload under one generation. Data can be made to open under two, so it says nothing about another.
@@ -119,8 +121,9 @@ impl CheckedTrx {
 
     fn of(trx: Trx, bytes: Arc<[u8]>, leaf: Digest) -> Option<Self> {
         let (id, kind, sender) = (trx.id()?, trx.trx_type()?, trx.sender()?);
-        let (items, opened) = (trx.item_count(), OnceLock::new());
-        Some(Self(Arc::new(DecodedTrx { trx, bytes, leaf, id, kind, items, sender, opened })))
+        let (items, content, opened) = (trx.item_count(), trx.content(), OnceLock::new());
+        let decoded = DecodedTrx { trx, bytes, leaf, id, kind, items, content, sender, opened };
+        Some(Self(Arc::new(decoded)))
     }
 
     /// The ids of its items in order. A single trx has only its own.

@@ -125,8 +125,8 @@ impl<'a> Order<'a> {
         let mut load = BlockUsage::new(self.view);
         if !self.view.format.has_history() {
             candidates.sort_by_key(|c| (!is_result(c), c.trx.trx.time_stamp, c.admitted.id));
-            candidates.retain(|c| load.fits(c.trx.bytes.len(), &c.admitted.payload));
-        } else if !candidates.iter().all(|c| load.fits(c.trx.bytes.len(), &c.admitted.payload)) {
+            candidates.retain(|c| load.fits(c.trx.content, &c.admitted.payload));
+        } else if !candidates.iter().all(|c| load.fits(c.trx.content, &c.admitted.payload)) {
             candidates = self.in_turns(candidates);
         }
         candidates.sort_by_cached_key(|c| self.place(&c.trx.trx, &c.admitted));
@@ -139,15 +139,13 @@ impl<'a> Order<'a> {
         let mut load = BlockUsage::new(self.view);
         let accounts: Vec<_> =
             candidates.iter().map(|c| self.accounts.of(&c.admitted.sender)).collect();
-        let weights =
-            candidates.iter().map(|c| load.weight(c.trx.bytes.len(), &c.admitted.payload));
+        let weights = candidates.iter().map(|c| load.weight(c.trx.content, &c.admitted.payload));
         let turns = turns(accounts.iter().zip(weights));
         let mut queue: Vec<_> = turns.into_iter().zip(accounts).zip(candidates).collect();
         queue.sort_by_key(|((turn, _), c)| (!is_result(c), *turn));
         let mut ended = BTreeSet::new();
         queue.retain(|((_, account), c)| {
-            let fits =
-                !ended.contains(account) && load.fits(c.trx.bytes.len(), &c.admitted.payload);
+            let fits = !ended.contains(account) && load.fits(c.trx.content, &c.admitted.payload);
             ended.extend((!fits).then_some(*account));
             fits
         });
@@ -178,16 +176,16 @@ impl BlockUsage {
     }
 
     /// The largest part that a trx takes of any limit of a block, as bytes of its content.
-    fn weight(&self, size: usize, payload: &Payload) -> usize {
+    fn weight(&self, content: usize, payload: &Payload) -> usize {
         let writes = payload.writes(self.format) * (MAX_CONTENT / MAX_WRITES);
         let items = payload.items() * (MAX_CONTENT / MAX_ITEMS);
-        size.max(writes).max(items).max(MAX_CONTENT / MAX_TRXS)
+        content.max(writes).max(items).max(MAX_CONTENT / MAX_TRXS)
     }
 
     /// Counts a trx, if it fits.
-    pub(super) fn fits(&mut self, size: usize, payload: &Payload) -> bool {
+    pub(super) fn fits(&mut self, content: usize, payload: &Payload) -> bool {
         let next = Self {
-            content: self.content + size,
+            content: self.content + content,
             count: self.count + 1,
             items: self.items + payload.items(),
             writes: self.writes + payload.writes(self.format),

@@ -1,6 +1,5 @@
 //! Checks the sizes of buffers, packets and blocks against their limits.
 
-use prost::Message as _;
 use quorate_consensus::footprint::Footprint;
 use quorate_ledger::block::{Block, MAX_CONTENT, MAX_ITEMS, MAX_TRXS};
 use quorate_ledger::certificate::Certificate;
@@ -40,11 +39,11 @@ pub fn packet(who: impl FnOnce() -> String, bytes: usize) -> Result<(), Violatio
 /// If it has too many trxs, bytes or signatures.
 pub fn block(block: &Block, certificate: &Certificate, producers: usize) -> Result<(), Violation> {
     let id = block.header.id;
-    let content: usize = block.trxs.iter().map(|trx| trx.encoded_len()).sum();
+    let content: usize = block.trxs.iter().map(|trx| trx.content()).sum();
     let sizes = [
         ("trxs", block.trxs.len(), MAX_TRXS),
         ("items", block.item_count(), MAX_ITEMS),
-        ("bytes of trxs", content, MAX_CONTENT),
+        ("bytes of content", content, MAX_CONTENT),
         ("signatures", certificate.signatures.len(), producers),
     ];
     match sizes.iter().find(|(_, found, most)| found > most) {

@@ -72,7 +72,7 @@ fn all_readers_find_the_same_items() {
 }
 
 #[test]
-fn a_block_has_a_limit_of_items_and_counts_a_batch_as_its_envelope() {
+fn a_block_has_a_limit_of_items_and_counts_a_quarter_of_a_batch_of_posts() {
     let mut group = GroupFixture::with_history(1);
     let genuine = group.batch(&member(7), TrxType::Post, &POSTS);
     let of = |items: Vec<Vec<u8>>| {
@@ -91,11 +91,18 @@ fn a_block_has_a_limit_of_items_and_counts_a_batch_as_its_envelope() {
     assert!(matches!(read(most), Err(CodecError::TooLong { what: "items", .. })));
 
     let large = of(vec![vec![0; MAX_TRX_DATA]; 2]);
-    let room =
-        MAX_CONTENT - large.encoded_len() - (of(vec![vec![0; 20_000]]).encoded_len() - 20_000);
-    assert_eq!(read(vec![large.clone(), of(vec![vec![0; room]])]), Ok(()));
-    let over = read(vec![large, of(vec![vec![0; room + 1]])]);
-    assert!(matches!(over, Err(CodecError::TooLong { what: "block content", .. })));
+    let framing = of(vec![vec![0; 20_000]]).encoded_len() - 20_000;
+    let room = 4 * (MAX_CONTENT - 5 * large.encoded_len().div_ceil(4)) - framing;
+    let with = |last| [vec![large.clone(); 5], vec![of(vec![vec![0; room / 2], last])]].concat();
+    let rest = room - room / 2 - 4;
+    assert_eq!(read(with(vec![0; rest])), Ok(()));
+    let is_too_long = |read| matches!(read, Err(CodecError::TooLong { what: "block content", .. }));
+    assert!(is_too_long(read(with(vec![0; rest + 1]))));
+
+    // Writes to maps count with all their bytes.
+    let writes = rebuilt(&large, &member(7), |head, _| head.kind = TrxType::MapWrite);
+    assert_eq!(read(vec![writes.clone()]), Ok(()));
+    assert!(is_too_long(read(vec![writes; 2])));
 }
 
 #[test]

@@ -18,7 +18,8 @@ use super::Instance;
 use crate::executor::CheckedTrx;
 use crate::executor::proposal::NAME_BYTES;
 use crate::limits::{
-    COMPACT_BYTES, MAX_NAMED_INSTANCES, MAX_PROPOSAL_TRXS, NAMED_AGAIN_MS, RESEND_MS, WINDOW_BYTES,
+    COMPACT_BYTES, LONGEST_WINDOW, MAX_NAMED_INSTANCES, MAX_PROPOSAL_TRXS, NAMED_AGAIN_MS,
+    RESEND_MS, WINDOW_BYTES,
 };
 
 /// First part of the key of a note of [`Topic::Group`]. View and instance follow, and the note is a list of trxs.
@@ -98,14 +99,17 @@ impl Shelf {
         let is_overdue = |Stored { since: (first, at), .. }: &Stored| {
             epoch > first.next() && now >= at.after(RESEND_MS.max(late_ms))
         };
-        let mut sorted = Sorted::default();
+        let (mut sorted, mut room) = (Sorted::default(), WINDOW_BYTES);
         for trx in window {
-            if trx.bytes.len() < 2 * producers * NAME_BYTES {
-                sorted.shared.push(trx);
-            } else if self.find(&trx.leaf).is_some_and(is_overdue) {
-                sorted.overdue.push(trx);
-            } else {
-                sorted.named.push(trx);
+            let is_short = trx.bytes.len() < 2 * producers * NAME_BYTES;
+            let wants_whole = is_short || self.find(&trx.leaf).is_some_and(is_overdue);
+            // A window of batches of posts is longer than a proposal may be.
+            match room.checked_sub(trx.bytes.len()).filter(|_| wants_whole) {
+                Some(left) => {
+                    room = left;
+                    if is_short { &mut sorted.shared } else { &mut sorted.overdue }.push(trx);
+                }
+                None => sorted.named.push(trx),
             }
         }
         sorted
@@ -161,7 +165,7 @@ impl Shelf {
         let (mut answer, mut bytes) = (BTreeMap::new(), 0);
         for leaf in leaves {
             let stored = self.notes.values_mut().rev().find_map(|trxs| trxs.get_mut(leaf));
-            if let Some(stored) = stored.filter(|_| bytes <= WINDOW_BYTES)
+            if let Some(stored) = stored.filter(|_| bytes <= LONGEST_WINDOW)
                 && (stored.sent.insert(to) || repeats || mutated(Mutant::NamedAnswersUnpaced))
             {
                 bytes += stored.bytes.len();

@@ -17,21 +17,24 @@ impl PoolLimits {
     }
 }
 
-/// How many items wait.
+/// How many items wait, and what they take of the content of blocks.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ItemCounts {
     pub(super) all: usize,
     pub(super) gossiped: usize,
+    pub(super) content: usize,
 }
 
 impl ItemCounts {
     pub(super) fn add(&mut self, trx: &CheckedTrx, origin: TrxOrigin) {
         self.all += trx.items;
+        self.content += trx.content;
         self.gossiped += if origin == TrxOrigin::Gossiped { trx.items } else { 0 };
     }
 
     pub(super) fn remove(&mut self, trx: &CheckedTrx, origin: TrxOrigin) {
         self.all -= trx.items;
+        self.content -= trx.content;
         self.gossiped -= if origin == TrxOrigin::Gossiped { trx.items } else { 0 };
     }
 }

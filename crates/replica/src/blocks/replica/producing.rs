@@ -6,7 +6,7 @@
 //! | RHY-2 | While the result of a consensus change waits, the interval is at most [`crate::blocks::change::limits::MIN_EPOCH_TICK`], the shortest that a group can have. The change may correct an interval that is far too long, and must not wait for the end of it. |
 //! | RHY-3 | While a full block waits, a producer does not wait for the interval, unless the last two epochs have made no block. |
 //! | LAG-1 | While packets wait on its own node, a producer gives the others [`crate::limits::LAGS_PER_EPOCH`] such waits for an epoch, at most [`crate::limits::MAX_LAG_GRACE_MS`], before it asks for another leader or for repeated messages (STA-1). Both would add to its load, and what it misses may be among the waiting packets. |
-//! | LED-1 | Where only a leader proposes, a member votes for no batch that does not decode, has no trxs, or has a time more than [`MAX_AHEAD_MS`] ahead of the member's clock. The block would get that time, and trxs would expire by it. If the clocks of more than `f` members are slow, they replace the leader until one leads whose clock is slow enough. |
+//! | LED-1 | Where only a leader proposes, a member votes for no batch that does not decode, has no trxs, is longer than [`MAX_PROPOSAL`] before block format 5, or has a time more than [`MAX_AHEAD_MS`] ahead of the member's clock. The block would get that time, and trxs would expire by it. If the clocks of more than `f` members are slow, they replace the leader until one leads whose clock is slow enough. |
 //! | LED-2 | After two epochs in a row that made no block a leader waits an interval. A leader whose epochs make no blocks although trxs wait is replaced like one that leaves a trx out. |
 //!
 //! [`super::ordering`] has the producer's state, its statuses and what it does after a restart.
@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Backlog, Core, Env, Journal, Message, Time};
 use quorate_consensus::evidence::{Evidence, Fault};
+use quorate_consensus::limits::MAX_PROPOSAL;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::block::Block;
@@ -66,7 +67,12 @@ impl<C: Core> Replica<C> {
 
 /// LED-1: why this member does not vote for the batch that a leader proposes for an epoch.
 fn unacceptable(now: Time, format: Format, message: &impl Message) -> Option<String> {
-    match Proposal::decode_in(format, message.fresh_batch()?) {
+    let batch = message.fresh_batch()?;
+    // A member of release 0.3 could not read it, also when the next leader has to propose it again.
+    if !format.has_history() && batch.len() > MAX_PROPOSAL {
+        return Some("a proposal that is too long".to_owned());
+    }
+    match Proposal::decode_in(format, batch) {
         Err(error) => Some(error.to_string()),
         Ok(proposal) if proposal.trxs.is_empty() => Some("a proposal without trxs".to_owned()),
         Ok(proposal) if proposal.time_ns > nanoseconds(now.after(MAX_AHEAD_MS)) => {
@@ -236,5 +242,22 @@ impl<C: Core> Replica<C> {
         } else if status.head < head {
             self.send_head(peer, out);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_consensus::modsmart::message::{Body, ModSmartMessage, Regency, Value};
+    use quorate_ledger::ids::Epoch;
+
+    use super::*;
+
+    #[test]
+    fn only_format_5_has_proposals_that_release_0_3_cannot_read() {
+        let batch = Proposal { time_ns: 0, trxs: vec![vec![0; MAX_PROPOSAL / 4]; 4] }.encode();
+        let (regency, value) = (Regency(0), Value::new(Regency(0), batch.into()));
+        let message = ModSmartMessage { epoch: Epoch(1), body: Body::Propose { regency, value } };
+        assert_eq!(unacceptable(Time(0), Format::WITH_HISTORY, &message), None);
+        assert!(unacceptable(Time(0), Format::WITH_REFUSALS, &message).is_some());
     }
 }

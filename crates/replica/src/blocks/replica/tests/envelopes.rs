@@ -1,6 +1,7 @@
 //! Batches on their way from a client into a block.
 
 use quorate_ledger::batch::{BatchDraft, BatchTag, MAX_BATCH_ITEMS};
+use quorate_ledger::block::MAX_CONTENT;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::Day;
 use quorate_ledger::keyring::{Generation, Generations as _};
@@ -96,6 +97,20 @@ fn a_request_with_a_key_is_ordered_once_whenever_it_is_repeated() {
         assert_eq!(found, done(&ids(&first)));
         let replayed = identical(&sink);
         assert_eq!(replayed.run, replayed.turns);
+    }
+}
+
+#[test]
+fn a_block_has_four_times_the_room_for_batches_of_posts() {
+    for protocol in Protocol::ELIGIBLE {
+        let mut net = Net::with_history(protocol, 5, 4, 1);
+        let trxs = batches(&net, 4, TrxType::Post, &vec!["x".repeat(50_000); 80], None);
+        assert_eq!(repeated(&mut net, 4, &trxs), Ok(0));
+        ordered(&mut net, &Vec::from_iter(trxs.iter().map(|trx| trx.id)));
+        let lengths = net.nodes[4].committed.iter().map(|(_, block)| block.to_bytes().len());
+        let longest = lengths.max().expect("blocks");
+        assert!((2 * MAX_CONTENT..4 * MAX_CONTENT).contains(&longest), "{protocol:?}: {longest}");
+        net.assert_agreement();
     }
 }
 

@@ -2,7 +2,7 @@
 
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{Core as _, ProposalDemand, Time};
-use quorate_consensus::limits::PAST_EPOCHS;
+use quorate_consensus::limits::{MAX_PROPOSAL, PAST_EPOCHS};
 use quorate_ledger::ids::Epoch;
 
 use super::*;
@@ -97,6 +97,17 @@ fn a_trx_that_one_producer_has_is_ordered_whole() {
     ordered(&mut net, &[id]);
     assert!(said(&net, 2, "NAM-6") > 0);
     assert_eq!(said(&net, 0, "NAM-4"), 0, "a name that does not count is not fetched");
+}
+
+#[test]
+fn a_producer_proposes_no_more_trxs_whole_than_a_proposal_holds() {
+    let mut net = group(4, 3);
+    let leak = |net: &mut Net| {
+        net.run_for(1);
+        leak(net, &[2])
+    };
+    let ids = Vec::from_iter((0..MAX_PROPOSAL / LARGE + 2).map(|_| leak(&mut net)));
+    ordered(&mut net, &ids);
 }
 
 #[test]
