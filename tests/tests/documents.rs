@@ -133,6 +133,7 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
         "docs/use/incidents.md",
         "docs/use/losses.md",
         "docs/use/parallel-chains.md",
+        "docs/use/postgres-audit.md",
         "docs/use/postgres.md",
         "docs/use/producers.md",
         "docs/use/proxy.md",

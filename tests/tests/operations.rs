@@ -208,8 +208,8 @@ impl Terminal {
         (Self { master, shown: String::new() }, end)
     }
 
-    /// Waits for a question.
-    fn asked(&mut self, question: &str) {
+    /// Waits for a question, or any other text.
+    pub fn asked(&mut self, question: &str) {
         let mut bytes = [0; 1024];
         while !self.shown.contains(question) {
             let read = rustix::io::read(&self.master, &mut bytes).expect("the program asks");

@@ -66,7 +66,7 @@ pub use self::rules::{CoveredArgs, DraftArgs, EvalArgs, RuleTestArgs, RulesComma
 pub use self::simulate::{DevArgs, PlanArgs, ScenarioArgs, SimArgs, SimCommand};
 pub use self::sink::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand};
 pub use self::source::{EventsArgs, RecordArgs, SourceArgs, SourceCommand};
-pub use self::stream::{HistoryArgs, Selection, StreamArgs, WatchArgs};
+pub use self::stream::{FollowFlags, HistoryArgs, Selection, StreamArgs, WatchArgs};
 pub use self::token::{
     CreateTokenArgs, ResumeTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace,
 };

@@ -14,17 +14,19 @@ pub const MAX_REPLICATION_MESSAGE: usize = 1024 * 1024 * 1024;
 pub const MAX_ROW_BYTES: usize = 64 * 1024;
 /// Maximum size of a piece of a longer value, in bytes. Three fit into a transaction.
 pub const MAX_PIECE_BYTES: usize = 60 * 1024;
-/// Bytes at which a source ends a transaction of the ledger, and a request. The node makes one batch of so many.
+/// Bytes at which a source ends a transaction of the ledger. That leaves a third of a transaction's limit for its encoding.
 pub const MAX_LINE_BYTES: usize = 192 * 1024;
-/// Maximum number of writes in such a transaction. A private group adds about 300 bytes to each.
+/// Maximum number of writes in such a transaction. The source compares each new write with all of them.
 pub const MAX_LINE_WRITES: usize = 250;
 /// Maximum number of transactions in a request. A node takes no more.
 pub const MAX_REQUEST_LINES: usize = 1024;
+/// Bytes of a request with several transactions. A node takes 1 MiB, and a block has room for about this request.
+pub const MAX_REQUEST_BYTES: usize = 1000 * 1024;
 /// Bytes that the node has accepted from a source and that are not final. With several full blocks waiting, a `poa`
 /// group does not pause between epochs.
-pub const MAX_BYTES_IN_FLIGHT: usize = 3 * 1024 * 1024;
+pub const MAX_BYTES_IN_FLIGHT: usize = 4 * MAX_REQUEST_BYTES;
 /// Bytes that are not final, at which a source stops reading. It bounds the source's memory.
-pub const MAX_QUEUED_BYTES: usize = MAX_BYTES_IN_FLIGHT + 1024 * 1024;
+pub const MAX_QUEUED_BYTES: usize = MAX_BYTES_IN_FLIGHT + 2 * MAX_REQUEST_BYTES;
 /// Maximum number of changes that a source collects before it packs them.
 pub const MAX_PENDING_STEPS: usize = 1000;
 /// Maximum number of long values of which a source remembers that the ledger has their pieces: 2 MiB of hashes.

@@ -11,6 +11,7 @@
 
 pub mod database;
 pub mod event;
+mod group;
 pub mod hashes;
 mod ledger;
 mod packer;
@@ -24,7 +25,7 @@ mod session;
 mod setup;
 mod snapshot;
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -32,6 +33,8 @@ use quorate_client::Api;
 use tokio::time::Instant;
 
 use self::database::Database;
+pub use self::group::CREATE_GROUP;
+use self::group::Terms;
 use self::ledger::Ledger;
 use self::record::{ABOUT_KEY, About, Maps, Reason, quoted};
 use self::recorder::Recorder;
@@ -55,7 +58,7 @@ pub struct Job<'a> {
     pub ca: Option<PathBuf>,
     /// Tables for the source's own publication, named as in SQL.
     pub tables: Vec<String>,
-    /// An existing publication in their place. Without both, the source goes on with what the ledger names.
+    /// An existing publication in their place. Without both, the source goes on with its own publication.
     pub publication: Option<String>,
     /// The replication slot. Without it, one that is named after source and group.
     pub slot: Option<String>,
@@ -92,9 +95,9 @@ pub enum Progress {
 /// What outlasts a connection.
 #[derive(Default)]
 struct State {
-    slot: RefCell<String>,
     /// Only the first connection changes the publication, so that none undoes what an administrator does later.
     is_prepared: Cell<bool>,
+    has_warned: Cell<bool>,
     copies_again: Cell<bool>,
     has_slot: Cell<bool>,
     /// Whether the last connection has written to the ledger, and has lasted some seconds.
@@ -132,6 +135,10 @@ impl Job<'_> {
         format!("quorate_{}_{}", self.name, String::from_iter(group).to_ascii_lowercase())
     }
 
+    fn slot(&self) -> String {
+        self.slot.clone().unwrap_or_else(|| self.default_slot())
+    }
+
     async fn connect(&self) -> Result<Database> {
         Database::open(&self.url, self.ca.as_deref(), self.timeout, &|text| self.note(text)).await
     }
@@ -153,15 +160,6 @@ impl Job<'_> {
             None => Ok(()),
         }
     }
-
-    async fn check_group(&self) -> Result<()> {
-        let status = self.api.status(&self.group).await.map_err(ledger::sort)?.answer;
-        if status.head_hash.is_none() && status.ready {
-            let hint = "make one with `quorate group create --name NAME --block-format 5`";
-            return Err(lasting("a source needs a poa or bft group", hint));
-        }
-        Ok(())
-    }
 }
 
 /// Records the database, and tries again after every transient error. With `once` it returns the number of the
@@ -169,7 +167,6 @@ impl Job<'_> {
 pub async fn record(job: &Job<'_>) -> Result<u64, Error> {
     job.check_names()?;
     let state = State::default();
-    state.slot.replace(job.slot.clone().unwrap_or_else(|| job.default_slot()));
     state.copies_again.set(job.snapshot_again);
     // An alert on the increase of a counter needs its zero.
     metrics::counter!("quorate_source_gaps_total", &job.labels()).increment(0);
@@ -180,7 +177,7 @@ pub async fn record(job: &Job<'_>) -> Result<u64, Error> {
             Ok(()) => return Ok(state.seq.get()),
             Err(SinkError::Lasting(error)) => {
                 if state.has_slot.get() {
-                    let slot = state.slot.borrow();
+                    let slot = job.slot();
                     job.note(format!("the slot {slot} retains WAL until the source runs again, or `quorate source remove`"));
                 }
                 state.show(job, false, None);
@@ -210,15 +207,24 @@ pub async fn remove(job: &Job<'_>) -> Result<Vec<String>, Error> {
 }
 
 async fn try_remove(job: &Job<'_>) -> Result<Vec<String>> {
-    let (database, ledger, mut done) = (job.connect().await?, Ledger::new(job), Vec::new());
+    let (database, mut done) = (job.connect().await?, Vec::new());
+    let ledger = Ledger::new(job, Terms::default());
     // The slot may be filling the disk because the node is gone.
     let about = ledger.get::<About>(&Maps(&job.name).source(), ABOUT_KEY).await;
     let about = about.unwrap_or_else(|(SinkError::Lasting(error) | SinkError::Passing(error))| {
         job.note(format!("the ledger will not show the removal: {error}"));
         None
     });
-    let name = job.slot.clone().or(about.as_ref().map(|it| it.slot.clone()));
-    let name = name.unwrap_or_else(|| job.default_slot());
+    let name = job.slot();
+    // Other members may write to the ledger, so its word must not drop the slot of another program.
+    if let Some(About { slot, .. }) =
+        about.as_ref().filter(|it| job.slot.is_none() && it.slot != name)
+    {
+        let hint = format!(
+            "name the slot to drop with --slot; that of this group's source is {name} by default"
+        );
+        return Err(lasting(format!("the record has begun with the slot {slot:?}"), hint));
+    }
     if let Some(slot) = setup::slot(&database, &name).await? {
         if slot.is_active {
             return Err(lasting(format!("a source uses the slot {name}"), "stop it first"));

@@ -2,6 +2,7 @@
 
 mod audit;
 mod crashes;
+mod groups;
 mod hashes;
 mod operation;
 mod readers;
@@ -12,6 +13,8 @@ use quorate_tests::prelude::*;
 
 use super::pg_server::{Release, Server};
 use super::source::Copying;
+
+const NOTES: &str = "create table notes (id int primary key); insert into notes values (1)";
 
 /// A database, and a node with a group for it.
 struct Record {

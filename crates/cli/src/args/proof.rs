@@ -4,12 +4,14 @@ use clap::Args;
 use quorate_client::At;
 use quorate_ledger::anchor::Anchor;
 
+use crate::commands::verify::anchor_of;
+
 /// What the verifier of a proof has and demands. The flag that names the file is in the group `proof_file`.
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct ProofFlags {
-    /// The anchor of the verifier, who then learns that the proof continues its history. From block format 5 on the
-    /// file has only the views after it.
-    #[arg(long, requires = "proof_file")]
+    /// The anchor of the verifier, or a file with it. The verifier then learns that the proof continues its history. From
+    /// block format 5 on the proof has only the views after it.
+    #[arg(long, requires = "proof_file", value_parser = anchor_of)]
     pub anchor: Option<Anchor>,
     /// Add the cosignatures of the node's witnesses, for `quorate verify --witness`. Needs block format 5.
     #[arg(long, requires = "proof_file")]

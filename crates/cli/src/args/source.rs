@@ -4,9 +4,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use quorate_ledger::anchor::Anchor;
 
-use super::ProveRowArgs;
+use super::{FollowFlags, ProveRowArgs};
 
 /// `quorate source`.
 #[derive(Subcommand, Clone, Debug)]
@@ -23,7 +22,6 @@ pub enum SourceCommand {
 
 /// `quorate source events`.
 #[derive(Args, Clone, Debug)]
-#[command(group(clap::ArgGroup::new("trust").multiple(true)))]
 pub struct EventsArgs {
     /// Id or name of the group.
     pub group: String,
@@ -33,18 +31,9 @@ pub struct EventsArgs {
     /// Where to begin: `genesis`, `latest`, or the offset of an event, which is not repeated.
     #[arg(long, default_value = "latest")]
     pub from: String,
-    /// Exit after the last event that exists now.
-    #[arg(long)]
-    pub once: bool,
-    /// Seed URL of the group. With it the command verifies every block instead of trusting the node.
-    #[arg(long, value_name = "URL", group = "trust")]
-    pub seed: Option<String>,
-    /// Verify from this anchor. In block format 5 it needs no seed.
-    #[arg(long, group = "trust")]
-    pub anchor: Option<Anchor>,
-    /// Go on after the owners have ended a view of two or three producers. They and one producer can then forge.
-    #[arg(long, requires = "trust")]
-    pub allow_takeover: bool,
+    /// How far to read, and whom to trust.
+    #[command(flatten)]
+    pub follow: FollowFlags,
 }
 
 /// Which source.
@@ -59,7 +48,7 @@ pub struct SourceArgs {
     /// Name of the source, with which its maps begin. Each database of a group needs its own.
     #[arg(long, default_value = "pg")]
     pub name: String,
-    /// The replication slot. Without it: `quorate_NAME_` and the beginning of the group's id.
+    /// The replication slot, which later runs must repeat. Without it: `quorate_NAME_` and the beginning of the group's id.
     #[arg(long)]
     pub slot: Option<String>,
     /// File with the certificate of the server's authority, or with the server's self-signed certificate.
@@ -79,7 +68,7 @@ pub struct RecordArgs {
     /// A table to record, as in SQL. The command adds it to a publication of its own. Later runs need not repeat it.
     #[arg(long, conflicts_with = "publication")]
     pub table: Vec<String>,
-    /// Record the tables of this existing publication.
+    /// Record the tables of this existing publication. Later runs must repeat it.
     #[arg(long)]
     pub publication: Option<String>,
     /// Put only salted hashes of keys and rows on the ledger. The salts stay in the database, in `quorate.salts`.

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::GroupFlag;
+use crate::commands::verify::anchor_of;
 use quorate_ledger::anchor::Anchor;
 
 /// `quorate stream`.
@@ -22,7 +23,6 @@ pub struct StreamArgs {
 
 /// Which events of a group a command wants.
 #[derive(Args, Clone, Debug)]
-#[command(group(clap::ArgGroup::new("trust").multiple(true)))]
 pub struct Selection {
     /// Only writes to this map.
     #[arg(long)]
@@ -33,6 +33,15 @@ pub struct Selection {
     /// Only events of these kinds. Without it: posts and writes.
     #[arg(long = "type", value_name = "KIND", value_delimiter = ',', value_parser = ["post", "write", "block", "proposal"])]
     pub kinds: Vec<String>,
+    /// How far to read, and whom to trust.
+    #[command(flatten)]
+    pub follow: FollowFlags,
+}
+
+/// How far a command reads a group's blocks, and whom it trusts.
+#[derive(Args, Clone, Debug, Default)]
+#[command(group(clap::ArgGroup::new("trust").multiple(true)))]
+pub struct FollowFlags {
     /// Exit after the last event that exists now.
     #[arg(long)]
     pub once: bool,
@@ -40,8 +49,8 @@ pub struct Selection {
     /// trusting the node. Not for cft groups.
     #[arg(long, value_name = "URL", group = "trust")]
     pub seed: Option<String>,
-    /// Verify from this anchor, in place of the one in the seed. In block format 5 it needs no seed.
-    #[arg(long, group = "trust")]
+    /// Verify from this anchor, or a file with it, in place of the one in the seed. In block format 5 it needs no seed.
+    #[arg(long, group = "trust", value_parser = anchor_of)]
     pub anchor: Option<Anchor>,
     /// Go on after the owners have ended a view of two or three producers. They and one producer can then forge.
     #[arg(long, requires = "trust")]

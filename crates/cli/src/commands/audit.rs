@@ -14,6 +14,9 @@ use crate::args::{AuditArgs, AuditCommand, Format};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, count, inline, print_line, print_note, spinner};
 
+const NEEDS_SEED: &str = "a group that has begun before block format 5 needs --seed, also after an upgrade. \
+    `quorate group seed GROUP` prints it";
+
 /// Runs the command.
 pub async fn run(api: &Api, command: AuditCommand, format: Format) -> Result<Report> {
     let AuditCommand::Postgres(args) = command;
@@ -43,8 +46,19 @@ pub async fn run(api: &Api, command: AuditCommand, format: Format) -> Result<Rep
     let is_ok = outcome.is_clean() && (!strict || outcome.unchecked.is_empty());
     let (mut value, text) = (json!(outcome), describe(&outcome));
     value["ok"] = json!(is_ok);
-    if is_ok {
+    value["complete"] = json!(outcome.unchecked.is_empty());
+    if is_ok && outcome.unchecked.is_empty() {
         return Ok(Report::new(value, text + "\nno row was changed, added or deleted in secret"));
+    } else if is_ok {
+        // Standard error reaches the mail of cron also if the report goes to a file.
+        print_note(
+            "warning: the audit is incomplete. A secret change can hide in what it has not compared, for example in a \
+             row whose salt an administrator has deleted. --strict fails for that",
+        );
+        return Ok(Report::new(
+            value,
+            text + "\nincomplete: nothing was found in what could be compared",
+        ));
     }
     if format == Format::Human {
         print_line(&text);
@@ -54,7 +68,9 @@ pub async fn run(api: &Api, command: AuditCommand, format: Format) -> Result<Rep
 
 fn verdict(outcome: &Outcome) -> CliError {
     if outcome.is_clean() {
-        return CliError::failed("some rows or columns cannot be compared (--strict)");
+        return CliError::failed("some rows or columns cannot be compared (--strict)").hint(
+            "if you know why, record them as they are with `quorate source postgres --snapshot-again`",
+        );
     }
     let problems = count(outcome.problems.len() as u64, "other finding");
     let rows = count(outcome.differences, "secret change");
@@ -73,12 +89,11 @@ fn failure(error: audit::Error) -> CliError {
             "nothing was compared. Start `quorate source postgres`, ask another node with --api URL, or wait longer with \
              --timeout SECONDS",
         ),
+        audit::Error::Stream(_) if message.contains("only the seed verifies") => CliError::usage(message).hint(NEEDS_SEED),
         audit::Error::Stream(error) => error.into(),
         audit::Error::Head(group::Error::Node(error)) => error.into(),
         audit::Error::Head(group::Error::Seed(_)) => CliError::usage(message),
-        audit::Error::Head(group::Error::Unverifiable(_)) => CliError::usage(message).hint(
-            "a group before block format 5 needs --seed; `quorate group upgrade GROUP` raises its format",
-        ),
+        audit::Error::Head(group::Error::Unverifiable(_)) => CliError::usage(message).hint(NEEDS_SEED),
         audit::Error::Head(_) => CliError::failed(format!("the node's ledger does not verify: {message}"))
             .hint("check the anchor, and ask another node with --api URL"),
         audit::Error::Database(error) => of_database(error),

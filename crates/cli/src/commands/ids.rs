@@ -9,9 +9,10 @@ use std::collections::BTreeSet;
 
 use quorate_client::Api;
 use quorate_client::answers::quorum::ChangeProof;
+use quorate_connect::source::CREATE_GROUP;
 
 use self::arguments::{groups_of, keys_of};
-use crate::args::{Command, ConsensusCommand, PeerCommand, TrxCommand, TrxListArgs};
+use crate::args::{Command, ConsensusCommand, PeerCommand, SourceCommand, TrxCommand, TrxListArgs};
 use crate::error::{CliError, Result};
 
 /// Minimum length of an abbreviated id, in characters. A shorter one is probably a typo.
@@ -35,8 +36,9 @@ pub async fn complete(api: &Api, command: &mut Command) -> Result<Option<String>
         one_of("peers", peer, peers.iter().filter_map(|one| one.reach.peer_id.as_deref()))?;
     }
     groups::complete_stored(command)?;
+    let is_source = matches!(command, Command::Source(SourceCommand::Postgres(_)));
     let mut named = groups_of(command);
-    groups::complete(api, &mut named).await?;
+    groups::complete(api, &mut named, is_source.then_some(CREATE_GROUP)).await?;
     let Some(group) = named.first().map(|group| group.to_string()) else { return Ok(None) };
     members::complete(api, &group, keys_of(command)).await?;
     match command {

@@ -25,25 +25,16 @@ pub async fn run(api: &Api, command: SourceCommand, format: Format) -> Result<Op
     let show = |news| show(&mut bar.lock().expect("no holder panics"), news);
     let report = match command {
         SourceCommand::Postgres(args) => {
-            let RecordArgs {
-                source,
-                table: tables,
-                publication,
-                hashes,
-                snapshot_again,
-                once,
-                metrics,
-            } = args;
-            if let Some(address) = metrics {
+            if let Some(address) = args.metrics {
                 serve_metrics(address).await?;
             }
             let job = Job {
-                tables,
-                publication,
-                hashes,
-                snapshot_again,
-                once,
-                ..job(api, source, &show)
+                tables: args.table,
+                publication: args.publication,
+                hashes: args.hashes,
+                snapshot_again: args.snapshot_again,
+                once: args.once,
+                ..job(api, args.source, &show)
             };
             let seq = source::record(&job).await?;
             Report::new(json!({ "seq": seq }), format!("the ledger has {}", count(seq, "event")))

@@ -15,14 +15,13 @@ use crate::output::{one_line, print_line, print_note};
 
 /// Runs the command.
 pub async fn run(api: &Api, args: EventsArgs, format: Format) -> Result<()> {
-    let EventsArgs { group, name, from, once, seed, anchor, allow_takeover } = args;
+    let EventsArgs { group, name, from, follow } = args;
     let kv = KvApi::new(api.clone(), Some(&group));
     if kv.read(POSITIONS, &name, Consistency::Committed).await?.is_none() {
         let hint = format!("`quorate kv list {POSITIONS} --group {group}` shows those for --name");
         return Err(CliError::failed(format!("the group has no source {name}")).hint(hint));
     }
-    let (map, prefix, kinds) = (None, None, Vec::new());
-    let selection = selected(Selection { map, prefix, kinds, once, seed, anchor, allow_takeover })?;
+    let selection = selected(Selection { map: None, prefix: None, kinds: Vec::new(), follow })?;
     let mut reader = Reader::new((api, &group), &name, &from, selection).await?;
     let retrying =
         |error: &FollowError, _: &str| print_note(&format!("{error}; trying again every second"));

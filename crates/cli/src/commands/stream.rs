@@ -12,13 +12,14 @@ use time::format_description::well_known::Rfc3339;
 
 use super::seed::verified;
 use super::trx::{UNREADABLE, describe};
-use crate::args::{Format, ParaStream, Selection, ShowArgs, StreamArgs};
+use crate::args::{FollowFlags, Format, ParaStream, Selection, ShowArgs, StreamArgs};
 use crate::error::{CliError, Result};
 use crate::output::{count, is_obeyed, one_line, print_line, print_note};
 
 /// The selection that the flags name, with a verified seed.
 pub(super) fn selected(flags: Selection) -> Result<stream::Selection> {
-    let Selection { map, prefix, kinds, once, seed, anchor, allow_takeover } = flags;
+    let Selection { map, prefix, kinds, follow } = flags;
+    let FollowFlags { once, seed, anchor, allow_takeover } = follow;
     let kinds = kinds.iter().map(|name| EventKind::named(name)).collect();
     let seed = seed.as_deref().map(verified).transpose()?;
     Ok(stream::Selection {
@@ -42,15 +43,8 @@ pub async fn run(api: &Api, args: StreamArgs, format: Format) -> Result<()> {
 /// `quorate para stream`.
 pub async fn chain(api: &Api, args: ParaStream, format: Format) -> Result<()> {
     let ParaStream { group, chain, from, map, prefix, kinds, once } = args;
-    let selection = selected(Selection {
-        map,
-        prefix,
-        kinds,
-        once,
-        seed: None,
-        anchor: None,
-        allow_takeover: false,
-    })?;
+    let follow = FollowFlags { once, ..FollowFlags::default() };
+    let selection = selected(Selection { map, prefix, kinds, follow })?;
     let follower = Follower::new(api, &group, from, &selection).await?.of_chain(&chain);
     each(follower, |event| print(event, format, None)).await
 }

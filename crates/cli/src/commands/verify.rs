@@ -34,7 +34,7 @@ use self::contents::describe;
 pub(super) use self::footing::Footing;
 use self::footing::Origin;
 pub(super) use self::row::prove as prove_row;
-pub(super) use self::trust::anchor_of;
+pub(crate) use self::trust::anchor_of;
 pub(super) use self::value::show as show_content;
 use super::cft_ledger;
 use crate::args::{VerifyArgs, VerifyCommand};

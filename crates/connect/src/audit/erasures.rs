@@ -47,7 +47,7 @@ impl Erasures {
         if (unknown..=unknown + accepted).contains(&erased) {
             if found.count > 0 {
                 let text = format!(
-                    "rows that were erased but not deleted, so that a secret change to them would not show: {}",
+                    "rows that are in the table and whose salts were deleted, so that they may have been changed in secret: {}",
                     found.count
                 );
                 let keys = found.first.into_iter().filter_map(|row| row.key).collect();

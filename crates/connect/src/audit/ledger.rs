@@ -17,6 +17,7 @@ use super::records::{Record, Tag};
 use super::sorter::Sorter;
 use super::{Audit, Error, Outcome, ProblemKind, Result, Stamp};
 use crate::source::event::{Event, Op};
+use crate::source::reader::PRIVATE;
 use crate::source::record::{
     ABOUT_KEY, About, Gap, Maps, POSITIONS, Position, Table, TableName, TableState, VERSION,
 };
@@ -53,6 +54,16 @@ impl<'a> Ledger<'a> {
         let mut outcome =
             Outcome { accept: audit.accept, limit: audit.limit, ..Outcome::default() };
         let head = head(audit, &mut outcome).await?;
+        // A mistyped number would accept whatever is found until the ledger reaches it.
+        if audit.accept > head {
+            return Err(Error::Unfit {
+                message: format!(
+                    "--accept {} is after the ledger's last block, {head}",
+                    audit.accept
+                ),
+                hint: "give the block that an earlier audit has printed",
+            });
+        }
         let seed = audit.seed.as_deref().map(Seed::parse_verified).transpose();
         let selection = Selection {
             kinds: vec![EventKind::Write, EventKind::Block],
@@ -206,7 +217,7 @@ impl<'a> Ledger<'a> {
                 message: format!(
                     "the audit cannot decrypt a value of the map {map:?} in block {block}"
                 ),
-                hint: "in a private group only a reader's node opens values, and only without --anchor and --seed",
+                hint: PRIVATE,
             });
         }
         let origin = write.origin.unwrap_or_default();

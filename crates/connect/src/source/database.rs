@@ -6,13 +6,14 @@ use std::time::Duration;
 use futures::{Stream, TryStreamExt as _};
 use rustls::ClientConfig;
 use tokio::task::JoinHandle;
+use tokio_postgres::config::Host;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Config, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::event::{self, Row};
 use super::record::{Column, TableName, quoted};
-use crate::error::{Result, SinkError, first_of, lasting, within};
+use crate::error::{Error, Result, SinkError, first_of, lasting, within};
 use crate::postgres::defaults;
 use crate::postgres::session::{SERVER, sort_with};
 
@@ -106,7 +107,13 @@ impl Database {
         let patience = config.get_connect_timeout().copied().unwrap_or(limit);
         let connected =
             within(SERVER, patience, config.connect(MakeRustlsConnect::new(tls.clone()))).await?;
-        let (client, connection) = connected.map_err(sort)?;
+        let (client, connection) = connected.map_err(|error| match sort(error) {
+            // A word that is no URL names a database on the local socket, as for psql.
+            SinkError::Passing(Error::Failed { message, hint }) => SinkError::Passing(
+                Error::failed(format!("{message}, at {}", place_of(&config)), hint),
+            ),
+            other => other,
+        })?;
         let database = Self { client, connection: tokio::spawn(connection), config, tls, limit };
         database.run(SETTINGS).await?;
         Ok(database)
@@ -200,6 +207,16 @@ impl Database {
                 _ => None,
             }))
         }))
+    }
+}
+
+/// The address that a connection has tried.
+fn place_of(config: &Config) -> String {
+    let port = config.get_ports().first().copied().unwrap_or_default();
+    match config.get_hosts().first() {
+        Some(Host::Tcp(host)) => format!("{host} port {port}"),
+        Some(Host::Unix(folder)) => format!("the socket {}/.s.PGSQL.{port}", folder.display()),
+        None => format!("port {port}"),
     }
 }
 

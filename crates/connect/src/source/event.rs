@@ -70,8 +70,8 @@ pub struct Origin {
 /// An event with the key that it gets in its table's map.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Change {
-    /// The result of [`row_key`] or [`seq_key`], or [`TRUNCATE_KEY`].
-    pub key: String,
+    /// The result of [`row_key`], or [`TRUNCATE_KEY`]. Without one the event gets its [`seq_key`].
+    pub key: Option<String>,
     /// The event.
     pub event: Event,
 }

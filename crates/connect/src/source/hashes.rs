@@ -14,7 +14,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
 use super::database::{Database, Parameter, sort};
-use super::event::{Change, Op, Row, seq_key, unavailable};
+use super::event::{Change, Op, Row, unavailable};
 use crate::error::{Result, lasting, passing, within};
 use crate::postgres::session::SERVER;
 
@@ -146,7 +146,7 @@ impl Hashes {
             salts.get(place).cloned().unwrap_or_else(|| Salt::new(&rand::random::<[u8; 32]>()))
         };
         for change in changes {
-            let (places, is_keyless) = (places(change), is_keyless(change));
+            let (places, is_keyless) = (places(change), change.key.is_none());
             let rows = [&mut change.event.before, &mut change.event.after];
             if is_keyless {
                 for (row, place) in rows.into_iter().zip(places) {
@@ -156,7 +156,7 @@ impl Hashes {
             } else if let Some(place) = places.iter().flatten().next() {
                 let salt = salt_of(place);
                 rows.into_iter().flatten().for_each(|row| *row = salt.row(row));
-                change.key = salt.key(&place.0, &place.1);
+                change.key = Some(salt.key(&place.0, &place.1));
             }
         }
         Ok(())
@@ -193,18 +193,14 @@ fn columns(places: &BTreeSet<Place>) -> (Vec<&str>, Vec<&str>) {
     places.iter().map(|(table, key)| (table.as_str(), key.as_str())).unzip()
 }
 
-fn is_keyless(change: &Change) -> bool {
-    change.key == seq_key(change.event.source.seq)
-}
-
 /// Where the salts of a change's old and new row are.
 fn places(change: &Change) -> [Option<Place>; 2] {
     let (event, table) = (&change.event, change.event.source.name().to_string());
-    if is_keyless(change) {
+    let Some(key) = &change.key else {
         return [&event.before, &event.after]
             .map(|row| row.as_ref().map(|row| (table.clone(), content_key(row))));
-    }
-    let place = Some((table, change.key.clone()));
+    };
+    let place = Some((table, key.clone()));
     match event.op {
         Op::Truncate => [None, None],
         Op::Delete => [place, None],

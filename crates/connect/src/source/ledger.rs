@@ -20,10 +20,13 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::Job;
+use super::group::Terms;
 use super::record::POSITIONS;
 use crate::Error;
 use crate::error::{Result, SinkError, lasting};
-use crate::limits::{MAX_BYTES_IN_FLIGHT, MAX_LINE_BYTES, MAX_QUEUED_BYTES, MAX_REQUEST_LINES};
+use crate::limits::{
+    MAX_BYTES_IN_FLIGHT, MAX_LINE_BYTES, MAX_QUEUED_BYTES, MAX_REQUEST_BYTES, MAX_REQUEST_LINES,
+};
 
 /// How long a request that is not full waits for more lines. It bounds the batches and blocks of a second.
 const LINGER: Duration = Duration::from_millis(50);
@@ -33,6 +36,9 @@ const DECISION_TIME: Duration = Duration::from_secs(30);
 /// The code with which a node refuses writes while the group is behind, and the pause before the next attempt.
 const POOL_FULL: &str = "TooManyPendingTransactions";
 const POOL_PAUSE: Duration = Duration::from_millis(250);
+
+/// After so many single transactions the source tries a batch again, because the group may have been upgraded.
+const SINGLES_PER_PROBE: usize = 64;
 
 /// A write to a key.
 pub struct Put {
@@ -46,9 +52,10 @@ impl Put {
         Self { map: map.into(), key, value: serde_json::to_string(value).expect("it is JSON") }
     }
 
-    /// About its size in a transaction.
+    /// About its size in a transaction. A control character counts as the 6 bytes that it takes in a request.
     pub fn bytes(&self) -> usize {
-        self.map.len() + self.key.len() + self.value.len() + 16
+        let size = |text: &str| text.len() + 5 * text.bytes().filter(u8::is_ascii_control).count();
+        self.map.len() + size(&self.key) + size(&self.value) + 16
     }
 }
 
@@ -66,6 +73,9 @@ pub struct Line {
 
 struct Queued {
     line: Line,
+    /// The line in a request. It is made while the node works on earlier ones.
+    text: Arc<str>,
+    /// Those of the text, and what encryption adds.
     bytes: usize,
     /// The id of its last transaction.
     id: String,
@@ -92,25 +102,29 @@ impl Queue {
         self.lines.drain(..count).next_back().map(|queued| queued.line.lsn)
     }
 
-    /// How many of the unsent lines fit into one batch, and at least one.
-    fn next_request(&self, most: usize) -> usize {
+    /// The texts of the first unsent line, and of those after it that fit these limits.
+    fn next_request(&self, most_lines: usize, most_bytes: usize) -> Vec<Arc<str>> {
         let mut bytes = 0;
-        let fitting = self.lines.range(self.sent_lines..).take(most).take_while(|queued| {
+        let fitting = self.lines.range(self.sent_lines..).take(most_lines).take_while(|queued| {
+            let is_first = bytes == 0;
             bytes += queued.bytes;
-            bytes <= MAX_LINE_BYTES
+            is_first || bytes <= most_bytes
         });
-        fitting.count().max(1)
+        fitting.map(|queued| Arc::clone(&queued.text)).collect()
     }
 }
 
 /// The maps of a group, for the futures of one task.
 pub struct Ledger<'a> {
     job: &'a Job<'a>,
+    pub terms: Terms,
     kv: KvApi,
     queue: RefCell<Queue>,
     changed: Notify,
     /// Bytes that may be sent and not final.
     window: Cell<usize>,
+    /// The requests since the group has refused a batch; `None` while it takes them.
+    singles: Cell<Option<usize>>,
     /// The LSN of the last final line; 0 before the first.
     final_lsn: Cell<u64>,
 }
@@ -139,9 +153,11 @@ pub fn parse<T: DeserializeOwned>(map: &str, value: &[u8]) -> Result<T> {
 }
 
 impl<'a> Ledger<'a> {
-    pub fn new(job: &'a Job<'a>) -> Self {
+    pub fn new(job: &'a Job<'a>, terms: Terms) -> Self {
         Self {
             job,
+            terms,
+            singles: Cell::new(terms.lacks_batches.then_some(1)),
             kv: KvApi::new(job.api.clone(), Some(&job.group)),
             queue: RefCell::default(),
             changed: Notify::new(),
@@ -201,11 +217,11 @@ impl<'a> Ledger<'a> {
     /// Queues a line as soon as there is room. [`Self::run`] sends it.
     pub async fn push(&self, line: Line) {
         self.until(|queue| queue.bytes < MAX_QUEUED_BYTES).await;
-        let position = POSITIONS.len() + self.job.name.len() + 2 * line.after.len() + 64;
-        let bytes = position + line.puts.iter().map(Put::bytes).sum::<usize>();
+        let text: Arc<str> = text_of(&self.job.name, &line).into();
+        let bytes = text.len() + 1 + line.puts.len() * self.terms.growth;
         let mut queue = self.queue.borrow_mut();
         queue.bytes += bytes;
-        queue.lines.push_back(Queued { line, bytes, id: String::new() });
+        queue.lines.push_back(Queued { line, text, bytes, id: String::new() });
         self.changed.notify_waiters();
     }
 
@@ -226,10 +242,9 @@ impl<'a> Ledger<'a> {
 
     /// Sends the queued lines.
     pub async fn run(&self) -> Result<Infallible> {
-        let mut most = MAX_REQUEST_LINES;
         loop {
             tokio::select! {
-                failed = self.send(&mut most) => return failed,
+                failed = self.send() => return failed,
                 broken = self.confirm() => broken?,
             }
             self.go_back().await?;
@@ -237,33 +252,38 @@ impl<'a> Ledger<'a> {
     }
 
     /// Sends one request after the other, so that the node signs them in their order.
-    async fn send(&self, most: &mut usize) -> Result<Infallible> {
+    async fn send(&self) -> Result<Infallible> {
         let mut refused: Option<Instant> = None;
         loop {
             let has_room = |queue: &Queue| queue.sent_bytes < self.window.get();
             self.until(|queue| queue.sent_lines < queue.lines.len() && has_room(queue)).await;
+            let most = match self.singles.get() {
+                None => MAX_REQUEST_LINES,
+                Some(singles) if singles % SINGLES_PER_PROBE == 0 => 2,
+                Some(_) => 1,
+            };
             let is_full = |queue: &Queue| {
                 queue.bytes - queue.sent_bytes >= MAX_LINE_BYTES
-                    || queue.lines.len() - queue.sent_lines >= *most
+                    || queue.lines.len() - queue.sent_lines >= most
             };
             let _ = tokio::time::timeout(LINGER, self.until(is_full)).await;
-            let texts: Vec<String> = {
-                let queue = self.queue.borrow();
-                let lines = queue.lines.range(queue.sent_lines..).take(queue.next_request(*most));
-                lines.map(|queued| text_of(&self.job.name, &queued.line)).collect()
-            };
-            let answers = match self.kv.submit_all(&texts, texts.len() > 1).await {
+            let room = (self.window.get() / 4).clamp(MAX_LINE_BYTES, MAX_REQUEST_BYTES);
+            let texts = self.queue.borrow().next_request(most, room);
+            let is_batch = texts.len() > 1;
+            let answers = match self.kv.submit_all(&texts, is_batch).await {
                 Err(ApiError::Refused { cause: Some(Cause::NotABatch), .. }) => {
                     // The transactions of one request would get any order.
-                    *most = 1;
-                    self.job.note(
-                        "the group takes no batches, so the source is slower. They need block format 5 \
-                         (`quorate group upgrade GROUP`), and a group without rules for values",
-                    );
+                    if self.singles.replace(Some(1)).is_none() {
+                        self.job.note(
+                            "warning: the group takes no batches, so the source is many times slower. The usual cause \
+                             is a rule for values, on any map; `quorate kv rules list` shows them",
+                        );
+                    }
                     continue;
                 }
                 answers => answers.map_err(sort)?,
             };
+            self.singles.set(self.singles.get().filter(|_| !is_batch).map(|singles| singles + 1));
             let mut errors = answers.iter().filter_map(|answer| answer.error.as_ref());
             if errors.any(|error| error.body.code == POOL_FULL)
                 && refused.get_or_insert_with(Instant::now).elapsed() < DECISION_TIME

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorate_crypto::hash::{Digest, sha256};
 use serde_json::{Value, json};
 
-use super::event::{Change, Row};
+use super::event::{Change, Row, seq_key};
 use super::ledger::{Line, Put};
 use super::record::{Maps, Open, Position};
 use crate::limits::{
@@ -39,6 +39,8 @@ pub struct Packer {
     values: Arc<str>,
     /// The hashes of long values whose pieces are written. An update repeats those that it has not changed.
     stored: HashSet<Digest>,
+    /// Bytes that the node adds to each value.
+    growth: usize,
     run: u32,
     count: u64,
     /// The text of the last line's position.
@@ -53,12 +55,13 @@ pub struct Packer {
 
 impl Packer {
     /// `written` is the text of the ledger's position, and `mark` its content.
-    pub fn new(maps: Maps<'_>, written: Option<String>, mark: Mark) -> Self {
+    pub fn new(maps: Maps<'_>, written: Option<String>, mark: Mark, growth: usize) -> Self {
         let (values, run) = (maps.values().into(), rand::random());
         let (puts, lines) = (Vec::new(), Vec::new());
         Self {
             values,
             stored: HashSet::new(),
+            growth,
             run,
             count: 0,
             written,
@@ -79,6 +82,7 @@ impl Packer {
     pub fn add(&mut self, Step { changes, mut puts, mark, ts_ms, is_last }: Step) {
         self.ts_ms = ts_ms;
         for (map, Change { key, mut event }) in changes {
+            let key = key.unwrap_or_else(|| seq_key(event.source.seq));
             let mut put = Put::json(map, key, &event);
             if put.value.len() > MAX_ROW_BYTES {
                 event.before.iter_mut().chain(&mut event.after).for_each(|row| self.shorten(row));
@@ -94,7 +98,7 @@ impl Packer {
     }
 
     fn append(&mut self, puts: Vec<Put>) {
-        let bytes: usize = puts.iter().map(Put::bytes).sum();
+        let bytes: usize = puts.iter().map(|put| put.bytes() + self.growth).sum();
         // A transaction of the ledger keeps only its last write to a key.
         let repeats = puts.iter().any(|put| self.get(&put.map, &put.key).is_some());
         let is_full =
@@ -159,13 +163,17 @@ mod tests {
 
     /// The lines of a transaction that commits between 10 and 20.
     fn packed(rows: &[(&str, &str)]) -> Vec<Line> {
-        let mut packer = Packer::new(Maps("pg"), None, Mark::default());
+        packed_with(0, rows)
+    }
+
+    fn packed_with(growth: usize, rows: &[(&str, &str)]) -> Vec<Line> {
+        let mut packer = Packer::new(Maps("pg"), None, Mark::default(), growth);
         for (seq, (key, text)) in (1..).zip(rows) {
             let source =
                 Origin { schema: "s".into(), table: "t".into(), tx_id: None, lsn: 10, seq };
             let after = Some(Row::from([("v".into(), (*text).into())]));
             let event = Event { before: None, after, op: Op::Create, ts_ms: 0, source };
-            let changes = vec![("pg:s.t".into(), Change { key: (*key).into(), event })];
+            let changes = vec![("pg:s.t".into(), Change { key: Some((*key).into()), event })];
             let mark = Mark { lsn: 0, seq, open: Some(Open { lsn: 10, changes: seq }) };
             packer.add(Step { changes, mark, ..Step::default() });
         }
@@ -187,6 +195,12 @@ mod tests {
         assert_eq!(position(first).open, Some(Open { lsn: 10, changes: 2 }));
         assert_eq!((last.lsn, position(last).open), (20, None));
         assert_eq!(last.before.as_ref(), Some(&first.after));
+    }
+
+    #[test]
+    fn a_line_has_room_for_the_encryption_to_many_readers() {
+        let lines = packed_with(MAX_LINE_BYTES / 3, &[("a", "1"), ("b", "1"), ("c", "1")]);
+        assert_eq!(Vec::from_iter(lines.iter().map(|line| line.puts.len())), [2, 1]);
     }
 
     #[test]

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 
 use futures::TryStreamExt as _;
+use quorate_client::Api;
 use quorate_client::calls::ledger::{Claimed, ProofRequest};
-use quorate_client::group::{begins_at, older};
-use quorate_client::{Api, ApiError};
+use quorate_client::group::{self, begins_at, older};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::anchor::Anchor;
 use quorate_ledger::proofs::proof::{Facts, KeyFact, ProvedClaim, WriteFact};
-use quorate_ledger::proofs::{ProofError, ProofFile, Trust};
+use quorate_ledger::proofs::{ProofFile, Trust};
 use quorate_ledger::state::entry::Version;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -78,18 +78,12 @@ pub struct Revision {
     pub event: Option<Event>,
 }
 
-/// Why a file cannot be made, or does not hold.
+/// Why a file cannot be made.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A request has failed.
+    /// A request has failed, or the proofs do not fit each other or the row.
     #[error(transparent)]
-    Node(#[from] ApiError),
-    /// One of the proofs does not hold.
-    #[error(transparent)]
-    Proof(#[from] ProofError),
-    /// The proofs do not fit each other or the row.
-    #[error("{0}")]
-    False(&'static str),
+    Proof(#[from] group::Error),
     /// The database has failed.
     #[error("{}", match .0 { SinkError::Passing(error) | SinkError::Lasting(error) => error })]
     Database(SinkError),
@@ -107,7 +101,8 @@ fn unfit(message: impl Into<String>, hint: impl Into<String>) -> Error {
     Error::Unfit { message: message.into(), hint: hint.into() }
 }
 
-const OTHER_ROW: Error = Error::False("a proof is about another row, table or source");
+const OTHER_ROW: group::Error =
+    group::Error::False("a proof is about another row, table or source");
 
 /// Which row to prove, and for whom.
 pub struct Request<'a> {
@@ -161,7 +156,7 @@ impl Request<'_> {
         while history.is_empty() || from.is_some() {
             let claim = Claimed::History(&map, stored.as_bytes(), from, PAGE);
             let (Facts::History(page), file) = self.fetch(claim).await? else {
-                return Err(OTHER_ROW);
+                return Err(OTHER_ROW.into());
             };
             bytes += serde_json::to_string(&file).map_or(0, |text| text.len());
             if page.writes.is_empty() {
@@ -181,7 +176,7 @@ impl Request<'_> {
         Ok(RowFile { kind, source, table, key, salt, values, history, entry, gaps })
     }
 
-    async fn fetch(&self, claim: Claimed<'_>) -> Result<(Facts, ProofFile), Error> {
+    async fn fetch(&self, claim: Claimed<'_>) -> Result<(Facts, ProofFile), group::Error> {
         let (anchor, checkpoint) = (self.anchor, self.cosigned);
         let request = ProofRequest { anchor, checkpoint, ..ProofRequest::of(claim) };
         loop {
@@ -258,7 +253,11 @@ fn json_of<T: DeserializeOwned>(fact: &KeyFact) -> Option<T> {
 }
 
 /// The value that a proof shows for a key.
-fn value_in<T: DeserializeOwned>(facts: &Facts, map: &str, key: &str) -> Result<Option<T>, Error> {
+fn value_in<T: DeserializeOwned>(
+    facts: &Facts,
+    map: &str,
+    key: &str,
+) -> Result<Option<T>, group::Error> {
     let Facts::Values(facts) = facts else { return Err(OTHER_ROW) };
     let fact = facts.iter().find(|fact| fact.map == map && fact.key == key.as_bytes());
     Ok(json_of(fact.ok_or(OTHER_ROW)?))
@@ -269,7 +268,7 @@ impl RowFile {
     pub const KIND: &str = "quorate.row.v1";
 
     /// Verifies all proofs, and that no write is missing between or after them.
-    pub fn check(&self, trust: &Trust) -> Result<ProvedRow, Error> {
+    pub fn check(&self, trust: &Trust) -> Result<ProvedRow, group::Error> {
         let maps = Maps(&self.source);
         let mut claim = self.history.first().ok_or(OTHER_ROW)?.check(trust)?;
         // Only the first page says how recent the history is.
@@ -277,7 +276,9 @@ impl RowFile {
         let mut check = |file: &ProofFile, is_recent: bool| {
             let ProvedClaim { block, facts, standing, .. } = file.check(&trust)?;
             if block.group != claim.block.group || (is_recent && block.id < claim.block.id) {
-                return Err(Error::False("a proof is of another group, or older than the history"));
+                return Err(group::Error::False(
+                    "a proof is of another group, or older than the history",
+                ));
             }
             standing.rests_on.into_iter().for_each(|reliance| claim.standing.rely_on(reliance));
             Ok(facts)
@@ -289,7 +290,7 @@ impl RowFile {
             _ => return Err(OTHER_ROW),
         };
         let gaps = gaps.iter().map(json_of::<Gap>).collect::<Option<Vec<_>>>();
-        let mut gaps = gaps.ok_or(Error::False("the proof does not open a gap"))?;
+        let mut gaps = gaps.ok_or(group::Error::False("the proof does not open a gap"))?;
         gaps.retain(|gap| gap.table.as_ref().is_none_or(|table| *table == self.table));
         gaps.sort_by_key(|gap| gap.seq);
 
@@ -303,7 +304,7 @@ impl RowFile {
             }
             let is_last = index + 1 == self.history.len();
             if !begins_at(&page, from) || older(&page).is_none() != is_last {
-                return Err(Error::False("the file lacks a part of the row's history"));
+                return Err(group::Error::False("the file lacks a part of the row's history"));
             }
             (from, has_earlier) = (older(&page), page.next != Version::NONE);
             writes.extend(page.writes);

@@ -12,6 +12,10 @@ use super::event::Event;
 use super::record::{Gap, Maps};
 use crate::Error;
 
+/// The hint for a value that does not decrypt.
+pub(crate) const PRIVATE: &str =
+    "in a private group only a reader's node opens values, and only without --anchor and --seed";
+
 /// What a source has recorded.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(untagged)]
@@ -124,10 +128,15 @@ impl<'a> Reader<'a> {
     }
 
     fn take(&mut self, event: &stream::Event, block: u64) -> Result<(), Error> {
-        let (Write { map, value, .. }, maps) = (event.read().unwrap_or_default(), self.maps);
+        let (Write { map, value, unreadable, .. }, maps) =
+            (event.read().unwrap_or_default(), self.maps);
         let is_own = map.strip_prefix(maps.0).is_some_and(|rest| rest.starts_with(':'));
         if !is_own || [maps.tables(), maps.values(), maps.source()].contains(&map) {
             return Ok(());
+        }
+        if unreadable {
+            let message = format!("cannot decrypt an event of the map {map:?} in block {block}");
+            return Err(Error::failed(message, PRIVATE));
         }
         let value = value.unwrap_or_default();
         let recorded = if map == maps.gaps() {

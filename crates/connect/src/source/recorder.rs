@@ -10,12 +10,12 @@ use super::ledger::{Ledger, Put, parse};
 use super::packer::{Mark, Packer, Step};
 use super::pgoutput::{Cell, Message, Old, Relation};
 use super::record::{
-    Gap, MESSAGE_PREFIX, Maps, Open, Position, Reason, Table, TableName, TableState,
+    Gap, MESSAGE_PREFIX, Maps, Open, POSITIONS, Position, Reason, Table, TableName, TableState,
 };
 use super::replication::unexpected;
 use super::setup::{OWN_SCHEMA, Published};
 use super::{Job, now_ms};
-use crate::error::Result;
+use crate::error::{Result, lasting};
 use crate::limits::{MAX_LINE_BYTES, MAX_PENDING_STEPS};
 
 /// The transaction that the stream is in.
@@ -53,17 +53,27 @@ impl<'a> Recorder<'a> {
     /// Reads the state from the ledger. If that is outdated, the condition of the first line fails.
     pub async fn load(job: &'a Job<'a>, ledger: &'a Ledger<'a>) -> Result<Self> {
         let (maps, written) = (Maps(&job.name), ledger.position().await?);
-        let position =
-            written.as_ref().map(|text| parse(super::record::POSITIONS, text.as_bytes()));
+        let position = written.as_ref().map(|text| parse(POSITIONS, text.as_bytes()));
         let mark =
             position.transpose()?.map(|Position { lsn, seq, open, .. }| Mark { lsn, seq, open });
         let mark = mark.unwrap_or_default();
+        // The source counts on from these, and no database or record reaches 2^63.
+        if [mark.seq, mark.open.map_or(0, |open| open.lsn)]
+            .iter()
+            .any(|n| i64::try_from(*n).is_err())
+        {
+            let hint = "somebody else writes to this map; choose another --name";
+            return Err(lasting(
+                format!("the position in the map {POSITIONS} is not that of a source"),
+                hint,
+            ));
+        }
         let tables: Vec<Table> = ledger.list(&maps.tables()).await?;
         Ok(Self {
             job,
             ledger,
             hashes: None,
-            packer: Packer::new(maps, written, mark),
+            packer: Packer::new(maps, written, mark, ledger.terms.growth),
             pending: Vec::new(),
             pending_bytes: 0,
             mark,
@@ -213,7 +223,6 @@ impl<'a> Recorder<'a> {
         self.pending_bytes += row.values().map(|it| it.as_str().map_or(8, str::len)).sum::<usize>();
         let key = row_key(&table.key, &row);
         let source = self.origin(&table.name, None, lsn);
-        let key = key.unwrap_or_else(|| seq_key(source.seq));
         let event = Event { before: None, after: Some(row), op: Op::Read, ts_ms, source };
         self.step(vec![(Arc::clone(map), Change { key, event })], Vec::new(), false);
     }
@@ -363,7 +372,6 @@ impl<'a> Recorder<'a> {
         let mut made = Vec::new();
         for (key, op, before, after) in events {
             let source = self.origin(name, Some(xid), lsn);
-            let key = key.unwrap_or_else(|| seq_key(source.seq));
             let event = Event { before, after, op, ts_ms, source };
             made.push((Arc::clone(map), Change { key, event }));
         }

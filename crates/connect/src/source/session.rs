@@ -19,8 +19,8 @@ use super::pgoutput::{self, Message};
 use super::record::{ABOUT_KEY, About, MESSAGE_PREFIX, Maps, Reason, VERSION, quoted};
 use super::recorder::Recorder;
 use super::replication::{Reader, Replication, Writer, parse_lsn, unexpected};
-use super::{Job, Progress, State, now_ms, setup, snapshot};
-use crate::error::{Result, lasting, passing, within};
+use super::{Job, Progress, State, group, now_ms, setup, snapshot};
+use crate::error::{Error, Result, SinkError, lasting, passing, within};
 use crate::postgres::session::SERVER;
 
 /// How often the source tells the server what is final.
@@ -45,14 +45,16 @@ struct Server {
 
 /// Runs until an error, or with `--once` until the ledger has what was committed at the start.
 pub async fn run(job: &Job<'_>, state: &State) -> Result<()> {
-    let (database, ledger) = (job.connect().await?, Ledger::new(job));
+    let database = job.connect().await?;
     // A source whose node is down must still show how much WAL it retains.
-    let slot = state.slot.borrow().clone();
-    measure(job, &database, &slot).await?;
-    job.check_group().await?;
+    measure(job, &database, &job.slot()).await?;
+    let (terms, warnings) = group::examine(job).await?;
+    if !state.has_warned.replace(true) {
+        warnings.into_iter().for_each(|warning| job.note(warning));
+    }
+    let ledger = Ledger::new(job, terms);
     let stored: Option<About> = ledger.get(&Maps(&job.name).source(), ABOUT_KEY).await?;
     let mut about = identify(job, state, &database, stored.as_ref()).await?;
-    state.slot.replace(about.slot.clone());
     if !state.is_prepared.get() {
         setup::prepare(job, &database, &about).await?;
         state.is_prepared.set(true);
@@ -70,7 +72,9 @@ pub async fn run(job: &Job<'_>, state: &State) -> Result<()> {
     }
     let has_new_slot = match setup::slot(&database, &about.slot).await? {
         Some(slot) if slot.is_active => {
-            return Err(passing(format!("another source uses the slot {}", about.slot)));
+            let message = format!("another source uses the slot {}", about.slot);
+            let hint = "stop that source first; it may run inside a node";
+            return Err(SinkError::Passing(Error::failed(message, hint)));
         }
         Some(slot) if !slot.is_lost => false,
         _ => {
@@ -131,7 +135,7 @@ pub async fn run(job: &Job<'_>, state: &State) -> Result<()> {
     ended
 }
 
-fn another_database(job: &Job<'_>) -> crate::SinkError {
+fn another_database(job: &Job<'_>) -> SinkError {
     let hint = "check the URL. --name begins another record; after a dump or pg_upgrade, --snapshot-again continues this one";
     lasting(format!("the source {} of this group records another database", job.name), hint)
 }
@@ -144,15 +148,10 @@ async fn identify(
     stored: Option<&About>,
 ) -> Result<About> {
     let db: String = database.one("select current_database()::text", &[]).await?.get(0);
-    let slot = job.slot.clone().or(stored.map(|it| it.slot.clone()));
-    let slot = slot.unwrap_or_else(|| job.default_slot());
-    let (publication, owns_publication) = match (&job.publication, stored) {
-        (Some(name), _) => {
-            (name.clone(), stored.is_some_and(|it| it.publication == *name && it.owns_publication))
-        }
-        (None, Some(it)) if job.tables.is_empty() => (it.publication.clone(), it.owns_publication),
-        (None, _) => (job.default_slot(), true),
-    };
+    // Other members may write to the ledger, so its names must not choose what the source reads from the database.
+    let slot = job.slot();
+    let publication = job.publication.clone().unwrap_or_else(|| job.default_slot());
+    let owns_publication = publication == job.default_slot();
     if let Some(stored) = stored {
         if stored.version != VERSION {
             return Err(lasting("a later release has written this record", "upgrade quorate"));
@@ -173,10 +172,11 @@ async fn identify(
             && setup::slot(database, &stored.slot).await?.is_some()
         {
             let About { slot, publication, .. } = stored;
-            let message =
-                format!("the source uses the slot {slot} and the publication {publication}");
-            let hint =
-                "leave out --table, --publication and --slot, or run `quorate source remove` first";
+            let message = format!(
+                "the record has begun with the slot {slot:?} and the publication {publication:?}"
+            );
+            let hint = "if these are right, name them with --slot and --publication. To change them, run `quorate source \
+                remove` first";
             return Err(lasting(message, hint));
         }
     }

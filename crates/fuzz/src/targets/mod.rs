@@ -17,6 +17,7 @@ mod peer;
 mod proofs;
 mod salted;
 mod service;
+mod source;
 mod store;
 mod text;
 mod tlog;
@@ -57,6 +58,7 @@ targets! {
     "backup": backup::restore, backup::seeds;
     "archive": archive::manifest, archive::seeds;
     "text": text::parse, text::seeds;
+    "source": source::check, source::seeds;
     "node-files": files::of_node, files::node_seeds;
     "verify-files": files::of_verify, files::verify_seeds;
     "witness": witness::check, witness::seeds;

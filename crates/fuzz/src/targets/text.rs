@@ -9,7 +9,6 @@ use quorate_connect::nats::record::PositionRecord;
 use quorate_connect::postgres::servers::Servers;
 use quorate_connect::postgres::text::Charset;
 use quorate_connect::postgres::url;
-use quorate_connect::source::pgoutput;
 use quorate_crypto::ethereum::Address;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
@@ -45,7 +44,6 @@ pub fn parse(input: &[u8]) {
             postgres_url,
             stream_event,
             sink_position,
-            replication_message,
         ],
         input,
     );
@@ -133,10 +131,6 @@ fn postgres_url(bytes: &[u8]) {
     let _ = url::parse(&String::from_utf8_lossy(bytes)).map(|given| Servers::new(&given, None));
 }
 
-fn replication_message(bytes: &[u8]) {
-    let _ = pgoutput::decode(bytes);
-}
-
 fn stream_event(bytes: &[u8]) {
     let Some(event) = Event::parse(&String::from_utf8_lossy(bytes)) else { return };
     let _ = (event.read::<Post<'_>>(), event.read::<Write>(), event.read::<BlockEnd>());
@@ -192,12 +186,5 @@ pub fn seeds() -> Vec<Vec<u8>> {
         tagged(9, "id: 7:1\nevent: post\ndata: {\"block\":7,\"content\":{\"a\":1}}\n\n"),
         tagged(10, r#"{"version":1,"sequence":5,"id":"7:1/2","hashes":[{"block":6,"hash":"00"}],"selection":null,"next":[["8:0","11"],["3/3",null]]}"#),
     ]);
-    let changes: [&[u8]; 4] = [
-        b"R\0\0\0\x09s\0t\0d\0\x01\x01id\0\0\0\0\x17\xff\xff\xff\xff",
-        b"U\0\0\0\x09K\0\x02t\0\0\0\x011nN\0\x02t\0\0\0\x012u",
-        b"T\0\0\0\x01\0\0\0\0\x09",
-        b"M\x01\0\0\0\0\0\0\0\x07p\0\0\0\0\x01x",
-    ];
-    seeds.extend(changes.map(|change| tagged(11, [b"w", &[0; 24][..], change].concat())));
     seeds
 }

@@ -221,6 +221,7 @@ async fn exit_codes_tell_a_stopped_source_and_a_wrong_call_from_a_finding() {
     let unverified = record.command("audit postgres", "--output json").output().expect("it starts");
     assert_eq!(json_of(&unverified.succeeded())["verified"], false);
     record.report("--name other", 2);
+    record.report("--accept 99999", 2);
 
     // A policy must not hide rows from the auditor.
     record.server.execute("alter table t enable row level security");

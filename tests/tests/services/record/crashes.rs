@@ -4,9 +4,7 @@ use quorate_tests::prelude::*;
 
 use super::super::source::becomes;
 use super::super::start;
-use super::{Record, Release, Server, by_form};
-
-const NOTES: &str = "create table notes (id int primary key); insert into notes values (1)";
+use super::{NOTES, Record, Release, Server, by_form};
 
 impl Record {
     fn insert(&self, id: u32) {
@@ -144,6 +142,21 @@ async fn each_way_around_the_source_leaves_a_gap() {
     assert_eq!(keys, ["10", "2", "4", "6", "8"]);
     record.server.execute("alter publication shop drop table notes");
     record.comes_to(&format!("{expected} table_left")).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_partition_that_is_detached_for_a_moment_leaves_a_gap() {
+    let sql = "create table parts (id int primary key) partition by range (id); \
+        create table low partition of parts for values from (0) to (10); insert into parts values (1)";
+    let record = Record::start(Release::Newest, sql).await;
+    record.once("--table parts");
+    record.server.execute(
+        "alter table parts detach partition low; insert into low values (2); delete from low where id = 2; \
+         alter table parts attach partition low for values from (0) to (10)",
+    );
+    record.once("");
+    assert_eq!(record.outline(), "r1 publication_changed");
 }
 
 #[tokio::test]

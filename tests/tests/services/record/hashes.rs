@@ -1,9 +1,11 @@
 //! `--hashes`, erasing, and the proof of one row's history.
 
+use quorate_crypto::hash::sha256;
+use quorate_crypto::mac::MacKey;
 use quorate_tests::prelude::*;
 
-use super::Record;
 use super::audit::named;
+use super::{Record, Release};
 
 fn erase(record: &Record, key: u32) {
     record.server.execute(&format!(
@@ -68,8 +70,12 @@ async fn erased_rows_pass_the_audit_but_hide_no_change_silently() {
     let accept = record.accepting().await;
     let report = record.report(&accept, 0);
     assert_eq!((erased(&report), &report["unchecked"][0]["keys"]), (json!(2), &json!(["2"])));
-    let text = record.audit(&accept).printed();
+    assert_eq!(report["complete"], false);
+    let output = record.audit(&accept);
+    let text = output.printed();
     assert!(text.contains("  row \"2\"") && text.contains("4 rows, 2 erased"), "{text}");
+    assert!(text.contains("\nincomplete: ") && !text.contains("no row was changed"), "{text}");
+    assert!(output.errors().contains("A secret change can hide"), "{output:?}");
     record.report(&format!("{accept} --strict"), 1);
     // It goes on under a new salt, and the audit still shows it.
     record.server.execute("update t set w = 1 where id = 2");
@@ -81,6 +87,62 @@ async fn erased_rows_pass_the_audit_but_hide_no_change_silently() {
     record.secretly("insert into t values (3, 'value 3', 0)");
     record.server.execute("update quorate.salts set salt = sha256(salt) where key = '4'");
     assert!(named(&record.report(&accept, 1)).contains("added t 4"));
+}
+
+/// A hash of docs/reference/source-format.md, computed from that page alone.
+fn hash(salt: &[u8], kind: &str, name: &str, text: &str) -> String {
+    let fields = [&format!("quorate.source.{kind}.v1"), name, text];
+    let fields =
+        fields.map(|field| [&(field.len() as u64).to_be_bytes(), field.as_bytes()].concat());
+    hex::encode(MacKey::new(salt).tag(sha256(&fields.concat()).as_bytes()))
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn only_the_salt_of_a_row_confirms_a_guess_and_no_other_takes_its_place_after_an_erasure() {
+    let (record, _source) = Record::of_two_tables("--hashes").await;
+    let salts = || {
+        let salts = record.server.ask("select encode(salt, 'hex') from quorate.salts");
+        Vec::from_iter(salts.split(' ').map(|salt| hex::decode(salt).expect("hex")))
+    };
+    // How many of the row's true key and value the whole ledger confirms with one of these salts.
+    let confirmed = |salts: &[Vec<u8>], up_to: usize| {
+        let line = format!("stream {} --from genesis --once --output json", record.group);
+        let ledger = shown(&record.net.api("p1"), &line);
+        let ledger = &ledger[..up_to.min(ledger.len())];
+        assert!(!ledger.contains("value 1"));
+        let guesses = salts.iter().flat_map(|salt| {
+            [hash(salt, "key", "public.t", "1"), hash(salt, "value", "v", "\"value 1\"")]
+        });
+        (guesses.filter(|guess| ledger.contains(guess)).count(), ledger.len())
+    };
+    // Another member has only what is public.
+    let public = [&b""[..], &[0; 32], b"pg", b"1", record.group.as_bytes()].map(<[u8]>::to_vec);
+    assert_eq!([confirmed(&salts(), usize::MAX).0, confirmed(&public, usize::MAX).0], [2, 0]);
+
+    // The administrator has all other salts, the row's key and its values, and can insert the row again.
+    record.server.execute("delete from t where id = 1");
+    record.report("--strict", 0);
+    erase(&record, 1);
+    let (found, before) = confirmed(&salts(), usize::MAX);
+    assert_eq!(found, 0);
+    record.server.execute("insert into t values (1, 'value 1', 0)");
+    record.report("--strict", 0);
+    assert_eq!([confirmed(&salts(), before).0, confirmed(&salts(), usize::MAX).0], [0, 2]);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_key_that_looks_like_the_number_of_its_event_is_hashed_like_any_other() {
+    let sql =
+        "create table t (id char(20) primary key); insert into t values ('00000000000000000001')";
+    let record = Record::start(Release::Debian, sql).await;
+    record.once("--table t --hashes");
+    assert!(
+        !shown(&record.net.api("p1"), "kv list pg:public.t --group record").contains("0000000001")
+    );
+    let _source = record.keep_recording("--hashes");
+    record.report("--strict", 0);
 }
 
 /// Writes the proof of a row of `t`.

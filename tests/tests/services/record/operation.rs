@@ -4,9 +4,8 @@ use quorate_tests::prelude::*;
 
 use super::super::source::{becomes, fails};
 use super::super::{certify, free_port};
-use super::{Record, Release, Server};
-
-const NOTES: &str = "create table notes (id int primary key); insert into notes values (1)";
+use super::{NOTES, Record, Release, Server};
+use crate::operations::Terminal;
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
@@ -79,6 +78,17 @@ async fn a_mistake_leaves_nothing_in_the_database_and_the_error_says_what_helps(
     let left =
         "select slot_name from pg_replication_slots union all select pubname from pg_publication";
     assert_eq!(record.server.ask(left), "odd");
+    // Without the group, the URL stands in its place.
+    let url = record.url.replace("postgres@", "postgres:secret@");
+    let mut command = program(&["source", "postgres", &url, "--api", &record.net.url("p1")]);
+    let refused = command.env("QUORATE_POSTGRES_URL", &url).output().expect("it starts");
+    fails(&refused, "a URL stands in the place");
+    assert!(!refused.errors().contains("secret"), "{refused:?}");
+    let nowhere = record.net.file("nowhere");
+    let line = format!("source postgres record host={nowhere} --table notes --once --timeout 1");
+    assert!(
+        record.net.try_run(&words(&line)).printed().contains(&format!("at the socket {nowhere}/"))
+    );
 
     record.once("--table notes");
     let other = Server::start().await;
@@ -86,6 +96,20 @@ async fn a_mistake_leaves_nothing_in_the_database_and_the_error_says_what_helps(
     let line = format!("source postgres record {} --table notes --once", other.url());
     assert!(record.net.try_run(&words(&line)).printed().contains("another database"));
     assert_eq!(other.ask(left), "");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_terminal_shows_the_progress_of_a_snapshot() {
+    let record = Record::start(Release::Debian, NOTES).await;
+    record.server.execute("insert into notes select generate_series(2, 3000); analyze notes");
+    let (mut terminal, end) = Terminal::open();
+    let mut command = record.command("source postgres", "--table notes --once");
+    command.env("TERM", "xterm").stderr(end()).stdout(Stdio::null());
+    let _source = Process(command.spawn().expect("it starts"));
+    // With no other end open, the terminal fails as soon as the source has ended.
+    drop(command);
+    terminal.asked("/3000");
 }
 
 /// The value of a source's metric, or -1.

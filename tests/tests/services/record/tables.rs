@@ -123,6 +123,15 @@ async fn an_update_keeps_the_large_values_that_it_leaves_unchanged() {
     record.audit("").succeeded();
 }
 
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_text_that_json_makes_six_times_as_long_fits_the_requests() {
+    let sql = "create table odd as select 1 as id, repeat(chr(1), 200000) as body; alter table odd add primary key (id)";
+    let record = Record::start(Release::Debian, sql).await;
+    record.once("--table odd");
+    assert_eq!(record.events()[0]["after"]["body"]["bytes"], 200_000);
+}
+
 /// Types, each with a value.
 const SAMPLES: &str = r#"bool t;bytea \x00ff5c;"char" a;name né;int8 -9223372036854775808;int2 -32768;int4 7;text a'"\b;oid 4294967295
 tid (0,1);xid 5;xid8 18446744073709551615;cid 3;int2vector 1 2;oidvector 1 2;json {"a" : 1.50, "a": 2};jsonb {"b": [1e2, null]}

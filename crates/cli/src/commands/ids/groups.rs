@@ -14,8 +14,8 @@ use crate::output::inline;
 /// A group's id and name.
 type Known = (String, String);
 
-/// Completes the groups that a command names at a running node.
-pub async fn complete(api: &Api, named: &mut [&mut String]) -> Result<()> {
+/// Completes the groups that a command names at a running node. `create` is the command that makes a fitting one.
+pub async fn complete(api: &Api, named: &mut [&mut String], create: Option<&str>) -> Result<()> {
     if !named.iter().any(|given| needs_search(given)) {
         return Ok(());
     }
@@ -30,13 +30,22 @@ pub async fn complete(api: &Api, named: &mut [&mut String]) -> Result<()> {
     let unopened = unopened.map(|group| (group.group_id, group.group_name.unwrap_or_default()));
     let known: Vec<Known> = open.chain(unopened).collect();
     for given in named.iter_mut().filter(|given| needs_search(given)) {
-        **given = find(given, &known)?.ok_or_else(|| {
-            CliError::new(ErrorKind::Refused, format!("group not found: {given:?}"))
-                .with(json!({ "status": 400, "reason": "group_not_found" }))
-                .hint("`quorate group list` shows the groups of the node")
-        })?;
+        **given = find(given, &known)?.ok_or_else(|| not_found(given, create))?;
     }
     Ok(())
+}
+
+fn not_found(given: &str, create: Option<&str>) -> CliError {
+    // A URL or a list of parameters can have a password, and a seed has the group's key.
+    let message = if given.contains("://") || given.contains("password=") {
+        "group not found: a URL stands in the place of the group's name".to_owned()
+    } else {
+        format!("group not found: {given:?}")
+    };
+    let create = create.map(|command| format!(", and `{command}` makes one")).unwrap_or_default();
+    CliError::new(ErrorKind::Refused, message)
+        .with(json!({ "status": 400, "reason": "group_not_found" }))
+        .hint(format!("`quorate group list` shows the groups of the node{create}"))
 }
 
 /// Completes the groups that a command names in a data directory. The command itself refuses an unknown one.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_client::Api;
+use quorate_client::{Api, group};
 use quorate_connect::source::database::Database;
 use quorate_connect::source::event::Op;
 use quorate_connect::source::prove::{self, ProvedRow, Request, Revision, RowFile};
@@ -60,13 +60,14 @@ pub async fn prove(api: &Api, args: &ProveRowArgs) -> Result<Report> {
     ))
 }
 
-fn failure(error: prove::Error) -> CliError {
+fn failure(error: impl Into<prove::Error>) -> CliError {
+    let error = error.into();
     let message = inline(&error.to_string());
     match error {
-        prove::Error::Node(error) => error.into(),
-        prove::Error::Proof(error) => error.into(),
+        prove::Error::Proof(group::Error::Node(error)) => error.into(),
+        prove::Error::Proof(group::Error::Proof(error)) => error.into(),
+        prove::Error::Proof(_) => CliError::failed(message),
         prove::Error::Database(error) => of_database(error),
-        prove::Error::False(_) => CliError::failed(message),
         prove::Error::Unfit { hint, .. } => CliError::usage(message).hint(hint),
     }
 }

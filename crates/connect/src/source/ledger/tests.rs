@@ -19,10 +19,17 @@ enum Fate {
     NoWriter,
 }
 
+/// Lines, of which two fill a request.
+const LARGE: (u64, usize) = (8, 400_000);
+
 #[derive(Default)]
 struct Node {
     script: VecDeque<Fate>,
+    /// The group takes batches after so many lines.
+    singles: usize,
     position: Value,
+    /// The number of lines of each request that it has taken.
+    requests: Vec<usize>,
     /// The key of each line that has taken effect.
     applied: Vec<String>,
     /// Each line by its id, and its status once a block has it.
@@ -43,6 +50,7 @@ impl Node {
 
     fn write(&mut self, body: &str) -> Value {
         let (fate, first) = (self.script.pop_front().unwrap_or(Fate::Ordered), self.lines.len());
+        self.requests.push(body.lines().count());
         let refusal = json!({ "status": "Invalid", "reason": "not_a_writer" });
         let answers = Vec::from_iter(body.lines().map(|line| {
             if fate == Fate::PoolFull {
@@ -85,21 +93,34 @@ async fn serve(socket: TcpStream, node: Arc<Mutex<Node>>) -> std::io::Result<()>
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
     let mut body = vec![0; length.map_or(0, |length| length.parse().expect("a number"))];
     socket.read_exact(&mut body).await?;
-    let body = loop {
+    let is_refused = head.contains("batch=true") && {
+        let node = node.lock().expect("no panic");
+        node.lines.len() < node.singles
+    };
+    let (status, body) = loop {
+        if is_refused {
+            let error =
+                json!({ "code": "Conflict", "message": "", "hint": "", "cause": "not_a_batch" });
+            break (409, json!({ "error": error }).to_string());
+        }
         let answer = node.lock().expect("no panic").answer(&head, &String::from_utf8_lossy(&body));
         match answer {
-            Some(answer) => break answer,
+            Some(answer) => break (200, answer),
             None => tokio::time::sleep(Duration::from_millis(5)).await,
         }
     };
-    let head = format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}", body.len());
+    let head =
+        format!("HTTP/1.1 {status} -\r\nconnection: close\r\ncontent-length: {}", body.len());
     socket.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await
 }
 
-/// Sends eight lines, two in a request. Returns the final LSN and the keys that were written.
-async fn send(script: &[Fate]) -> Result<(u64, String)> {
-    let script = script.iter().copied().collect();
-    let node = Arc::new(Mutex::new(Node { script, position: "0".into(), ..Node::default() }));
+fn scripted(script: &[Fate]) -> Node {
+    Node { script: script.iter().copied().collect(), ..Node::default() }
+}
+
+/// Sends so many lines of so many bytes. Returns the final LSN, and the node.
+async fn send(node: Node, (lines, bytes): (u64, usize)) -> Result<(u64, Node)> {
+    let node = Arc::new(Mutex::new(Node { position: "0".into(), ..node }));
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let api = Api::new(&listener.local_addr().expect("an address").to_string(), None);
     let served = Arc::clone(&node);
@@ -123,9 +144,9 @@ async fn send(script: &[Fate]) -> Result<(u64, String)> {
         timeout: DECISION_TIME,
         progress: &|_| (),
     };
-    let ledger = Ledger::new(&job);
-    for lsn in 1..=8_u64 {
-        let put = Put { map: "m".into(), key: lsn.to_string(), value: "v".repeat(80_000) };
+    let ledger = Ledger::new(&job, Terms::default());
+    for lsn in 1..=lines {
+        let put = Put { map: "m".into(), key: lsn.to_string(), value: "v".repeat(bytes) };
         let (before, after) = (Some((lsn - 1).to_string()), lsn.to_string());
         ledger.push(Line { puts: vec![put], before, after, lsn, ts_ms: 0 }).await;
     }
@@ -133,8 +154,8 @@ async fn send(script: &[Fate]) -> Result<(u64, String)> {
         Err(error) = ledger.run() => return Err(error),
         () = ledger.drain() => {}
     }
-    let applied = node.lock().expect("no panic").applied.concat();
-    Ok((ledger.final_lsn(), applied))
+    let node = std::mem::take(&mut *node.lock().expect("no panic"));
+    Ok((ledger.final_lsn(), node))
 }
 
 #[tokio::test]
@@ -143,14 +164,26 @@ async fn each_line_takes_effect_once_although_requests_are_overtaken_or_find_the
     for script in
         [&[Overtaken][..], &[Ordered, Overtaken, Overtaken], &[PoolFull, Ordered, PoolFull]]
     {
-        assert_eq!(send(script).await.expect("all are final"), (8, "12345678".to_owned()));
+        let (lsn, node) = send(scripted(script), LARGE).await.expect("all are final");
+        assert_eq!((lsn, node.applied.concat(), node.requests[0]), (8, "12345678".to_owned(), 2));
     }
 }
 
 #[tokio::test]
 async fn a_refusal_by_the_block_ends_the_source_with_its_reason() {
-    let Err(SinkError::Lasting(error)) = send(&[Fate::Ordered, Fate::NoWriter]).await else {
+    let Err(SinkError::Lasting(error)) =
+        send(scripted(&[Fate::Ordered, Fate::NoWriter]), LARGE).await
+    else {
         panic!("no repetition can help");
     };
     assert!(error.to_string().contains("not_a_writer"), "{error}");
+}
+
+#[tokio::test]
+async fn the_source_returns_to_batches_when_the_group_takes_them() {
+    let node = Node { singles: SINGLES_PER_PROBE + 1, ..Node::default() };
+    let (_, node) = send(node, (200, 1)).await.expect("all are final");
+    assert!(node.applied.into_iter().eq((1..=200).map(|key: u64| key.to_string())));
+    let singles = 2 * (SINGLES_PER_PROBE - 1);
+    assert_eq!(node.requests, [vec![1; singles], vec![2, 200 - singles - 2]].concat());
 }
