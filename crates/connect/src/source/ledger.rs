@@ -2,7 +2,10 @@
 //!
 //! Each [`Line`] replaces the position that the one before has written. So a line that is repeated, or that a block takes
 //! too early, has no effect, and a final line proves all earlier ones final. A group keeps the order of one node's batches
-//! unless the proposal of one `poa` producer misses its epoch. Then the lines after the break are sent again, fewer at a time.
+//! unless the proposal of one `poa` producer misses its epoch, or a request overtakes another. Then the lines after the break
+//! are sent again, fewer at a time.
+
+mod requests;
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -10,35 +13,22 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_client::answers::error::Cause;
 use quorate_client::answers::kv::{TransactionStatus, TxStatus};
 use quorate_client::calls::kv::{Consistency, KeyRange};
 use quorate_client::{ApiError, KvApi};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
-use tokio::time::Instant;
 
 use super::Job;
 use super::group::Terms;
 use super::record::POSITIONS;
 use crate::Error;
 use crate::error::{Result, SinkError, lasting};
-use crate::limits::{
-    MAX_BYTES_IN_FLIGHT, MAX_LINE_BYTES, MAX_QUEUED_BYTES, MAX_REQUEST_BYTES, MAX_REQUEST_LINES,
-};
+use crate::limits::{MAX_BYTES_IN_FLIGHT, MAX_LINE_BYTES, MAX_QUEUED_BYTES};
 
-/// How long a request that is not full waits for more lines. It bounds the batches and blocks of a second.
-const LINGER: Duration = Duration::from_millis(50);
 /// How long the node may take to decide a line before the source tells the operator and begins again.
 const DECISION_TIME: Duration = Duration::from_secs(30);
-
-/// The code with which a node refuses writes while the group is behind, and the pause before the next attempt.
-const POOL_FULL: &str = "TooManyPendingTransactions";
-const POOL_PAUSE: Duration = Duration::from_millis(250);
-
-/// After so many single transactions the source tries a batch again, because the group may have been upgraded.
-const SINGLES_PER_PROBE: usize = 64;
 
 /// A write to a key.
 pub struct Put {
@@ -100,17 +90,6 @@ impl Queue {
         self.sent_bytes = self.sent_bytes.saturating_sub(bytes);
         self.sent_lines = self.sent_lines.saturating_sub(count);
         self.lines.drain(..count).next_back().map(|queued| queued.line.lsn)
-    }
-
-    /// The texts of the first unsent line, and of those after it that fit these limits.
-    fn next_request(&self, most_lines: usize, most_bytes: usize) -> Vec<Arc<str>> {
-        let mut bytes = 0;
-        let fitting = self.lines.range(self.sent_lines..).take(most_lines).take_while(|queued| {
-            let is_first = bytes == 0;
-            bytes += queued.bytes;
-            is_first || bytes <= most_bytes
-        });
-        fitting.map(|queued| Arc::clone(&queued.text)).collect()
     }
 }
 
@@ -248,61 +227,6 @@ impl<'a> Ledger<'a> {
                 broken = self.confirm() => broken?,
             }
             self.go_back().await?;
-        }
-    }
-
-    /// Sends one request after the other, so that the node signs them in their order.
-    async fn send(&self) -> Result<Infallible> {
-        let mut refused: Option<Instant> = None;
-        loop {
-            let has_room = |queue: &Queue| queue.sent_bytes < self.window.get();
-            self.until(|queue| queue.sent_lines < queue.lines.len() && has_room(queue)).await;
-            let most = match self.singles.get() {
-                None => MAX_REQUEST_LINES,
-                Some(singles) if singles % SINGLES_PER_PROBE == 0 => 2,
-                Some(_) => 1,
-            };
-            let is_full = |queue: &Queue| {
-                queue.bytes - queue.sent_bytes >= MAX_LINE_BYTES
-                    || queue.lines.len() - queue.sent_lines >= most
-            };
-            let _ = tokio::time::timeout(LINGER, self.until(is_full)).await;
-            let room = (self.window.get() / 4).clamp(MAX_LINE_BYTES, MAX_REQUEST_BYTES);
-            let texts = self.queue.borrow().next_request(most, room);
-            let is_batch = texts.len() > 1;
-            let answers = match self.kv.submit_all(&texts, is_batch).await {
-                Err(ApiError::Refused { cause: Some(Cause::NotABatch), .. }) => {
-                    // The transactions of one request would get any order.
-                    if self.singles.replace(Some(1)).is_none() {
-                        self.job.note(
-                            "warning: the group takes no batches, so the source is many times slower. The usual cause \
-                             is a rule for values, on any map; `quorate kv rules list` shows them",
-                        );
-                    }
-                    continue;
-                }
-                answers => answers.map_err(sort)?,
-            };
-            self.singles.set(self.singles.get().filter(|_| !is_batch).map(|singles| singles + 1));
-            let mut errors = answers.iter().filter_map(|answer| answer.error.as_ref());
-            if errors.any(|error| error.body.code == POOL_FULL)
-                && refused.get_or_insert_with(Instant::now).elapsed() < DECISION_TIME
-            {
-                tokio::time::sleep(POOL_PAUSE).await;
-                continue;
-            }
-            refused = None;
-            let queue = &mut *self.queue.borrow_mut();
-            for (queued, mut answer) in queue.lines.range_mut(queue.sent_lines..).zip(answers) {
-                if let Some(error) = answer.take_error() {
-                    return Err(sort(error));
-                }
-                queued.id = answer.transaction_id.unwrap_or_default();
-                queue.sent_bytes += queued.bytes;
-            }
-            queue.sent_lines += texts.len();
-            queue.requests.push_back(texts.len());
-            self.changed.notify_waiters();
         }
     }
 

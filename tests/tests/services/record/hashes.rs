@@ -89,6 +89,22 @@ async fn erased_rows_pass_the_audit_but_hide_no_change_silently() {
     assert!(named(&record.report(&accept, 1)).contains("added t 4"));
 }
 
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_new_snapshot_lets_a_strict_audit_pass_again_once_the_auditor_accepts_it() {
+    let record = Record::start(
+        Release::Debian,
+        "create table t (id int primary key); insert into t values (1)",
+    )
+    .await;
+    record.once("--table t --hashes");
+    erase(&record, 1);
+    record.once("--hashes --snapshot-again");
+    let _source = record.keep_recording("--hashes");
+    let block = record.report("", 1)["block"].take();
+    assert_eq!(record.report(&format!("--accept {block} --strict"), 0)["complete"], true);
+}
+
 /// A hash of docs/reference/source-format.md, computed from that page alone.
 fn hash(salt: &[u8], kind: &str, name: &str, text: &str) -> String {
     let fields = [&format!("quorate.source.{kind}.v1"), name, text];
@@ -181,6 +197,11 @@ async fn a_proof_has_the_whole_history_of_one_row_and_nothing_of_another() {
 
     let (code, proved) = verify(&record, &file);
     assert_eq!((code, proved["events"].as_array().map(Vec::len)), (0, Some(1002)));
+    let given = record.net.file("given.json");
+    assert_eq!(
+        outcome(&["verify", "row", &given, "--anchor", &record.anchor, "--max-age", "0"]).0,
+        1
+    );
     assert_eq!(proved["events"][1]["event"]["after"], json!({ "id": 1, "v": "mine", "w": 0 }));
     assert_eq!(
         (&proved["swept"], &verify(&record, &swept).1["swept"]),

@@ -41,7 +41,10 @@ async fn the_printed_statements_prepare_a_server_that_demands_tls_and_a_password
     {
         // The new `wal_level` counts only after the restart.
         let said = record.server.ask(statement);
-        assert!(said.is_empty() || said.starts_with("WARNING:  \"wal_level\""), "{said}");
+        assert!(
+            said.is_empty() || said.replace('"', "").starts_with("WARNING:  wal_level"),
+            "{said}"
+        );
     }
     record.server.restart().await;
     record.once(&flags);

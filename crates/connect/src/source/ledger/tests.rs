@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
+use super::requests::{POOL_FULL, SINGLES_PER_PROBE};
 use super::*;
 
 /// What becomes of a request with writes.
@@ -15,6 +16,8 @@ enum Fate {
     Ordered,
     /// A block takes it after the next request.
     Overtaken,
+    /// The node answers it, and a block takes it, only after the next request has arrived.
+    Slow,
     PoolFull,
     NoWriter,
 }
@@ -28,6 +31,8 @@ struct Node {
     /// The group takes batches after so many lines.
     singles: usize,
     position: Value,
+    /// The number of requests with writes.
+    arrived: usize,
     /// The number of lines of each request that it has taken.
     requests: Vec<usize>,
     /// The key of each line that has taken effect.
@@ -93,6 +98,16 @@ async fn serve(socket: TcpStream, node: Arc<Mutex<Node>>) -> std::io::Result<()>
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
     let mut body = vec![0; length.map_or(0, |length| length.parse().expect("a number"))];
     socket.read_exact(&mut body).await?;
+    let waits_for = {
+        let mut node = node.lock().expect("no panic");
+        node.arrived += usize::from(head.contains("/app/writes"));
+        let is_slow = head.contains("/app/writes") && node.script.front() == Some(&Fate::Slow);
+        node.script.drain(..usize::from(is_slow));
+        if is_slow { node.arrived + 1 } else { 0 }
+    };
+    while node.lock().expect("no panic").arrived < waits_for {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
     let is_refused = head.contains("batch=true") && {
         let node = node.lock().expect("no panic");
         node.lines.len() < node.singles
@@ -160,10 +175,15 @@ async fn send(node: Node, (lines, bytes): (u64, usize)) -> Result<(u64, Node)> {
 
 #[tokio::test]
 async fn each_line_takes_effect_once_although_requests_are_overtaken_or_find_the_pool_full() {
-    use Fate::{Ordered, Overtaken, PoolFull};
-    for script in
-        [&[Overtaken][..], &[Ordered, Overtaken, Overtaken], &[PoolFull, Ordered, PoolFull]]
-    {
+    use Fate::{Ordered, Overtaken, PoolFull, Slow};
+    for script in [
+        &[Overtaken][..],
+        &[Ordered, Overtaken, Overtaken],
+        &[PoolFull, Ordered, PoolFull],
+        &[Slow],
+        &[Ordered, Slow, Ordered, PoolFull],
+        &[Slow, PoolFull],
+    ] {
         let (lsn, node) = send(scripted(script), LARGE).await.expect("all are final");
         assert_eq!((lsn, node.applied.concat(), node.requests[0]), (8, "12345678".to_owned(), 2));
     }
