@@ -39,7 +39,7 @@ const PRODUCERS: usize = 4;
 const PAYLOAD: usize = 256;
 const BATCH: usize = 256;
 /// Each producer gets a batch in each round. So many rounds close chunks and compact the journal.
-const ROUNDS: usize = 150;
+const ROUNDS: usize = 220;
 /// Together the producers get 32,000 posts a second.
 const ROUND_MS: u64 = 32;
 
