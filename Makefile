@@ -81,7 +81,7 @@ test-build:
 
 # One test more than there are cores, because many tests wait for timers.
 test: test-build ## Every test, those with real processes included.
-	.ci/setup proxy age git
+	.ci/setup proxy age git deb:openssl
 	@if cargo nextest --version >/dev/null 2>&1; then \
 	    QUORATE_BIN=$(TESTED) $(TEST_CARGO) nextest run --locked --workspace --tests --test-threads $$(($$(nproc) + 1)); \
 	else \
