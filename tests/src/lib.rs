@@ -27,6 +27,7 @@
 //! | `scale` | one node with hundreds of groups, and with a thousand listeners |
 //! | `cft_life` | `cft` groups when nodes move, die, are refused or run out of disk |
 //! | `services` | copies into PostgreSQL and NATS, and records of PostgreSQL, while everything crashes (`make test-services`) |
+//! | `tls` | the API with a certificate: its callers, renewals, and files that people get wrong |
 //! | `witness` | groups that witness each other, and servers that cosign; real second histories, and their proofs |
 //! | `slow_lines` | bursts over links with little bandwidth |
 //! | `strangers` | anchors and the proofs of block format 5, against an owner, a node and an auditor that try more |

@@ -48,6 +48,7 @@ mod services;
 mod slow_lines;
 mod strangers;
 mod stream;
+mod tls;
 mod value_proofs;
 mod verifying_client;
 mod walkthrough;

@@ -198,8 +198,9 @@ impl NodeConfig {
         // Start scripts set an empty variable when the node has no public URL.
         config.api.public_url.take_if(|url| url.is_empty());
         // Earlier releases started with a host and a port alone, too.
+        let scheme = config.api.scheme();
         if let Some(url) = config.api.public_url.as_mut().filter(|url| !url.contains("://")) {
-            url.insert_str(0, "http://");
+            url.insert_str(0, scheme);
         }
         config.check()?;
         Ok(config)
@@ -357,6 +358,16 @@ impl NodeConfig {
             ("network.max_peers", network.max_peers > 0, "must be at least 1"),
             ("network.listen", !network.listen.is_empty(), "needs at least one address"),
             ("api.public_url", url.is_none_or(is_web_address), no_url.as_str()),
+            (
+                "api.public_url",
+                self.api.tls_cert.is_none() || url.is_none_or(|url| url.starts_with("https://")),
+                "must begin with https://, because `api.tls.cert_file` is set",
+            ),
+            (
+                "api.tls.key_file",
+                self.api.tls_key.is_none() || self.api.tls_cert.is_some(),
+                "needs `api.tls.cert_file`",
+            ),
             ("parallel.batch", (1..=20).contains(&parallel.batch), "must be 1 to 20"),
             ("parallel.send_interval", parallel.send_ms > 0, "must be at least `1ms`"),
             ("parallel.query_interval", parallel.query_ms > 0, "must be at least `1ms`"),
@@ -378,6 +389,14 @@ impl NodeConfig {
         let Some((key, why)) = broken.or(service.member.fault()) else { return Ok(()) };
         let place = "configuration".to_owned();
         Err(ConfigError::Value { place, key: key.to_owned(), why: why.to_owned() })
+    }
+}
+
+impl ApiConfig {
+    /// How the URLs of the node's own port begin for other machines.
+    #[must_use]
+    pub const fn scheme(&self) -> &'static str {
+        if self.tls_cert.is_some() { "https://" } else { "http://" }
     }
 }
 

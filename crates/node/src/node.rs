@@ -409,7 +409,7 @@ impl Node {
     fn chain_url(&self, group: &Hosted, by: Option<&Grant>) -> Result<ChainUrl, TokenError> {
         let base = match &self.inner.config.api.public_url {
             Some(url) => url.trim_end_matches('/').to_owned(),
-            None => format!("http://{}", self.rpc_address()),
+            None => format!("{}{}", self.inner.config.api.scheme(), self.rpc_address()),
         };
         let denial = match group {
             Hosted::Group(group) => group.permissions().and_then(|lists| lists.latest_denial(None)),

@@ -3,6 +3,7 @@
 pub mod access;
 pub mod acts;
 pub mod boxed;
+pub mod certificate;
 pub mod connections;
 pub mod door;
 pub mod download;
@@ -12,4 +13,5 @@ pub mod group;
 pub mod input;
 pub mod openapi;
 pub mod router;
+pub mod transport;
 pub mod upload;

@@ -11,6 +11,12 @@ pub const TIMEOUT: Duration = Duration::from_secs(30);
 /// Largest number of open connections, if the process may open enough files.
 const MAX_CONNECTIONS: u64 = 4096;
 
+/// Largest file of `api.tls`, in bytes. A usual chain has 5 KB. The node does not take a larger file.
+pub const MAX_CERTIFICATE_FILE: u64 = 1 << 20;
+
+/// Encrypted bytes that a connection keeps while its peer takes none: two records of TLS. No budget counts them.
+pub const MAX_UNSENT_TLS: usize = 32 << 10;
+
 /// What callers may use, and for how long.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {

@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 
 use crate::Context;
 use crate::http::access;
+use crate::http::certificate::{Certificate, CertificateError};
 use crate::http::door::Acceptor;
 use crate::http::front::Front;
 use crate::limits::Limits;
@@ -30,6 +31,9 @@ pub enum StartError {
     /// Its node cannot start.
     #[error(transparent)]
     Node(#[from] NodeError),
+    /// The files of `api.tls` cannot be used.
+    #[error(transparent)]
+    Certificate(#[from] CertificateError),
     /// The API cannot listen on its address.
     #[error("cannot listen on {0}: {1}; change api.listen or stop who uses it")]
     Listen(SocketAddr, #[source] std::io::Error),
@@ -55,6 +59,7 @@ impl Server {
     ) -> LocalBoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
             let wanted = config.api.listen;
+            let certificate = Certificate::load(&config.api)?;
             let claim = Claim::new(config)?;
             // If the port is taken, the node ends before it has made a keystore or called other nodes.
             let failed = |error| StartError::Listen(wanted, error);
@@ -62,7 +67,7 @@ impl Server {
             let address = listener.local_addr().map_err(failed)?;
             let node = Node::prepare(claim, kind, address).await?;
             // Opening a group can take minutes, and a supervisor restarts a node that does not answer `/livez`.
-            let task = tokio::spawn(serve(node.clone(), listener, Limits::default()));
+            let task = tokio::spawn(serve(node.clone(), listener, certificate, Limits::default()));
             node.open_groups().await.inspect_err(|_| task.abort())?;
             let version = quorate_node::release::version();
             tracing::info!(api = %address, peer = %node.peer_id(), version, "node started");
@@ -93,7 +98,12 @@ impl Server {
 }
 
 /// Serves the API until the node is asked to stop.
-pub async fn serve(node: Node, listener: TcpListener, limits: Limits) {
+pub async fn serve(
+    node: Node,
+    listener: TcpListener,
+    certificate: Option<Arc<Certificate>>,
+    limits: Limits,
+) {
     let mut stop = node.stop().subscribe();
     let stopped = async move {
         // An error means that the node has ended.
@@ -101,7 +111,14 @@ pub async fn serve(node: Node, listener: TcpListener, limits: Limits) {
     };
     let service = Front::new(node.clone(), limits);
     let Context { connections, feed, .. } = service.context().clone();
-    let door = Acceptor::new(listener, Arc::clone(&connections));
+    let tls = certificate.as_ref().map(Certificate::acceptor);
+    let door = Acceptor::new(listener, tls, Arc::clone(&connections));
+    let renew = async {
+        match &certificate {
+            Some(certificate) => certificate.follow().await,
+            None => std::future::pending().await,
+        }
+    };
     let look = async {
         loop {
             tokio::time::sleep(CONNECTIONS_UPKEEP).await;
@@ -126,6 +143,7 @@ pub async fn serve(node: Node, listener: TcpListener, limits: Limits) {
         () = feed.follow(node.events().subscribe()) => {}
         () = access::members::revoke_removed(&node) => {}
         () = look => {}
+        () = renew => {}
         () = upkeep => {}
     }
 }

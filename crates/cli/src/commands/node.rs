@@ -8,7 +8,7 @@ use quorate_client::Api;
 use quorate_client::answers::operations::NodeInfo;
 use quorate_node::NodeKind;
 use quorate_node::config::{NodeConfig, Overrides};
-use quorate_server::Server;
+use quorate_server::{Server, StartError};
 
 use super::{keys, source};
 use crate::args::{Format, NodeCommand, QuorumArgs, RunArgs};
@@ -100,7 +100,10 @@ async fn run_node(
     config.keystore.password = Some(keys::password(&config)?);
     quorate_node::telemetry::init(&config.log).map_err(|e| CliError::usage(e.to_string()))?;
     let source = source::InNode::of(&config.source)?;
-    let server = Server::start(config, kind).await.map_err(|e| CliError::failed(e.to_string()))?;
+    let server = Server::start(config, kind).await.map_err(|error| match error {
+        StartError::Certificate(_) => CliError::usage(error.to_string()),
+        _ => CliError::failed(error.to_string()),
+    })?;
     let node = server.node();
     let ready = Ready {
         api: format!("http://{}", server.address()),
@@ -113,7 +116,12 @@ async fn run_node(
         }
         Format::Human => {
             print_line(&format!("node {} is ready", ready.peer_id));
-            print_line(&format!("  API     {}", ready.api));
+            print_line(&match node.config().api.tls_cert {
+                Some(_) => {
+                    format!("  API     https://{}, on this machine also http://", server.address())
+                }
+                None => format!("  API     {}", ready.api),
+            });
             for address in &ready.listen {
                 print_line(&format!("  listens {address}"));
             }

@@ -36,7 +36,8 @@ impl Node {
     /// too.
     #[must_use]
     pub fn url_at(&self, address: &str) -> String {
-        let own = self.inner.config.api.public_url.as_deref().unwrap_or_default();
+        let api = &self.inner.config.api;
+        let own = api.public_url.as_deref().unwrap_or(api.scheme());
         url_of(address, own.starts_with("https://"))
     }
 }

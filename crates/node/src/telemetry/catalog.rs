@@ -61,6 +61,7 @@ pub const METRICS: &[(&str, &str)] = &[
     ("quorate_log_lines_lost_total", "Log lines that could not be written."),
     ("quorate_api_connections", "Open connections to the API."),
     ("quorate_api_connections_closed_total", "Connections to the API that the node has closed."),
+    ("quorate_api_certificate_expiry_timestamp_seconds", "When the certificate that the API shows ends."),
     ("quorate_api_transfers_cut_total", "Requests and answers that were late, or for which the node had no room."),
     ("quorate_buffered_bytes", "Bytes of the node's budget that are in use for this purpose."),
     ("quorate_stream_entries_read_total", "Blocks and cft transactions read for streams and watches."),

@@ -180,6 +180,7 @@ pub struct Activity {
     /// Whether the connection can have several requests at once (HTTP/2).
     multiplexed: AtomicBool,
     websocket: AtomicBool,
+    encrypted: AtomicBool,
     /// When the last answer, or its last byte, was sent. At first, when the connection was opened.
     answered: AtomicU64,
     /// Since when the head of a request has been incomplete.
@@ -212,6 +213,7 @@ impl Activity {
             asked: AtomicBool::new(false),
             multiplexed: AtomicBool::new(false),
             websocket: AtomicBool::new(false),
+            encrypted: AtomicBool::new(false),
             answered: AtomicU64::new(0),
             head: AtomicU64::new(0),
             blocked: AtomicU64::new(0),
@@ -309,6 +311,16 @@ impl Activity {
     /// Whether the connection is a websocket.
     pub fn is_websocket(&self) -> bool {
         self.websocket.load(Relaxed)
+    }
+
+    /// Notes that the connection has TLS.
+    pub fn becomes_encrypted(&self) {
+        self.encrypted.store(true, Relaxed);
+    }
+
+    /// Whether the connection has TLS.
+    pub fn is_encrypted(&self) -> bool {
+        self.encrypted.load(Relaxed)
     }
 
     /// Since when the connection has been idle, if it is.

@@ -16,13 +16,15 @@ use std::time::Duration;
 
 use axum::serve::Listener;
 use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
 
 use super::connections::{Activity, ConnectionGuard, Connections};
+use super::transport::{Stream, Transport};
 use crate::limits::{MAX_ACCEPT_PAUSES, MAX_DRAINED_BYTES, MAX_DRAINING, MAX_EXCESS_CONNECTIONS};
 
 /// How long a peer may continue to send after its last answer.
@@ -41,14 +43,19 @@ const NO_FILE: Duration = Duration::from_millis(50);
 /// Accepts the connections of the API.
 pub struct Acceptor {
     listener: TcpListener,
+    tls: Option<TlsAcceptor>,
     connections: Arc<Connections>,
     leaving: Arc<Semaphore>,
 }
 
 impl Acceptor {
     /// Accepts connections from a listener.
-    pub fn new(listener: TcpListener, connections: Arc<Connections>) -> Self {
-        Self { listener, connections, leaving: Arc::new(Semaphore::new(MAX_DRAINING)) }
+    pub fn new(
+        listener: TcpListener,
+        tls: Option<TlsAcceptor>,
+        connections: Arc<Connections>,
+    ) -> Self {
+        Self { listener, tls, connections, leaving: Arc::new(Semaphore::new(MAX_DRAINING)) }
     }
 
     async fn next(&self) -> (TcpStream, SocketAddr) {
@@ -92,8 +99,9 @@ impl Listener for Acceptor {
             // Sends small answers at once. An error means that the connection has ended already.
             let _ = stream.set_nodelay(true);
             let leaving = self.leaving.clone();
-            let stream = Some(stream);
-            return (Connection { stream, ended: false, limited: false, entry, leaving }, peer);
+            let transport = Transport::new(stream, self.tls.clone());
+            let (ended, limited, is_flushing) = (false, false, false);
+            return (Connection { transport, ended, limited, is_flushing, entry, leaving }, peer);
         }
     }
 
@@ -104,12 +112,13 @@ impl Listener for Acceptor {
 
 /// A connection. When it is dropped, it is closed so that the peer still receives the last answer.
 pub struct Connection {
-    /// `None` only while the connection is dropped.
-    stream: Option<TcpStream>,
+    transport: Transport,
     /// Whether the peer has ended its side of the connection, or is gone.
     ended: bool,
     /// Whether the send buffer has been limited, as for websockets.
     limited: bool,
+    /// Whether TLS has bytes that the peer did not accept at the last attempt.
+    is_flushing: bool,
     entry: ConnectionGuard,
     leaving: Arc<Semaphore>,
 }
@@ -122,11 +131,7 @@ impl Connection {
 
     /// Handles the result of a write: reports it to [`Activity`], and fails if the connection has
     /// to be closed.
-    fn written(
-        &self,
-        cx: &Context<'_>,
-        result: Poll<io::Result<usize>>,
-    ) -> Poll<io::Result<usize>> {
+    fn written<T>(&self, cx: &Context<'_>, result: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         match result {
             Poll::Ready(Ok(_)) => self.activity().has_written(),
             Poll::Pending if !self.activity().waits_to_write(cx.waker()) => {
@@ -137,18 +142,24 @@ impl Connection {
         result
     }
 
-    fn stream(&mut self) -> Pin<&mut TcpStream> {
-        Pin::new(self.stream.as_mut().expect("it is not dropped"))
+    /// The same for a flush. The HTTP library flushes whenever it wakes, so one that ends at once is no sign of life.
+    fn flushed(&mut self, cx: &Context<'_>, result: Poll<io::Result<()>>) -> Poll<io::Result<()>> {
+        let has_waited = std::mem::replace(&mut self.is_flushing, result.is_pending());
+        if has_waited || self.is_flushing { self.written(cx, result) } else { result }
     }
 
     /// The stream, for writing. Limits the send buffer if the connection has become a websocket.
-    fn output(&mut self) -> Pin<&mut TcpStream> {
-        if !self.limited && self.activity().is_websocket() {
+    fn output(&mut self) -> io::Result<Pin<&mut dyn Stream>> {
+        if !self.limited
+            && self.activity().is_websocket()
+            && let Some(socket) = self.transport.socket()
+        {
             self.limited = true;
             // If this fails, the connection only uses more memory.
-            let _ = SockRef::from(&*self.stream()).set_send_buffer_size(AHEAD_OF_WEBSOCKET);
+            let _ = SockRef::from(socket).set_send_buffer_size(AHEAD_OF_WEBSOCKET);
         }
-        self.stream()
+        // The node only answers, so a read has opened the stream.
+        self.transport.open().map(Pin::new).ok_or_else(|| ErrorKind::NotConnected.into())
     }
 }
 
@@ -164,11 +175,17 @@ impl AsyncRead for Connection {
         if self.activity().is_closed() {
             return Poll::Ready(Ok(()));
         }
-        let polled = Pin::new(&mut self.stream().take(PIECE as u64)).poll_read(cx, into);
+        let polled = match self.transport.poll_open(cx) {
+            Poll::Ready(Ok(stream)) => Pin::new(&mut stream.take(PIECE as u64)).poll_read(cx, into),
+            not_open => not_open.map_ok(|_| ()),
+        };
         if polled.is_pending() && !self.activity().waits_to_read(cx.waker()) {
             return Poll::Ready(Ok(()));
         }
         let result = ready!(polled);
+        if matches!(self.transport, Transport::Encrypted(_)) {
+            self.activity().becomes_encrypted();
+        }
         let read = into.filled().len() - before;
         if read > 0 && !self.activity().has_read(read) {
             into.set_filled(before);
@@ -185,7 +202,7 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let result = self.output().poll_write(cx, bytes);
+        let result = self.output()?.poll_write(cx, bytes);
         self.written(cx, result)
     }
 
@@ -194,41 +211,42 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         bytes: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let result = self.output().poll_write_vectored(cx, bytes);
+        let result = self.output()?.poll_write_vectored(cx, bytes);
         self.written(cx, result)
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.stream.as_ref().is_some_and(AsyncWrite::is_write_vectored)
+        true
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.stream().poll_flush(cx)
+        let result = self.output().map_or(Poll::Ready(Ok(())), |stream| stream.poll_flush(cx));
+        self.flushed(cx, result)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.stream().poll_shutdown(cx)
+        let result = self.output().map_or(Poll::Ready(Ok(())), |stream| stream.poll_shutdown(cx));
+        self.flushed(cx, result)
     }
 }
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        let Some(stream) = self.stream.take() else { return };
         if self.ended || self.activity().is_closed() {
             return;
         }
         // Without a runtime the node is already stopping.
         let Ok(runtime) = Handle::try_current() else { return };
         if let Ok(permit) = self.leaving.clone().try_acquire_owned() {
-            runtime.spawn(leave(stream, permit));
+            runtime.spawn(leave(std::mem::take(&mut self.transport), permit));
         }
     }
 }
 
 /// Closes a connection for writing, and drops what its peer still sends.
-async fn leave(mut stream: TcpStream, _permit: OwnedSemaphorePermit) {
+async fn leave(transport: Transport, _permit: OwnedSemaphorePermit) {
     let hear_out = async {
-        stream.shutdown().await?;
+        let stream = transport.shutdown().await?;
         let mut piece = [0; PIECE];
         let mut dropped = 0;
         while dropped < MAX_DRAINED_BYTES {
@@ -250,6 +268,8 @@ async fn leave(mut stream: TcpStream, _permit: OwnedSemaphorePermit) {
 mod tests {
     use std::io::{Read as _, Write as _};
 
+    use tokio::io::AsyncWriteExt as _;
+
     use super::*;
     use crate::limits::Limits;
 
@@ -258,7 +278,7 @@ mod tests {
         let limits = Limits { connections: limit, ..Limits::default() };
         let all = Connections::new(limits, quorate_p2p::budget::ByteBudget::default());
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let door = Acceptor::new(listener, Arc::new(all));
+        let door = Acceptor::new(listener, None, Arc::new(all));
         let address = door.local_addr().expect("an address");
         (door, address)
     }

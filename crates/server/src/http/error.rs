@@ -242,6 +242,12 @@ impl ApiError {
         })
     }
 
+    /// A request of another machine has come without TLS.
+    pub fn tls_required() -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "tls_required", "this node serves other machines only over TLS")
+            .hint("begin the URL with https://. If this request had a token, others may have read it: revoke it")
+    }
+
     /// The limit of open websockets is reached.
     pub fn too_many_websockets() -> Self {
         Self::unavailable("too_many_websockets", "too many websockets are open")

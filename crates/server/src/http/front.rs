@@ -111,9 +111,20 @@ impl Service<Request<Body>> for Lane {
 }
 
 impl Lane {
+    /// Whether a caller on another machine speaks plain HTTP to a node with a certificate. A caller on this machine has the
+    /// address on which the node listens, or that of loopback.
+    fn lacks_tls(&self) -> bool {
+        let (api, peer) = (&self.front.context.node.config().api, self.peer.ip().to_canonical());
+        let is_here = peer.is_loopback() || peer == api.listen.ip();
+        api.tls_cert.is_some() && !is_here && !self.activity.is_encrypted()
+    }
+
     fn route(&mut self, mut request: Request<Body>, is_key: bool) -> Answer {
         let (peer, activity) = (self.peer, Arc::clone(&self.activity));
         let under_way = activity.request(request.version() == Version::HTTP_2);
+        if self.lacks_tls() {
+            return Box::pin(ready(Ok(ApiError::tls_required().into_response())));
+        }
         if is_key {
             let context = self.front.context.clone();
             return Box::pin(async move {

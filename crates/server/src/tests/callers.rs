@@ -25,6 +25,26 @@ fn request(method: Method, path: &str, headers: &[(&str, &str)], body: &Value) -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_a_certificate_takes_plain_http_only_from_its_machine() {
+    let host = TestNode::configured(|config| config.api.tls_cert = Some("api.pem".into())).await;
+    let (cft, _) = host.create_of("cft").await;
+    let chain = json!({ "name": "all", "role": "chain", "expires_at": "2999-01-01T00:00:00Z" });
+    let token = host.good_post("/app/api/v1/token", chain).await["token"].clone();
+    let bearer = format!("Bearer {}", token.as_str().expect("a token"));
+    let headers = [("authorization", bearer.as_str()), ("x-forwarded-proto", "https")];
+    for (method, path) in [
+        (Method::GET, "/livez".to_owned()),
+        (Method::PUT, format!("/api/v1/group/{cft}/app/kv/public:m/k")),
+        (Method::POST, format!("/api/v1/group/{cft}/content")),
+    ] {
+        let (status, answer) =
+            host.send(ELSEWHERE, request(method, &path, &headers, &Value::Null)).await;
+        assert_eq!((status.as_u16(), &answer["code"]), (400, &json!("tls_required")), "{path}");
+    }
+    host.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_proxy_passes_on_needs_a_token() {
     let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
@@ -176,7 +196,7 @@ async fn websockets_are_pinged_and_end_with_their_peer_or_its_token() {
         silent: Limits::default().silent / 25,
         ..Limits::default()
     };
-    let server = tokio::spawn(serve(host.node.clone(), listener, limits));
+    let server = tokio::spawn(serve(host.node.clone(), listener, None, limits));
     let tokens = &host.node.tokens();
     let new = |name: &str| quorate_node::tokens::NewToken {
         name: name.to_owned(),

@@ -37,7 +37,7 @@ impl Server {
         let (gid, _) = host.create_of("cft").await;
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
-        tokio::spawn(serve(host.node.clone(), listener, limits));
+        tokio::spawn(serve(host.node.clone(), listener, None, limits));
         Self { budget: host.node.network().budget(), host, address, gid }
     }
 

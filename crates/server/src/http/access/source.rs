@@ -45,8 +45,12 @@ impl RequestOrigin {
 fn on_this_machine(parts: &Parts, allowed_origins: &[String]) -> RequestOrigin {
     let text = |name: &str| parts.headers.get(name).map(|value| value.to_str().unwrap_or_default());
     let is_own = |url: &str| {
-        let named = url.strip_prefix("http://").and_then(|rest| rest.split('/').next());
-        named.zip(host(parts)).is_some_and(|(named, host)| host == named)
+        let (Some((scheme, rest)), Some(host)) = (url.split_once("://"), host(parts)) else {
+            return false;
+        };
+        // Without a port, the two schemes name two servers.
+        let is_scheme = scheme == "http" || (scheme == "https" && host.port().is_some());
+        is_scheme && rest.split('/').next().is_some_and(|named| host == named)
     };
     match (text("origin"), text("sec-fetch-site")) {
         (Some(origin), _) if allowed_origins.iter().any(|allowed| allowed == origin) => {
@@ -216,12 +220,13 @@ mod tests {
         let chromium =
             ("user-agent", "Mozilla/5.0 AppleWebKit/537.36 (KHTML, like Gecko) Chrome/156.0");
         let site = |value| ("sec-fetch-site", value);
-        let cases: [(&[(&str, &str)], RequestOrigin); 17] = [
+        let cases: [(&[(&str, &str)], RequestOrigin); 18] = [
             (&[("user-agent", "curl/8.5.0")], Local),
             (&[("user-agent", "node"), ("sec-fetch-mode", "cors")], Local),
             (&[("user-agent", "Mozilla/5.0 (Windows NT 10.0) PowerShell/7.4")], Local),
             (&[chromium, site("same-origin")], Local),
             (&[chromium, ("origin", "http://127.0.0.1:8002")], Local),
+            (&[chromium, ("origin", "https://127.0.0.1:8002")], Local),
             (&[chromium, ("referer", "http://127.0.0.1:8002/")], Local),
             (&[chromium, site("none")], Browser),
             (&[("origin", "http://localhost:3000"), site("cross-site")], Browser),
