@@ -303,3 +303,5 @@ sim-long: program ## Ten thousand seeds of the simulator for each protocol, and 
 	$(PROGRAM) sim --protocol bft --chains --seeds 1000
 	$(PROGRAM) sim --protocol cft --chains --seeds 1000
 	cargo test --locked --workspace --tests -- model:: --ignored --nocapture
+
+-include packaging/dist.mk deploy/deploy.mk docs/site.mk
