@@ -290,5 +290,6 @@ fn a_post_in_a_batch_costs_a_bft_producer_few_hashes_allocations_and_bytes() {
 fn a_post_in_a_batch_costs_a_poa_producer_few_hashes_allocations_and_bytes() {
     let costs = costs(Protocol::Poa);
     assert!(costs.hashed_blocks <= 8.5 && costs.allocations <= 2.5, "{costs:?}");
-    assert!(costs.written.iter().sum::<f64>() <= 2.85, "{costs:?}");
+    // A compaction writes the named trxs of the latest epochs again.
+    assert!(costs.written.iter().sum::<f64>() <= 2.95, "{costs:?}");
 }
