@@ -26,7 +26,14 @@ fn request(method: Method, path: &str, headers: &[(&str, &str)], body: &Value) -
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_with_a_certificate_takes_plain_http_only_from_its_machine() {
-    let host = TestNode::configured(|config| config.api.tls_cert = Some("api.pem".into())).await;
+    let files = tempfile::tempdir().expect("a directory");
+    let request_line = "req -x509 -newkey ed25519 -noenc -subj /CN=node -keyout key -out cert";
+    let mut openssl = std::process::Command::new("openssl");
+    let made = openssl.args(request_line.split(' ')).current_dir(&files).output();
+    assert!(made.expect("this test needs openssl").status.success());
+    let [cert, key] =
+        ["cert", "key"].map(|name| Some(files.path().join(name).display().to_string()));
+    let host = TestNode::configured(|it| (it.api.tls_cert, it.api.tls_key) = (cert, key)).await;
     let (cft, _) = host.create_of("cft").await;
     let chain = json!({ "name": "all", "role": "chain", "expires_at": "2999-01-01T00:00:00Z" });
     let token = host.good_post("/app/api/v1/token", chain).await["token"].clone();
