@@ -94,11 +94,13 @@ const FIRST: [&str; 34] = [
 /// true.
 const BOOLEANS: [&str; 3] = ["autorelay", "bootstrap", "debug"];
 
+const NO_ACME: &str = "this node orders no certificates: name one in api.tls.cert_file";
+
 /// Flags that change nothing here: name, whether a value follows, and why.
 const WITHOUT_MEANING: [(&str, bool, &str); 14] = [
     ("autoack", false, "this node sends transactions until they are in a block"),
-    ("certdir", true, "this node has no TLS certificates: put a proxy in front of its API"),
-    ("ips", true, "this node has no TLS certificates: put a proxy in front of its API"),
+    ("certdir", true, NO_ACME),
+    ("ips", true, NO_ACME),
     ("jsontracer", true, "GET /metrics shows what the network does"),
     ("log-compress", false, "the log goes to standard error"),
     ("log-max-age", true, "the log goes to standard error"),
@@ -109,11 +111,7 @@ const WITHOUT_MEANING: [(&str, bool, &str); 14] = [
     ("rendezvous", true, "nodes find each other by their groups"),
     ("rextest", false, "it is for tests of quorum"),
     ("seeddir", true, "seeds are in the data directory"),
-    (
-        "zerosslaccesskey",
-        true,
-        "this node has no TLS certificates: put a proxy in front of its API",
-    ),
+    ("zerosslaccesskey", true, NO_ACME),
 ];
 
 /// Default API ports of a full node and of a bootstrap node, as in quorum.
@@ -234,8 +232,8 @@ where
 }
 
 fn api_address(args: &QuorumArgs, kind: NodeKind) -> Result<SocketAddr> {
-    let hint = "quorum serves HTTPS for a name. This node has no TLS: give an IP address, and put a \
-                proxy in front (docs/use/proxy.md)";
+    let hint = "quorum serves HTTPS for a name. This node orders no certificate: give an IP address, and \
+                set api.tls.cert_file (docs/use/tls.md) or put a proxy in front";
     let ip = |flag: &str, host: &str| match host.trim_start_matches('[').trim_end_matches(']') {
         "" => Ok(IpAddr::from(Ipv4Addr::UNSPECIFIED)),
         "localhost" => Ok(IpAddr::from(Ipv4Addr::LOCALHOST)),
