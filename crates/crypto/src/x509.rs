@@ -179,6 +179,14 @@ impl Certificate {
     }
 }
 
+/// The last second of a certificate in DER, since 1970. Unlike [`Certificate`] it takes every algorithm. `None` if it is
+/// no certificate.
+#[must_use]
+pub fn end_of(der: &[u8]) -> Option<i64> {
+    let (_, parsed) = X509Certificate::from_der(der).ok()?;
+    Some(parsed.validity().not_after.timestamp())
+}
+
 /// Checks a node's certificate up to the service certificate, through certificates between (of
 /// earlier identities of the service), each of which issued the one before it. The service
 /// certificate is trusted as it is. Times are not looked at.

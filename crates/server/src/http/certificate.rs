@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::RwLock;
+use quorate_crypto::x509;
 use quorate_node::config::ApiConfig;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::pem::{self, PemObject as _};
@@ -78,8 +79,9 @@ impl Files {
         let chain: Vec<_> = CertificateDer::pem_slice_iter(cert)
             .collect::<Result<_, _>>()
             .map_err(|error| unusable(CERT, &self.cert, format!("the file is damaged: {error}")))?;
-        let first = chain.first().and_then(|der| x509_parser::parse_x509_certificate(der).ok());
-        let Some(expires) = first.map(|(_, first)| first.validity().not_after.to_datetime()) else {
+        let end = chain.first().and_then(|der| x509::end_of(der));
+        let Some(expires) = end.and_then(|end| OffsetDateTime::from_unix_timestamp(end).ok())
+        else {
             let why = "it has no certificate in PEM form; `openssl x509 -inform der` converts a binary one";
             return Err(unusable(CERT, &self.cert, why));
         };
