@@ -140,6 +140,7 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
         "docs/use/choosing.md",
         "docs/use/receipts.md",
         "docs/use/running-nodes.md",
+        "docs/use/tls.md",
         "docs/use/tokens.md",
         "docs/use/two-machines.md",
         "docs/use/witnesses.md",

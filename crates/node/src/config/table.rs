@@ -76,10 +76,11 @@ settings! {
         listen: SocketAddr = ([127, 0, 0, 1], 8002).into() => ("api.listen", parsed, Plain);
         /// The URL at which others reach the API. Seeds contain it. `None`: the address on which the API listens.
         public_url: Option<String> = None => ("api.public_url", some(text), Plain);
-        /// The file with the API's certificate and those that lead to its authority. `None`: the API has no TLS.
-        tls_cert: Option<String> = None => ("api.tls.cert_file", place, Never);
+        /// The file with the API's certificate and those that lead to its authority. `None`: the API has no TLS. A
+        /// backup keeps this path, so that a restored node does not start without TLS.
+        tls_cert: Option<String> = None => ("api.tls.cert_file", place, Plain);
         /// The file with its private key. `None`: that of the certificate.
-        tls_key: Option<String> = None => ("api.tls.key_file", place, Never);
+        tls_key: Option<String> = None => ("api.tls.key_file", place, Plain);
         /// HMAC key of access tokens, 32 bytes or more. `None`: a random key, which the node stores in the keystore.
         jwt_key: Option<Secret> = None => ("api.jwt_key", some(|v| text(v).map(Secret::new)), Never);
         /// Whether callers on this machine need a token too.

@@ -293,6 +293,13 @@ fn a_backup_gives_back_every_setting_or_names_it() {
 }
 
 #[test]
+fn a_backup_keeps_tls_on() {
+    let mut config = NodeConfig::default();
+    config.api.tls_cert = Some("/etc/quorate/api.pem".to_owned());
+    assert!(config.for_backup().0.contains("/etc/quorate/api.pem"));
+}
+
+#[test]
 fn incident_files_have_numbers_and_no_names() {
     let mut config = NodeConfig::default();
     config.archive.to = Some("s3://bucket".to_owned());
