@@ -1,0 +1,51 @@
+# The files of a release. docs/develop/releasing.md explains them.
+DIST := target/dist
+DIST_TOOLS := target/dist-tools
+DIST_ZIG := target/dist-zig
+DIST_PATH := PATH="$(CURDIR)/$(DIST_TOOLS)/bin:$$PATH"
+DIST_SETUP := .ci/setup build deb:binutils deb:ca-certificates deb:jq deb:pigz deb:umoci
+DIST_TEST := $(DIST_PATH) PYTHONPATH=tests python3 -m unittest --verbose
+
+.PHONY: dist dist-program test-dist check-dist
+
+ifeq ($(origin PROGRAM),file)
+DIST_PROGRAM := target/$(shell uname -m)-unknown-linux-gnu/release/quorate
+dist: dist-program
+else
+DIST_PROGRAM := $(PROGRAM)
+endif
+
+dist: $(DIST_TOOLS)/.installed $(WEB_MODULES) wheel npm-package ## Make all files of a release from one build, in target/dist.
+	$(DIST_SETUP)
+	rm -rf $(DIST)
+	$(DIST_PATH) packaging/dist "$(DIST_PROGRAM)" $(DIST) $(PACKAGES)/*.whl $(PACKAGES)/*.tgz
+
+dist-program: $(DIST_ZIG)/.installed
+	.ci/setup build
+	PATH="$(CURDIR)/$(DIST_ZIG)/bin:$$PATH" packaging/build
+
+$(DIST_TOOLS)/.installed: packaging/requirements.txt
+$(DIST_ZIG)/.installed: packaging/requirements-build.txt
+$(DIST_TOOLS)/.installed $(DIST_ZIG)/.installed:
+	.ci/setup python
+	python3 -m venv $(@D)
+	$(@D)/bin/pip install --quiet --disable-pip-version-check --no-compile -r $<
+	touch $@
+
+# Compression takes most of the time. So the programs lose their symbols, and an empty program stands in
+# for quorate-lab, which the tests of `make install` and `make check-dist` run.
+test-dist: test-build $(DIST_TOOLS)/.installed $(WEB_MODULES) $(LINTERS)/.installed ## Pack the tested program; the README's steps, the image, the workflow. Needs root.
+	$(DIST_SETUP) network deb:procps deb:skopeo deb:shellcheck conda:actionlint=actionlint
+	$(LINTERS)/bin/mypy --strict --python-executable $(DIST_TOOLS)/bin/python packaging/*.py tests/dist
+	shellcheck --external-sources $(addprefix packaging/,archive build deb dist image install wheel debian/p*)
+	target/actionlint/bin/actionlint .github/workflows/*.yml
+	rm -rf $(DIST)-test && mkdir -p $(DIST)-test
+	strip -o $(DIST)-test/quorate $(TESTED) && cp /bin/true $(DIST)-test/quorate-lab
+	$(DIST_PATH) DPKG_DEB_COMPRESSOR_TYPE=none PIGZ=-1 packaging/dist $(DIST)-test/quorate $(DIST)-test/files
+	QUORATE_DIST=$(DIST)-test/files $(DIST_TEST) dist.files_test dist.image_test
+	rm -rf $(DIST)-test
+
+check-dist: $(DIST_TOOLS)/.installed ## Install what `make dist` has made in fresh roots of three Debians, and on glibc 2.17. Needs root.
+	$(DIST_SETUP) network deb:procps deb:skopeo deb:busybox-static deb:debian-archive-keyring deb:lintian deb:mmdebstrap deb:qemu-user
+	[ -d target/glibc ] || .ci/setup conda:glibc=sysroot_linux-$(subst x86_,,$(shell uname -m))=2.17
+	QUORATE_DIST=$(DIST) $(DIST_TEST) dist.files_test dist.image_test dist.release_test

@@ -1,0 +1,1 @@
+"""Trials of the files that `make dist` makes, which are in the directory QUORATE_DIST."""

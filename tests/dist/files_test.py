@@ -1,0 +1,53 @@
+"""What the files contain, and the README's steps on this machine's system."""
+
+import json
+import re
+import sys
+import tarfile
+import zipfile
+from pathlib import Path
+
+from cyclonedx.schema import SchemaVersion
+from cyclonedx.validation.json import JsonStrictValidator
+
+from dist.machine import DIST, ENVIRONMENT, PROVED, Trial, block, consortium_and_proof, file, isolated, run
+
+
+class Files(Trial):
+    def test_the_checksums_cover_every_file(self) -> None:
+        checked = run("sha256sum", "--check", "--strict", "SHA256SUMS", cwd=DIST).splitlines()
+        self.assertCountEqual(checked, [f"{path.name}: OK" for path in DIST.iterdir() if path.name != "SHA256SUMS"])
+
+    def test_the_archive_leads_to_a_proof_by_the_readme(self) -> None:
+        self.fetch("*-linux-*.tar.gz")
+        self.assertIn(PROVED, isolated(block("README.md", "tar -xf") + consortium_and_proof(), self.here))
+
+    def test_the_readme_shows_why_a_node_does_not_start(self) -> None:
+        start = block("README.md", "--consortium").partition("ALICE=")[0]
+        script = f"quorate() {{ echo 'no such address'; return 2; }}\n{start}"
+        self.assertEqual(isolated(script, self.here).count("no such address"), 3)
+
+    def test_uvx_runs_the_program_of_the_wheel(self) -> None:
+        self.fetch("quorate_cli-*.whl")
+        script = block("docs/use/install.md", "uvx").replace("quorate dev", "quorate --version")
+        path = f"{Path(sys.executable).parent}:{ENVIRONMENT['PATH']}"
+        printed = isolated(script, self.here, PATH=path, HOME=str(self.here))
+        version = json.loads(file("*.cdx.json").read_text())["metadata"]["component"]["version"]
+        self.assertIn(f"quorate {version}\n", printed)
+
+    def test_the_list_of_dependencies_is_valid_and_each_has_its_licence(self) -> None:
+        sbom = file("*.cdx.json").read_text()
+        self.assertIsNone(JsonStrictValidator(SchemaVersion.V1_5).validate_str(sbom))
+        components = json.loads(sbom)["components"]
+        names = {one["name"] for one in components}
+        self.assertLessEqual({"libp2p", "aws-lc-sys", "preact", "rust-std"}, names)
+        self.assertFalse({"proptest", "syn", "cc", "vite", "quorate-node"} & names)
+        with zipfile.ZipFile(file("quorate_cli-*.whl")) as wheel:
+            (name,) = [name for name in wheel.namelist() if name.endswith("/THIRD-PARTY.txt")]
+            notices = wheel.read(name).decode()
+        headings = re.findall(r"(?s)\n={80}\n(.*?)\n-{80}\n\S", notices)
+        with_text = {line for heading in headings for line in heading.splitlines()}
+        self.assertEqual({f"{one['name']} {one['version']}" for one in components} - with_text, set())
+        with tarfile.open(file("*-linux-*.tar.gz")) as archive:
+            self.assertLessEqual({"LICENSE", "THIRD-PARTY.txt"}, {Path(name).name for name in archive.getnames()})
+        self.assertIn("/THIRD-PARTY.txt", run("dpkg-deb", "--contents", file("*.deb")))
