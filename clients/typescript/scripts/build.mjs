@@ -2,13 +2,20 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync, renameSync, rmSync } from "node:fs";
+import { createRequire } from "node:module";
 
 import { build } from "esbuild";
 
-const [own, dashboard] = [".", "../../web"].map(
-  (folder) => JSON.parse(readFileSync(`${folder}/package.json`)).dependencies,
+const [client, dashboard, root] = [".", "../../web", "../.."].map((folder) =>
+  JSON.parse(readFileSync(`${folder}/package.json`)),
 );
-for (const name in own) assert.equal(own[name], dashboard[name], `${name} must have the version of web/package.json`);
+const own = client.dependencies;
+for (const name in own)
+  assert.equal(own[name], dashboard.dependencies[name], `${name} must have the version of web/package.json`);
+for (const field of ["name", "version", "engines", "dependencies"])
+  assert.deepEqual(root[field], client[field], `package.json in the repository's root must have the same ${field}`);
+for (const [name, version] of Object.entries(root.devDependencies))
+  assert.equal(version, client.devDependencies[name], `${name} must have one version in both package.json`);
 
 rmSync("dist", { recursive: true, force: true });
 await build({
@@ -20,10 +27,23 @@ await build({
   target: "es2022",
   keepNames: true,
 });
-// This also checks the types of all sources, tests and examples.
-const options = "--noEmit false --declaration --emitDeclarationOnly --rootDir ../.. --outDir dist/all";
-execFileSync("tsc", options.split(" "), { stdio: "inherit" });
-for (const name of ["index", "client", "governance", "group", "errors", "offline", "rules", "signer", "types"]) {
+// This also checks the types of all sources, tests and examples. An installation from git lacks their packages.
+const project = process.argv.includes("--unchecked") ? "tsconfig.unchecked.json" : "tsconfig.json";
+const options = `-p ${project} --noEmit false --declaration --emitDeclarationOnly --rootDir ../.. --outDir dist/all`;
+const tsc = createRequire(import.meta.url).resolve("typescript/bin/tsc");
+execFileSync(process.execPath, [tsc, ...options.split(" ")], { stdio: "inherit" });
+for (const name of [
+  "index",
+  "client",
+  "governance",
+  "group",
+  "errors",
+  "offline",
+  "rules",
+  "signer",
+  "types",
+  "writers",
+]) {
   renameSync(`dist/all/clients/typescript/src/${name}.d.ts`, `dist/${name}.d.ts`);
 }
 rmSync("dist/all", { recursive: true });

@@ -1,12 +1,14 @@
 /** One call of the application: its deadline, and the requests that it repeats until then. */
 import { Answer } from "./answer.js";
-import { ClientClosed, NodeError, Unreachable } from "./errors.js";
+import { ClientClosed, InvalidInput, NodeError, Unreachable } from "./errors.js";
 import { isPermanent, type Headers, type Http, type Query, type Waiter } from "./http.js";
 
 /** The longest delay that `setTimeout` takes, in milliseconds. It runs a timer with a longer one at once. */
 const MAX_DELAY_MS = 2 ** 31 - 1;
 /** The first and the longest pause between two attempts, in milliseconds. */
 const [FIRST_PAUSE_MS, MAX_PAUSE_MS] = [10, 250];
+/** The shortest wait for a receipt, in milliseconds. Verifying one takes requests of its own. */
+const MIN_WAIT_MS = 1000;
 
 /** Whether the same request may succeed when the node has restarted, or has room again. */
 export const mayPass = (error: unknown): boolean =>
@@ -131,7 +133,7 @@ export class Call implements Waiter {
     if (this.options.persistent) return this.repeat(attempt, mayPass);
     // The node may have closed the pooled connection that `fetch` has chosen, so one lost request proves nothing.
     let lost = 0;
-    return this.repeat(attempt, (error) => (error instanceof Unreachable ? (lost += 1) === 1 : mayPass(error)));
+    return this.repeat(attempt, (error) => mayPass(error) && (!(error instanceof Unreachable) || (lost += 1) === 1));
   }
 
   /** Reads until an attempt has a result. `undefined`: the time is over, and the node's last answer had none. */
@@ -162,6 +164,13 @@ export class Call implements Waiter {
     const typed = { "Content-Type": "application/json", ...headers };
     return Answer.parse(await this.http.send(this, { path, query, headers: typed, body }));
   }
+}
+
+/** The call that waits for a receipt or a proposal. Without any time it asks once, within the client's timeout. */
+export function waiting(http: Http, timeoutMs = http.timeoutMs): Call {
+  if (Number.isNaN(timeoutMs)) throw new InvalidInput("timeoutMs is not a number", "pass milliseconds");
+  if (timeoutMs <= 0) return new Call(http, { once: true });
+  return new Call(http, { persistent: true, timeoutMs: Math.max(timeoutMs, Math.min(MIN_WAIT_MS, http.timeoutMs)) });
 }
 
 /** Lets one call at a time fetch what several need. Each of the others waits until its own deadline. */

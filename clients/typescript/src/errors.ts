@@ -35,12 +35,12 @@ export class ClientClosed extends QuorateError {
 
 /** The node has not answered. A write may have reached it nevertheless. */
 export class Unreachable extends QuorateError {
-  constructor(message: string, options?: ErrorOptions) {
-    super(
-      message,
-      "check the URL and that the node runs; repeat a write only with this error's idempotencyKey",
-      options,
-    );
+  constructor(
+    message: string,
+    options?: ErrorOptions,
+    hint = "check the URL and that the node runs; repeat a write only with this error's idempotencyKey",
+  ) {
+    super(message, hint, options);
   }
 }
 
@@ -97,12 +97,10 @@ export class NotFinal extends QuorateError {
   constructor(
     readonly trxId: string,
     options?: ErrorOptions,
+    message = `transaction ${trxId} is not final on this node`,
+    hint = "call wait() with this error's trxId; `quorate group status` says what the group waits for",
   ) {
-    super(
-      `transaction ${trxId} is not final on this node`,
-      "call wait() with this error's trxId; `quorate group status` says what the group waits for",
-      options,
-    );
+    super(message, hint, options);
   }
 }
 

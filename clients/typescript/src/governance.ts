@@ -4,8 +4,9 @@ import { hashIn } from "#verify/hash";
 
 import { ensure } from "./answer.js";
 import { BlockLedger } from "./blocks.js";
-import { Call } from "./call.js";
-import { InvalidInput, VerificationFailed } from "./errors.js";
+import { Call, waiting } from "./call.js";
+import { InvalidInput, NotFinal, VerificationFailed } from "./errors.js";
+import { namesOf } from "./input.js";
 import type { Ledger } from "./ledger.js";
 import { addressBytes, LISTINGS } from "./members.js";
 import { act, fieldsOf, named, proposalIn, proposalOf, PROPOSALS, statusIn } from "./proposals.js";
@@ -75,6 +76,17 @@ export class Governance {
     return proposalOf(this.#ledger, new Call(this.#ledger.http), givenId(id));
   }
 
+  /** Waits until a proposal has ended; `status` says how. Throws `NotFinal` after the timeout, as `Group.wait`. */
+  async wait(id: string, timeoutMs?: number): Promise<Proposal> {
+    const [ledger, call, path] = [this.#ledger, waiting(this.#ledger.http, timeoutMs), `proposals/${givenId(id)}`];
+    const ended = await call.poll(async () =>
+      proposalIn(await call.get(`${ledger.path}/${path}`)).status === "open" ? undefined : proposalOf(ledger, call, id),
+    );
+    if (ended) return ended;
+    const hint = "wait again; its `missing` names the owners that have not voted";
+    throw new NotFinal("", undefined, `proposal ${id} is still open`, hint);
+  }
+
   /** Casts the vote of the node's member, and returns the proposal once that vote is final. */
   async approve(id: string): Promise<Proposal> {
     return this.#vote(id, "approve");
@@ -110,9 +122,32 @@ export class Governance {
 
   /** Proposes to remove the member with this name or key, and to give the others a new key. */
   async remove(member: string, options: ProposalOptions = {}): Promise<Proposal> {
-    const call = new Call(this.#ledger.http);
-    const answer = await act(this.#ledger, call, "members", { action: "remove", member, ...fieldsOf(options) });
-    return proposalOf(this.#ledger, call, answer.text("proposal_id"));
+    return this.#propose("members", { action: "remove", member }, options);
+  }
+
+  /** Proposes another role. In a closed group the partners are the owners and producers. */
+  async setRole(member: string, role: Exclude<Role, "application">, options: ProposalOptions = {}): Promise<Proposal> {
+    return this.#propose("members", { action: "role", member, role }, options);
+  }
+
+  /** Proposes the bytes of the state that a `member` may fill, or else all without a quota. `null` removes it. */
+  async setQuota(
+    bytes: number | null,
+    options: ProposalOptions & { member?: string | undefined } = {},
+  ): Promise<Proposal> {
+    // A name in place of the options would change the quota of all.
+    if (typeof options !== "object") throw new InvalidInput("the options are no object", "pass { member }");
+    const change = bytes === null ? { action: "remove" } : { action: "set", bytes };
+    return this.#propose("quotas", { ...change, member: options.member }, options);
+  }
+
+  /** Proposes all future owners. By default the `threshold` of those who must approve an act is more than half. */
+  async setOwners(
+    owners: readonly string[],
+    options: ProposalOptions & { threshold?: number | undefined } = {},
+  ): Promise<Proposal> {
+    if (typeof options !== "object") throw new InvalidInput("the options are no object", "pass { threshold }");
+    return this.#propose("owners", { owners: namesOf(owners, "the owners"), threshold: options.threshold }, options);
   }
 
   /** Lets a signer write in a closed group, on the quota of the node's member. Returns its name, `SPONSOR/NAME`. */
@@ -157,6 +192,12 @@ export class Governance {
     await ledger.learnFormat(call);
     if (ledger.hasHistory) return ledger;
     throw new InvalidInput("owners and members need block format 5", "run `quorate group upgrade GROUP`");
+  }
+
+  async #propose(path: string, fields: object, options: ProposalOptions): Promise<Proposal> {
+    const call = new Call(this.#ledger.http);
+    const answer = await act(this.#ledger, call, path, { ...fields, ...fieldsOf(options) });
+    return proposalOf(this.#ledger, call, answer.text("proposal_id"));
   }
 
   async #vote(id: string, action: Verdict): Promise<Proposal> {

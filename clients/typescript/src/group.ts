@@ -3,16 +3,16 @@ import { POST } from "#verify/content";
 
 import { ensure } from "./answer.js";
 import { BlockLedger } from "./blocks.js";
-import { Call } from "./call.js";
+import { Call, waiting } from "./call.js";
 import { InvalidInput, MissingHistory, StaleAnswer } from "./errors.js";
 import { requireWrites, steps } from "./follow.js";
 import { Governance } from "./governance.js";
-import { askedWrite, bytesOf, conditionIn, keyIn } from "./input.js";
+import { askedWrite, bytesOf, conditionIn, keyIn, shareIn } from "./input.js";
 import { SYSTEM_MAP, type Ledger, type Step } from "./ledger.js";
 import { postMany } from "./many.js";
 import { momentIn, valueAt } from "./past.js";
 import { placed, textOf } from "./position.js";
-import { entriesOf, exportedProof, historyOf, startsWith } from "./reads.js";
+import { entriesOf, exportedProof, historyOf, mapsOf, startsWith } from "./reads.js";
 import { recorded } from "./rows.js";
 import { Rules } from "./rules.js";
 import { Together } from "./together.js";
@@ -24,6 +24,7 @@ import type {
   EntriesOptions,
   FollowOptions,
   HistoryOptions,
+  MapSummary,
   PendingPost,
   Post,
   PastOption,
@@ -33,15 +34,14 @@ import type {
   RowChange,
   RowGap,
   RowsOptions,
+  ShareOption,
   Subject,
   Value,
   Write,
   WriteOptions,
 } from "./types.js";
+import { Writers } from "./writers.js";
 import { naming, write, type Submitted } from "./writes.js";
-
-/** The shortest wait for a receipt, in milliseconds. Verifying one takes requests of its own. */
-const MIN_WAIT_MS = 1000;
 
 function jsonOf(content: object, name = "the post"): string {
   let cause: unknown;
@@ -68,6 +68,8 @@ export class Group {
   readonly governance: Governance;
   /** The rules that the writes to its maps must satisfy. */
   readonly rules: Rules;
+  /** Who may write to its maps. */
+  readonly writers: Writers;
   readonly #ledger: Ledger;
   #together: Together | undefined;
 
@@ -79,6 +81,7 @@ export class Group {
     this.seed = ledger.seed ? seed.replace(/&\s*invitation=[^&]*/, "") : "";
     this.governance = new Governance(ledger, (map, options) => this.watch(map, options));
     this.rules = new Rules(ledger);
+    this.writers = new Writers(ledger);
     this.#ledger = ledger;
   }
 
@@ -119,12 +122,12 @@ export class Group {
   async submit(content: object, options: WriteOptions = {}): Promise<PendingPost> {
     const call = this.#persistent();
     const { confirm, ...identity } = await this.#submit(call, content, options);
-    return { ...identity, wait: async (timeoutMs) => confirm(this.#waiting(timeoutMs)) };
+    return { ...identity, wait: async (timeoutMs) => confirm(waiting(this.#ledger.http, timeoutMs)) };
   }
 
   /** Reads a final post. Its position is the end of its block. Throws `NotFinal` if no block of the node has it yet. */
   async getPost(trxId: string): Promise<Post> {
-    const call = this.#waiting(0);
+    const call = waiting(this.#ledger.http, 0);
     const ledger = await this.#forPosts(call);
     const { item, block } = await naming({ trxId: this.#givenId(trxId) }, () => ledger.final(call, trxId));
     if (item.trx.type === POST) return ledger.named(call, await this.#revealed(call, ledger.post(item, block)));
@@ -133,7 +136,7 @@ export class Group {
 
   /** Waits until the transaction with this id is final, or throws `NotFinal`. `status` says whether it has taken effect. */
   async wait(trxId: string, timeoutMs: number = this.#ledger.http.timeoutMs): Promise<Receipt> {
-    const call = this.#waiting(timeoutMs);
+    const call = waiting(this.#ledger.http, timeoutMs);
     return (await naming({ trxId: this.#givenId(trxId) }, () => this.#ledger.final(call, trxId))).receipt;
   }
 
@@ -141,6 +144,11 @@ export class Group {
   async get(map: string, key: Bytes, options: PastOption = {}): Promise<Value> {
     const [ledger, call, moment] = [this.#ledger, new Call(this.#ledger.http), momentIn(options)];
     return moment ? valueAt(ledger, call, map, bytesOf(key), moment) : ledger.value(call, map, bytesOf(key));
+  }
+
+  /** The maps that have keys, by name. They are the node's word. */
+  async *maps(): AsyncGenerator<MapSummary, void> {
+    yield* mapsOf(this.#ledger);
   }
 
   /**
@@ -171,13 +179,18 @@ export class Group {
   }
 
   /** Writes one key, as `write` does. */
-  async put(map: string, key: Bytes, value: Bytes, options: Condition & WriteOptions = {}): Promise<Receipt> {
+  async put(
+    map: string,
+    key: Bytes,
+    value: Bytes,
+    options: Condition & WriteOptions & ShareOption = {},
+  ): Promise<Receipt> {
     const [condition, rest] = conditionIn(options);
     return this.write([{ map, key, value: bytesOf(value), ...condition }], rest);
   }
 
   /** Deletes one key, as `write` does. */
-  async delete(map: string, key: Bytes, options: Condition & WriteOptions = {}): Promise<Receipt> {
+  async delete(map: string, key: Bytes, options: Condition & WriteOptions & ShareOption = {}): Promise<Receipt> {
     const [condition, rest] = conditionIn(options);
     return this.write([{ map, key, value: null, ...condition }], rest);
   }
@@ -187,7 +200,7 @@ export class Group {
     map: string,
     key: Bytes,
     amount: number | bigint,
-    options: WriteOptions = {},
+    options: WriteOptions & ShareOption = {},
   ): Promise<Receipt & { readonly sum: bigint }> {
     const receipt = await this.write([{ map, key, add: amount }], options);
     const [sum] = receipt.sums ?? [];
@@ -204,12 +217,16 @@ export class Group {
    * Does all writes or none, and waits until that is final. Throws `Rejected` or a subclass if nothing was
    * written, and `NotFinal` after the client's timeout.
    */
-  async write(writes: readonly Write[] | readonly (Write | Add)[], options: WriteOptions = {}): Promise<Receipt> {
+  async write(
+    writes: readonly Write[] | readonly (Write | Add)[],
+    options: WriteOptions & ShareOption = {},
+  ): Promise<Receipt> {
     if (writes.length === 0) throw new InvalidInput("the list of writes is empty", "pass at least one write");
     const [ledger, call, asked, key] = [this.#ledger, this.#persistent(), writes.map(askedWrite), keyIn(options)];
+    const shares = shareIn(options);
     return ledger instanceof BlockLedger
       ? this.#sender(ledger).write(call, asked, key)
-      : write(ledger, call, asked, key);
+      : write(ledger, call, asked, key, shares);
   }
 
   /**
@@ -285,13 +302,6 @@ export class Group {
 
   #persistent(): Call {
     return new Call(this.#ledger.http, { persistent: true });
-  }
-
-  /** The call that waits for a receipt. Without any time it asks once, within the client's timeout. */
-  #waiting(timeoutMs = this.#ledger.http.timeoutMs): Call {
-    if (Number.isNaN(timeoutMs)) throw new InvalidInput("timeoutMs is not a number", "pass milliseconds");
-    if (timeoutMs <= 0) return new Call(this.#ledger.http, { once: true });
-    return this.#persistent().lasting(Math.max(timeoutMs, Math.min(MIN_WAIT_MS, this.#ledger.http.timeoutMs)));
   }
 
   async #forPosts(call: Call): Promise<BlockLedger> {

@@ -52,6 +52,17 @@ function reasonOf(error: unknown): string {
   return typeof code === "string" ? code : reasonOf(error.cause) || error.message;
 }
 
+/** By the reasons of Node.js. The first that fits counts. */
+const TLS_HINTS: [RegExp, string][] = [
+  [/CERT_(HAS_EXPIRED|NOT_YET_VALID)/, "check this machine's clock, or let the node's operator renew the certificate"],
+  [/ALTNAME/, "use a host in the URL that the node's certificate names"],
+  [/CERT|_VERIFY_/, "name the file of the node's authority in NODE_EXTRA_CA_CERTS before Node.js starts"],
+  [
+    /WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG/,
+    "the server speaks no TLS: use http://, or give the node a certificate",
+  ],
+];
+
 /** Whether TLS has failed, or `fetch` refuses the port. A repetition would fail in the same way. */
 export const isPermanent = ({ cause }: Unreachable): boolean => /CERT|SSL|TLS|_VERIFY_|bad port/.test(reasonOf(cause));
 
@@ -169,7 +180,9 @@ export class Http {
   #failure(call: Waiter, cause: unknown): QuorateError {
     call.requireOpen();
     if (cause instanceof QuorateError) return cause;
-    return new Unreachable(`no answer from ${this.host}: ${reasonOf(cause)}`, { cause });
+    const reason = reasonOf(cause);
+    const hint = TLS_HINTS.find(([pattern]) => pattern.test(reason))?.[1];
+    return new Unreachable(`no answer from ${this.host}: ${reason}`, { cause }, hint);
   }
 
   async send(call: Waiter, request: Request): Promise<Uint8Array> {

@@ -7,6 +7,7 @@ export { checkProof } from "./offline.js";
 export { APPEND_ONLY, WRITE_ONCE, type Rules } from "./rules.js";
 export { Signer } from "./signer.js";
 export type * from "./types.js";
+export type { Writers } from "./writers.js";
 
 /** A key, value or post as text. Bytes that are not UTF-8 become U+FFFD. */
 export function text(bytes: Uint8Array): string;

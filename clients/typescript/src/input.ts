@@ -3,7 +3,7 @@ import { utf8ToBytes } from "#verify/bytes";
 
 import { InvalidInput } from "./errors.js";
 import type { AskedWrite } from "./ledger.js";
-import type { Add, Condition, Write, WriteOptions } from "./types.js";
+import type { Add, Condition, PrefixOption, ShareOption, Write, WriteOptions } from "./types.js";
 
 /** A copy, so that the caller cannot change what the client compares an answer with. */
 export function bytesOf(data: unknown): Uint8Array {
@@ -38,19 +38,38 @@ export function understood<T extends object>(given: T, ...known: (keyof T)[]): T
 export const keyIn = (options: WriteOptions): string | undefined =>
   understood(options, "idempotencyKey").idempotencyKey;
 
+export function shareIn({ share = false }: ShareOption): boolean {
+  if (typeof share === "boolean") return share;
+  throw new InvalidInput("share is not valid", "pass true or false");
+}
+
+export function prefixIn(options: PrefixOption): string {
+  // A prefix in place of the options would make a rule for the whole map.
+  if (typeof options !== "object") throw new InvalidInput("the options are no object", "pass { prefix }");
+  return options.prefix ?? "";
+}
+
+export function namesOf(names: readonly string[], what: string): readonly string[] {
+  if (Array.isArray(names) && names.every((name) => typeof name === "string")) return names;
+  throw new InvalidInput(`${what} are no list of texts`, "pass an array of names or keys");
+}
+
 /** The options of a write to one key, apart. */
-export function conditionIn(options: Condition & WriteOptions): [Condition, WriteOptions] {
-  const { expected, expectedVersion, idempotencyKey } = understood(
+export function conditionIn(options: Condition & WriteOptions & ShareOption): [Condition, WriteOptions & ShareOption] {
+  const { expected, expectedVersion, idempotencyKey, share } = understood(
     options,
     "expected",
     "expectedVersion",
     "idempotencyKey",
   );
   if ("version" in options) throw new InvalidInput('"version" means nothing here', "use expectedVersion");
-  return [{ expected, ...("expectedVersion" in options && { expectedVersion }) }, { idempotencyKey }];
+  return [
+    { expected, ...("expectedVersion" in options && { expectedVersion }) },
+    { idempotencyKey, share },
+  ];
 }
 
-function amountOf(given: unknown): bigint {
+export function amountOf(given: unknown): bigint {
   const amount = typeof given === "number" && Number.isSafeInteger(given) ? BigInt(given) : given;
   if (typeof amount === "bigint" && BigInt.asIntN(64, amount) === amount) return amount;
   throw new InvalidInput("the number to add is not valid", "pass a safe integer, or a bigint of 64 bits");

@@ -1,7 +1,7 @@
 /** Reads of more than one value: maps, histories, and proofs for others. */
 import { readAnchor } from "#verify/anchor";
 import type { Header } from "#verify/block";
-import { compare, same } from "#verify/bytes";
+import { compare, same, utf8ToBytes } from "#verify/bytes";
 import type { Claim } from "#verify/claim";
 import { isSystemMap } from "#verify/part";
 import { checkProof } from "#verify/proof";
@@ -16,7 +16,7 @@ import { bytesOf } from "./input.js";
 import { namedBlock, type Ledger } from "./ledger.js";
 import { atBlock, momentIn, provedAt, requireAsked, valueAt, type Moment } from "./past.js";
 import { firstBlock, keyValueOf, pageOf, writesFrom } from "./records.js";
-import type { Change, EntriesOptions, HistoryOptions, PastOption, Subject, Value } from "./types.js";
+import type { Change, EntriesOptions, HistoryOptions, MapSummary, PastOption, Subject, Value } from "./types.js";
 
 export const startsWith = (key: Uint8Array, prefix: Uint8Array): boolean =>
   same(key.subarray(0, prefix.length), prefix);
@@ -40,6 +40,21 @@ function tooLarge(error: unknown): never {
   throw new Unverifiable("the map is too large for one proof", "pass complete: false to read it key by key");
 }
 
+export async function* mapsOf(ledger: Ledger): AsyncGenerator<MapSummary, void> {
+  const query: Query = {};
+  for (let last = ""; ;) {
+    const page = await new Call(ledger.http).get(`${ledger.path}/app/maps`, query, ledger.session());
+    const maps = page.list("maps");
+    for (const map of maps) {
+      ensure(compare(utf8ToBytes(last), utf8ToBytes(map.text("name"))) < 0, "the list has a map out of place");
+      last = map.text("name");
+      yield { name: last, keys: map.number("keys"), encrypted: map.has("encrypted"), system: map.has("system") };
+    }
+    if (!page.has("next") || maps.length === 0) return;
+    query["from"] = page.text("next");
+  }
+}
+
 export async function* entriesOf(
   ledger: Ledger,
   map: string,
@@ -47,23 +62,34 @@ export async function* entriesOf(
   options: EntriesOptions,
 ): AsyncGenerator<Value, void> {
   const [call, { complete }] = [new Call(ledger.http), options];
+  const [from, to] = [options.start, options.end].map((key) => (key === undefined ? key : bytesOf(key)));
+  const isAsked = (key: Uint8Array): boolean =>
+    startsWith(key, prefix) && (!from || compare(from, key) <= 0) && (!to || compare(key, to) < 0);
   let moment = momentIn(options);
   const whole = complete === false ? undefined : await wholeMap(ledger, call, map, moment).catch(tooLarge);
   if (whole) {
-    yield* whole.filter(({ key }) => startsWith(key, prefix));
+    yield* whole.filter(({ key }) => isAsked(key));
     return;
   }
   if (complete) throw new Unverifiable("nothing proves that this list has all keys of the map", UPGRADE_TO_HISTORY);
   // Any key tells the block of a time, with a proof where one exists.
   if (moment) moment = atBlock((await valueAt(ledger, call, map, prefix, moment)).block ?? 0);
-  const query: Query = { map, prefix, value_bytes: "1", ...(moment && { at: moment.text }) };
+  const query: Query = {
+    map,
+    prefix,
+    value_bytes: "1",
+    ...(from && { from }),
+    ...(to && { to }),
+    ...(moment && { at: moment.text }),
+  };
   let last: Uint8Array | undefined;
-  for (;;) {
+  // To a node, an empty `to` is no bound.
+  while (to?.length !== 0) {
     const page = await call.get(`${ledger.path}/app/kv`, query, ledger.session());
     if (moment) namedBlock(page.json["at"], moment.text);
     const keys = page.list("entries").map((entry) => entry.bytes("key"));
     for (const key of keys) {
-      ensure(startsWith(key, prefix) && (!last || compare(last, key) < 0), "the list has a key out of place");
+      ensure(isAsked(key) && (!last || compare(last, key) < 0), "the list has a key out of place");
       last = key;
       const own = new Uint8Array(key);
       const found = await (moment ? valueAt(ledger, call, map, own, moment) : ledger.value(call, map, own));

@@ -6,8 +6,8 @@ import * as known from "#verify/rules";
 import { ensure, equal, type Answer } from "./answer.js";
 import { BlockLedger } from "./blocks.js";
 import { Call } from "./call.js";
-import { InvalidInput, VerificationFailed } from "./errors.js";
-import { utf8Of } from "./input.js";
+import { VerificationFailed } from "./errors.js";
+import { amountOf, prefixIn, utf8Of } from "./input.js";
 import type { Ledger } from "./ledger.js";
 import { countOf, LISTINGS, systemValue } from "./members.js";
 import { act, fieldsOf, proposalOf, requireOnly } from "./proposals.js";
@@ -80,10 +80,17 @@ export class Rules {
     return this.#propose(map, undefined, options);
   }
 
-  /** Asks what the rules, or a draft, would say to a write. The value `null` deletes. It writes nothing. */
-  async test(map: string, key: Bytes, value: Bytes | null, options: RuleTestOptions = {}): Promise<RuleTest> {
+  /** Asks what the rules, or a draft, would say to a write. The value `null` deletes, and `{ add }` adds. It writes nothing. */
+  async test(
+    map: string,
+    key: Bytes,
+    value: Bytes | null | { add: number | bigint },
+    options: RuleTestOptions = {},
+  ): Promise<RuleTest> {
     const { expression, prefix, sender = this.#ledger.options.signer?.key } = options;
-    const write = { map, key: utf8Of(key), value: value === null ? undefined : utf8Of(value) };
+    const isAdd = typeof value === "object" && value !== null && "add" in value;
+    const change = isAdd ? { add: String(amountOf(value.add)) } : value !== null && { value: utf8Of(value) };
+    const write = { map, key: utf8Of(key), ...change };
     const answer = await this.#ask(new Call(this.#ledger.http), "test", { ...write, expression, prefix, sender });
     return { accepted: answer.has("accepted"), message: answer.has("message") ? answer.text("message") : null };
   }
@@ -117,9 +124,7 @@ export class Rules {
     options: PrefixOption & ProposalOptions,
   ): Promise<Proposal> {
     const [ledger, call] = [this.#ledger, new Call(this.#ledger.http)];
-    // A prefix in place of the options would make a rule for the whole map.
-    if (typeof options !== "object") throw new InvalidInput("the options are no object", "pass { prefix }");
-    const { prefix = "" } = options;
+    const prefix = prefixIn(options);
     const body = { action: expression === undefined ? "remove" : "set", map, prefix, expression, ...fieldsOf(options) };
     const answer = await act(ledger, call, "rules", body, (item, answer) => {
       const value = expression === undefined ? [Uint8Array.of(0)] : [Uint8Array.of(1), string(storedOf(expression))];

@@ -316,16 +316,32 @@ export class ServiceLedger extends Ledger {
   }
 
   async confirm(call: Call, trxId: string, writes: AskedWrite[], idempotencyKey: string): Promise<Confirmed> {
+    return this.#confirm(call, trxId, writes, idempotencyKey, true);
+  }
+
+  /** As `confirm`, for the only line of a request whose entry may have the writes of others to other keys. */
+  async confirmShared(call: Call, trxId: string, writes: AskedWrite[], idempotencyKey: string): Promise<Confirmed> {
+    return this.#confirm(call, trxId, writes, `${idempotencyKey} 0`, false);
+  }
+
+  async #confirm(
+    call: Call,
+    trxId: string,
+    writes: AskedWrite[],
+    idempotencyKey: string,
+    isAlone: boolean,
+  ): Promise<Confirmed> {
     const { receipt, entry } = await this.final(call, trxId);
     const visible = writes.filter(({ map }) => !this.isHidden(map));
     const asked = new Map(visible.map((write) => [nameOf(write), write]));
     // The digest below covers what an add has asked for.
     const isLeft = (write: AskedWrite | undefined, value: Uint8Array | null): boolean =>
       write !== undefined && (write.amount !== undefined || equal(write.value, value));
-    const found = entry.rows.filter(({ map }) => !RESERVED.test(map));
+    const found = entry.rows.filter((row) => !RESERVED.test(row.map) && (isAlone || asked.has(nameOf(row))));
     const isSame = found.length === asked.size && found.every((row) => isLeft(asked.get(nameOf(row)), row.value));
     const hides = visible.length < writes.length;
-    ensure(isSame && hides === entry.hasPrivatePart, "the transaction has other writes than the client has sent");
+    const fits = hides ? entry.hasPrivatePart : !(isAlone && entry.hasPrivatePart);
+    ensure(isSame && fits, "the transaction has other writes than the client has sent");
     const row = entry.rows.find(({ map, key }) => map === IDEMPOTENCY && same(key, utf8ToBytes(idempotencyKey)));
     ensure(row?.value, "the transaction has another idempotency key");
     const digest = digestOf(writes);

@@ -69,6 +69,9 @@ export interface PastOption {
 }
 
 export interface EntriesOptions extends PastOption {
+  /** The first key, and the one before which the list ends. */
+  start?: Bytes | undefined;
+  end?: Bytes | undefined;
   /**
    * `true`: one proof must show that no key is missing. `false`: read key by key. Default: `true` in block format 5, and
    * `false` elsewhere.
@@ -161,6 +164,11 @@ export interface Add {
 export interface WriteOptions {
   /** 1 to 64 visible ASCII characters. A repetition with the same key writes nothing. Default: a random one. */
   idempotencyKey?: string | undefined;
+}
+
+export interface ShareOption {
+  /** Lets a `cft` group put others' writes into the same entry. A repetition with your own key needs it, too. */
+  share?: boolean | undefined;
 }
 
 export interface FollowOptions {
@@ -435,6 +443,19 @@ export interface RuleTestOptions extends PrefixOption {
   expression?: string | undefined;
   /** A member's name or key. Default: the application's signer, or else the node's member. */
   sender?: string | undefined;
+}
+
+/** The node's word on who may write the keys of a map that begin with a prefix. */
+export interface WriterRule extends Coverage {
+  writers: NamedKey[] | "everyone";
+}
+
+/** The node's word on a map that has keys. */
+export interface MapSummary {
+  name: string;
+  keys: number;
+  encrypted: boolean;
+  system: boolean;
 }
 
 /** What the rules would say to a write, by the node's word. */

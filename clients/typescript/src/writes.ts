@@ -22,10 +22,11 @@ import {
   Unreachable,
   VerificationFailed,
 } from "./errors.js";
-import { wasNotSent, type Http, type Query } from "./http.js";
+import { errorIn, wasNotSent, type Http, type Query } from "./http.js";
 import type { AskedWrite, Confirmed, Ledger } from "./ledger.js";
 import { randomBytes } from "./random.js";
 import { readersOf } from "./readers.js";
+import { ServiceLedger } from "./service.js";
 import { payloadOf, signedTrx, type Sealing } from "./signed.js";
 import { sumsOf } from "./sums.js";
 import type { Receipt } from "./types.js";
@@ -41,6 +42,9 @@ const NOT_ACCEPTED = ["stalled", "not_ready", "not_open", "wrong_clock"];
 
 /** The messages of the cause `trx_id_taken`. Nodes before 0.4.0 name no cause. */
 const KNOWN_ID = /^(trx is on the ledger already|another trx has this id)/;
+
+/** The client's own key for a write that may share its entry. A repetition must take the same path of the node. */
+const SHARED_KEY = /^shared:[0-9a-f]{32}$/;
 
 /** What an application needs to find out what has become of its request. */
 export interface Identity {
@@ -190,14 +194,23 @@ export async function outcomeOf(
   return sums.length > 0 ? Object.defineProperty(shown, "sums", { value: sums }) : shown;
 }
 
+function onlyLine(answer: Answer): Answer {
+  const [line, ...others] = answer.list("writes");
+  ensure(line && others.length === 0, "the answer is not that of one write");
+  if (line.has("error")) throw errorIn(line.object("error"), line.object("error").number("status"));
+  return line;
+}
+
 /** Does all writes or none in a request of their own, and waits until that is final. */
 export async function write(
   ledger: Ledger,
   call: Call,
   asked: AskedWrite[],
   givenKey: string | undefined,
+  share = false,
 ): Promise<Receipt> {
-  const key = await keyOf(givenKey);
+  const shares = ledger instanceof ServiceLedger && (share || SHARED_KEY.test(givenKey ?? ""));
+  const key = (shares && givenKey === undefined ? "shared:" : "") + (await keyOf(givenKey));
   await ledger.requireKeys(call, "writes");
   const [{ isPrivate }, { signer }] = [ledger, ledger.options];
   const ownId = ledger.idOf(key);
@@ -261,14 +274,20 @@ export async function write(
       identity.trxId = ownId ?? "";
       const wait = byReceipt ? { wait: "response" } : nodeWait(sending);
       const headers = { "Idempotency-Key": key };
-      const answer = await sending.post(`${ledger.path}/app/batch`, body, wait, headers).catch(refused);
+      const sent = shares
+        ? sending.post(`${ledger.path}/app/writes`, body, { ...wait, share: "true" }, headers).then(onlyLine)
+        : sending.post(`${ledger.path}/app/batch`, body, wait, headers);
+      const answer = await sent.catch(refused);
       // A refusal in a block has a receipt where the id follows from the key, and then that receipt decides.
       const trxId = answer ? answeredId(ledger, answer, "transaction_id") : ownId;
       if (trxId === undefined) throw new ConditionFailed(false);
       ensure(trxId === (ownId ?? trxId), "the transaction has another idempotency key");
       identity.trxId = trxId;
       results = hides && answer?.has("results") ? answer.list("results") : undefined;
-      return accepted(trxId, ledger.confirm(call, trxId, asked, key));
+      return accepted(
+        trxId,
+        shares ? ledger.confirmShared(call, trxId, asked, key) : ledger.confirm(call, trxId, asked, key),
+      );
     };
     return outcome(await sending.repeat(attempt, (error) => mayPass(error) || (!ownId && isUndone(error))));
   });

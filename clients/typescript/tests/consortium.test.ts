@@ -128,3 +128,23 @@ test("a node cannot choose the key or the members", async () => {
   const short = await changing("/members", ({ members }) => ({ members: members?.slice(0, 1) }));
   await rejects(short.group(group.seed).governance.members(), /lacks members/);
 });
+
+test("roles, quotas, writers and owners change by proposals", async () => {
+  const group = await node.createConsortium("trade", ALICE);
+  const [{ governance }, bob] = [group, (await join(group, "reader")).governance];
+  equal((await governance.setRole(BOB, "writer")).status, "done");
+  await governance.setQuota(5000, { member: BOB });
+  const found = (await governance.members()).find(({ name }) => name === BOB);
+  deepEqual([found?.role, found?.quota], ["writer", 5000]);
+  await governance.setQuota(null, { member: BOB });
+  ok((await governance.members()).every(({ quota }) => quota !== 5000));
+
+  const { id } = await governance.setOwners([ALICE, BOB], { threshold: 2 });
+  await rejects(governance.wait(id, 0), /NotFinal.*still open/);
+  const ended = governance.wait(id);
+  for await (const change of bob.watch()) if (change.id === id) break;
+  await bob.accept(id);
+  deepEqual([(await ended).status, (await ended).verified, (await governance.owners()).threshold], ["done", true, 2]);
+  const proposal = await group.writers.set("orders", [BOB]);
+  equal(proposal?.status, "open");
+});

@@ -74,9 +74,17 @@ export interface OwnNode {
 }
 
 /** Runs a test with a node that belongs to no network. One that starts from a backup also reaches no former peer. */
-export async function withOwnNode(run: (node: OwnNode) => Promise<void>, backup?: string): Promise<void> {
+export async function withOwnNode(
+  run: (node: OwnNode) => Promise<void>,
+  backup?: string,
+  variables = {},
+): Promise<void> {
   const [program, dir] = [setting("QUORATE_BIN"), mkdtempSync(`${tmpdir()}/quorate-client-`)];
-  const env = { QUORATE_KEYSTORE_PASSWORD: "correct-horse", ...(backup && { QUORATE_NETWORK_NAME: "apart" }) };
+  const env = {
+    QUORATE_KEYSTORE_PASSWORD: "correct-horse",
+    ...(backup && { QUORATE_NETWORK_NAME: "apart" }),
+    ...variables,
+  };
   if (backup) execFileSync(program, ["restore", backup, "--data-dir", dir], { env, stdio: "ignore" });
   const start = async (address: string) => {
     const words = `node run --output json --exit-with-parent --keystore-cost 4 --listen /ip4/127.0.0.1/tcp/0`;
