@@ -4,6 +4,8 @@ TEST_NODE, TEST_OTHER_NODE   two nodes of one network
 TEST_LIAR                    liar.py before the first
 TEST_RECOVERED_SEED          a `cft` group of the second, which has written public:m/k and was recovered twice
 TEST_DATABASE                PostgreSQL
+TEST_CERTIFICATES            a folder with authority.pem, and node.pem and node.key for 127.0.0.1
+TEST_REPOSITORY              the URL of this repository
 """
 
 import json
@@ -21,7 +23,7 @@ from pathlib import Path
 from liar import Liar
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests" / "clients"))
-from node import BINARY, Network, wait_for  # noqa: E402
+from node import BINARY, ROOT, Network, wait_for  # noqa: E402
 
 
 def call(node, method, path, body):
@@ -42,6 +44,18 @@ def recovered(network):
         )
         node = network.start("other")
     return node, seed
+
+
+def certificates(folder):
+    """By the commands of docs/use/tls.md."""
+    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 2"
+    for options in (
+        "-subj /CN=authority -addext keyUsage=critical,keyCertSign -keyout authority.key -out authority.pem",
+        "-subj /CN=node -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE"
+        " -CA authority.pem -CAkey authority.key -keyout node.key -out node.pem",
+    ):
+        subprocess.run(f"{new} {options}".split(), cwd=folder, check=True, capture_output=True)
+    return str(folder)
 
 
 @contextmanager
@@ -88,6 +102,8 @@ def main():
             "TEST_LIAR": f"http://127.0.0.1:{liar.server_port}",
             "TEST_RECOVERED_SEED": seed,
             "TEST_DATABASE": stack.enter_context(postgres()),
+            "TEST_CERTIFICATES": certificates(network.dir),
+            "TEST_REPOSITORY": ROOT.as_uri(),
         }
         return subprocess.call(sys.argv[1:], env=os.environ | servers)
 

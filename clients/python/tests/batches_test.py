@@ -18,7 +18,7 @@ from anchors_test import renew_view
 from quorate import Group, Signer
 from quorate.verify.batch import batch_and_index, item_id
 from quorate.verify.trx import MAP_WRITE, POST
-from servers import OTHER_NODE, Case, M, api, command, verify_offline
+from servers import NODE, OTHER_NODE, Case, M, api, command, verify_offline
 from stand_in import Request
 from together import gathered, patient, together, until
 from writes_test import busy, in_turn, lose_answer
@@ -36,6 +36,11 @@ def posted(group: Group) -> list[Any]:
 
 def posts(group: Group, contents: list[Any]) -> list[Any]:
     return together(group, POST, [partial(group.post, content) for content in contents])
+
+
+def item_of(group: Group, trx_id: str) -> Any:
+    with quorate.Client(NODE) as node:
+        return node.group(group.seed)._ledger.final(trx_id)[1]
 
 
 def last_part(request: Request) -> str:
@@ -325,7 +330,7 @@ class Lies(BatchCase):
         def with_run(request: Request, failed: str, done: str) -> None:
             """The claim about the failed item, with the run of the other."""
             claims = [api(direct, request.path.partition(direct.id)[2].replace(failed, one)) for one in (failed, done)]
-            shown = [direct._ledger.final(one)[1].shown.run for one in (failed, done)]
+            shown = [item_of(direct, one).shown.run for one in (failed, done)]
             forged = b64decode(claims[0]["proof"]).replace(*shown)
             request.answer(200, claims[0] | {"proof": b64encode(forged).decode()})
 
@@ -360,7 +365,7 @@ class Lies(BatchCase):
     def test_a_stream_with_items_swapped_or_left_out(self) -> None:
         direct = self.create(block_format=5)
         receipts = direct.post_many(numbered(2))
-        one, two = (direct._ledger.final(receipt.trx_id)[1].trx.data for receipt in receipts)
+        one, two = (item_of(direct, receipt.trx_id).trx.data for receipt in receipts)
         count, length = (2).to_bytes(4), len(one).to_bytes(4)
         items = count + length + one + length + two
         for forged in (count + length + two + length + one, (1).to_bytes(4) + length + one):

@@ -129,8 +129,24 @@ class Consortium(Case):
         by_founder = self.client().group(without_anchor(self.group.seed)).get("orders", "1")
         self.assertEqual((by_founder.value.decode(), by_founder.basis.level), (change["proposal_id"], "owner"))
 
+    def test_roles_quotas_writers_and_owners_change_by_proposals(self):
+        bob, governance = self.join("reader").governance, self.governance
+        self.assertEqual(governance.set_role(BOB, "writer").status, "done")
+        governance.set_quota(5000, member=BOB)
+        self.assertEqual([(one.role, one.quota) for one in governance.members() if one.name == BOB], [("writer", 5000)])
+        governance.set_quota(None, member=BOB)
+        self.assertNotIn(5000, [one.quota for one in governance.members()])
+
+        proposal = governance.set_owners([ALICE, BOB], threshold=2)
+        self.assertRaisesRegex(quorate.NotFinal, "still open", governance.wait, proposal.id, 0)
+        next(one for one in bob.watch() if one.id == proposal.id)
+        bob.accept(proposal.id)
+        ended = governance.wait(proposal.id)
+        self.assertEqual((ended.status, ended.verified, governance.owners().threshold), ("done", True, 2))
+        self.assertEqual(self.group.writers.set("orders", [BOB]).status, "open")
+
     def test_a_full_quota_has_its_own_error(self):
-        self.group.wait(api(self.group, "/quotas", {"action": "set", "member": ALICE, "bytes": 2000})["trx_id"])
+        self.governance.set_quota(2000, member=ALICE)
         self.assertRaises(quorate.QuotaExceeded, self.group.put, "orders", "1", "x" * 2000)
         self.assertEqual(self.governance.members()[0].quota, 2000)
 

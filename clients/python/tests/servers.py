@@ -54,7 +54,8 @@ def free_port():
 class OwnNode:
     """A node that a test may stop, copy and start again at the same address."""
 
-    def __init__(self, case, peer=None, copy_of=None):
+    def __init__(self, case, peer=None, copy_of=None, variables=()):
+        self.variables = dict(variables)
         self.folder = case.enterContext(tempfile.TemporaryDirectory())
         self.data = f"{self.folder}/data"
         self.peers = ("--peer", peer.address) if peer else ()
@@ -67,7 +68,8 @@ class OwnNode:
     def _run(self, *arguments):
         return subprocess.Popen(
             [os.environ["QUORATE_BIN"], *arguments, "--data-dir", self.data, "--output", "json"],
-            env={"QUORATE_KEYSTORE_PASSWORD": "a password for tests", "QUORATE_KEYSTORE_WORK_FACTOR": "4"},
+            env={"QUORATE_KEYSTORE_PASSWORD": "a password for tests", "QUORATE_KEYSTORE_WORK_FACTOR": "4"}
+            | self.variables,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,

@@ -31,9 +31,13 @@ def gathered(collector: Collector) -> int:
 def together(group: quorate.Group, kind: int, calls: Sequence[Callable[[], Any]]) -> list[Any]:
     """The result or the error of each call. All come while a request is under way."""
     collector, running = group._collectors[kind], []
+    under_way, inside = collector._under_way(), getattr(group, "inside", lambda work: work())
     with patient(), ThreadPoolExecutor(len(calls)) as pool:
-        with collector._under_way():
+        inside(under_way.__enter__)
+        try:
             for call in calls:
                 running.append(pool.submit(call))
                 until(lambda: gathered(collector) == len(running) or running[-1].done())
+        finally:
+            inside(lambda: under_way.__exit__(None, None, None))
         return [one.exception() or one.result() for one in running]

@@ -3,6 +3,7 @@
 from ._posts import PendingPost
 from .client import Client
 from .errors import (
+    Cancelled,
     ClientClosed,
     ConditionFailed,
     InvalidInput,
@@ -27,6 +28,7 @@ from .results import (
     ANY,
     Change,
     Invitation,
+    MapSummary,
     Member,
     NamedKey,
     Owners,
@@ -43,18 +45,21 @@ from .results import (
     Value,
     Vote,
     Write,
+    WriterRule,
 )
 from .rows import RowChange, RowGap, RowSource
 from .rules import APPEND_ONLY, WRITE_ONCE, Rules
 from .signer import Signer
 from .verify.basis import Basis
 from .verify.rules import Coverage, Refusal
+from .writers import Writers
 
 __all__ = [
     "ANY",
     "APPEND_ONLY",
     "WRITE_ONCE",
     "Basis",
+    "Cancelled",
     "Change",
     "Client",
     "ClientClosed",
@@ -64,6 +69,7 @@ __all__ = [
     "Group",
     "InvalidInput",
     "Invitation",
+    "MapSummary",
     "Member",
     "MissingHistory",
     "NamedKey",
@@ -100,5 +106,7 @@ __all__ = [
     "VerificationFailed",
     "Vote",
     "Write",
+    "WriterRule",
+    "Writers",
     "check_proof",
 ]

@@ -11,7 +11,7 @@ from .verify.codec import member, require
 from .verify.items import Item
 
 
-def act(ledger: Ledger, path: str, **fields: str | int | None) -> tuple[Any, tuple[Receipt, Item] | None]:
+def act(ledger: Ledger, path: str, **fields: object) -> tuple[Any, tuple[Receipt, Item] | None]:
     """Sends a request once, and waits until it has taken effect. Returns the answer, and the proved transaction."""
     body = {name: value for name, value in fields.items() if value is not None}
     answer = ledger.http.post(f"{ledger.path}/{path}", body)

@@ -1,6 +1,7 @@
 """Checks the arguments of the calls on maps."""
 
 import re
+from collections.abc import Sequence
 
 from .errors import InvalidInput
 from .results import ANY, Write
@@ -26,6 +27,18 @@ def given_map(map: str) -> str:
     return given_text(map, "the name of a map")
 
 
+def given_names(names: Sequence[str], what: str) -> list[str]:
+    if isinstance(names, str) or not isinstance(names, Sequence):
+        raise InvalidInput(f"{what} are no list", "pass a list of names or keys")
+    return [given_text(name, f"one of {what}") for name in names]
+
+
+def given_amount(amount: int) -> int:
+    if type(amount) is not int or not -(2**63) <= amount < 2**63:
+        raise InvalidInput("what is added is no whole number of 64 bits", "pass an int, for money in its smallest unit")
+    return amount
+
+
 def _condition(write: Write) -> tuple[bool, bytes | None, str | None]:
     expected, version = write.expected, write.expected_version
     if version is ANY:
@@ -43,8 +56,6 @@ def given_write(write: Write) -> MapWrite:
         if value is ANY:
             raise InvalidInput("a write has no value", "pass a value, None to delete the key, or a number as add")
         return MapWrite(map, key, None if value is None else given_bytes(value), *_condition(write))
-    if type(write.add) is not int or not -(2**63) <= write.add < 2**63:
-        raise InvalidInput("what is added is no whole number of 64 bits", "pass an int, for money in its smallest unit")
     if (value, write.expected, write.expected_version) != (ANY, ANY, ANY):
         raise InvalidInput("a write that adds takes no value and no condition", "let a rule bound the sum")
-    return MapWrite(map, key, None, amount=write.add)
+    return MapWrite(map, key, None, amount=given_amount(write.add))

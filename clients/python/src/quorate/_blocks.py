@@ -22,6 +22,7 @@ from ._proved import post_of, receipt_of, values_of
 from ._prover import UPGRADE, Prover
 from ._sent import added_to, check_writes, read_sum
 from ._shared import Found, SharedProofs
+from ._waits import holding
 from .errors import InvalidInput, MissingHistory, NodeError, NotFinal, StaleAnswer
 from .results import Post, Receipt, Value
 from .signer import Signer
@@ -140,21 +141,24 @@ class BlockLedger(Ledger):
         if self.signer:
             return self.signer.public
         if (known := self._member) is None:
-            try:
-                known = from_base64url(member(self.http.get(self.path), "user_pubkey", str), "the node's key")
-            except NodeError as error:
-                if may_pass(error):
-                    raise
-                known = b""
-            self._member = known
+            with holding(self._asking()):
+                self._member = known = self._ask_sender() if (known := self._member) is None else known
         return known
+
+    def _ask_sender(self) -> bytes:
+        try:
+            return from_base64url(member(self.http.get(self.path), "user_pubkey", str), "the node's key")
+        except NodeError as error:
+            if may_pass(error):
+                raise
+            return b""
 
     def forget_sender(self) -> None:
         self._member = None
 
     def share(self, batch: str, payloads: Sequence[bytes]) -> SharedProofs:
         """The items of this batch share their proofs while the caller keeps the result."""
-        self._shared[batch] = proofs = SharedProofs(payloads, self.trust.keys)
+        self._shared[batch] = proofs = SharedProofs(payloads, self.trust.keys, self.http.waits)
         return proofs
 
     @property

@@ -1,4 +1,4 @@
-"""Collects the calls that threads make while a request is under way, and sends them as one batch.
+"""Collects the calls that threads or tasks make while a request is under way, and sends them as one batch.
 
 Each call keeps its promise: its error has a key with which any process repeats this call alone, and nothing is done
 twice. That key names the batch and the call's item. A repetition offers the item as a batch of its own under the same
@@ -21,7 +21,8 @@ from ._http import may_pass
 from ._own_batch import Line, OwnBatch
 from ._process import PerProcess
 from ._request import Request
-from .errors import InvalidInput, NodeError, NotFinal, QuorateError, Rejected
+from ._waits import Condition, Event
+from .errors import Cancelled, InvalidInput, NodeError, NotFinal, QuorateError, Rejected
 from .verify.batch import batch_and_index, item_id
 from .verify.codec import require
 from .verify.items import Item
@@ -43,10 +44,10 @@ class _Gathering:
     """The calls that share a request. The thread of the first one sends it."""
 
     batch: OwnBatch
+    is_over: Event
     lines: dict[bytes, Line] = field(default_factory=dict)
     """By payload. A repetition knows its item by the payload, so no two are equal."""
     size: int = 0
-    is_over: threading.Event = field(default_factory=threading.Event)
     request: Request | None = None
     """None unless the lines were sent together."""
     is_accepted: bool = False
@@ -55,7 +56,7 @@ class _Gathering:
 
 @dataclass
 class _Lane:
-    changed: threading.Condition = field(default_factory=threading.Condition)
+    changed: Condition
     under_way: int = 0
     open: _Gathering | None = None
     paused_until: float = 0.0
@@ -66,7 +67,7 @@ class Collector:
 
     def __init__(self, ledger: BlockLedger, kind: int) -> None:
         self._ledger, self._kind = ledger, kind
-        self._lane = PerProcess(_Lane)
+        self._lane = PerProcess(lambda: _Lane(ledger.http.waits.condition()))
 
     @contextmanager
     def turn(self, request: Request, line: Callable[[], Line], is_own: Callable[[Item], bool]) -> Iterator[bool]:
@@ -127,7 +128,8 @@ class Collector:
             if size > _MAX_BYTES or gathering and line.payload in gathering.lines:
                 return None
             if not gathering or len(gathering.lines) == _MAX_CALLS or gathering.size + size > _MAX_BYTES:
-                lane.open = gathering = _Gathering(OwnBatch(self._ledger, self._kind, sender, secrets.token_hex(13)))
+                batch = OwnBatch(self._ledger, self._kind, sender, secrets.token_hex(13))
+                lane.open = gathering = _Gathering(batch, self._ledger.http.waits.event())
                 lane.changed.notify_all()
             gathering.lines[line.payload], gathering.size = line, gathering.size + size
             return gathering, len(gathering.lines) - 1
@@ -153,6 +155,9 @@ class Collector:
                 with self._under_way():
                     gathering.batch.send(request, lines)
                 gathering.is_accepted = True
+        except Cancelled:
+            # Nobody has cancelled the other calls. Each finds out for itself what has become of the batch.
+            raise
         except QuorateError as error:
             gathering.failure = error
             if isinstance(error, NodeError) and (error.status == 404 or error.cause in ("not_a_batch", "other_sender")):

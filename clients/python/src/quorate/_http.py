@@ -3,7 +3,6 @@
 import json
 import re
 import ssl
-import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, closing, contextmanager
 from functools import partial
@@ -15,7 +14,8 @@ import httpx
 
 from ._deadline import left, outlasts_restarts, within
 from ._process import PerProcess
-from ._transport import Transport, proxy_for
+from ._transport import Network, Transport, proxy_for
+from ._waits import Event
 from .errors import (
     ClientClosed,
     InvalidInput,
@@ -40,6 +40,14 @@ _FIRST_PAUSE, _LAST_PAUSE = 0.01, 0.25
 _SHORTEST_ATTEMPT = 0.05
 """Seconds that must be left for another attempt."""
 _TOKEN_HINT = "pass a valid token as Client(url, token=...); `quorate token create` makes one on the node's machine"
+_AUTHORITY_HINT = (
+    "name the file of the node's authority in SSL_CERT_FILE, or pass tls=ssl.create_default_context(cafile=FILE)"
+)
+_CERTIFICATE_HINTS = {
+    **dict.fromkeys((9, 10), "check this machine's clock, or let the node's operator renew the certificate"),
+    **dict.fromkeys((62, 64), "use a host in the URL that the node's certificate names"),
+}
+"""By the codes of OpenSSL: not valid yet or any more, and for another name or address."""
 _BEFORE_SENDING = (httpcore.ConnectError, httpcore.ConnectTimeout, httpcore.ProxyError)
 _FAILURES = (
     httpcore.NetworkError,
@@ -58,12 +66,21 @@ def checked_timeout(seconds: float, least: float) -> float:
     return min(seconds, _MAX_TIMEOUT)
 
 
+def _tls_advice(failure: BaseException | None) -> str | None:
+    """None unless TLS has failed in a way that no repetition mends."""
+    for reason in getattr(failure, "args", ()):
+        if isinstance(reason, ssl.SSLCertVerificationError):
+            return _CERTIFICATE_HINTS.get(getattr(reason, "verify_code", 0), _AUTHORITY_HINT)
+        if isinstance(reason, ssl.SSLError) and getattr(reason, "reason", "") == "WRONG_VERSION_NUMBER":
+            return "the server speaks no TLS: use http://, or give the node a certificate"
+    return None
+
+
 def may_pass(error: QuorateError) -> bool:
     """Whether the same request may succeed later."""
     if isinstance(error, NodeError):
         return error.status in (429, 502, 503, 504)
-    reasons = getattr(error.__cause__, "args", ())
-    return isinstance(error, Unreachable) and not any(isinstance(one, ssl.SSLCertVerificationError) for one in reasons)
+    return isinstance(error, Unreachable) and not _tls_advice(error.__cause__)
 
 
 def did_nothing(error: QuorateError) -> bool:
@@ -121,21 +138,24 @@ def _default_tls() -> ssl.SSLContext:
 
 class _Connections(NamedTuple):
     client: httpx.Client
-    closed: threading.Event
+    closed: Event
 
 
 def _connect(
-    url: httpx.URL, headers: dict[str, str], tls: ssl.SSLContext | None, proxy: httpx.Proxy | None
+    kind: type[Network], url: httpx.URL, headers: dict[str, str], tls: ssl.SSLContext | None, proxy: httpx.Proxy | None
 ) -> _Connections:
-    transport = Transport(tls, proxy)
+    transport = Transport(network := kind(), tls, proxy)
     client = httpx.Client(base_url=url, headers=headers, transport=transport, trust_env=False)
-    return _Connections(client, transport.closed)
+    return _Connections(client, network.closed)
 
 
 class Http:
     """Each request needs an enclosing `call`, whose deadline it obeys."""
 
-    def __init__(self, url: str, token: str | None, timeout: float, tls: ssl.SSLContext | None) -> None:
+    def __init__(
+        self, url: str, token: str | None, timeout: float, tls: ssl.SSLContext | None, network: type[Network]
+    ) -> None:
+        self.waits = network.waits
         self.timeout = checked_timeout(timeout, least=0.001)
         self._url = _node_url(url)
         # A compressed answer could exceed the limit before it is counted.
@@ -144,9 +164,11 @@ class Http:
             if not re.fullmatch("[ -~]+", token.strip()):
                 raise InvalidInput("the token is not one line of ASCII", _TOKEN_HINT)
             headers["Authorization"] = f"Bearer {token.strip()}"
+        if tls is not None and not isinstance(tls, ssl.SSLContext):
+            raise InvalidInput("`tls` is no SSLContext", "pass ssl.create_default_context(cafile=FILE)")
         if not tls and self._url.scheme == "https":
             tls = _default_tls()
-        self._connections = PerProcess(partial(_connect, self._url, headers, tls, proxy_for(self._url)))
+        self._connections = PerProcess(partial(_connect, network, self._url, headers, tls, proxy_for(self._url)))
         self._is_closed = False
 
     def close(self) -> None:
@@ -186,7 +208,7 @@ class Http:
             self._require_open()
             if isinstance(error, RuntimeError):
                 raise
-            raise Unreachable(f"no answer from {self._url.netloc.decode()}: {error}") from error
+            raise Unreachable(f"no answer from {self._url.netloc.decode()}: {error}", _tls_advice(error)) from error
 
     def _open(
         self, method: str, path: str, query: Query | None, headers: Mapping[str, str] | None, body: bytes | None

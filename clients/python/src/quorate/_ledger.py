@@ -11,6 +11,7 @@ from typing import Any, NamedTuple, TypeVar
 from ._http import MAX_ANSWER, Http, may_pass, parse
 from ._position import Position
 from ._process import PerProcess
+from ._waits import holding
 from .errors import InvalidInput, MissingHistory, NodeError, NotFinal, Unreachable, Unverifiable
 from .results import Change, Post, Receipt, Value
 from .verify.codec import binary, member, require
@@ -108,6 +109,8 @@ class Ledger(ABC):
         """The caller's blocks, or one from before a recovery, that the client has yet to find on this node."""
         self.lock = PerProcess(threading.Lock)
         self._is_anchored = False
+        self._asking = PerProcess(http.waits.lock)
+        """Lets the first of many concurrent writes ask for what all need."""
 
     @property
     def is_private(self) -> bool:
@@ -173,8 +176,10 @@ class Ledger(ABC):
     def before_write(self) -> int:
         """The newest verified block. A client that could not verify the write fails here, before it sends it."""
         if not self._is_anchored:
-            self.anchor()
-            self._is_anchored = True
+            with holding(self._asking()):
+                if not self._is_anchored:
+                    self.anchor()
+                    self._is_anchored = True
         if self.trust.witnesses and not self.has_proofs():
             self.trust.require_no_witnesses()
         for old in self.unmatched:
@@ -263,6 +268,9 @@ class Ledger(ABC):
         def read() -> Frame | None:
             with self.frames(block, live) as frames:
                 frame = next(frames, None)
+            if live and not frame:
+                # A node that stops ends its streams in order.
+                raise Unreachable(f"the stream has ended before block {block}")
             return None if frame and frame.is_heartbeat else frame
 
         return self.http.repeated(read)

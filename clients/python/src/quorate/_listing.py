@@ -1,26 +1,57 @@
-"""Reads the keys that the node lists, one by one. The node could omit some."""
+"""Reads the maps and keys that the node lists. It could omit some."""
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from ._ledger import Ledger
 from ._past import Moment, value_at
-from .results import Value
+from .results import MapSummary, Value
 from .verify.codec import binary, member, require
 
 
-def listed(ledger: Ledger, map: str, start: bytes, moment: Moment | None) -> Iterator[Value]:
+class Keys(NamedTuple):
+    """Those with a prefix, from `start` on and before `end`."""
+
+    prefix: bytes
+    start: bytes
+    end: bytes | None
+
+    def has(self, key: bytes) -> bool:
+        return key.startswith(self.prefix) and self.start <= key and (self.end is None or key < self.end)
+
+
+def maps_of(ledger: Ledger) -> Iterator[MapSummary]:
+    query: dict[str, str] = {}
+    last = ""
+    while True:
+        with ledger.http.call():
+            page = ledger.http.get(f"{ledger.path}/app/maps", query)
+        for one in (maps := member(page, "maps", list)):
+            require(last < (last := member(one, "name", str)), "the list has a map out of place")
+            yield MapSummary(
+                last, member(one, "keys", int), member(one, "encrypted", bool), member(one, "system", bool)
+            )
+        if page.get("next") is None or not maps:
+            return
+        query["from"] = member(page, "next", str)
+
+
+def listed(ledger: Ledger, map: str, keys: Keys, moment: Moment | None) -> Iterator[Value]:
     """Each step needs an enclosing `Http.call`."""
-    query: dict[str, str | bytes] = {"map": map, "prefix": start, "value_bytes": "1"}
+    query: dict[str, str | bytes] = {"map": map, "prefix": keys.prefix, "value_bytes": "1"}
+    query |= {"from": keys.start} if keys.start else {}
+    query |= {} if keys.end is None else {"to": keys.end}
     query |= {"at": moment.text} if moment else {}
     last = None
-    while True:
+    # To a node, an empty `to` is no bound.
+    while keys.end != b"":
         page = ledger.http.get(f"{ledger.path}/app/kv", query)
         entries = member(page, "entries", list)
         if moment:
             query["at"] = str(moment.named_by(page.get("at")))
         for entry in entries:
             key = binary(entry, "key")
-            require(key.startswith(start) and (last is None or last < key), "the list has a key out of place")
+            require(keys.has(key) and (last is None or last < key), "the list has a key out of place")
             last, found = key, value_at(ledger, map, key, moment) if moment else ledger.value(map, key)
             if moment and found.block:
                 # The first answer has settled which block a time stands for.

@@ -24,6 +24,14 @@ class Line(NamedTuple):
     """The plaintext of its item."""
 
 
+def refusal_of_line(error: object) -> NodeError:
+    message, hint, code = (member(error, name, str) for name in ("message", "hint", "code"))
+    assert isinstance(error, dict)
+    refusal = NodeError(message, hint, member(error, "status", int), code, str(error.get("cause", "")))
+    refusal.details = error.get("details")
+    return refusal
+
+
 def _written_ids(answer: object) -> list[object]:
     """The id of each line. Raises the error of a line that the node has not surely accepted."""
     ids: list[object] = []
@@ -32,11 +40,10 @@ def _written_ids(answer: object) -> list[object]:
         if error is None:
             ids.append(member(line, "transaction_id", str))
             continue
-        status, details = member(error, "status", int), error.get("details")
-        named = details.get("transaction_id") if isinstance(details, dict) else None
-        if not named or status == 503:
-            message, hint, code = (member(error, name, str) for name in ("message", "hint", "code"))
-            raise NodeError(message, hint, status, code, str(error.get("cause", "")))
+        refusal = refusal_of_line(error)
+        named = refusal.details.get("transaction_id") if isinstance(refusal.details, dict) else None
+        if not named or refusal.status == 503:
+            raise refusal
         # A block has refused the line, which its receipt proves.
         ids.append(named)
     return ids

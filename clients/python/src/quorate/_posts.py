@@ -8,7 +8,9 @@ from ._collector import Collector
 from ._http import Http, may_pass
 from ._ledger import Meanwhile
 from ._own_batch import Line
+from ._process import PerProcess
 from ._request import Request, submit_signed, waiting
+from ._waits import holding
 from .errors import InvalidInput, NodeError, StaleAnswer, VerificationFailed
 from .results import Receipt
 from .verify.age import is_file
@@ -27,12 +29,17 @@ class PostKeys:
         self._http = http
         self._obeyed = False
         self._asked_at: float | None = None
+        self._asking = PerProcess(http.waits.lock)
 
     def are_obeyed(self, *, ask_again: bool = False) -> bool:
-        is_known = self._asked_at and (self._obeyed or time.monotonic() - self._asked_at < _DESCRIPTION_AGE)
-        if ask_again or not is_known:
-            self._obeyed, self._asked_at = self._ask(), time.monotonic()
+        if ask_again or not self._is_known():
+            with holding(self._asking()):
+                if ask_again or not self._is_known():
+                    self._obeyed, self._asked_at = self._ask(), time.monotonic()
         return self._obeyed
+
+    def _is_known(self) -> bool:
+        return bool(self._asked_at and (self._obeyed or time.monotonic() - self._asked_at < _DESCRIPTION_AGE))
 
     def _ask(self) -> bool:
         try:

@@ -25,18 +25,23 @@ _KNOWN_ID = "trx is on the ledger already", "another trx has this id"
 """The messages of the cause `trx_id_taken`. Nodes before 0.4.0 name no cause."""
 _KEY_CHECK = 1.0
 """Seconds between two questions whether the group's key has changed under a signed transaction that waits."""
+_SHARED_KEY = re.compile("shared:[0-9a-f]{32}")
+"""The client's own key for a write that may share its entry. A repetition must take the same path of the node."""
 
 
 class Request:
     """The names of one write."""
 
-    def __init__(self, ledger: Ledger, key: str | None) -> None:
+    def __init__(self, ledger: Ledger, key: str | None, share: bool = False) -> None:
+        if not isinstance(share, bool):
+            raise InvalidInput(f"{share!r} is not a valid share", "pass True or False")
         if key is not None and not (isinstance(key, str) and re.fullmatch("[!-~]{1,64}", key)):
             raise InvalidInput("the idempotency key is not valid", "use 1 to 64 visible ASCII characters")
         with ledger.http.call(outlasts_restarts=True):
             ledger.require_keys()
         self.ledger = ledger
-        self.key = key or secrets.token_hex(16)
+        self.shares = not isinstance(ledger, BlockLedger) and (share or bool(_SHARED_KEY.fullmatch(key or "")))
+        self.key = key or f"{'shared:' if self.shares else ''}{secrets.token_hex(16)}"
         self.is_key_given = key is not None
         self.is_keyed = True
         """False if the node ignores the key, and chooses the id."""

@@ -295,14 +295,23 @@ class ServiceLedger(Ledger):
     def confirm(
         self, trx_id: str, writes: list[MapWrite], idempotency_key: str, meanwhile: Meanwhile = None
     ) -> Receipt:
+        return self._confirm(trx_id, writes, idempotency_key, is_alone=True)
+
+    def confirm_shared(self, trx_id: str, writes: list[MapWrite], idempotency_key: str) -> Receipt:
+        """As `confirm`, for the only line of a request whose entry may have the writes of others to other keys."""
+        return self._confirm(trx_id, writes, f"{idempotency_key} 0", is_alone=False)
+
+    def _confirm(self, trx_id: str, writes: list[MapWrite], idempotency_key: str, is_alone: bool) -> Receipt:
         receipt, entry = self._final(trx_id, once=False)
         asked = {(write.map, write.key): write.value for write in writes if not self.is_hidden(write.map)}
         found = {(row.map, row.key): row.value for row in entry.rows if not row.map.startswith(_RESERVED)}
         # The digest of the request covers what it adds, and the entry has the sums.
         added = {name: found.get(name) for name in added_to(writes) if name in asked}
         hides = any(self.is_hidden(write.map) for write in writes)
+        has_all = (asked | added).items() <= found.items() and (entry.has_private_part or not hides)
+        has_more = len(found) > len(asked) or (entry.has_private_part and not hides)
         require(
-            asked | added == found and hides == entry.has_private_part,
+            has_all and not (is_alone and has_more),
             "the transaction has other writes than the client has sent",
         )
         rows = [row.value for row in entry.rows if (row.map, row.key) == (_IDEMPOTENCY, idempotency_key.encode())]

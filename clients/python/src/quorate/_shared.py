@@ -1,11 +1,10 @@
 """Lets the items of a batch that the client has sent share the requests for their proofs."""
 
-import threading
 from collections.abc import Callable, Sequence
 
-from ._deadline import left
 from ._position import Position
 from ._process import PerProcess
+from ._waits import Waits, holding
 from .verify.keyring import Keyring
 from .verify.proof import Proof
 from .verify.siblings import Siblings
@@ -17,9 +16,9 @@ Found = tuple[Proof, Position] | None
 class SharedProofs:
     """One proof serves all items of its run of results. Threads may share it."""
 
-    def __init__(self, payloads: Sequence[bytes], ring: Keyring) -> None:
+    def __init__(self, payloads: Sequence[bytes], ring: Keyring, waits: Waits) -> None:
         self._payloads, self._ring = payloads, ring
-        self._turn = PerProcess(threading.Lock)
+        self._turn = PerProcess(waits.lock)
         self._known: list[tuple[Proof, Position]] = []
         self._siblings: Siblings | None = None
         self._requests = 0
@@ -29,13 +28,9 @@ class SharedProofs:
         if self._known and not self._siblings:
             # The batch has other bytes than the client expects, so only its own proof shows what an item has.
             return fetch()
-        before, turn = self._requests, self._turn()
-        if not turn.acquire(timeout=min(left(), threading.TIMEOUT_MAX)):
-            return None
-        try:
-            return self._derived(index) or self._fetched(fetch, before)
-        finally:
-            turn.release()
+        before = self._requests
+        with holding(self._turn()) as is_held:
+            return self._derived(index) or self._fetched(fetch, before) if is_held else None
 
     def _derived(self, index: int) -> Found:
         for known, at in reversed(self._known):

@@ -1,16 +1,17 @@
 """The connections under httpx.
 
 The transport of httpx bounds each read but not an answer, lets a forked process use its parent's connections, cannot
-interrupt a read, and sends loopback requests to proxies. This one builds on the same pool of httpcore.
+interrupt a read, and sends loopback requests to proxies. This one builds on the same connections of httpcore.
 """
 
 import os
 import socket
 import ssl
 import threading
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, wait
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from importlib.util import find_spec
 from ipaddress import ip_address, ip_network
 from typing import Any
@@ -21,6 +22,7 @@ import httpcore
 import httpx
 
 from ._deadline import left
+from ._waits import THREADS, Waits
 from .errors import InvalidInput
 
 _IDLE = 5.0
@@ -29,7 +31,7 @@ _WRITE = 16 * 1024
 """Bytes between two looks at the deadline while sending: one record of TLS."""
 _LOOK = 0.1
 """Seconds between two looks at whether the client was closed while it connects."""
-_LATE = "the time is over"
+LATE = "the time is over"
 
 
 def _is_loopback(host: str) -> bool:
@@ -71,12 +73,38 @@ def _discard(late: Future[httpcore.NetworkStream]) -> None:
         late.result().close()
 
 
-class _Network(httpcore.NetworkBackend):
-    """Makes sockets that obey the caller's deadline, and ends the waits on them."""
+class Network(httpcore.NetworkBackend):
+    """Makes the connections of one process, which obey the caller's deadline."""
+
+    waits: Waits
 
     def __init__(self) -> None:
-        self.process = os.getpid()
-        self.closed = threading.Event()
+        self._process = os.getpid()
+        self.closed = self.waits.event()
+
+    def allowed(self, failure: type[Exception]) -> float:
+        """Seconds that the next operation may take."""
+        if self._process != os.getpid() or self.closed.is_set():
+            raise failure("the connection is closed, or belongs to the parent process")
+        if not (seconds := left()):
+            raise failure(LATE)
+        return seconds
+
+    def turn(self) -> AbstractContextManager[None]:
+        """Encloses a request up to the head of its answer."""
+        return nullcontext()
+
+    def close(self) -> None:
+        self.closed.set()
+
+
+class ThreadNetwork(Network):
+    """Its sockets block, so it also ends the waits on them."""
+
+    waits = THREADS
+
+    def __init__(self) -> None:
+        super().__init__()
         self.streams: set[ref[_Stream]] = set()
 
     def connect_tcp(
@@ -107,12 +135,12 @@ class _Network(httpcore.NetworkBackend):
         while not result.done():
             if self.closed.is_set() or not left():
                 result.add_done_callback(_discard)
-                raise httpcore.ConnectTimeout(_LATE)
+                raise httpcore.ConnectTimeout(LATE)
             wait([result], min(left(), _LOOK))
         return _Stream(self, result.result())
 
     def close(self) -> None:
-        self.closed.set()
+        super().close()
         for known in self.streams.copy():
             if stream := known():
                 # Closing a socket does not wake its reader. The method of SSLSocket would take TLS away under it.
@@ -121,18 +149,13 @@ class _Network(httpcore.NetworkBackend):
 
 
 class _Stream(httpcore.NetworkStream):
-    def __init__(self, network: _Network, inner: httpcore.NetworkStream) -> None:
+    def __init__(self, network: ThreadNetwork, inner: httpcore.NetworkStream) -> None:
         self._network = network
         self._inner = inner
         network.streams.add(ref(self, network.streams.discard))
 
     def _allowed(self) -> float:
-        """Seconds that the next operation may take."""
-        if self._network.process != os.getpid() or self._network.closed.is_set():
-            raise httpcore.ReadError("the connection is closed, or belongs to the parent process")
-        if not (seconds := left()):
-            raise httpcore.ReadTimeout(_LATE)
-        return seconds
+        return self._network.allowed(httpcore.ReadError)
 
     def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
         return self._inner.read(max_bytes, self._allowed())
@@ -154,14 +177,15 @@ class _Stream(httpcore.NetworkStream):
 
 
 class _Body(httpx.SyncByteStream):
-    def __init__(self, response: httpcore.Response) -> None:
-        self._response = response
+    def __init__(self, response: httpcore.Response, done: Callable[[], None]) -> None:
+        self._response, self._done = response, done
 
     def __iter__(self) -> Iterator[bytes]:
         return self._response.iter_stream()
 
     def close(self) -> None:
         self._response.close()
+        self._done()
 
 
 def _address(url: httpx.URL) -> httpcore.URL:
@@ -169,28 +193,62 @@ def _address(url: httpx.URL) -> httpcore.URL:
 
 
 class Transport(httpx.BaseTransport):
-    """The connections of one process. It raises the errors of httpcore."""
+    """The connections of one process to one node. It raises the errors of httpcore.
 
-    def __init__(self, tls: ssl.SSLContext | None, proxy: httpx.Proxy | None) -> None:
-        self._network = _Network()
-        self.closed = self._network.closed
-        # Each stream holds a connection, so under any limit streams would keep calls waiting.
-        options: dict[str, Any] = {"max_connections": None, "keepalive_expiry": _IDLE}
-        options |= {"ssl_context": tls, "network_backend": self._network}
-        self._pool: httpcore.ConnectionPool
+    The pool of httpcore only makes them: for each request it would look at all connections once for each idle one.
+    Their number has no limit, because each stream holds one, and streams would keep calls waiting.
+    """
+
+    def __init__(self, network: Network, tls: ssl.SSLContext | None, proxy: httpx.Proxy | None) -> None:
+        self._network = network
+        self._all: set[httpcore.ConnectionInterface] = set()
+        self._idle: deque[httpcore.ConnectionInterface] = deque()
+        """The last one was used last."""
+        options: dict[str, Any] = {"keepalive_expiry": _IDLE, "ssl_context": tls, "network_backend": network}
+        self._maker: httpcore.ConnectionPool
         if proxy:
             kind = httpcore.SOCKSProxy if proxy.url.scheme.startswith("socks") else httpcore.HTTPProxy
-            self._pool = kind(_address(proxy.url), proxy.raw_auth, **options)
+            self._maker = kind(_address(proxy.url), proxy.raw_auth, **options)
         else:
-            self._pool = httpcore.ConnectionPool(**options)
+            self._maker = httpcore.ConnectionPool(**options)
+
+    def _drop(self, connection: httpcore.ConnectionInterface) -> None:
+        self._all.discard(connection)
+        connection.close()
+
+    def _keep(self, connection: httpcore.ConnectionInterface) -> None:
+        if connection.is_closed():
+            self._drop(connection)
+        else:
+            self._idle.append(connection)
+
+    def _take(self, origin: httpcore.Origin) -> httpcore.ConnectionInterface:
+        # Threads share the deque without a lock, so each takes a connection out before it looks at it.
+        with suppress(IndexError):
+            while (oldest := self._idle.popleft()).has_expired():
+                self._drop(oldest)
+            self._idle.appendleft(oldest)
+            while (newest := self._idle.pop()).has_expired():
+                self._drop(newest)
+            return newest
+        self._all.add(made := self._maker.create_connection(origin))
+        return made
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         sent = httpcore.Request(
             request.method, _address(request.url), headers=request.headers.raw, content=request.read()
         )
-        response = self._pool.handle_request(sent)
-        return httpx.Response(response.status, headers=response.headers, stream=_Body(response))
+        with self._network.turn():
+            connection = self._take(sent.url.origin)
+            try:
+                response = connection.handle_request(sent)
+            except BaseException:
+                self._drop(connection)
+                raise
+        body = _Body(response, lambda: self._keep(connection))
+        return httpx.Response(response.status, headers=response.headers, stream=body)
 
     def close(self) -> None:
         self._network.close()
-        self._pool.close()
+        for connection in self._all.copy():
+            self._drop(connection)

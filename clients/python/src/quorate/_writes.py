@@ -9,7 +9,7 @@ from ._blocks import BlockLedger
 from ._collector import Collector
 from ._deadline import left
 from ._http import Query
-from ._own_batch import Line
+from ._own_batch import Line, refusal_of_line
 from ._refusals import claimed_refusal, require_effect
 from ._request import Request, readers_of, submit_signed
 from ._sent import added_to, as_ordered, check_writes, payload_of, read_sum
@@ -40,6 +40,14 @@ def _body(writes: list[MapWrite]) -> bytes:
     return json.dumps({"ops": [_operation(write) for write in writes], "encoding": "base64"}).encode()
 
 
+def _only_line(answer: object) -> object:
+    lines = member(answer, "writes", list)
+    require(len(lines) == 1 and isinstance(lines[0], dict), "the answer is not that of one write")
+    if lines[0].get("error") is not None:
+        raise refusal_of_line(lines[0]["error"])
+    return lines[0]
+
+
 def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -> object:
     """Returns when the write has its id: with the node's answer, or None if a block may have refused it."""
 
@@ -54,7 +62,11 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
         submit_signed(ledger, request, MAP_WRITE, payload_of(writes, ledger.trust.cipher, readers_of(ledger)))
         return None
     try:
-        answer = request.send(f"{ledger.path}/app/batch", _body(writes), query, lambda: True)
+        if request.shares:
+            terms = {**query(), "share": "true"}
+            answer = request.send_lines(f"{ledger.path}/app/writes", [_body(writes)], terms, _only_line)
+        else:
+            answer = request.send(f"{ledger.path}/app/batch", _body(writes), query, lambda: True)
     except NodeError as error:
         if error.status == 409 and isinstance(ledger, BlockLedger):
             ledger.require_kept(known)
@@ -88,6 +100,8 @@ def _done_alone(request: Request, writes: list[MapWrite], by_receipt: bool) -> t
         answer = _submit_writes(request, writes, by_receipt)
         # An election in a `cft` group may undo a write before it is committed.
         with suppress(Rejected):
+            if request.shares and isinstance(request.ledger, ServiceLedger):
+                return request.ledger.confirm_shared(request.trx_id, writes, request.key), answer
             return request.ledger.confirm(request.trx_id, writes, request.key, request.meanwhile), answer
     raise Rejected(f"an election has undone transaction {request.trx_id}", "send the write again")
 

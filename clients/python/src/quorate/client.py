@@ -11,6 +11,7 @@ from ._options import Demands, demanding, is_service, trust_in
 from ._position import Position
 from ._posts import PostKeys
 from ._service import ServiceLedger
+from ._transport import Network, ThreadNetwork
 from .errors import InvalidInput, NodeError, NotAdmitted
 from .group import Group
 from .signer import Signer
@@ -32,6 +33,8 @@ def _check_signer(signer: Signer | None, is_service: bool) -> None:
 class Client:
     """Talks to the API of one node. Close it, or use it in a `with` statement."""
 
+    _network: type[Network] = ThreadNetwork
+
     def __init__(
         self,
         url: str = "http://127.0.0.1:8002",
@@ -41,7 +44,7 @@ class Client:
         tls: ssl.SSLContext | None = None,
     ) -> None:
         """`timeout` is in seconds. It bounds each call as a whole, and a stream's attempts to go on."""
-        self._http = Http(url, token, timeout, tls)
+        self._http = Http(url, token, timeout, tls, self._network)
         self._post_keys = PostKeys(self._http)
 
     def close(self) -> None:

@@ -36,6 +36,12 @@ class ClientClosed(QuorateError, RuntimeError):
     hint = "make a new Client"
 
 
+class Cancelled(QuorateError):
+    """The cause of a cancellation that has ended a call of `aio.Client`. A write may take effect nevertheless."""
+
+    hint = "repeat a write only with this error's idempotency_key"
+
+
 class Unreachable(QuorateError):
     """The node has not answered. A write may have reached it nevertheless."""
 

@@ -1,15 +1,17 @@
 """The owners of a group, their proposals, and its members."""
 
 import re
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from typing import Any, Literal, TypeVar, get_args
 
 from ._acts import act
+from ._arguments import given_names
 from ._blocks import BlockLedger
 from ._ledger import Ledger
-from .errors import InvalidInput, VerificationFailed
+from ._request import waiting
+from .errors import InvalidInput, NotFinal, VerificationFailed
 from .results import (
     Change,
     Invitation,
@@ -123,6 +125,22 @@ class Governance:
         with self._ledger.http.call():
             return self._proposal(_given_id(id))
 
+    def wait(self, id: str, timeout: float | None = None) -> Proposal:
+        """Waits until a proposal has ended; `status` says how. Raises NotFinal after `timeout`, as `Group.wait`."""
+        ledger, id = self._ledger, _given_id(id)
+        seconds, once = waiting(ledger.http, timeout)
+
+        def look() -> Proposal | None:
+            return None if _proposal(self._get(f"proposals/{id}")).status == "open" else self._proposal(id)
+
+        try:
+            with ledger.http.call(seconds, outlasts_restarts=not once):
+                return ledger.await_final(id, look, once)
+        except NotFinal:
+            error = NotFinal(f"proposal {id} is still open")
+            error.hint = "wait again; its `missing` names the owners that have not voted"
+            raise error from None
+
     def approve(self, id: str) -> Proposal:
         """Casts the vote of the node's member, and returns the proposal once that vote is final."""
         return self._vote(id, "approve")
@@ -154,9 +172,37 @@ class Governance:
 
     def remove(self, name_or_key: str, *, memo: str | None = None, expires_in: int | None = None) -> Proposal:
         """Proposes to remove a member, and to give the others a new key."""
-        with self._ledger.http.call():
-            answer = self._act("members", action="remove", member=name_or_key, memo=memo, expires_in=expires_in)
-            return self._proposal(member(answer, "proposal_id", str))
+        return self._propose("members", action="remove", member=name_or_key, memo=memo, expires_in=expires_in)
+
+    def set_role(
+        self,
+        name_or_key: str,
+        role: Literal["partner", "writer", "reader"],
+        *,
+        memo: str | None = None,
+        expires_in: int | None = None,
+    ) -> Proposal:
+        """Proposes another role. In a closed group the partners are the owners and producers."""
+        return self._propose("members", action="role", member=name_or_key, role=role, memo=memo, expires_in=expires_in)
+
+    def set_quota(
+        self, size: int | None, *, member: str | None = None, memo: str | None = None, expires_in: int | None = None
+    ) -> Proposal:
+        """Proposes the bytes of the state that a member may fill, or else all without a quota. None removes it."""
+        action = "remove" if size is None else "set"
+        return self._propose("quotas", action=action, member=member, bytes=size, memo=memo, expires_in=expires_in)
+
+    def set_owners(
+        self,
+        owners: Sequence[str],
+        *,
+        threshold: int | None = None,
+        memo: str | None = None,
+        expires_in: int | None = None,
+    ) -> Proposal:
+        """Proposes all future owners, and how many must approve an act: by default more than half."""
+        named = given_names(owners, "the owners")
+        return self._propose("owners", owners=named, threshold=threshold, memo=memo, expires_in=expires_in)
 
     def register(self, signer: Signer, name: str) -> str:
         """Lets a signer write in a closed group, on the quota of the node's member. Returns its name, SPONSOR/NAME."""
@@ -209,8 +255,12 @@ class Governance:
             raise InvalidInput("owners and members need block format 5", "run `quorate group upgrade GROUP`")
         return self._ledger
 
-    def _act(self, path: str, **fields: str | int | None) -> Any:
+    def _act(self, path: str, **fields: object) -> Any:
         return act(self._ledger, path, **fields)[0]
+
+    def _propose(self, path: str, **fields: object) -> Proposal:
+        with self._ledger.http.call():
+            return self._proposal(member(self._act(path, **fields), "proposal_id", str))
 
     def _vote(self, id: str, verdict: Verdict) -> Proposal:
         with self._ledger.http.call():

@@ -15,7 +15,7 @@ from ._export import exported
 from ._follow import steps
 from ._history import changes_of
 from ._ledger import Ledger, Step
-from ._listing import listed
+from ._listing import Keys, listed, maps_of
 from ._many import ManyPosts
 from ._past import Moment, proved_at, value_at, with_proofs
 from ._position import Position, given_anchor
@@ -23,10 +23,11 @@ from ._posts import PendingPost, PostKeys
 from ._request import Request, waiting
 from .errors import InvalidInput, StaleAnswer, Unverifiable
 from .governance import Governance
-from .results import ANY, Anything, Change, Post, Progress, Receipt, Value, Write
+from .results import ANY, Anything, Change, MapSummary, Post, Progress, Receipt, Value, Write
 from .rows import RowChange, RowGap, recorded
 from .rules import Rules
 from .verify.trx import MAP_WRITE, POST
+from .writers import Writers
 
 _SYSTEM_MAPS = ("quorate.", "public:quorate.", "public:ccf.")
 
@@ -59,6 +60,8 @@ class Group:
         """Its owners, their proposals, and its members."""
         self.rules = Rules(ledger, self.governance)
         """The rules for the values of its maps."""
+        self.writers = Writers(ledger, self.governance)
+        """Who may write to its maps."""
 
     @property
     def seen(self) -> str:
@@ -133,16 +136,28 @@ class Group:
         with ledger.http.call():
             return ledger.value(map, name) if at is None else value_at(ledger, map, name, Moment.given(at))
 
+    def maps(self) -> Iterator[MapSummary]:
+        """The maps that have keys, by name. They are the node's word."""
+        return maps_of(self._ledger)
+
     def entries(
-        self, map: str, prefix: str | bytes = b"", *, complete: bool | None = None, at: int | datetime | None = None
+        self,
+        map: str,
+        prefix: str | bytes = b"",
+        *,
+        start: str | bytes = b"",
+        end: str | bytes | None = None,
+        complete: bool | None = None,
+        at: int | datetime | None = None,
     ) -> Iterator[Value]:
-        """The keys of a map in order; `at` is as for `get`.
+        """The keys of a map in order, from `start` on and before `end`; `at` is as for `get`.
 
         In block format 5 one proof shows the whole map at one block, so none is missing; a map above the node's limit
         raises Unverifiable. In other groups, and with `complete=False`, the node lists the keys and could omit some,
         and `get` reads each. `complete=True` raises Unverifiable instead.
         """
-        ledger, map, start = self._ledger, given_map(map), given_bytes(prefix)
+        ledger, map = self._ledger, given_map(map)
+        keys = Keys(given_bytes(prefix), given_bytes(start), None if end is None else given_bytes(end))
         moment = None if at is None else Moment.given(at)
         with ledger.http.call():
             whole = None
@@ -156,7 +171,7 @@ class Group:
                 "only block format 5 proves that a map is complete, and no system map",
                 "let the owner run `quorate group upgrade GROUP`, or watch the map from the beginning",
             )
-        found = listed(ledger, map, start, moment) if whole is None else (v for v in whole if v.key.startswith(start))
+        found = listed(ledger, map, keys, moment) if whole is None else (one for one in whole if keys.has(one.key))
         while True:
             # One deadline covers the way to the next value, so that keys without one cannot go on for ever.
             with self._ledger.http.call():
@@ -210,10 +225,11 @@ class Group:
         expected: str | bytes | None | Anything = ANY,
         expected_version: str | None | Anything = ANY,
         idempotency_key: str | None = None,
+        share: bool = False,
     ) -> Receipt:
         """Writes one key, as `write` does. With None as either condition the key must be absent."""
         write = Write(map, key, given_bytes(value), expected, expected_version=expected_version)
-        return self.write([write], idempotency_key=idempotency_key)
+        return self.write([write], idempotency_key=idempotency_key, share=share)
 
     def delete(
         self,
@@ -223,22 +239,26 @@ class Group:
         expected: str | bytes | Anything = ANY,
         expected_version: str | None | Anything = ANY,
         idempotency_key: str | None = None,
+        share: bool = False,
     ) -> Receipt:
         """Deletes one key, as `write` does."""
         write = Write(map, key, None, expected, expected_version=expected_version)
-        return self.write([write], idempotency_key=idempotency_key)
+        return self.write([write], idempotency_key=idempotency_key, share=share)
 
-    def add(self, map: str, key: str | bytes, amount: int, *, idempotency_key: str | None = None) -> Receipt:
+    def add(
+        self, map: str, key: str | bytes, amount: int, *, idempotency_key: str | None = None, share: bool = False
+    ) -> Receipt:
         """Adds to the key's number at the transaction's place, as `write` does. The receipt has the proved `sum`."""
-        return self.write([Write(map, key, add=amount)], idempotency_key=idempotency_key)
+        return self.write([Write(map, key, add=amount)], idempotency_key=idempotency_key, share=share)
 
-    def write(self, writes: Iterable[Write], *, idempotency_key: str | None = None) -> Receipt:
+    def write(self, writes: Iterable[Write], *, idempotency_key: str | None = None, share: bool = False) -> Receipt:
         """Does all writes or none, and waits until that is final. A repetition with the same key writes nothing.
 
-        Raises Rejected or a subclass if nothing was written, and NotFinal after the client's timeout.
+        Raises Rejected or a subclass if nothing was written, and NotFinal after the client's timeout. With `share` a
+        `cft` group may put others' writes into the same entry; a repetition with your own key needs `share`, too.
         """
         given = list(writes)
-        asked, request = [given_write(write) for write in given], Request(self._ledger, idempotency_key)
+        asked, request = [given_write(write) for write in given], Request(self._ledger, idempotency_key, share)
         if not asked:
             raise InvalidInput("the list of writes is empty", "pass at least one Write")
         with request.call():

@@ -291,6 +291,25 @@ class Rule:
 
 
 @dataclass(frozen=True)
+class WriterRule:
+    """The node's word on who may write the keys of a map that begin with a prefix."""
+
+    map: str
+    prefix: str
+    writers: list[NamedKey] | Literal["everyone"]
+
+
+@dataclass(frozen=True)
+class MapSummary:
+    """The node's word on a map that has keys."""
+
+    name: str
+    keys: int
+    encrypted: bool
+    system: bool
+
+
+@dataclass(frozen=True)
 class RuleTest:
     accepted: bool
     message: str | None

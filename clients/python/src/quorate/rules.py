@@ -4,12 +4,12 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from ._acts import act
-from ._arguments import given_map, given_text
+from ._arguments import given_amount, given_map, given_text
 from ._blocks import BlockLedger
 from ._ledger import Ledger
 from .errors import InvalidInput, VerificationFailed
 from .governance import Governance
-from .results import Proposal, RefusedEntry, Rule, RuleTest
+from .results import ANY, Anything, Proposal, RefusedEntry, Rule, RuleTest
 from .verify.codec import member, require
 from .verify.rules import RULES, Coverage, proposal_of_rule, read_expression, row_of
 from .verify.state import COUNTS, count_in
@@ -57,20 +57,24 @@ class Rules:
         self,
         map: str,
         key: str,
-        value: str | None,
+        value: str | None | Anything = ANY,
         *,
+        add: int | None = None,
         sender: str | None = None,
         expression: str | None = None,
         prefix: str = "",
     ) -> RuleTest:
         """The node's word on what the rules would say to a write, or with None to a deletion. It writes nothing.
 
-        `sender` is a name or key: by default the client's signer, or else the node's member. `expression` is a draft
-        for the map and `prefix`.
+        `add` takes the place of the value. `sender` is a name or key: by default the client's signer, or else the
+        node's member. `expression` is a draft for the map and `prefix`.
         """
+        if (value is ANY) == (add is None):
+            raise InvalidInput("the write needs either a value or `add`", "pass a text, None to delete, or add=NUMBER")
         if sender is None and isinstance(self._ledger, BlockLedger) and self._ledger.signer:
             sender = self._ledger.signer.key
-        texts = {"value": value, "sender": sender, "expression": expression}
+        texts = {"value": None if value is ANY else value, "sender": sender, "expression": expression}
+        texts["add"] = None if add is None else str(given_amount(add))
         body = {name: given_text(text, f"the {name}") for name, text in texts.items() if text is not None}
         body["key"] = given_text(key, "the key")
         with self._ledger.http.call():

@@ -1,0 +1,284 @@
+"""The client for asyncio. Each call takes the arguments, and makes the checks, of its namesake in `quorate`."""
+
+import functools
+import ssl
+from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Iterable, Iterator
+from itertools import islice
+from typing import Any, Concatenate, Generic, Literal, ParamSpec, Self, TypeVar, overload
+
+from . import _posts, client, governance, group, rules, writers
+from ._fiber_network import FiberNetwork
+from ._worker import Worker
+from .errors import Cancelled, InvalidInput
+from .results import Change, Post, Progress
+
+__all__ = ["Client", "Governance", "Group", "PendingPost", "Rules", "Stream", "Writers", "cancelled"]
+
+P = ParamSpec("P")
+C = TypeVar("C")
+T = TypeVar("T")
+F = TypeVar("F")
+T_co = TypeVar("T_co", covariant=True)
+
+
+def cancelled(error: BaseException) -> Cancelled | None:
+    """For a CancelledError or TimeoutError that has ended a call: the error with the names of its write."""
+    cause: BaseException | None = error
+    while cause:
+        if isinstance(cause, Cancelled):
+            return cause
+        cause = cause.__cause__
+    return None
+
+
+class Stream(AsyncIterator[T_co]):
+    """What `async for` reads. `aclose`, `async with`, a cancellation or the loss of the last reference ends it."""
+
+    def __init__(self, worker: Worker, begin: Callable[[], Iterable[T_co]]) -> None:
+        def items() -> Generator[T_co, None, None]:
+            yield from begin()
+
+        self._worker, self._items = worker, items()
+        self._state: Literal["open", "reading", "cancelled"] = "open"
+
+    def _require_unread(self) -> None:
+        if self._state == "reading":
+            raise InvalidInput("another task is reading this stream", "cancel that task, or open a stream for each")
+
+    async def __anext__(self) -> T_co:
+        self._require_unread()
+        if self._state == "cancelled":
+            # A quiet end would look as if nothing else had happened in the group.
+            raise InvalidInput("a cancellation has ended this stream", "open it again, after the last `position`")
+        self._state = "reading"
+        try:
+            # A live stream may wait for ever, so it takes no call's place.
+            found = await self._worker.run(lambda: list(islice(self._items, 1)), is_counted=False)
+        except Exception:
+            self._state = "open"
+            raise
+        except BaseException as error:
+            self._state = "cancelled"
+            if cancelled(error):
+                await self.aclose()
+            raise
+        self._state = "open"
+        if not found:
+            raise StopAsyncIteration
+        return found[0]
+
+    async def aclose(self) -> None:
+        self._require_unread()
+        self._items.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+
+class _Face(Generic[C]):
+    """Stands before an object of the blocking client, whose methods only the worker may call."""
+
+    def __init__(self, worker: Worker, core: C) -> None:
+        self._worker, self._core = worker, core
+
+
+def _making(
+    face: Callable[[Worker, T], F], method: Callable[Concatenate[C, P], T]
+) -> Callable[Concatenate[_Face[C], P], Coroutine[Any, Any, F]]:
+    @functools.wraps(method, assigned=("__name__", "__qualname__", "__doc__"))
+    async def call(self: _Face[C], /, *arguments: Any, **options: Any) -> F:
+        # A generator of the application must run on the application's thread.
+        arguments = tuple(list(one) if isinstance(one, Iterator) else one for one in arguments)
+        options = {name: list(one) if isinstance(one, Iterator) else one for name, one in options.items()}
+        return face(self._worker, await self._worker.run(lambda: method(self._core, *arguments, **options)))
+
+    return call
+
+
+def _call(method: Callable[Concatenate[C, P], T]) -> Callable[Concatenate[_Face[C], P], Coroutine[Any, Any, T]]:
+    return _making(lambda _, result: result, method)
+
+
+def _stream(method: Callable[Concatenate[C, P], Iterable[T]]) -> Callable[Concatenate[_Face[C], P], Stream[T]]:
+    @functools.wraps(method, assigned=("__name__", "__qualname__", "__doc__"))
+    def stream(self: _Face[C], /, *arguments: P.args, **options: P.kwargs) -> Stream[T]:
+        return Stream(self._worker, lambda: method(self._core, *arguments, **options))
+
+    return stream
+
+
+class PendingPost(_Face[_posts.PendingPost]):
+    def __init__(self, worker: Worker, core: _posts.PendingPost) -> None:
+        super().__init__(worker, core)
+        self.trx_id, self.idempotency_key = core.trx_id, core.idempotency_key
+
+    wait = _call(_posts.PendingPost.wait)
+
+
+class Governance(_Face[governance.Governance]):
+    owners = _call(governance.Governance.owners)
+    members = _call(governance.Governance.members)
+    proposals = _call(governance.Governance.proposals)
+    proposal = _call(governance.Governance.proposal)
+    wait = _call(governance.Governance.wait)
+    approve = _call(governance.Governance.approve)
+    reject = _call(governance.Governance.reject)
+    withdraw = _call(governance.Governance.withdraw)
+    accept = _call(governance.Governance.accept)
+    invite = _call(governance.Governance.invite)
+    remove = _call(governance.Governance.remove)
+    set_role = _call(governance.Governance.set_role)
+    set_quota = _call(governance.Governance.set_quota)
+    set_owners = _call(governance.Governance.set_owners)
+    register = _call(governance.Governance.register)
+    unregister = _call(governance.Governance.unregister)
+    watch = _stream(governance.Governance.watch)
+
+
+class Rules(_Face[rules.Rules]):
+    list = _call(rules.Rules.list)
+    set = _call(rules.Rules.set)
+    remove = _call(rules.Rules.remove)
+    test = _call(rules.Rules.test)
+    check = _stream(rules.Rules.check)
+
+
+class Writers(_Face[writers.Writers]):
+    list = _call(writers.Writers.list)
+    set = _call(writers.Writers.set)
+    remove = _call(writers.Writers.remove)
+
+
+class Group(_Face[group.Group]):
+    """One group on one node; `Client` makes it. Tasks may share it."""
+
+    def __init__(self, worker: Worker, core: group.Group) -> None:
+        super().__init__(worker, core)
+        self.id, self.name, self.seed = core.id, core.name, core.seed
+        self.governance = Governance(worker, core.governance)
+        self.rules = Rules(worker, core.rules)
+        self.writers = Writers(worker, core.writers)
+
+    @property
+    def seen(self) -> str:
+        return self._core.seen
+
+    head = _call(group.Group.head)
+    post = _call(group.Group.post)
+    submit = _making(PendingPost, group.Group.submit)
+    post_many = _call(group.Group.post_many)
+    get_post = _call(group.Group.get_post)
+    wait = _call(group.Group.wait)
+    get = _call(group.Group.get)
+    maps = _stream(group.Group.maps)
+    entries = _stream(group.Group.entries)
+    history = _stream(group.Group.history)
+    export_proof = _call(group.Group.export_proof)
+    put = _call(group.Group.put)
+    delete = _call(group.Group.delete)
+    add = _call(group.Group.add)
+    write = _call(group.Group.write)
+    rows = _stream(group.Group.rows)
+
+    # `_stream` would keep only the first of a method's overloads.
+    @overload
+    def follow(
+        self,
+        after: str | None = None,
+        *,
+        live: bool = True,
+        overwritten: bool = False,
+        progress: Literal[False] = False,
+    ) -> Stream[Post | Change]: ...
+
+    @overload
+    def follow(
+        self, after: str | None = None, *, live: bool = True, overwritten: bool = False, progress: bool
+    ) -> Stream[Post | Change | Progress]: ...
+
+    def follow(self, *arguments: Any, **options: Any) -> Stream[Any]:
+        return Stream(self._worker, lambda: self._core.follow(*arguments, **options))
+
+    @overload
+    def posts(
+        self, after: str | None = None, *, live: bool = True, progress: Literal[False] = False
+    ) -> Stream[Post]: ...
+
+    @overload
+    def posts(self, after: str | None = None, *, live: bool = True, progress: bool) -> Stream[Post | Progress]: ...
+
+    def posts(self, *arguments: Any, **options: Any) -> Stream[Any]:
+        return Stream(self._worker, lambda: self._core.posts(*arguments, **options))
+
+    @overload
+    def watch(
+        self,
+        map: str,
+        prefix: str | bytes = b"",
+        after: str | None = None,
+        *,
+        live: bool = True,
+        overwritten: bool = False,
+        progress: Literal[False] = False,
+    ) -> Stream[Change]: ...
+
+    @overload
+    def watch(
+        self,
+        map: str,
+        prefix: str | bytes = b"",
+        after: str | None = None,
+        *,
+        live: bool = True,
+        overwritten: bool = False,
+        progress: bool,
+    ) -> Stream[Change | Progress]: ...
+
+    def watch(self, *arguments: Any, **options: Any) -> Stream[Any]:
+        return Stream(self._worker, lambda: self._core.watch(*arguments, **options))
+
+
+def _opening(method: Callable[Concatenate[C, P], group.Group]) -> Callable[Concatenate[_Face[C], P], Group]:
+    @functools.wraps(method, assigned=("__name__", "__qualname__", "__doc__"))
+    def open(self: _Face[C], /, *arguments: P.args, **options: P.kwargs) -> Group:
+        return Group(self._worker, method(self._core, *arguments, **options))
+
+    return open
+
+
+class _OnFibers(client.Client):
+    _network = FiberNetwork
+
+
+class Client(_Face[client.Client]):
+    """Talks to the API of one node. Close it, or use it in an `async with` statement."""
+
+    def __init__(
+        self,
+        url: str = "http://127.0.0.1:8002",
+        *,
+        token: str | None = None,
+        timeout: float = 30,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
+        """`timeout` begins when a call does. A call waits for that while 1,024 others run."""
+        core = _OnFibers(url, token=token, timeout=timeout, tls=tls)
+        super().__init__(Worker(core.close), core)
+
+    async def close(self) -> None:
+        """Ends the connections and the thread. Running and later calls, and streams, raise ClientClosed."""
+        await self._worker.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    create_group = _making(Group, client.Client.create_group)
+    create_consortium = _making(Group, client.Client.create_consortium)
+    join_group = _making(Group, client.Client.join_group)
+    group = _opening(client.Client.group)

@@ -1,0 +1,60 @@
+"""Lets a test of the blocking client run against `quorate.aio`: each of its calls is awaited on one event loop."""
+
+import asyncio
+import inspect
+import threading
+
+from quorate import aio
+from servers import NODE
+
+LOOP = asyncio.new_event_loop()
+threading.Thread(target=LOOP.run_forever, daemon=True).start()
+
+
+def run(awaitable):
+    async def awaited():
+        return await awaitable
+
+    return asyncio.run_coroutine_threadsafe(awaited(), LOOP).result()
+
+
+def items(stream):
+    try:
+        while (item := run(anext(stream, None))) is not None:
+            yield item
+    finally:
+        # Not `run`: the garbage collector may come here on the loop's own thread.
+        asyncio.run_coroutine_threadsafe(stream.aclose(), LOOP)
+
+
+def blocking(value):
+    if inspect.iscoroutine(value):
+        return blocking(run(value))
+    if isinstance(value, aio.Stream):
+        return items(value)
+    if inspect.ismethod(value):
+        return lambda *arguments, **options: blocking(value(*arguments, **options))
+    return Blocking(value) if isinstance(value, aio._Face) else value
+
+
+class Blocking:
+    def __init__(self, face):
+        self._face = face
+
+    def inside(self, work):
+        """Runs a function where the client's calls run."""
+        return run(self._face._worker.run(work))
+
+    def __getattr__(self, name):
+        return blocking(getattr(self._face._core if name.startswith("_") else self._face, name))
+
+
+def awaited(case):
+    """The tests of a `Case`, with the other client."""
+
+    def client(self, url=NODE, **options):
+        made = Blocking(aio.Client(url, **options))
+        self.addCleanup(made.close)
+        return made
+
+    return type(f"Awaited{case.__name__}", (case,), {"client": client})
