@@ -1,0 +1,235 @@
+"""Plays docs/use/update.md: four nodes with a group of each kind go from one release to another while writers write.
+
+  update.py OLD NEW     exit 1 and say what has failed
+
+The first node that is updated also takes the way back, and is updated again. No write may fail, and in the end the
+Python client must verify at each node a ledger that has every write once.
+"""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+from mixed import change, connect, create, everywhere, post
+from node import SETTINGS, Node, quorate, until
+from quorate import Client, Post
+from torture.history import Entry, check
+from writers import MAP, PATIENCE, Group, Writers
+
+PAGE = (Path(__file__).parents[2] / "docs/use/update.md").read_text()
+COMMANDS = {line.partition("#")[0].strip() for line in PAGE.splitlines()}
+WRITES = 20
+"""Writes of each kind that each group must take before the next step."""
+
+
+def attempt(node: Node, command: str, **values: str) -> subprocess.CompletedProcess[str]:
+    """Runs a command of the page with the node's program. The values replace the words in capitals."""
+    assert command in COMMANDS, f"the page does not have `{command}`"
+    words = [values.get(word, word) for word in command.split()[1:]]
+    settings = {**SETTINGS, "QUORATE_API": f"http://127.0.0.1:{node.port}", "QUORATE_OUTPUT": "json"}
+    return subprocess.run(
+        [node.binary, *words], env=os.environ | settings, capture_output=True, text=True, timeout=PATIENCE
+    )
+
+
+def run(node: Node, command: str, **values: str) -> Any:
+    done = attempt(node, command, **values)
+    assert done.returncode == 0, f"`{command}` with {values}: {done.stdout}{done.stderr}"
+    return json.loads(done.stdout)
+
+
+def repeat(node: Node, command: str, **values: str) -> None:
+    deadline = time.monotonic() + PATIENCE
+    while (done := attempt(node, command, **values)).returncode:
+        assert time.monotonic() < deadline, f"`{command}` keeps failing: {done.stdout}{done.stderr}"
+        time.sleep(0.2)
+
+
+def found(nodes: list[Node], protocol: str) -> Group:
+    """A group in which all nodes vote."""
+    owner, *others = nodes
+    if protocol == "cft":
+        group = owner.run("group", "create", "--name", "update", "--consensus", "cft")["group_id"]
+        for node in others:
+            node.post("/api/v2/group/join", {"seed": seed_of(owner, group)})
+        until(lambda: len(owner.get(f"/api/v1/group/{group}/node/members")["nodes"]) == len(nodes))
+        owner.run("member", "add", "--yes", "--group", group, *(node_id(node, group) for node in others))
+    else:
+        group = create(owner, others, "update", protocol)
+        change(owner, nodes, [], group, 100)
+    return Group(protocol, group, seed_of(owner, group))
+
+
+def seed_of(node: Node, group: str) -> str:
+    return str(node.get(f"/api/v1/group/{group}/seed")["seed"])
+
+
+def node_id(node: Node, group: str) -> str:
+    return str(node.get(f"/api/v1/group/{group}/node/state")["node_id"])
+
+
+class Operator:
+    def __init__(self, nodes: list[Node], groups: list[Group], writers: Writers) -> None:
+        self.nodes, self.groups, self.writers = nodes, groups, writers
+        *self.blocks, self.service = groups
+
+    def update(self, node: Node, new: str, backup: str) -> None:
+        for group in self.groups:
+            assert run(node, "quorate group status GROUP --check", GROUP=group.id)["unreachable"] == []
+        run(node, "quorate backup FILE", FILE=backup)
+        with self.writers.paused(node, "post"):
+            self._stop(node)
+            stopped = time.monotonic()
+            # The others must go on without this node, and leave it something to catch up with.
+            self.writers.progress(WRITES)
+            started, node.binary = time.monotonic(), new
+            node.start()
+            assert run(node, "quorate node status")["node_version"].count(quorate(new, "--version").split()[1])
+            for group in self.groups:
+                repeat(node, "quorate group status GROUP --strict", GROUP=group.id)
+        name, back = os.path.basename(node.data), time.monotonic() - started
+        print(f"{name} is updated: down for {started - stopped:.1f} s, back {back:.1f} s after its start", flush=True)
+
+    def go_back(self, node: Node, old: str, backup: str) -> None:
+        owner, service = self.nodes[0], self.service.id
+        with self.writers.paused(node, "http", "client", "signer", "post"):
+            for group in self.blocks:
+                until(lambda: not node.get(f"/api/v1/group/{group.id}/pubqueue?status=PENDING")["Data"], PATIENCE)
+            before = node_id(node, service)
+            self._stop(node)
+            shutil.rmtree(node.data)
+            node.binary = old
+            run(node, "quorate restore FILE --data-dir DIR", FILE=backup, DIR=node.data)
+            node.start()
+            for group in self.blocks:
+                status = f"/api/v1/group/{group.id}/status"
+                head = owner.get(status)["head"]
+                until(lambda: node.get(status)["head"] >= head, PATIENCE)
+                present = str(owner.get(status)["block_format"])
+                run(
+                    owner, "quorate consensus change GROUP --block-format FORMAT --wait", GROUP=group.id, FORMAT=present
+                )
+            after = node_id(node, service)
+            until(lambda: after in json.dumps(run(owner, "quorate member list --group GROUP", GROUP=service)))
+            run(owner, "quorate member replace OLD NEW --yes --group GROUP", OLD=before, NEW=after, GROUP=service)
+            for group in self.groups:
+                repeat(node, "quorate group status GROUP --check", GROUP=group.id)
+        print(f"{os.path.basename(node.data)} has gone back", flush=True)
+
+    def _stop(self, node: Node) -> None:
+        members = run(node, "quorate member list --group GROUP", GROUP=self.service.id)["nodes"]
+        if any(member["leader"] and member["node_id"] == node_id(node, self.service.id) for member in members):
+            run(node, "quorate member nominate --group GROUP", GROUP=self.service.id)
+        node.stop()
+        assert node.process.returncode == 0, f"the node has stopped with {node.process.returncode}"
+
+    def raise_formats(self) -> None:
+        for group in self.blocks:
+            status = f"/api/v1/group/{group.id}/status"
+            assert self.nodes[0].get(status)["block_format"] == 4
+            run(self.nodes[0], "quorate group upgrade GROUP", GROUP=group.id)
+            until(lambda: all(node.get(status)["block_format"] == 5 for node in self.nodes), PATIENCE)
+
+
+def verified(node: Node, group: Group) -> list[Entry]:
+    """The posts and writes in the node's ledger. The client checks each block or entry from the seed on."""
+    entries = []
+    with Client(f"http://127.0.0.1:{node.port}", timeout=PATIENCE) as client:
+        for event in client.group(group.seed).follow(live=False, overwritten=True):
+            assert event.verified
+            if isinstance(event, Post):
+                entries.append(Entry(str(event.block), event.json()["object"]["content"]))
+            elif event.map == MAP:
+                entries.append(Entry(str(event.block), event.value.decode(), event.key.decode()))
+    return entries
+
+
+def audit(nodes: Sequence[Node], group: Group) -> None:
+    sent = group.history.submissions
+    for node in nodes:
+        if group.protocol != "cft":
+            until(lambda: not node.get(f"/api/v1/group/{group.id}/pubqueue?status=PENDING")["Data"], PATIENCE)
+    for node in nodes:
+        # A write of its own brings the node to the end of the ledger.
+        node.run("kv", "put", "public:end", "end", "end", "--group", group.id)
+    ledger, *others = (verified(node, group) for node in nodes)
+    assert not (violations := check(group.history, ledger)), violations[:10]
+    assert len(ledger) == len(sent) and all(other == ledger for other in others), "the nodes have different ledgers"
+    counts = Counter(write.kind for write in sent)
+    slowest = {kind: max(write.returned - write.invoked for write in sent if write.kind == kind) for kind in counts}
+    kinds = ", ".join(f"{count} {kind} (slowest {slowest[kind]:.1f} s)" for kind, count in sorted(counts.items()))
+    print(f"{group.protocol}: each of {len(sent)} writes is once in the verified ledger: {kinds}", flush=True)
+
+
+def play(nodes: list[Node], groups: list[Group], old: str, new: str) -> None:
+    writers = Writers(nodes, groups)
+    try:
+        operator, first = Operator(nodes, groups, writers), nodes[1]
+        writers.progress(WRITES)
+        operator.update(first, new, f"{first.data}.first.backup")
+        writers.progress(WRITES)
+        operator.go_back(first, old, f"{first.data}.first.backup")
+        # The node that has gone back is the last, so that the groups need its votes while the others are down.
+        for node in [*nodes[2:], *nodes[:2]]:
+            writers.progress(WRITES)
+            operator.update(node, new, f"{node.data}.backup")
+        operator.raise_formats()
+        writers.progress(WRITES)
+        writers.stop()
+        assert not writers.failures, "\n".join(writers.failures)
+    finally:
+        writers.close()
+    print("no write has failed; repetitions over HTTP after:", dict(sorted(writers.repetitions.items())))
+
+
+def waiting_posts_outlast_the_update(old: str, new: str) -> None:
+    """Two producers order nothing while one is down, so only the old program's journal has these posts."""
+    with tempfile.TemporaryDirectory() as scratch, Node(old, f"{scratch}/a") as a, Node(old, f"{scratch}/b") as b:
+        connect(a, b)
+        groups = [found([a, b], protocol).id for protocol in ("poa", "bft")]
+        b.stop()
+        waiting = {group: post(a, group, "waits") for group in groups}
+        a.stop()
+        for node in (a, b):
+            node.binary = new
+            node.start()
+        for group, trx in waiting.items():
+            everywhere([a, b], group, [trx])
+    print("the new program orders the posts that the old one has acknowledged", flush=True)
+
+
+def main(old: str, new: str) -> None:
+    waiting_posts_outlast_the_update(old, new)
+    with tempfile.TemporaryDirectory() as scratch, ExitStack() as running:
+        nodes = [running.enter_context(Node(old, f"{scratch}/n{number}")) for number in range(1, 5)]
+        try:
+            connect(*nodes)
+            groups = [found(nodes, protocol) for protocol in ("poa", "bft", "cft")]
+            play(nodes, groups, old, new)
+            for group in groups:
+                audit(nodes, group)
+            for node in nodes:
+                node.stop()
+                quorate(new, "doctor", "--data-dir", node.data)
+                quorate(new, "verify", "ledger", f"{node.data}/groups/{groups[-1].id}", "--seed", groups[-1].seed)
+                node.log.seek(0)
+                assert not (alarm := re.search(r".*(panicked|: evidence |banned).*", node.log.read())), alarm[0]
+        except BaseException:
+            for node in nodes:
+                node.log.seek(0)
+                print(f"The end of the log of {node.data}:", *node.log.readlines()[-20:], file=sys.stderr)
+            raise
+
+
+if __name__ == "__main__":
+    main(*map(os.path.abspath, sys.argv[1:3]))

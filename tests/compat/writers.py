@@ -1,0 +1,134 @@
+"""The writers that docs/use/update.md describes. Each writes unique tokens, and records what it was told."""
+
+import http.client
+import itertools
+import threading
+import time
+import traceback
+import urllib.error
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from functools import partial
+
+import quorate
+from mixed import post
+from node import Node
+from torture.history import History, Submission
+
+MAP = "public:update"
+PATIENCE = 120
+"""Seconds after which a write has failed."""
+PAUSE = 0.05
+"""Seconds between two requests of a writer. It bounds the load."""
+
+
+@dataclass
+class Group:
+    protocol: str
+    id: str
+    seed: str
+    history: History = field(default_factory=History)
+
+
+class Writers:
+    """For each group and node: a writer over HTTP that moves on, a client that stays, and two that post."""
+
+    def __init__(self, nodes: list[Node], groups: list[Group]) -> None:
+        self.failures: list[str] = []
+        self.repetitions: Counter[str] = Counter()
+        self._nodes, self._groups = nodes, groups
+        self._numbers, self._stop = itertools.count(), threading.Event()
+        self._gates: list[tuple[Node, str, threading.Lock]] = []
+        self._threads: list[threading.Thread] = []
+        self._clients = [quorate.Client(f"http://127.0.0.1:{node.port}", timeout=PATIENCE) for node in nodes]
+        for group, (node, client) in itertools.product(groups, zip(nodes, self._clients, strict=True)):
+            self._spawn(group, node, "http", partial(self._put, group, node))
+            self._spawn(group, node, "client", partial(_put_by, client.group(group.seed)))
+            if group.protocol != "cft":
+                self._spawn(
+                    group, node, "signer", partial(_post_by, client.group(group.seed, signer=quorate.Signer.generate()))
+                )
+                self._spawn(group, node, "post", partial(post, node, group.id))
+
+    def _spawn(self, group: Group, node: Node, kind: str, write: Callable[[str], object]) -> None:
+        gate = threading.Lock()
+
+        def run() -> None:
+            while not self._stop.wait(PAUSE):
+                with gate:
+                    token = f"{kind}-{next(self._numbers)}"
+                    sent = Submission(kind, token, time.monotonic(), token if kind in ("http", "client") else None)
+                    group.history.submissions.append(sent)
+                    try:
+                        write(token)
+                    except Exception:
+                        self.failures.append(f"{group.protocol} {token}: {traceback.format_exc(limit=-1)}")
+                        return
+                    sent.returned, sent.outcome = time.monotonic(), "accepted" if kind == "post" else "final"
+
+        self._gates.append((node, kind, gate))
+        self._threads.append(threading.Thread(target=run, daemon=True))
+        self._threads[-1].start()
+
+    def _put(self, group: Group, first: Node, token: str) -> None:
+        path = f"/api/v1/group/{group.id}/app/kv/{MAP}/{token}?wait=committed"
+        deadline = time.monotonic() + PATIENCE
+        for node in itertools.islice(itertools.cycle(self._nodes), self._nodes.index(first), None):
+            try:
+                said = node.call("PUT", path, token.encode(), headers={"Idempotency-Key": token})["status"]
+            except urllib.error.HTTPError as error:
+                if error.code < 500 and error.code != 429:
+                    raise
+                said = str(error.code)
+            except (OSError, http.client.HTTPException) as error:
+                said = type(getattr(error, "reason", error)).__name__
+            if said == "Committed":
+                return
+            assert time.monotonic() < deadline, said
+            self.repetitions[f"{group.protocol} {said}"] += 1
+            time.sleep(PAUSE)
+
+    @contextmanager
+    def paused(self, node: Node, *kinds: str) -> Iterator[None]:
+        """Waits for the last answers to these writers of a node, and holds them."""
+        gates = [gate for at, kind, gate in self._gates if at is node and kind in kinds]
+        for gate in gates:
+            gate.acquire()
+        try:
+            yield
+        finally:
+            for gate in gates:
+                gate.release()
+
+    def progress(self, writes: int) -> None:
+        """Waits until each kind of writer of each group has got so many more answers."""
+
+        def answered() -> Counter[tuple[str, str]]:
+            return Counter((g.id, s.kind) for g in self._groups for s in g.history.submissions if s.outcome != "open")
+
+        before = answered()
+        kinds = {(group.id, sent.kind) for group in self._groups for sent in group.history.submissions}
+        while not self.failures and any(answered()[kind] < before[kind] + writes for kind in kinds):
+            time.sleep(0.5)
+        assert not self.failures, "\n".join(self.failures)
+
+    def stop(self) -> None:
+        """Lets each writer finish its write."""
+        self._stop.set()
+        for thread in self._threads:
+            thread.join()
+
+    def close(self) -> None:
+        self._stop.set()
+        for client in self._clients:
+            client.close()
+
+
+def _put_by(group: quorate.Group, token: str) -> None:
+    group.put(MAP, token, token)
+
+
+def _post_by(group: quorate.Group, token: str) -> None:
+    group.post({"object": {"content": token}})
