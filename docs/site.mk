@@ -1,0 +1,17 @@
+# The manual as a site, and the trial of its page on updates.
+.PHONY: docs docs-tools test-docs check-update
+
+DOCS_PYTHON := PATH="$(CURDIR)/target/mdbook/bin:$(CURDIR)/target/lychee/bin:$$PATH" python3 -B
+
+docs-tools:
+	.ci/setup deb:python3 conda:mdbook=mdbook=0.5.2 conda:lychee=lychee=0.23.0
+
+docs: docs-tools ## Build the manual as a site in target/site, and check its links. Needs micromamba.
+	$(DOCS_PYTHON) docs/site/build.py . target/site
+
+test-docs: docs $(LINTERS)/.installed ## `make docs`, and that broken links and unlisted pages fail it.
+	$(LINTERS)/bin/mypy --strict docs/site/build.py
+	$(DOCS_PYTHON) -m unittest discover -s docs/site -p '*_test.py' -v
+
+check-update: program $(OLD) $(HARNESS)/.installed ## Update four nodes from OLD to PROGRAM under load, by the manual's steps.
+	$(HARNESS_PYTHON) tests/compat/update.py $(OLD) $(PROGRAM)
