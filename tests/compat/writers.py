@@ -2,6 +2,7 @@
 
 import http.client
 import itertools
+import re
 import threading
 import time
 import traceback
@@ -81,7 +82,7 @@ class Writers:
             except urllib.error.HTTPError as error:
                 if error.code < 500 and error.code != 429:
                     raise
-                said = str(error.code)
+                said = " ".join([str(error.code), *re.findall(r'"code":"(\w+)"', error.msg)])
             except (OSError, http.client.HTTPException) as error:
                 said = type(getattr(error, "reason", error)).__name__
             if said == "Committed":
