@@ -42,6 +42,7 @@ class Writers:
         self._nodes, self._groups = nodes, groups
         self._numbers, self._stop = itertools.count(), threading.Event()
         self._gates: list[tuple[Node, str, threading.Lock]] = []
+        self._kinds: set[tuple[str, str]] = set()
         self._threads: list[threading.Thread] = []
         self._clients = [quorate.Client(f"http://127.0.0.1:{node.port}", timeout=PATIENCE) for node in nodes]
         for group, (node, client) in itertools.product(groups, zip(nodes, self._clients, strict=True)):
@@ -69,6 +70,7 @@ class Writers:
                         return
                     sent.returned, sent.outcome = time.monotonic(), "accepted" if kind == "post" else "final"
 
+        self._kinds.add((group.id, kind))
         self._gates.append((node, kind, gate))
         self._threads.append(threading.Thread(target=run, daemon=True))
         self._threads[-1].start()
@@ -110,8 +112,7 @@ class Writers:
             return Counter((g.id, s.kind) for g in self._groups for s in g.history.submissions if s.outcome != "open")
 
         before = answered()
-        kinds = {(group.id, sent.kind) for group in self._groups for sent in group.history.submissions}
-        while not self.failures and any(answered()[kind] < before[kind] + writes for kind in kinds):
+        while not self.failures and any(answered()[kind] < before[kind] + writes for kind in self._kinds):
             time.sleep(0.5)
         assert not self.failures, "\n".join(self.failures)
 
