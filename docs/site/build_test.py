@@ -38,6 +38,8 @@ class Build(unittest.TestCase):
             ("docs/use/a.md", "[x](../../..)", "../../.."),
             ("docs/use/a.md", "[x](#gone)", "#gone"),
             ("docs/use/a.md", "[x](../../README.md#gone)", "#gone"),
+            # Only the check of the site sees this one: its page of a source file has no anchors for lines.
+            ("docs/use/a.md", "[x](../../src/main.rs#L1)", "main.rs.html#L1"),
             ("docs/use/a.md", "Give it <NAME>.", "<name>"),
             ("docs/use/new.md", "# New", "add a row to docs/README.md for: docs/use/new.md"),
             ("docs/README.md", "\n| [Gone](use/gone.md) | it |", "gone.md"),
