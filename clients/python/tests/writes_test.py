@@ -63,6 +63,18 @@ class Writes(Case):
         self.assertEqual(keys, [receipt.idempotency_key for receipt in receipts for _ in range(6)])
         self.assertEqual(len(set(keys)), len(receipts))
 
+    @for_each("cft")
+    def test_a_write_outlasts_a_node_that_stops_before_it_has_sent_the_proof(self, group):
+        ended = []
+
+        def ends_first_live_stream(request):
+            if "/stream" in request.path and "follow=true" in request.path and not ended:
+                ended.append(request)
+                return request.answer(200, b"", {"Content-Type": "text/event-stream"})
+
+        self.assertTrue(self.through(ends_first_live_stream, group).put(M, "k", "v").verified)
+        self.assertEqual(len(ended), 1)
+
     @for_each("bft", "cft")
     def test_the_error_of_a_write_has_the_key_that_finds_it(self, group):
         def loses_answers(request):
