@@ -11,6 +11,7 @@ from quorate import VerificationFailed
 from quorate._blocks import BlockLedger
 from quorate._ledger import Frame
 from quorate._service import ServiceLedger
+from quorate._waits import THREADS
 from quorate.verify.block import Certificate, Header, read_block, read_writes
 from quorate.verify.codec import Reader, binary
 from quorate.verify.seed import read_seed
@@ -44,6 +45,8 @@ def edited(file, edits):
 
 class Answers:
     """Stands in for a node: the answer to each path that ends with a name."""
+
+    waits = THREADS
 
     def __init__(self, **answers):
         self.answers = answers

@@ -1,5 +1,6 @@
 """Deadlines, closing, processes, proxies and TLS."""
 
+import asyncio
 import datetime
 import gzip
 import ipaddress
@@ -10,7 +11,7 @@ import ssl
 import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, contextmanager
 from pathlib import Path
 from unittest import mock
 
@@ -37,10 +38,18 @@ def environment(**variables):
     return mock.patch.dict(os.environ, others | variables, clear=True)
 
 
+@contextmanager
 def on_loopback():
-    """Lets all names stand for this machine."""
-    lookup = socket.getaddrinfo
-    return mock.patch("socket.getaddrinfo", lambda host, *rest: lookup("127.0.0.1", *rest))
+    """Lets all names and addresses stand for this machine. asyncio connects to an address without a lookup."""
+    lookup, connect = socket.getaddrinfo, asyncio.BaseEventLoop.create_connection
+    with (
+        mock.patch("socket.getaddrinfo", lambda host, *rest: lookup("127.0.0.1", *rest)),
+        mock.patch(
+            "asyncio.BaseEventLoop.create_connection",
+            lambda loop, protocol, host, port: connect(loop, protocol, "127.0.0.1", port),
+        ),
+    ):
+        yield
 
 
 def self_signed(folder):
