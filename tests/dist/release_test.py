@@ -48,7 +48,7 @@ class Debian12(Release):
 
     def test_archive(self) -> None:
         self.fetch("*-linux-*.tar.gz")
-        script = block("README.md", "tar -xf") + consortium_and_proof() + "quorate sim --protocol cft --seeds 1"
+        script = block("README.md", "tar -xzf") + consortium_and_proof() + "quorate sim --protocol cft --seeds 1"
         self.assertIn(PROVED, self.fresh(debian(self.suite), script))
 
     def test_wheel(self) -> None:
@@ -99,7 +99,7 @@ class OldMachines(Release):
         shutil.copy("/bin/busybox", root / "bin")
         run("chroot", root, "/bin/busybox", "--install", "/bin")
         self.fetch("*-linux-*.tar.gz")
-        printed = self.fresh(root, "/lib64/libc.so.6\n" + block("README.md", "tar -xf") + consortium_and_proof())
+        printed = self.fresh(root, "/lib64/libc.so.6\n" + block("README.md", "tar -xzf") + consortium_and_proof())
         self.assertIn("version 2.17", printed)
         self.assertIn(PROVED, printed)
 
@@ -116,7 +116,7 @@ class OldMachines(Release):
             kill $!
             wait $!
         """
-        self.assertIn("in block", isolated(script, self.here))
+        self.assertIn("ordered: trx", isolated(script, self.here))
 
 
 class Checkers(Trial):
