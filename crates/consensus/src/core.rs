@@ -506,8 +506,8 @@ impl<M, O, T> Released<M, O, T> {
 /// What storage returns after a restart.
 #[derive(Clone, Debug, Default)]
 pub struct Recovered {
-    /// The latest good snapshot of the state, if any: last block in it, canonical encoding.
-    pub snapshot: Option<(BlockId, Arc<[u8]>)>,
+    /// The latest good snapshot of the state, if any: last block in it, and the state.
+    pub snapshot: Option<(BlockId, State)>,
     /// Last block in the ledger files (0 if none); read them through [`Journal::block`].
     pub last_block: BlockId,
     /// Last certificate in the certificate files (0 if none).

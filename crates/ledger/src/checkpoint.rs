@@ -32,8 +32,15 @@ impl Segments {
     /// The segments of an encoded state.
     #[must_use]
     pub fn of(state: &[u8]) -> Self {
-        let hashes = state.chunks(SEGMENT).enumerate().map(|(index, bytes)| hash(index, bytes));
-        Self { size: state.len() as u64, hashes: hashes.collect() }
+        let mut segments = Self::default();
+        state.chunks(SEGMENT).for_each(|segment| segments.push(segment));
+        segments
+    }
+
+    /// Adds the next segment. Only the last one may be shorter than [`SEGMENT`].
+    pub fn push(&mut self, segment: &[u8]) {
+        self.hashes.push(hash(self.count(), segment));
+        self.size += segment.len() as u64;
     }
 
     /// Length of the whole state in bytes.

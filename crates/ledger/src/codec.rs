@@ -175,6 +175,19 @@ impl Writer {
         self.bytes
     }
 
+    /// Gives `take` each whole chunk of this length that has been written, and keeps the rest.
+    pub(crate) fn drain_chunks<E>(
+        &mut self,
+        length: usize,
+        take: impl FnMut(&[u8]) -> Result<(), E>,
+    ) -> Result<(), E> {
+        if self.bytes.len() >= length {
+            self.bytes.chunks_exact(length).try_for_each(take)?;
+            self.bytes.drain(..self.bytes.len() / length * length);
+        }
+        Ok(())
+    }
+
     /// One byte.
     pub fn u8(&mut self, value: u8) {
         self.bytes.push(value);

@@ -150,9 +150,6 @@ pub const MAX_WRITES: usize = 65_536;
 /// Most bytes of replaced values that a node stores with one block. A small block can delete gigabytes.
 pub const MAX_REPLACED_BYTES: usize = 4 * 1024 * 1024;
 
-/// Most entries of a snapshot.
-pub const MAX_ENTRIES: usize = 64 * 1024 * 1024;
-
 /// Largest difference between a member's clock and the time of the blocks, in nanoseconds: a day, and an hour
 /// for the time between signing a trx and ordering it.
 pub const MAX_CLOCK_ERROR_NS: i64 = 25 * 3_600 * 1_000_000_000;

@@ -9,6 +9,7 @@
 //! From format 5 on, the tree has an [`entry`] in place of each value, and a write set has [`records`]. Readers of
 //! values see no difference, except that they open them with [`sealed::open_stored`].
 
+mod encoding;
 mod entries;
 pub mod entry;
 mod key;
@@ -30,6 +31,7 @@ use std::sync::Arc;
 use compact_str::CompactString;
 use quorate_crypto::hash::{Digest, Hasher};
 
+pub use self::encoding::{DecoderPosition, StateDecoder};
 use self::entries::EntryMaps;
 use self::entry::Version;
 pub use self::key::Key;
@@ -43,7 +45,7 @@ use self::undo::Undo;
 use crate::changes::{Author, WriteLog};
 use crate::codec::{Canonical, CodecError, Reader, VERSION, VERSION_WITH_HISTORY, Writer};
 use crate::keyring::{Generation, Generations};
-pub use crate::limits::{MAX_ENTRIES, MAX_KEY, MAX_MAP_NAME, MAX_VALUE, MAX_WRITES};
+pub use crate::limits::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, MAX_WRITES};
 use crate::sealed;
 
 /// The beginning of the names of all maps that the system uses.
@@ -69,10 +71,14 @@ pub struct State {
     tombstones: EntryMaps,
     /// See [`State::size`].
     size: u64,
+    /// The values, entries and tombstones of all maps.
+    rows: u64,
 }
 
-/// Bytes that an entry counts beside its key and value: about what it takes in memory.
+/// Bytes that an entry counts beside its key and value.
 const ENTRY: usize = 64;
+/// What a row takes in memory beyond what it counts, in bytes: its share of the nodes of its map and of the tree.
+const ROW_MEMORY: u64 = 160;
 
 fn size_of(key: &[u8], value: &[u8]) -> u64 {
     (key.len() + value.len() + ENTRY) as u64
@@ -124,7 +130,7 @@ impl State {
     pub const fn new() -> Self {
         let entries = EntryMaps(BTreeMap::new());
         let tombstones = EntryMaps(BTreeMap::new());
-        Self { maps: BTreeMap::new(), entries, tombstones, size: 0 }
+        Self { maps: BTreeMap::new(), entries, tombstones, size: 0, rows: 0 }
     }
 
     /// The value of a key.
@@ -177,6 +183,12 @@ impl State {
         self.size
     }
 
+    /// An estimate of the bytes of memory that the state takes with its tree. Allocators round a value up by an eighth.
+    #[must_use]
+    pub const fn memory(&self) -> u64 {
+        self.size + self.size / 8 + self.rows * ROW_MEMORY
+    }
+
     /// Whether there is nothing at all.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -193,7 +205,7 @@ impl State {
             system.map(|(map, rows)| (map.clone(), rows.clone())).collect()
         }
         let entries = EntryMaps(of(&self.entries.0));
-        Self { maps: of(&self.maps), entries, tombstones: EntryMaps::default(), size: self.size }
+        Self { maps: of(&self.maps), entries, tombstones: EntryMaps::default(), ..*self }
     }
 
     /// Applies the writes.
@@ -231,6 +243,7 @@ impl State {
                     None => entries.remove(key),
                 };
                 self.size -= before.as_ref().map_or(0, |value| size_of(key, value));
+                self.rows = self.rows + u64::from(value.is_some()) - u64::from(before.is_some());
                 replaced(before);
             }
             if entries.is_empty() {
@@ -243,8 +256,18 @@ impl State {
     pub(crate) fn add_map(&mut self, map: &str, entries: Entries) {
         assert!(!entries.is_empty(), "a map has entries");
         self.size += size_of_all(&entries);
+        self.rows += entries.len() as u64;
         let before = self.maps.insert(map.into(), entries);
         assert!(before.is_none(), "the map is not in the state yet");
+    }
+
+    /// Adds a key that is not there yet. Sizes have been checked.
+    fn add_value(&mut self, map: &str, key: &[u8], value: Value) {
+        (self.size, self.rows) = (self.size + size_of(key, &value), self.rows + 1);
+        match self.maps.get_mut(map) {
+            Some(values) => values.insert(key.into(), value),
+            None => self.maps.entry(map.into()).or_default().insert(key.into(), value),
+        };
     }
 
     /// Digest of all contents.
@@ -261,59 +284,6 @@ impl State {
             hasher = hasher.field(map.as_bytes()).field(key).field(&entry.hash().0);
         }
         hasher.finish()
-    }
-}
-
-/// A snapshot of the whole state.
-impl Canonical for State {
-    const MAX_BYTES: usize = 4 * 1024 * 1024 * 1024 - 1;
-    const NEWEST_VERSION: u8 = VERSION_WITH_HISTORY;
-
-    fn version(&self) -> u8 {
-        if self.has_entries() { VERSION_WITH_HISTORY } else { VERSION }
-    }
-
-    fn expected_bytes(&self) -> usize {
-        usize::try_from(self.size).unwrap_or_default()
-    }
-
-    fn write(&self, writer: &mut Writer) {
-        if self.has_entries() {
-            return self.write_entries(writer);
-        }
-        writer.count(self.maps.len());
-        for (map, entries) in &self.maps {
-            writer.bytes(map.as_bytes());
-            writer.count(entries.len());
-            for (key, value) in entries {
-                writer.bytes(key);
-                writer.bytes(value);
-            }
-        }
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
-        if reader.version() == VERSION_WITH_HISTORY {
-            return Self::read_entries(reader);
-        }
-        let (mut maps, mut size) = (BTreeMap::new(), 0);
-        for _ in 0..reader.count("maps", MAX_ENTRIES)? {
-            let map = read_name(reader)?;
-            require_ascending("map order", maps.last_key_value().map(|(last, _)| last), &map)?;
-            let (mut entries, mut last) = (Entries::new(), None);
-            for _ in 0..reader.count("entries", MAX_ENTRIES)? {
-                let key = reader.bytes("key", MAX_KEY)?;
-                require_ascending("key order", last.replace(key).as_ref(), &key)?;
-                let value = reader.bytes("value", MAX_VALUE)?;
-                size += size_of(key, value);
-                entries.insert(key.into(), value.into());
-            }
-            if entries.is_empty() {
-                return Err(CodecError::Invalid("empty map"));
-            }
-            maps.insert(map, entries);
-        }
-        Ok(Self { maps, size, ..Self::new() })
     }
 }
 

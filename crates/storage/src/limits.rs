@@ -48,9 +48,6 @@ pub const MAX_UNFLUSHED_KEYS: u64 = 32_768;
 /// Most writes in one file of the index of keys. A merge then writes 200 MB at most.
 pub const MAX_RUN_RECORDS: usize = 8 << 20;
 
-/// Longest snapshot file, in bytes.
-pub const MAX_SNAPSHOT_FILE: u64 = 4 << 30;
-
 /// Longest file with a sealed secret, in bytes.
 pub const MAX_SECRET_FILE: u64 = 64 << 20;
 

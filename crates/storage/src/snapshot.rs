@@ -14,13 +14,12 @@ use std::time::Duration;
 
 use quorate_ledger::checkpoint::{SEGMENT, Segments};
 use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::state::{State, StateDecoder};
 
 pub(crate) use self::aside::BackgroundWriter;
 use crate::background;
-use crate::chunk::read_all;
 use crate::disk::{Disk, DiskError};
 use crate::error::{Corruption, StoreError};
-use crate::limits::MAX_SNAPSHOT_FILE;
 
 const MAGIC: &[u8; 8] = b"QRTESNP2";
 /// Of files without the hashes of segments.
@@ -48,65 +47,84 @@ pub(crate) fn list(disk: &impl Disk) -> Result<Vec<u64>, DiskError> {
     Ok(ids)
 }
 
-fn header(magic: &[u8; 8], id: u64, payload: &[u8]) -> Vec<u8> {
-    let mut header = magic.to_vec();
-    header.extend_from_slice(&id.to_le_bytes());
-    header.extend_from_slice(&(payload.len() as u64).to_le_bytes());
-    header.extend_from_slice(&crc32fast::hash(payload).to_le_bytes());
-    header
+fn header(magic: &[u8; 8], id: u64, length: u64, crc: u32) -> Vec<u8> {
+    [&magic[..], &id.to_le_bytes(), &length.to_le_bytes(), &crc.to_le_bytes()].concat()
 }
 
 /// Writes a snapshot, durably.
-pub(crate) fn write(disk: &mut impl Disk, id: u64, payload: &[u8]) -> Result<(), StoreError> {
-    write_slowly(disk, id, payload, |_| true)
+pub(crate) fn write(disk: &mut impl Disk, id: u64, state: &State) -> Result<(), StoreError> {
+    write_slowly(disk, id, state, |_| true)
 }
 
 /// As [`write`], with rests as [`background::write`] makes them. If `rest` returns `false`, there will be no snapshot.
 fn write_slowly(
     disk: &mut impl Disk,
     id: u64,
-    payload: &[u8],
-    rest: impl FnMut(Duration) -> bool,
+    state: &State,
+    mut rest: impl FnMut(Duration) -> bool,
 ) -> Result<(), StoreError> {
     Ok(background::replace(disk, ("", &snapshot_name(id)), |disk, temp| {
-        disk.write(temp, 0, &header(MAGIC, id, payload))?;
-        if !background::write(disk, temp, HEADER, payload, rest)? {
-            return Ok(false);
+        let (mut segments, mut crc) = (Segments::default(), crc32fast::Hasher::new());
+        let written = state.each_segment(|segment| {
+            let at = HEADER + segments.count() * SEGMENT;
+            segments.push(segment);
+            crc.update(segment);
+            match background::write(disk, temp, at, segment, &mut rest) {
+                Ok(true) => Ok(()),
+                ended => Err(ended),
+            }
+        });
+        if let Err(ended) = written {
+            return ended;
         }
-        let mut segments = Segments::of(payload).to_bytes();
-        segments.extend_from_slice(&crc32fast::hash(&segments).to_le_bytes());
-        disk.write(temp, (HEADER + payload.len()) as u64, &segments)?;
+        let mut hashes = segments.to_bytes();
+        hashes.extend_from_slice(&crc32fast::hash(&hashes).to_le_bytes());
+        disk.write(temp, HEADER as u64 + segments.size(), &hashes)?;
+        disk.write(temp, 0, &header(MAGIC, id, segments.size(), crc.finalize()))?;
         Ok(true)
     })?)
 }
 
-/// Reads and checks a snapshot.
-pub(crate) fn read(disk: &impl Disk, id: u64) -> Result<Arc<[u8]>, StoreError> {
+/// Gives `take` the payload of a snapshot, one segment after the other. It is good only if no error follows.
+pub(crate) fn scan(
+    disk: &impl Disk,
+    id: u64,
+    mut take: impl FnMut(&[u8]),
+) -> Result<(), StoreError> {
     let name = snapshot_name(id);
-    let bytes = read_all(disk, &name, MAX_SNAPSHOT_FILE)?;
-    let payload = payload(id, &bytes);
-    payload
-        .map(Arc::from)
-        .ok_or_else(|| Corruption::new(&name, 0, Some(id), "the checksum fails").into())
+    let (found, end) = (disk.read(&name, 0, HEADER)?, disk.len(&name)?);
+    let rest = end.saturating_sub(HEADER as u64);
+    let (magic, length) = match found.starts_with(FIRST_MAGIC) {
+        true => (FIRST_MAGIC, rest),
+        false => (MAGIC, length(&found).map_or(0, |length| rest.min(length as u64))),
+    };
+    let mut crc = crc32fast::Hasher::new();
+    for at in (0..length).step_by(SEGMENT) {
+        let bytes = usize::try_from(length - at).map_or(SEGMENT, |left| left.min(SEGMENT));
+        let segment = disk.read(&name, HEADER as u64 + at, bytes)?;
+        crc.update(&segment);
+        take(&segment);
+    }
+    if found != header(magic, id, length, crc.finalize()) {
+        return Err(Corruption::new(&name, 0, Some(id), "the checksum fails").into());
+    }
+    Ok(())
 }
 
-fn payload(id: u64, bytes: &[u8]) -> Option<&[u8]> {
-    let (found, rest) = bytes.split_at_checked(HEADER)?;
-    let magic: &[u8; 8] = found.first_chunk()?;
-    let length = if magic == FIRST_MAGIC { rest.len() } else { length(found)? };
-    let payload = rest.get(..length)?;
-    (found == header(magic, id, payload) && [MAGIC, FIRST_MAGIC].contains(&magic))
-        .then_some(payload)
+/// Reads and checks a snapshot; `None` if it has the right checksum and is no state.
+pub(crate) fn read(disk: &impl Disk, id: u64) -> Result<Option<State>, StoreError> {
+    let mut decoder = StateDecoder::default();
+    scan(disk, id, |segment| decoder.push(segment))?;
+    Ok(decoder.finish())
 }
 
-/// Length of the payload according to the header.
+/// Length of the payload according to the header. No file is as long as the largest signed number.
 fn length(header: &[u8]) -> Option<usize> {
-    let bytes = header.get(16..24)?.first_chunk()?;
-    let length = Some(u64::from_le_bytes(*bytes)).filter(|length| *length <= MAX_SNAPSHOT_FILE)?;
-    usize::try_from(length).ok()
+    usize::try_from(i64::from_le_bytes(*header.get(16..24)?.first_chunk()?)).ok()
 }
 
-/// The segments of a snapshot; `None` if an earlier release wrote it, or if their hashes are bad.
+/// The segments of a snapshot; `None` if an earlier release wrote it, if their hashes are bad, or if it is too large for
+/// other nodes to take.
 pub(crate) fn segments(disk: &impl Disk, id: u64) -> Result<Option<Segments>, DiskError> {
     let name = snapshot_name(id);
     let header = disk.read(&name, 0, HEADER)?;
@@ -151,23 +169,59 @@ pub(crate) fn prune(
 
 #[cfg(test)]
 mod tests {
+    use quorate_ledger::state::WriteSet;
+
     use super::*;
-    use crate::background::PIECE;
     use crate::testing::MemDisk;
+
+    /// A state of three segments.
+    fn state() -> State {
+        let (mut state, mut writes) = (State::new(), WriteSet::new());
+        for key in 0..5 {
+            writes.put("m", [key], vec![key; SEGMENT / 2]).expect("it is within the limits");
+        }
+        state.apply(&writes);
+        state
+    }
 
     #[test]
     fn a_snapshot_that_was_given_up_is_not_there_and_hinders_no_other() {
         let mut disk = MemDisk::default();
-        let payload = vec![7; 3 * PIECE];
         let mut pieces = 0;
         let rest = |_| {
             pieces += 1;
-            pieces < 2
+            pieces < 7
         };
-        write_slowly(&mut disk, 5, &payload, rest).expect("the disk is good");
-        assert_eq!((pieces, list(&disk).expect("readable")), (2, vec![]));
+        write_slowly(&mut disk, 5, &state(), rest).expect("the disk is good");
+        assert_eq!((pieces, list(&disk).expect("readable")), (7, vec![]));
         assert!(disk.files().is_empty(), "it takes no space");
-        write(&mut disk, 5, &payload[1..]).expect("the disk is good");
-        assert_eq!(read(&disk, 5).expect("whole")[..], payload[1..]);
+        write(&mut disk, 5, &state()).expect("the disk is good");
+        assert!(read(&disk, 5).expect("whole") == Some(state()));
+    }
+
+    #[test]
+    fn a_file_has_the_whole_encoding_behind_its_header_with_either_magic() {
+        let (mut disk, payload) = (MemDisk::default(), state().to_bytes());
+        let (length, crc) = (payload.len() as u64, crc32fast::hash(&payload));
+        let file = |magic| [header(magic, 5, length, crc), payload.clone()].concat();
+        write(&mut disk, 5, &state()).expect("the disk is good");
+        assert!(disk.files()["snapshot_5"].starts_with(&file(MAGIC)));
+        assert_eq!(segments(&disk, 5), Ok(Some(Segments::of(&payload))));
+
+        disk.tamper("snapshot_5", |bytes| *bytes = file(FIRST_MAGIC));
+        assert!(read(&disk, 5).expect("whole") == Some(state()));
+        assert_eq!(segments(&disk, 5), Ok(None));
+    }
+
+    #[test]
+    fn a_cut_or_changed_file_is_corrupt() {
+        for at in [0, 8, 16, 18, 23, 24, HEADER, HEADER + SEGMENT + 5] {
+            for cuts in [true, false] {
+                let mut disk = MemDisk::default();
+                write(&mut disk, 5, &state()).expect("the disk is good");
+                disk.tamper("snapshot_5", |it| if cuts { it.truncate(at) } else { it[at] ^= 0x80 });
+                assert!(matches!(read(&disk, 5), Err(StoreError::Corrupt(_))), "{at} {cuts}");
+            }
+        }
     }
 }

@@ -40,7 +40,6 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use quorate_consensus::core::{Durable, Record, Recovered, TileId};
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::state::State;
 use rand_chacha::ChaCha20Rng;
@@ -268,11 +267,12 @@ impl<D: Disk> GroupStore<D> {
         let mut good = None;
         for id in live.snapshots.iter().rev() {
             match snapshot::read(&self.disk, *id) {
-                Ok(bytes) => {
-                    good = Some((BlockId(*id), bytes));
+                Ok(Some(state)) => {
+                    good = Some((BlockId(*id), state));
                     break;
                 }
-                Err(StoreError::Corrupt(_) | StoreError::Disk(DiskError::NotFound { .. })) => {
+                Ok(None)
+                | Err(StoreError::Corrupt(_) | StoreError::Disk(DiskError::NotFound { .. })) => {
                     tracing::warn!(id, "a snapshot is bad: recovery starts from an earlier one");
                 }
                 Err(error) => return Err(error.into()),
@@ -429,7 +429,7 @@ impl<D: Disk> GroupStore<D> {
         let at_once = self.aside.is_none() || plan.skip.is_some();
         if at_once {
             for (id, state) in &plan.snapshots {
-                snapshot::write(&mut self.disk, *id, &state.to_bytes())?;
+                snapshot::write(&mut self.disk, *id, state)?;
                 plan.ops.push(Op::Snapshot { id: *id });
             }
         }

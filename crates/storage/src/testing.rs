@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use quorate_consensus::core::{Journal as _, Record, Recovered, Topic};
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::state::{State, WriteSet};
 use rand_chacha::ChaCha20Rng;
@@ -487,11 +486,6 @@ impl Model {
         state
     }
 
-    /// The bytes of the snapshot after block `id`.
-    pub fn snapshot(id: u64) -> Arc<[u8]> {
-        Self::state(id).to_bytes().into()
-    }
-
     /// The model after these records.
     pub fn after(&self, records: &[Record]) -> Self {
         let mut next = self.clone();
@@ -535,7 +529,7 @@ impl Model {
 
     /// Whether a store just opened holds exactly this; blocks count from 1.
     pub fn matches(&self, store: &GroupStore<MemDisk>, recovered: &Recovered) -> bool {
-        let snapshot = self.snapshots.last().map(|id| (BlockId(*id), Self::snapshot(*id)));
+        let snapshot = self.snapshots.last().map(|id| (BlockId(*id), Self::state(*id)));
         recovered.last_block.0 == self.blocks.len() as u64
             && recovered.last_certificate.0 == self.certificates.len() as u64
             && recovered.notes == self.notes

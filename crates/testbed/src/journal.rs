@@ -57,7 +57,9 @@ impl MemoryDisk {
         let mut notes: Vec<_> = self.notes.iter().collect();
         notes.sort_by_key(|(_, (order, _))| *order);
         Recovered {
-            snapshot: self.snapshot.clone(),
+            snapshot: self.snapshot.as_ref().and_then(|(id, bytes)| {
+                Some((*id, quorate_ledger::state::State::from_bytes(bytes).ok()?))
+            }),
             last_block: BlockId(self.base + self.blocks.len() as u64),
             last_certificate: BlockId(self.base + self.certificates.len() as u64),
             notes: notes

@@ -8,9 +8,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::Api;
 use quorate_client::answers::own::{StateSegment, StoredState};
-use quorate_ledger::checkpoint::{StateError, StateProof};
+use quorate_ledger::checkpoint::{SEGMENT, StateError, StateProof};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::proofs::{ProofError, Trust};
+use quorate_ledger::state::StateDecoder;
 use serde_json::json;
 
 use super::verify::Footing;
@@ -62,6 +63,20 @@ fn read(file: &File, path: &Path, most: u64, bytes: &mut Vec<u8>) -> Result<()> 
         .map_err(|error| CliError::file("read", path, &error))
 }
 
+/// Gives the decoder at most `most` bytes of a file. Returns their number.
+fn decode(file: &File, path: &Path, most: u64, decoder: &mut StateDecoder) -> Result<u64> {
+    let (mut length, mut segment) = (0, Vec::new());
+    loop {
+        read(file, path, (most - length).min(SEGMENT as u64), &mut segment)?;
+        if segment.is_empty() {
+            return Ok(length);
+        }
+        decoder.push(&segment);
+        length += segment.len() as u64;
+        segment.clear();
+    }
+}
+
 fn open(path: &Path) -> Result<File> {
     File::open(path).map_err(|error| CliError::file("read", path, &error))
 }
@@ -91,18 +106,18 @@ pub fn verify(path: &Path, trust: &Trust) -> Result<Report> {
     checkpoint.verify_among(&views.all).map_err(failed)?;
     let (header, certificate) = (&checkpoint.header, &checkpoint.certificate);
     let standing = views.standing(header, certificate)?;
-    let (size, mut bytes) = (checkpoint.segments.size(), Vec::new());
+    let (size, mut decoder) = (checkpoint.segments.size(), StateDecoder::default());
     // One more byte shows a file that is too long.
-    read(&file, path, size + 1, &mut bytes)?;
-    if bytes.is_empty() && path.extension().is_some_and(|extension| extension == "proof") {
+    let mut length = decode(&file, path, size + 1, &mut decoder)?;
+    if length == 0 && path.extension().is_some_and(|extension| extension == "proof") {
         for number in 0..checkpoint.segments.count() {
-            let left @ 1.. = size.saturating_sub(bytes.len() as u64) else { break };
+            let left @ 1.. = size.saturating_sub(length) else { break };
             let mut part = path.with_extension("").into_os_string();
             part.push(format!("_{number:04}"));
-            read(&open(part.as_ref())?, part.as_ref(), left + 1, &mut bytes)?;
+            length += decode(&open(part.as_ref())?, part.as_ref(), left + 1, &mut decoder)?;
         }
     }
-    let entries = checkpoint.decode(&bytes).map_err(failed)?.entries();
+    let entries = checkpoint.checked(decoder.finish()).map_err(failed)?.entries();
     let value = json!({ "kind": "state", "state_root": header.state_root(), "entries": entries });
     let human = format!(
         "this is the state of group {} after block {}\n  {entries} keys",

@@ -185,7 +185,7 @@ fn check_states(
                 group.has_key,
                 &stored.notes,
                 BlockId(id),
-                &state,
+                state,
                 read,
             )
         });

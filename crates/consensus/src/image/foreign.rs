@@ -27,7 +27,7 @@ use quorate_ledger::proto::{
     MapWriteBatch, ParallelPart, Trx, TrxType,
 };
 use quorate_ledger::result::{Breach, TrxResult};
-use quorate_ledger::state::{Key, MapName, State, WriteSet};
+use quorate_ledger::state::{DecoderPosition, Key, MapName, State, StateDecoder, WriteSet};
 use quorate_ledger::summary::{Charter, Summary};
 use quorate_ledger::view::{Protocol, View};
 use uuid::Uuid;
@@ -54,6 +54,7 @@ fields! {
     Generation { 0 }
     TrxId { 0 } ViewNumber { 0 } ViewPublicKey { 0 } ViewSignature { 0 }
     Credential { member, has_key }
+    StateDecoder { state, position }
     Dealing { commitment, evaluation }
     VerifiedRequest {
         hash, group, owner, req_id, nonce, producers, agreement_tick_length_ms,
@@ -217,6 +218,16 @@ impl Image for WriteSet {
         let writes = from.decoded(|bytes| Self::from_bytes(bytes).ok())?;
         let converted = if writes.has_records() { Image::load(from)? } else { None };
         Ok(writes.with_converted(converted))
+    }
+}
+
+impl Image for DecoderPosition {
+    fn save(&self, to: &mut Saver) {
+        to.bytes(&self.to_bytes());
+    }
+
+    fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+        from.decoded(|bytes| Self::from_bytes(bytes).ok())
     }
 }
 

@@ -86,8 +86,11 @@ pub(super) fn block(bytes: &[u8]) {
     }
 }
 
-/// Every key of a state that decodes has a path to the state's root.
+/// A state decodes in parts as it does whole. Every key of it has a path to the state's root.
 fn state(bytes: &[u8]) {
+    let mut decoder = quorate_ledger::state::StateDecoder::default();
+    bytes.chunks(13).for_each(|part| decoder.push(part));
+    assert_eq!(decoder.finish(), State::from_bytes(bytes).ok());
     let Some(state) = decoded::<State>(bytes) else { return };
     let tree = StateTree::of(&state);
     for map in state.maps() {

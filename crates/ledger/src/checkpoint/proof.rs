@@ -57,14 +57,14 @@ impl CertifiedCheckpoint {
         Ok(Checkpoint { block: header.id, hash: header.hash(), segments: self.segments.clone() })
     }
 
-    /// Decodes a state, and compares its root with the header. It does not check the certificate.
+    /// Compares the root of a decoded state with the header. It does not check the certificate.
     ///
     /// # Errors
     /// [`StateError::Wrong`].
-    pub fn decode(&self, bytes: &[u8]) -> Result<State, StateError> {
+    pub fn checked(&self, decoded: Option<State>) -> Result<State, StateError> {
         let has_root =
             |state: &State| matches!(StateTree::checked(state, &self.header), Ok(Some(_)));
-        State::from_bytes(bytes).ok().filter(has_root).ok_or(StateError::Wrong(self.header.id))
+        decoded.filter(has_root).ok_or(StateError::Wrong(self.header.id))
     }
 }
 
@@ -92,7 +92,7 @@ pub struct StateProof {
 
 impl StateProof {
     /// Checks the views from the group's genesis block on, and the certificate of the state's block.
-    /// [`CertifiedCheckpoint::decode`] then checks the state.
+    /// [`CertifiedCheckpoint::checked`] then checks the state.
     pub fn verify<G: KeyGeneration>(
         self,
         group: &GroupDescriptor,

@@ -5,8 +5,7 @@ use std::ops::Bound;
 
 use super::entry::Entry;
 use super::records::RecordedWrite;
-use super::{Key, MAX_ENTRIES, MAX_KEY, MapName, State, read_name, require_ascending, size_of};
-use crate::codec::{CodecError, Reader, Writer};
+use super::{Key, MapName, State, size_of};
 
 /// Bytes that an entry counts beside its key and value. Members store their states by that count.
 const OVERHEAD: usize = 128;
@@ -83,7 +82,7 @@ impl State {
     }
 
     /// The maps that have an entry, in order.
-    fn entered_maps(&self) -> Vec<&str> {
+    pub(super) fn entered_maps(&self) -> Vec<&str> {
         let names = self.entries.0.keys().chain(self.tombstones.0.keys());
         let mut names: Vec<&str> = names.map(MapName::as_str).collect();
         names.sort_unstable();
@@ -109,6 +108,7 @@ impl State {
             (key.len() + OVERHEAD) as u64 + entry.stored().map_or(0, |value| size_of(key, value))
         };
         self.size += entry.as_ref().map_or(0, size);
+        self.rows += u64::from(entry.is_some());
         let (own, other) = match entry.as_ref().and_then(Entry::stored) {
             Some(_) => (&mut self.entries, &mut self.tombstones),
             None => (&mut self.tombstones, &mut self.entries),
@@ -119,6 +119,7 @@ impl State {
         };
         let before = before.or_else(|| other.remove(map, key));
         self.size -= before.as_ref().map_or(0, size);
+        self.rows -= u64::from(before.is_some());
         before
     }
 
@@ -126,32 +127,5 @@ impl State {
     pub(super) fn enter(&mut self, write: &RecordedWrite) -> Option<Entry> {
         let shown = &write.shown;
         self.set_entry(&shown.map, &shown.key, write.stays().then(|| shown.entry.clone()))
-    }
-
-    pub(super) fn write_entries(&self, writer: &mut Writer) {
-        writer.list(&self.entered_maps(), |writer, map| {
-            writer.bytes(map.as_bytes());
-            writer.count(self.entries.len(map) + self.tombstones.len(map));
-            for (key, entry) in self.entries_from(map, &[]) {
-                writer.bytes(key);
-                entry.write_bytes(writer);
-            }
-        });
-    }
-
-    pub(super) fn read_entries(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
-        let (mut state, mut last_map) = (Self::new(), None);
-        for _ in 0..reader.count("maps", MAX_ENTRIES)? {
-            let map = read_name(reader)?;
-            require_ascending("map order", last_map.replace(map.clone()).as_ref(), &map)?;
-            let mut last = None;
-            for _ in 0..reader.count("entries", MAX_ENTRIES)? {
-                let key = reader.bytes("key", MAX_KEY)?;
-                require_ascending("key order", last.replace(key).as_ref(), &key)?;
-                state.set_entry(&map, key, Some(Entry::read_bytes(reader)?));
-            }
-            last.ok_or(CodecError::Invalid("empty map"))?;
-        }
-        Ok(state)
     }
 }

@@ -20,7 +20,7 @@ use quorate_ledger::checkpoint::{Checkpoint, SEGMENT};
 use quorate_ledger::codec::{Canonical as _, Writer};
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::GroupId;
-use quorate_ledger::state::State;
+use quorate_ledger::state::StateDecoder;
 
 use super::blocks::{blocks, genesis};
 use super::parts::Parts;
@@ -147,7 +147,7 @@ pub async fn bring_back(
     if name_of(&documents, &checkpoint) != name {
         return Err(wrong(&file).into());
     }
-    let mut state = Vec::new();
+    let mut state = StateDecoder::default();
     for number in 0..checkpoint.segments.count().div_ceil(SEGMENTS) {
         let file = part(group, name, number);
         let bytes = read(&file).await?;
@@ -155,9 +155,9 @@ pub async fn bring_back(
         if !segments.all(|(at, bytes)| checkpoint.segments.holds(number * SEGMENTS + at, bytes)) {
             return Err(wrong(&file).into());
         }
-        state.extend_from_slice(&bytes);
+        state.push(&bytes);
     }
-    let state = State::from_bytes(&state).map_err(|_| wrong(&file))?;
+    let state = state.finish().ok_or_else(|| wrong(&file))?;
 
     let first = GenesisDocuments::from_bytes(&documents).map_err(|_| wrong(&genesis(group)))?;
     let mut ledger = LedgerWriter::begin(root, keystore, group, &documents)?;

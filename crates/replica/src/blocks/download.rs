@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
-use quorate_ledger::checkpoint::Segments;
+use quorate_ledger::checkpoint::{SEGMENT, Segments};
 
 use crate::api::PeerRef;
 use crate::limits::{SEGMENT_MS, SEGMENTS_ASKED, SEGMENTS_LATE};
@@ -41,7 +41,10 @@ pub enum Received {
 #[derive(Clone, Debug, Image)]
 pub struct Download {
     segments: Segments,
-    parts: Vec<Option<Arc<[u8]>>>,
+    /// How many segments the caller has taken.
+    taken: usize,
+    /// The later ones that have arrived.
+    parts: BTreeMap<usize, Arc<[u8]>>,
     /// The segments asked for: of whom, and until when.
     asked: BTreeMap<usize, (PeerRef, Time)>,
     sources: BTreeMap<PeerRef, StateProvider>,
@@ -51,8 +54,7 @@ impl Download {
     /// Nothing has arrived yet. Each of the peers has said that it has the state.
     pub fn new(segments: Segments, peers: impl IntoIterator<Item = PeerRef>) -> Self {
         let sources = peers.into_iter().map(|peer| (peer, StateProvider::default())).collect();
-        let parts = vec![None; segments.count()];
-        Self { segments, parts, asked: BTreeMap::new(), sources }
+        Self { segments, taken: 0, parts: BTreeMap::new(), asked: BTreeMap::new(), sources }
     }
 
     /// Whether a member is left that can be asked.
@@ -76,8 +78,8 @@ impl Download {
     pub fn questions(&mut self, now: Time) -> Vec<(PeerRef, usize)> {
         self.expire(now);
         let mut questions = Vec::new();
-        for index in 0..self.parts.len() {
-            if self.parts[index].is_some() || self.asked.contains_key(&index) {
+        for index in self.taken..self.segments.count() {
+            if self.parts.contains_key(&index) || self.asked.contains_key(&index) {
                 continue;
             }
             let Some(peer) = self.next_source() else { break };
@@ -122,18 +124,28 @@ impl Download {
             return if bytes.is_empty() { Received::Gone } else { Received::Wrong };
         }
         self.asked.remove(&index);
-        self.parts[index] = Some(Arc::clone(bytes));
+        self.parts.insert(index, Arc::clone(bytes));
         if let Some(source) = self.sources.get_mut(peer) {
             (source.open, source.late) = (source.open.saturating_sub(1), 0);
         }
         Received::Taken
     }
 
-    /// The whole state, once all segments are there.
+    /// Gives away the next segment, if it has arrived.
+    pub fn take_next(&mut self) -> Option<Arc<[u8]>> {
+        self.parts.remove(&self.taken).inspect(|_| self.taken += 1)
+    }
+
+    /// Whether the caller has taken all segments.
     #[must_use]
-    pub fn whole(&self) -> Option<Vec<u8>> {
-        let parts: Option<Vec<&[u8]>> = self.parts.iter().map(Option::as_deref).collect();
-        parts.map(|parts| parts.concat())
+    pub const fn is_complete(&self) -> bool {
+        self.taken == self.segments.count()
+    }
+
+    /// At most so many bytes have arrived and are not taken.
+    #[must_use]
+    pub fn waiting_bytes(&self) -> u64 {
+        (self.parts.len() * SEGMENT) as u64
     }
 
     /// When to call [`Download::questions`] at the latest.
@@ -145,8 +157,6 @@ impl Download {
 
 #[cfg(test)]
 mod tests {
-    use quorate_ledger::checkpoint::SEGMENT;
-
     use super::*;
 
     fn peers(count: u8) -> Vec<PeerRef> {
@@ -167,7 +177,8 @@ mod tests {
         let mut download = Download::new(Segments::of(&state), peers.clone());
         let (mut served, mut now) = (BTreeMap::new(), Time(0));
         let mut accused = Vec::new();
-        while download.whole().is_none() {
+        let mut taken = Vec::new();
+        while !download.is_complete() {
             for (peer, index) in download.questions(now) {
                 let good = part(&state, index);
                 *served.entry(peer.clone()).or_insert(0) += 1;
@@ -180,9 +191,10 @@ mod tests {
                     assert_eq!(download.receive(&peer, index, &good), Received::Taken);
                 }
             }
+            taken.extend(std::iter::from_fn(|| download.take_next()));
             now = now.after(1);
         }
-        assert_eq!(download.whole().as_deref(), Some(&state[..]));
+        assert!(taken.concat() == state && download.waiting_bytes() == 0);
         assert_eq!(accused, [peers[2].clone()]);
         assert!(served.values().all(|count| *count <= 2 * 30 / 3), "{served:?}");
     }
@@ -201,7 +213,7 @@ mod tests {
             }
             now = download.wake().unwrap_or(now);
         }
-        assert_eq!(download.whole().as_deref(), Some(&state[..]));
+        assert!(Vec::from_iter(std::iter::from_fn(|| download.take_next())).concat() == state);
         assert_eq!(download.sources().collect::<Vec<_>>(), [&peers[0]]);
         let gone = Arc::from([]);
         let mut download = Download::new(Segments::of(&state), [peers[1].clone()]);

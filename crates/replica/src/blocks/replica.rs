@@ -204,6 +204,12 @@ impl<C: Core> Replica<C> {
         self.ledger.chain().map(|chain| &chain.state)
     }
 
+    /// An estimate of the bytes of memory that the state takes, with one that the member is downloading.
+    #[must_use]
+    pub fn memory(&self) -> u64 {
+        self.state().map_or(0, State::memory) + self.sync.memory()
+    }
+
     /// The view in force, once the genesis documents are known.
     #[must_use]
     pub fn view(&self) -> Option<&Arc<View>> {

@@ -56,6 +56,11 @@ impl SnapshotDownload {
         &self.from
     }
 
+    /// How many bytes have arrived.
+    pub(super) const fn received(&self) -> u64 {
+        self.bytes.len() as u64
+    }
+
     /// The request for the next part.
     pub(super) fn request(&self) -> Packet {
         Packet::FetchSnapshot { seqno: self.seqno, offset: self.bytes.len() as u64 }

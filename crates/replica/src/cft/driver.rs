@@ -484,6 +484,26 @@ where
         }
     }
 
+    /// An estimate of the most bytes of memory that the state takes, with its snapshots and with one that the member is
+    /// downloading.
+    #[must_use]
+    pub fn memory(&self) -> u64 {
+        /// The latest snapshot, the next one, and its copy while that gets its receipt.
+        const SNAPSHOTS: u64 = 3;
+        let (own, downloaded) = match &self.stage {
+            Stage::Running(member) => {
+                let state = member.store().committed();
+                (state.memory() + SNAPSHOTS * state.size(), member.downloaded())
+            }
+            Stage::Joining(joining) => (0, joining.downloaded()),
+            Stage::Installing(it) => {
+                (0, it.snapshot.as_ref().map_or(0, |file| file.bytes.len() as u64))
+            }
+            Stage::Ended(..) => (0, 0),
+        };
+        own + (SNAPSHOTS + 1) * downloaded
+    }
+
     /// The member, once there is one. For tests and the simulator's checks.
     #[must_use]
     pub fn member(&self) -> Option<&Member<K>> {

@@ -70,6 +70,11 @@ pub(super) enum Progress {
 }
 
 impl<K: Keys> Joining<K> {
+    /// How many bytes of a snapshot the joiner has fetched.
+    pub(super) fn downloaded(&self) -> u64 {
+        self.download.as_ref().map_or(0, |(download, _)| download.received())
+    }
+
     pub(super) fn new(
         config: Config,
         keys: K,

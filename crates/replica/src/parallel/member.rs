@@ -22,7 +22,6 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::derive::{Draft, Rules, Tip};
 use quorate_ledger::parallel::{Outcome, Point, agreement};
-use quorate_ledger::state::State;
 
 pub use self::ledger::{ChainLedger, Located};
 use super::block::{Block, root, undoes};
@@ -407,11 +406,8 @@ impl Member {
         let damaged = |why: String| OpenError::Damaged(why);
         let refills = matches!(journal.writes(BlockId(self.stored)), Ok(None));
         let mut step: Step<Infallible, Output> = Step::new();
-        let snapshot = recovered.snapshot.filter(|_| !refills).and_then(|(id, bytes)| {
-            let state = State::from_bytes(&bytes).ok()?;
-            (id.0 <= self.stored).then_some((id.0, state))
-        });
-        let (mut height, mut state) = snapshot.unwrap_or((0, State::new()));
+        let snapshot = recovered.snapshot.filter(|(id, _)| !refills && id.0 <= self.stored);
+        let (BlockId(mut height), mut state) = snapshot.unwrap_or_default();
         self.backlog = Backlog::after(&state);
         let mut hash = root(&self.config.rules.title);
         let mut main = Point::default();

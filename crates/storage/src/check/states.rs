@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use quorate_consensus::core::Topic;
+use quorate_ledger::state::State;
 
 use super::{Problem, Repaired, quarantine, read_notes};
 use crate::chunk::{self, list_chunks};
@@ -38,11 +39,11 @@ impl<'a, D: Disk> StoredStates<'a, D> {
         Ok(Self { disk, blocks, range: certified.start.max(1)..certified.end, notes: live.notes() })
     }
 
-    /// The encoded state after a block.
+    /// The state after a block; `None` if the file has the right checksum and is no state.
     ///
     /// # Errors
     /// The disk's, or corruption.
-    pub fn state(&self, block: u64) -> Result<Arc<[u8]>, StoreError> {
+    pub fn state(&self, block: u64) -> Result<Option<State>, StoreError> {
         snapshot::read(self.disk, block)
     }
 

@@ -4,7 +4,6 @@ use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::state::State;
 
 use super::write_slowly;
@@ -81,10 +80,8 @@ impl<D: Disk> BackgroundWriter<D> {
         self.wanted = Some(wanted);
         let work = move || {
             let began = Instant::now();
-            let payload = state.to_bytes();
-            drop(state);
             let rest = |time| unwanted.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
-            let result = write_slowly(&mut disk, id, &payload, rest);
+            let result = write_slowly(&mut disk, id, &state, rest);
             Ended { disk, id, result, took: began.elapsed() }
         };
         match background::spawn("snapshot", work) {

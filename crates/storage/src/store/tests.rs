@@ -445,9 +445,9 @@ fn a_bad_snapshot_is_passed_over() {
     }
     let count = |disk: &MemDisk| disk.files().keys().filter(|n| n.starts_with("snapshot")).count();
     assert_eq!(count(&disk), 2);
-    assert_eq!(open(&disk).1.snapshot, Some((BlockId(4), Model::snapshot(4))));
+    assert_eq!(open(&disk).1.snapshot, Some((BlockId(4), Model::state(4))));
     disk.tamper("snapshot_4", |bytes| bytes[30] ^= 4);
-    assert_eq!(open(&disk).1.snapshot, Some((BlockId(3), Model::snapshot(3))));
+    assert_eq!(open(&disk).1.snapshot, Some((BlockId(3), Model::state(3))));
     disk.lose("snapshot_3");
     assert_eq!(open(&disk).1.snapshot, None);
 }
@@ -470,7 +470,7 @@ fn a_lost_journal_is_amnesia_until_cleared() {
     assert!(recovered.amnesia);
     assert_eq!(recovered.last_block, BlockId(2));
     assert_eq!(recovered.secrets["view-1"], b"s");
-    assert_eq!(recovered.snapshot, Some((BlockId(1), Model::snapshot(1))));
+    assert_eq!(recovered.snapshot, Some((BlockId(1), Model::state(1))));
     let (mut store, recovered) = open(&disk);
     assert!(recovered.amnesia && store.amnesia(), "it stays");
     store.clear_amnesia().expect("clears");
@@ -521,7 +521,7 @@ fn a_snapshot_written_aside_counts_although_nothing_follows() {
     while store.checkpoints().expect("reads").is_empty() {
         store.settle().expect("writes");
     }
-    assert_eq!(open(&MemDisk::copy(&disk)).1.snapshot, Some((BlockId(1), Model::snapshot(1))));
+    assert_eq!(open(&MemDisk::copy(&disk)).1.snapshot, Some((BlockId(1), Model::state(1))));
 }
 
 #[test]
@@ -574,7 +574,7 @@ fn removed_blocks_give_their_bytes_back_and_their_trxs_stay_known() {
     assert_eq!(repair(&mut disk.clone()).expect("repairs").actions, Vec::<String>::new());
     let (mut store, recovered) = open(&disk);
     assert!(is_pruned(&store));
-    assert_eq!(recovered.snapshot, Some((BlockId(30), Model::snapshot(30))));
+    assert_eq!(recovered.snapshot, Some((BlockId(30), Model::state(30))));
     store.append(&[block(40, 2, 90)]).expect("goes on");
     // Without this index the store cannot tell whether a trx is new.
     let index = disk.files().into_keys().find(|name| name.starts_with("index_1-")).expect("one");
@@ -608,7 +608,7 @@ fn blocks_are_removed_also_if_a_crash_cuts_it_short() {
 fn a_late_ledger_without_its_journal_is_put_aside() {
     let (disk, mut store) = new_store();
     store.append(&[block(500, 1, 9), certificate(500), snapshot(500)]).expect("appends");
-    assert_eq!(open(&disk).1.snapshot, Some((BlockId(500), Model::snapshot(500))));
+    assert_eq!(open(&disk).1.snapshot, Some((BlockId(500), Model::state(500))));
     disk.lose("journal_1");
     let (mut store, recovered) = open(&disk);
     assert_eq!((recovered.last_block, recovered.snapshot), (BlockId(0), None));

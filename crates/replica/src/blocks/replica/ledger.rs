@@ -207,7 +207,7 @@ pub(super) struct Downloaded {
     /// Its tree, if the block's header has a state root.
     pub(super) tree: Option<StateTree>,
     /// The size of the encoded state, in bytes.
-    pub(super) bytes: usize,
+    pub(super) bytes: u64,
     pub(super) block: Arc<Block>,
     pub(super) certificate: Certificate,
     /// All views up to the one in force after the block.

@@ -84,6 +84,14 @@ impl Syncer {
         self.is_behind() || !matches!(self.phase, Phase::Blocks { .. })
     }
 
+    /// An estimate of the bytes of memory that the download of a state takes.
+    pub(super) fn memory(&self) -> u64 {
+        match &self.phase {
+            Phase::State(bootstrap) => bootstrap.memory(),
+            Phase::Genesis { .. } | Phase::Blocks { .. } => 0,
+        }
+    }
+
     /// The download of a state, which takes the answers of peers while it lasts.
     pub(super) fn bootstrap(&mut self) -> Option<&mut Bootstrap> {
         match &mut self.phase {

@@ -51,6 +51,11 @@ impl<K: Keys> Member<K> {
         (seqno > 0 && seqno >= self.raft.startup_seqno()).then_some(Packet::OfferSnapshot(tx))
     }
 
+    /// How many bytes of a snapshot this member has fetched.
+    pub(in crate::cft) fn downloaded(&self) -> u64 {
+        self.behind.download.as_ref().map_or(0, |(_, download)| download.received())
+    }
+
     /// Whether this member is fetching a snapshot, or has fetched one and not begun again yet.
     pub(super) const fn is_behind(&self) -> bool {
         self.behind.download.is_some() || self.behind.ready.is_some()

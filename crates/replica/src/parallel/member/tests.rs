@@ -74,7 +74,6 @@ fn the_settled_state_is_stored_after_many_bytes() {
         }
     }
     let (id, state) = journal.recover().snapshot.expect("a stored state");
-    let state = State::from_bytes(&state).expect("a state");
     assert_eq!((id.0, state.get("m", b"k").map(|value| value[0])), (height, Some(height as u8)));
 }
 

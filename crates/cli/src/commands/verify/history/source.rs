@@ -183,8 +183,9 @@ impl Source {
                 id.ok_or_else(|| self.invalid("it has neither its first blocks nor a state"))?;
             let (first, state) =
                 (BlockId(stored.range.start), stored.state(id).map_err(|e| self.invalid(e))?);
+            let state = state.ok_or_else(|| self.invalid(format!("state {id} cannot be read")))?;
             let skipped = check
-                .skip_to(first, &stored.notes, (BlockId(id), &state), |id| stored.certified(id.0));
+                .skip_to(first, &stored.notes, (BlockId(id), state), |id| stored.certified(id.0));
             skipped.map_err(|e| self.invalid(e))?;
         }
         for (id, bytes) in stored.all_certified() {

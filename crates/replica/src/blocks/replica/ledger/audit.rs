@@ -10,6 +10,7 @@ use quorate_ledger::checkpoint::{CertifiedCheckpoint, Segments, StateError, Stat
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::BlockId;
+use quorate_ledger::state::State;
 use quorate_ledger::view::Link;
 
 use super::before::LedgerPrefix;
@@ -43,7 +44,7 @@ pub(in crate::blocks::replica) fn proves_state(
 /// A note of the journal: topic, key and bytes.
 pub(super) type Note = (Topic, Vec<u8>, Arc<[u8]>);
 
-/// Checks the encoded `state` after block `id`. `notes` are those of the journal, and `read` returns the encodings of
+/// Checks the `state` after block `id`, if its file has one. `notes` are those of the journal, and `read` returns the encodings of
 /// a block and its certificate. Returns `false` if there is nothing to check it against: the block proves no state,
 /// or the node has to fetch the genesis documents again. `has_key` tells whether `group` has the true cipher key.
 pub fn audit_state<G: KeyGeneration>(
@@ -51,7 +52,7 @@ pub fn audit_state<G: KeyGeneration>(
     has_key: bool,
     notes: &[Note],
     id: BlockId,
-    state: &[u8],
+    state: Option<State>,
     read: impl Fn(BlockId) -> Option<[Arc<[u8]>; 2]>,
 ) -> Result<bool, AuditError> {
     let certified = |id| {
@@ -71,8 +72,9 @@ pub fn audit_state<G: KeyGeneration>(
     let Some(documents) = documents.filter(|_| proves_state(&header, &certificate)) else {
         return Ok(false);
     };
-    let checkpoint = CertifiedCheckpoint { header, certificate, segments: Segments::of(state) };
-    let state = checkpoint.decode(state)?;
+    // The root covers the state, so the proof needs no segments.
+    let checkpoint = CertifiedCheckpoint { header, certificate, segments: Segments::default() };
+    let state = checkpoint.checked(state)?;
     let mut links = Vec::new();
     for entry in executor::views(&state).skip(1) {
         let link = kept.link(entry.number).or_else(|| {

@@ -106,11 +106,10 @@ impl<G: KeyGeneration> HistoryCheck<G> {
         &mut self,
         first: BlockId,
         notes: &[Note],
-        (id, state): (BlockId, &[u8]),
+        (id, state): (BlockId, State),
         read: impl Fn(BlockId) -> Option<[Arc<[u8]>; 2]>,
     ) -> Result<(), HistoryError> {
         let certified = |id| decode(id, &read(id).ok_or_else(|| wrong(id, "it cannot be read"))?);
-        let state = State::from_bytes(state).map_err(|error| wrong(id, error))?;
         let mut kept = LedgerPrefix::default();
         for (_, key, bytes) in notes.iter().filter(|(topic, ..)| *topic == Topic::Group) {
             kept.read(key, bytes);

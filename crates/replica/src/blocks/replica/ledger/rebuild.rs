@@ -12,7 +12,7 @@ use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::{DocumentsError, GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::{BlockId, Epoch};
 use quorate_ledger::keyring::KeyRing;
-use quorate_ledger::state::{State, StateTree, WriteSet, WrongState};
+use quorate_ledger::state::{State, StateDecoder, StateTree, WriteSet, WrongState};
 use quorate_ledger::view::View;
 
 use super::{Chain, Ledger};
@@ -132,20 +132,17 @@ impl Ledger {
         config: &GroupConfig,
         journal: &J,
         chain: Chain,
-        snapshot: Option<(BlockId, Arc<[u8]>)>,
+        snapshot: Option<(BlockId, State)>,
         last: BlockId,
     ) -> Result<Option<Record>, OpenError> {
         let descriptor = &config.descriptor;
         // A snapshot is derived data, so a damaged one, or one ahead of the ledger, is ignored.
-        let (chain, due) = if let Some((id, bytes)) = snapshot
-            && id > BlockId(0)
-            && id <= last
-            && let Ok(state) = State::from_bytes(&bytes)
-        {
+        let snapshot = snapshot.filter(|(id, _)| (BlockId(1)..=last).contains(id));
+        let (chain, due) = if let Some((id, state)) = snapshot {
             let mut later = chain.clone();
             let jumped = self.jump::<G, J>(descriptor, journal, &mut later, id, state);
             match jumped.and_then(|()| later.replay_to::<G, J>(config, journal, last)) {
-                Err(OpenError::Damaged(_)) if is_refuted(journal, id, &bytes) => {
+                Err(OpenError::Damaged(_)) if is_refuted(journal, id) => {
                     tracing::warn!(group = %descriptor.id, "ignores a stored state: {}", WrongState(id));
                     return self.recover::<G, J>(config, journal, chain, None, last);
                 }
@@ -252,12 +249,14 @@ impl From<WrongState> for OpenError {
     }
 }
 
-/// Whether the header of block `id` shows that a snapshot is not the state after that block.
-fn is_refuted<J: Journal<Error: Display>>(journal: &J, id: BlockId, snapshot: &[u8]) -> bool {
-    let (Ok(block), Ok(state)) = (read_block(journal, id), State::from_bytes(snapshot)) else {
-        return false;
-    };
-    StateTree::checked(&state, &block.header).is_err()
+/// Whether the header of block `id` shows that the snapshot is not the state after that block. It reads the snapshot
+/// again, because a copy would keep every value that later blocks have replaced.
+fn is_refuted<J: Journal<Error: Display>>(journal: &J, id: BlockId) -> bool {
+    let mut decoder = StateDecoder::default();
+    let segments = (0..).map_while(|index| journal.segment(id, index).ok().flatten());
+    segments.take_while(|segment| !segment.is_empty()).for_each(|segment| decoder.push(&segment));
+    let found = read_block(journal, id).ok().zip(decoder.finish());
+    found.is_some_and(|(block, state)| StateTree::checked(&state, &block.header).is_err())
 }
 
 /// The head of a ledger without blocks.

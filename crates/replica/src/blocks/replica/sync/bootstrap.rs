@@ -30,7 +30,7 @@ use quorate_ledger::certificate::Certificate;
 use quorate_ledger::checkpoint::{CertifiedCheckpoint, Checkpoint};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::{BlockId, GroupId, ViewNumber};
-use quorate_ledger::state::{State, StateTree};
+use quorate_ledger::state::{StateDecoder, StateTree};
 use quorate_ledger::view::{Link, View};
 
 use super::offers::PeerOffers;
@@ -48,6 +48,8 @@ use crate::limits::{OFFER_MS, OFFER_PATIENCE_MS};
 struct TargetState {
     checkpoint: Checkpoint,
     download: Download,
+    /// Decodes the segments as they arrive, so that the node never has the state twice.
+    decoder: StateDecoder,
     /// The peers that have offered it (BST-6). Empty if enough producers have named it.
     untrusted: Vec<PeerRef>,
     block: Option<(Arc<Block>, Certificate)>,
@@ -56,6 +58,17 @@ struct TargetState {
 }
 
 impl TargetState {
+    fn new(now: Time, checkpoint: Checkpoint, sources: Vec<PeerRef>, is_trusted: bool) -> Self {
+        Self {
+            download: Download::new(checkpoint.segments.clone(), sources.iter().cloned()),
+            decoder: StateDecoder::default(),
+            checkpoint,
+            untrusted: if is_trusted { Vec::new() } else { sources },
+            block: None,
+            until: now.after(OFFER_PATIENCE_MS),
+        }
+    }
+
     fn is_lost(&self, now: Time) -> bool {
         !self.download.has_sources() || now >= self.until
     }
@@ -116,6 +129,11 @@ impl Bootstrap {
         self.head > BlockId(0)
     }
 
+    /// An estimate of the bytes of memory that the download takes.
+    pub(super) fn memory(&self) -> u64 {
+        self.target.as_ref().map_or(0, |it| it.decoder.state.memory() + it.download.waiting_bytes())
+    }
+
     fn view(&self) -> &Arc<View> {
         self.views.last().expect("there is the genesis view")
     }
@@ -135,15 +153,7 @@ impl Bootstrap {
             }
         }
         let (checkpoint, peers) = named.into_iter().rfind(|(_, peers)| peers.len() >= needed)?;
-        let download = Download::new(checkpoint.segments.clone(), peers.into_iter().cloned());
-        let until = now.after(OFFER_PATIENCE_MS);
-        Some(TargetState {
-            checkpoint: checkpoint.clone(),
-            download,
-            untrusted: Vec::new(),
-            block: None,
-            until,
-        })
+        Some(TargetState::new(now, checkpoint.clone(), peers.into_iter().cloned().collect(), true))
     }
 
     /// BST-5: whether a correct producer says that it has stored no state, or `me` is the only producer, which
@@ -186,16 +196,9 @@ impl Bootstrap {
                 .is_none_or(|target| !self.peer_offers.is_plausible(&target.checkpoint))
         {
             // All peers have had the time since the last question to answer it.
-            self.target = self.peer_offers.best().map(|(checkpoint, untrusted)| {
-                let download = Download::new(checkpoint.segments.clone(), untrusted.clone());
-                TargetState {
-                    checkpoint,
-                    download,
-                    untrusted,
-                    block: None,
-                    until: now.after(OFFER_PATIENCE_MS),
-                }
-            });
+            let best = self.peer_offers.best();
+            self.target =
+                best.map(|(checkpoint, peers)| TargetState::new(now, checkpoint, peers, false));
         }
     }
 
@@ -343,6 +346,9 @@ impl Bootstrap {
         let received = target.download.receive(peer, index as usize, bytes);
         if received == Received::Taken {
             target.until = now.after(OFFER_PATIENCE_MS);
+            while let Some(segment) = target.download.take_next() {
+                target.decoder.push(&segment);
+            }
         }
         if received == Received::Wrong {
             let group = self.view().group;
@@ -387,19 +393,20 @@ impl Bootstrap {
     }
 
     /// BST-4: the state with its block and views, once all have arrived.
-    pub(super) fn finished(&self, chain: &Chain) -> Option<Result<Downloaded, Unreadable>> {
-        let target = self.target.as_ref()?;
+    pub(super) fn finished(&mut self, chain: &Chain) -> Option<Result<Downloaded, Unreadable>> {
+        let target = self.target.as_mut().filter(|target| target.download.is_complete())?;
         let (block, certificate) = target.block.as_ref()?;
-        let bytes = target.download.whole()?;
+        let (state, bytes) =
+            (std::mem::take(&mut target.decoder).finish(), target.checkpoint.segments.size());
         let views: Vec<_> =
             self.views.iter().filter(|view| view.parent.0 <= block.header.id).cloned().collect();
         let mut links = self.links.clone();
         links.retain(|number, _| views.iter().any(|view| view.number == *number));
-        let state = State::from_bytes(&bytes).ok().filter(|_| views.starts_with(&chain.views));
+        let state = state.filter(|_| views.starts_with(&chain.views));
         let state = state.filter(|state| executor::views(state).count() == views.len());
         let state =
             state.and_then(|state| Some((StateTree::checked(&state, &block.header).ok()?, state)));
-        let (block, certificate, bytes) = (Arc::clone(block), certificate.clone(), bytes.len());
+        let (block, certificate) = (Arc::clone(block), certificate.clone());
         Some(
             state
                 .map(|(tree, state)| Downloaded {
@@ -426,15 +433,9 @@ mod tests {
     fn a_state_that_no_longer_arrives_is_given_up() {
         let (segments, hash) = (Segments::of(b"a state"), Digest::default());
         let peer = PeerRef(Arc::from([1]));
-        let download = Download::new(segments.clone(), [peer.clone()]);
         let checkpoint = Checkpoint { block: BlockId(9), hash, segments };
-        let mut target = TargetState {
-            checkpoint,
-            download,
-            untrusted: Vec::new(),
-            block: None,
-            until: Time(100),
-        };
+        let mut target = TargetState::new(Time(0), checkpoint, vec![peer.clone()], true);
+        target.until = Time(100);
         assert!(!target.is_lost(Time(99)) && target.is_lost(Time(100)));
         target.download.drop_source(&peer);
         assert!(target.is_lost(Time(0)));

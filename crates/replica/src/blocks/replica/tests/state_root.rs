@@ -119,8 +119,8 @@ fn a_start_ignores_a_snapshot_that_its_header_refutes() {
     state.apply(&writes);
     put(&mut net, "later", "1");
     net.kill(0);
-    let mut recovered = net.nodes[0].journal.recover();
-    recovered.snapshot = Some((id, state.to_bytes().into()));
+    net.nodes[0].journal.append(&[Record::Snapshot { id, state }]).expect("the disk is good");
+    let recovered = net.nodes[0].journal.recover();
     net.try_start_with(0, recovered).expect("opens from its blocks");
     assert_eq!(proven(&net, 0, "k").as_deref(), Some("true"));
 }
