@@ -65,7 +65,8 @@ monitoring:
   # Labels by which your Prometheus selects both.
   labels: {}
 
-# No memory limit, because a node keeps the whole state of its groups in memory. Opening the keystore takes 256 MiB.
+# A node keeps the states of its groups in memory, and stops the largest before it exceeds `limits.memory`: see
+# docs/use/memory.md. Without a limit it counts on the whole machine. Opening the keystore takes 256 MiB.
 resources:
   requests:
     cpu: 500m

@@ -92,7 +92,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} runs without a group that it could not open'
+          summary: '{{ $labels.instance }} runs without one of its groups'
           description: >-
             `quorate group list` on that node gives the reason. For damaged files stop the node and run `quorate doctor`.
           manual: docs/use/running-nodes.md#errors
@@ -105,6 +105,16 @@ groups:
           description: >-
             Let a new node join, and run `quorate member replace` before you stop this one: it will not start again.
           manual: docs/use/cft-groups.md#when-nodes-are-lost
+
+      - alert: QuorateMemoryLow
+        expr: quorate_memory_low == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} is low on memory, and will stop its largest group'
+          description: >-
+            Give the node more memory, or delete keys. `quorate_state_memory_bytes` shows which group takes it.
+          manual: docs/use/memory.md#the-warning
 
       - alert: QuorateDiskFills
         expr: quorate_disk_low == 1 or predict_linear(quorate_disk_free_bytes[6h], 86400) < 0

@@ -130,6 +130,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateLedgerDamaged",group="g",instance="a"}', value: 1}
 
+  - name: QuorateMemoryLow
+    interval: 1m
+    input_series:
+      - {series: 'quorate_memory_low{instance="low"}', values: 0x4 1x10}
+      - {series: 'quorate_memory_low{instance="well"}', values: 0x15}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 4m, exp_samples: []}
+      - expr: *firing
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="QuorateMemoryLow",instance="low"}', value: 1}
+
   - name: QuorateDiskFills
     interval: 1m
     input_series:

@@ -18,6 +18,7 @@
 //! | `import` | keys, groups and posts of quorum move over |
 //! | `items` | the items of batches: every reader sees each, and none is lost when all producers are killed |
 //! | `members` | `cft` groups: members that die while they join, and data directories that are old copies |
+//! | `memory` | a state that outgrows its node stops only its own group or chain |
 //! | `network` | nodes find each other again: real processes in network namespaces (`make test-network`) |
 //! | `operations` | logs that cannot be written, passwords and settings as people write them |
 //! | `peers` | `quorate peer`, and joining by nothing but a seed |
@@ -36,7 +37,7 @@
 //! | `consortium` | groups that several firms own: invitations, proposals, removals, quotas, and a partner that tries more |
 //! | `database` | the key-value API in groups of all kinds: conditions, encryption, writers, and its tutorial |
 //! | `disk` | the data directory: full, limited in size, and searched for secrets |
-//! | `documents` | links and commands of the documents |
+//! | `documents` | the commands and files that documents name |
 //! | `examples`, `verifying_client` | the Rust libraries: their examples, and a client behind a proxy that lies |
 //! | `first_minutes` | installing, the tour in a hurry, files and requests as people write them |
 //! | `commands` | the command line: exit codes, one JSON object, errors that say what to do |

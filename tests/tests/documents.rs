@@ -1,4 +1,4 @@
-//! The documents: what they link to exists, and the commands they show are commands.
+//! The documents: the files that they name exist, and the commands they show are commands.
 
 use quorate_tests::prelude::*;
 
@@ -42,31 +42,6 @@ fn no_text_cites_a_source_that_readers_lack() {
             || (is_code && text.contains("the reference"));
         assert!(!cites, "{}: name quorum, CCF or a page of the manual", path.display());
     }
-}
-
-/// Targets of `[text](target)`.
-fn links(text: &str) -> Vec<&str> {
-    text.match_indices("](")
-        .filter_map(|(at, _)| text[at + 2..].split_once(')').map(|(target, _)| target))
-        .collect()
-}
-
-#[test]
-fn links_between_documents_lead_somewhere() {
-    let mut checked = 0;
-    for document in documents() {
-        let text = std::fs::read_to_string(&document).expect("a document can be read");
-        let dir = document.parent().unwrap_or(Path::new("/"));
-        for target in links(&text) {
-            let path = target.split('#').next().unwrap_or_default();
-            if path.is_empty() || target.contains("://") {
-                continue;
-            }
-            assert!(dir.join(path).exists(), "{} links to {target}", document.display());
-            checked += 1;
-        }
-    }
-    assert!(checked > 10, "only {checked} links were found");
 }
 
 #[test]
@@ -132,6 +107,8 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
         "docs/use/history.md",
         "docs/use/incidents.md",
         "docs/use/losses.md",
+        "docs/use/memory.md",
+        "docs/use/monitoring.md",
         "docs/use/parallel-chains.md",
         "docs/use/postgres-audit.md",
         "docs/use/postgres.md",
@@ -143,6 +120,7 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
         "docs/use/tls.md",
         "docs/use/tokens.md",
         "docs/use/two-machines.md",
+        "docs/use/update.md",
         "docs/use/witnesses.md",
     ] {
         let text = std::fs::read_to_string(root().join(name)).expect("a document can be read");

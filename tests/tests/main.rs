@@ -34,6 +34,7 @@ mod items;
 mod late;
 mod load;
 mod members;
+mod memory;
 mod network;
 mod operations;
 mod parallel;

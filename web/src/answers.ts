@@ -15,6 +15,7 @@ export interface NodeInfo {
   /** The version, with the commit that it was built from. */
   release: string;
   disk_warning?: string | null;
+  memory_warning?: string | null;
   uptime_seconds?: number;
   listen_addrs?: string[];
   unreachable?: Unreachable[];

@@ -131,10 +131,13 @@ export function App(): JSX.Element {
             </p>
           </div>
         )}
-        {node?.disk_warning && (
-          <p class="banner warn" role="status">
-            <Prose text={node.disk_warning} />
-          </p>
+        {[node?.disk_warning, node?.memory_warning].map(
+          (warning) =>
+            warning && (
+              <p class="banner warn" role="status" key={warning}>
+                <Prose text={warning} />
+              </p>
+            ),
         )}
         {verifies && <VerifyPage />}
         {refused && !verifies && (

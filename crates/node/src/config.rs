@@ -354,6 +354,11 @@ impl NodeConfig {
                 self.cpu_cores != Some(0),
                 "must be at least 1; without it the node uses all",
             ),
+            (
+                "memory.limit",
+                self.memory_limit.is_none_or(|limit| limit >= 128 << 20),
+                "must be at least `128MB`; without it the node uses what the machine or its cgroup gives",
+            ),
             ("network.name", is_name, "must be 1 to 32 letters, digits or `-`"),
             ("network.max_peers", network.max_peers > 0, "must be at least 1"),
             ("network.listen", !network.listen.is_empty(), "needs at least one address"),

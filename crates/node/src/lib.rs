@@ -25,7 +25,7 @@
 //! | [`telemetry`] | logs and metrics |
 //! | [`config`] | merges defaults, file, environment and flags; later ones have precedence |
 //! | [`dropped`] | announces accepted trxs that a group has dropped |
-//! | [`memory`], [`open_files`] | how the process uses the system's memory and file descriptors |
+//! | [`memory`], [`open_files`] | the process's memory, with the share of each state in it, and its file descriptors |
 //! | [`release`] | the version of the program |
 //! | [`clock`], [`stop`], [`limits`] | the wall clock, the signal that ends a node, and all bounds |
 

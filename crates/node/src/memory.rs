@@ -1,5 +1,17 @@
 //! How the process uses the system's memory.
 
+mod budget;
+mod limit;
+
+pub(crate) use self::budget::noted_in;
+pub use self::budget::{MemoryBudget, NoRoom, Share};
+pub use self::limit::Limit;
+
+/// A size in `/proc/self/status`, in bytes.
+pub(crate) fn of_process(field: &str) -> Option<u64> {
+    limit::size_in("/proc/self/status".as_ref(), field)
+}
+
 /// Makes the whole process use small memory pages from now on.
 ///
 /// Where the system grants pages of 2 MiB on request, the allocator asks for them, and it gives

@@ -3,6 +3,7 @@
 mod address;
 mod consortium;
 mod groups;
+mod guard;
 mod invitation;
 mod main_service;
 mod opening;
@@ -40,6 +41,7 @@ use crate::health::Observer;
 use crate::incident::{Ring, Subject};
 use crate::keystore::{Keystore, KeystoreError, password_of};
 use crate::limits::MAX_GROUPS;
+use crate::memory::{MemoryBudget, NoRoom};
 use crate::resources::DiskMonitor;
 use crate::stop::{ExitReason, Stop};
 use crate::tokens::{Grant, TokenError, Tokens};
@@ -119,6 +121,9 @@ pub enum NodeError {
         /// Whether the operator must recover the service from the ledger on this node.
         recover: bool,
     },
+    /// The state of a group does not fit into the memory.
+    #[error(transparent)]
+    Memory(#[from] NoRoom),
     /// Opening the group panicked.
     #[error("group {0}: opening it failed by a mistake of the program; the node's log says more")]
     Panicked(GroupId),
@@ -198,6 +203,7 @@ struct Inner {
     forks: Arc<Forks>,
     health: Arc<Observer>,
     disk: Arc<DiskMonitor>,
+    memory: Arc<MemoryBudget>,
     verifier: Verifier,
     files: Files,
     groups: Arc<Registry>,
@@ -277,11 +283,15 @@ impl Node {
         let recorder: Recorder = Box::new(move |group, title, key| {
             ring.sink(Subject { group, chain: Some(title) }, key)
         });
-        let parallel = Arc::new(Followers::new(config.parallel.clone(), recorder, stop.clone()));
+        let memory = Arc::new(MemoryBudget::new(config.memory_limit));
+        let parallel =
+            Followers::new(config.parallel.clone(), recorder, Arc::clone(&memory), stop.clone());
+        let parallel = Arc::new(parallel);
         let health = Observer::new(network.clone(), Arc::clone(&forks), Arc::clone(&parallel));
         let inner = Arc::new(Inner {
             kind,
             disk: DiskMonitor::start(&config),
+            memory,
             config: Arc::new(config),
             network,
             tokens,
@@ -323,6 +333,9 @@ impl Node {
     pub fn open_groups(&self) -> LocalBoxFuture<'_, Result<(), NodeError>> {
         Box::pin(async {
             let full = self.inner.kind == NodeKind::Full;
+            if full {
+                self.inner.stop.spawn(self.clone().guard_memory());
+            }
             if full && let Err(error) = self.restore().await {
                 self.close().await;
                 return Err(error);

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use crate::config::NodeConfig;
 use crate::data_dir::size_below;
 use crate::groups::Hosted;
+use crate::memory::{self, MemoryBudget, Share};
 use crate::release;
 
 /// Interval between two measurements of the free space.
@@ -108,7 +109,7 @@ impl DiskMonitor {
 /// The gauges of release, disk, ledgers and memory in the text format of Prometheus. Reads directories.
 ///
 /// They bypass the process's recorder, which would keep the series of a group that the node has left.
-pub fn gauges(monitor: &DiskMonitor, groups: &[Hosted]) -> String {
+pub fn gauges(monitor: &DiskMonitor, budget: &MemoryBudget, groups: &[Hosted]) -> String {
     let mut text = String::new();
     let mut gauge = |name: &str, series: Vec<(String, u64)>| {
         writeln!(text, "# TYPE {name} gauge").expect("a text takes everything");
@@ -123,18 +124,20 @@ pub fn gauges(monitor: &DiskMonitor, groups: &[Hosted]) -> String {
     gauge("quorate_disk_free_bytes", single(disk.space.map(|space| space.free)));
     gauge("quorate_disk_size_bytes", single(disk.space.map(|space| space.size)));
     gauge("quorate_disk_low", single(Some(disk.warned_at.is_some().into())));
-    gauge("process_resident_memory_bytes", single(resident_bytes()));
+    gauge("process_resident_memory_bytes", single(memory::of_process("VmRSS:")));
+    gauge("quorate_memory_limit_bytes", single(budget.limit().map(|limit| limit.bytes)));
+    gauge("quorate_memory_for_states_bytes", single(budget.room()));
+    gauge("quorate_memory_low", single(Some(budget.warning().is_some().into())));
+    let state = |share: &Arc<Share>| {
+        let chain = share.chain.as_ref().map(|title| format!(",chain=\"{title}\""));
+        (format!("{{group=\"{}\"{}}}", share.group, chain.unwrap_or_default()), share.bytes())
+    };
+    gauge("quorate_state_memory_bytes", budget.shares().iter().map(state).collect());
     let sizes = groups
         .iter()
         .map(|group| (format!("{{group=\"{}\"}}", group.id()), size_below(group.dir())));
     gauge("quorate_ledger_bytes", sizes.collect());
     text
-}
-
-fn resident_bytes() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    Some(line.strip_suffix("kB")?.trim().parse::<u64>().ok()? * 1024)
 }
 
 #[cfg(test)]

@@ -153,10 +153,12 @@ async fn list(api: &Api) -> Result<Report> {
             group.user_pubkey.clone(),
         ]);
     }
-    let human = if rows.is_empty() {
-        "no groups yet: `quorate group create --name NAME`, or join one by its seed".to_owned()
-    } else {
-        rows.to_string()
+    let human = match (rows.is_empty(), groups.unopened.is_empty()) {
+        (true, true) => {
+            "no groups yet: `quorate group create --name NAME`, or join one by its seed".to_owned()
+        }
+        (true, false) => "no group is open".to_owned(),
+        (false, _) => rows.to_string(),
     };
     let unopened: String = groups.unopened.iter().map(unopened).collect();
     Ok(Report::new(groups.json, human + &unopened))
@@ -189,10 +191,10 @@ fn kind(group: &GroupInfo, status: Option<&GroupStatus>) -> String {
 }
 
 /// A group that the node could not open, and why.
-fn unopened(UnopenedGroup { group_id, group_name, reason, .. }: &UnopenedGroup) -> String {
+fn unopened(UnopenedGroup { group_id, group_name, reason, state, .. }: &UnopenedGroup) -> String {
+    let then = if state == "WAITING" { "wait" } else { "`quorate group join SEED`" };
     format!(
-        "\nnot open: {group_id} {}\n  {reason}\n  mend the cause and `quorate group join SEED`, or `quorate \
-         group leave {group_id} --clear`",
+        "\nnot open: {group_id} {}\n  {reason}\n  mend the cause and {then}, or `quorate group leave {group_id} --clear`",
         inline(group_name.as_deref().unwrap_or_default()),
     )
 }

@@ -28,7 +28,8 @@ pub async fn run(api: &Api, command: NodeCommand, format: Format) -> Result<Opti
             let node = api.node().await?;
             let NodeInfo { node_type, node_id, node_status, node_version, .. } = &node.answer;
             let mut human = format!("{node_type} {node_id} ({node_status}), {node_version}");
-            human.extend(node.disk_warning.as_ref().map(|warning| format!("\nwarning: {warning}")));
+            let warnings = node.disk_warning.iter().chain(&node.memory_warning);
+            human.extend(warnings.map(|warning| format!("\nwarning: {warning}")));
             Ok(Some(Report::new(node.json, human)))
         }
     }

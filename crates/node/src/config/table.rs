@@ -29,6 +29,8 @@ settings! {
         data_dir: PathBuf = "./data".into() => ("data_dir", path, Never);
         /// How many cores the node starts threads for. `None`: all that the machine or the cgroup gives it.
         cpu_cores: Option<usize> = None => ("cpu.cores", some(number), Plain);
+        /// How much memory the node may use, in bytes. `None`: all that the machine or the cgroup gives it.
+        memory_limit: Option<u64> = None => ("memory.limit", some(bytes), Bytes);
         /// Free space of the data directory's disk, in bytes, below which the node warns. `None`: a tenth of the disk,
         /// at most 5 GiB.
         disk_warn_below: Option<u64> = None => ("disk.warn_below", some(bytes), Bytes);

@@ -24,6 +24,7 @@ use crate::clock::now_ns;
 use crate::data_dir::{DataDirError, GroupRecord, NEVER_OPEN};
 use crate::groups::Hosted;
 use crate::limits::MAX_GROUPS;
+use crate::memory::noted_in;
 
 impl Node {
     /// The maps of a group, with all rights of this node's member.
@@ -295,7 +296,10 @@ impl Node {
     /// # Errors
     /// If the node cannot read which groups these are.
     pub(super) async fn restore(&self) -> Result<(), NodeError> {
-        for (id, record) in self.inner.files.all()? {
+        let mut records = self.inner.files.all()?;
+        // If not all fit into the memory, the largest stays closed, as it would be the one to stop.
+        records.sort_by_cached_key(|(id, _)| noted_in(&self.inner.files.store(*id)));
+        for (id, record) in records {
             let opened = match record {
                 Ok(record) if record.founding => {
                     self.remove_unfounded(id);

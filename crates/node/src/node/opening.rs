@@ -77,6 +77,7 @@ impl Node {
         let id = descriptor.id;
         let keys = inner.keystore.group_keys(id)?;
         let dir = inner.files.store(id);
+        let memory = inner.memory.admit(id, None, dir.clone())?;
         let sealing_key = inner.keystore.storage_key(id);
         let network = inner.network.clone();
         let died = ends_node(&inner.stop);
@@ -96,6 +97,7 @@ impl Node {
                     config,
                     rpc_address,
                     network,
+                    memory,
                     died,
                 };
                 Ok(Hosted::Cft(Arc::new(CftGroup::open(opening)?)))
@@ -124,6 +126,7 @@ impl Node {
                     events,
                     drops: inner.drops.clone(),
                     lag: inner.verifier.lag(),
+                    memory,
                     died,
                 };
                 Ok(Hosted::Group(Arc::new(Group::open(opening)?)))

@@ -21,6 +21,7 @@ use crate::groups::{Hosted, Reserved, ReservedError, Unopened};
 use crate::health::Observer;
 use crate::incident::Ring;
 use crate::keystore::Keystore;
+use crate::memory::MemoryBudget;
 use crate::resources::DiskMonitor;
 use crate::stop::Stop;
 use crate::tokens::Tokens;
@@ -138,6 +139,11 @@ impl Node {
     /// Warns before the disk is full.
     pub fn disk(&self) -> &DiskMonitor {
         &self.inner.disk
+    }
+
+    /// Warns before the memory is used up.
+    pub fn memory(&self) -> &MemoryBudget {
+        &self.inner.memory
     }
 
     /// Judges the health of the groups.

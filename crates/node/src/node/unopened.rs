@@ -1,7 +1,7 @@
 //! Groups of which this node is a member and that it could not open.
 //!
 //! The API lists each of them with the reason. The operator can leave and clear such a group, and
-//! joining it again tries to open it. If the reason was an error of the disk, which may pass, the
+//! joining it again tries to open it. If the reason may pass, as an error of the disk or a lack of memory does, the
 //! node tries again by itself.
 
 use std::error::Error;
@@ -18,7 +18,7 @@ use super::{Node, NodeError};
 use crate::groups::Unopened;
 use crate::groups::cft::CftError;
 
-/// Pause before the node tries again to open groups after an error of the disk. Each further pause
+/// Pause before the node tries again to open groups. Each further pause
 /// is twice as long, up to [`LAST_RETRY`].
 const FIRST_RETRY: Duration = Duration::from_secs(5);
 /// Longest pause between two attempts.
@@ -32,7 +32,8 @@ impl Node {
         descriptor: Option<GroupDescriptor>,
         error: &NodeError,
     ) {
-        let (reason, tried_again) = (reason_of(id, error), error.is_of_disk());
+        let (reason, tried_again) =
+            (reason_of(id, error), error.is_of_disk() || matches!(error, NodeError::Memory(_)));
         let name = descriptor.as_ref().map(|group| group.name.clone()).unwrap_or_default();
         let recover = needs_recovery(error);
         let group = Unopened { id, descriptor, reason: reason.clone(), tried_again, recover };
@@ -46,7 +47,7 @@ impl Node {
         self.all_unopened().iter().any(|group| group.tried_again)
     }
 
-    /// Tries again to open groups after an error of the disk, until they are open or the node stops.
+    /// Tries again to open such groups, until they are open or the node stops.
     pub(super) fn reopen_later(&self) {
         if !self.some_are_tried_again() || self.inner.reopens.swap(true, Ordering::Relaxed) {
             return;

@@ -25,7 +25,7 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/livez", Everybody, live, "Whether the process works; if not, restart it",
             [may("verbose", Text)]; gives(PlainText).statuses(&[200, 503])),
         endpoint!(GET "/readyz", Everybody, ready,
-            "Whether the node can be used: its disk, its network, and each of its groups",
+            "Whether the node can be used: its disk, its memory, its network, and each of its groups",
             [may("verbose", Text), may("exclude", Text)];
             gives(PlainText).statuses(&[200, 503]).note("one check per line; 503 if one fails")),
     ]
@@ -86,6 +86,11 @@ async fn ready(
         },
         _ if !monitors => HealthCheck::bad("disk", "cannot be written"),
         count => HealthCheck::bad("disk", format!("cannot be written: {count} groups are stalled")),
+    });
+    checks.push(match ctx.node.memory().warning() {
+        Some(warning) if monitors => HealthCheck::warning("memory", &warning),
+        Some(_) => HealthCheck::warning("memory", "memory is low"),
+        None => HealthCheck::good("memory", "ok"),
     });
     let peers = network.peers().len();
     checks.push(if network.listen_addresses().is_empty() {

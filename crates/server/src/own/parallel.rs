@@ -124,7 +124,11 @@ async fn founded(group: &Hosted, title: &Title) -> Result<Founded, ApiError> {
 /// The thread of a chain that this node follows.
 fn follower(ctx: &Context, group: &Hosted, title: &Title) -> Result<Arc<Follower>, ApiError> {
     ctx.node.parallel().get(group.id(), title).ok_or_else(|| {
-        ApiError::missing("this node does not follow the parallel chain").hint(
+        let chains = ctx.node.parallel().followed(group.id());
+        let why =
+            chains.into_iter().find(|chain| chain.title == *title).and_then(|it| it.follower.err());
+        let why = why.map(|why| format!(": {why}")).unwrap_or_default();
+        ApiError::missing(format!("this node does not follow the parallel chain{why}")).hint(
             "POST {\"action\": \"follow\", \"title\": ...} to /api/v1/group/{group_id}/parallel",
         )
     })

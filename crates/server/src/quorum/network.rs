@@ -54,6 +54,7 @@ pub async fn node(
         release: Some(release::version().to_owned()),
         commit: release::commit().map(str::to_owned),
         disk_warning: node.disk().warning(),
+        memory_warning: node.memory().warning(),
         peers,
         listen_addrs: node.listen_addrs(),
         uptime_seconds: node.uptime().as_secs(),
@@ -144,7 +145,7 @@ pub async fn metrics(State(ctx): State<Context>) -> Response {
     let node = ctx.node.clone();
     let measure = move || {
         let groups = node.groups();
-        resources::gauges(node.disk(), &groups)
+        resources::gauges(node.disk(), node.memory(), &groups)
             + &health::gauges(node.health(), &groups, node.is_starting())
     };
     let measured = tokio::task::spawn_blocking(measure).await;

@@ -25,6 +25,9 @@ pub struct NodeInfo {
     pub commit: Option<String>,
     /// Set while the disk is nearly full.
     pub disk_warning: Option<String>,
+    /// Set while memory is low.
+    #[serde(default)]
+    pub memory_warning: Option<String>,
     /// The connected peers that support each protocol.
     pub peers: BTreeMap<String, BTreeSet<String>>,
     pub listen_addrs: Vec<String>,

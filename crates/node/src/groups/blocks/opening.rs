@@ -32,6 +32,7 @@ use crate::dropped::Drops;
 use crate::groups::parallel::Followers;
 use crate::groups::{Callers, Died, Timer, rng, waiting};
 use crate::keystore::{GroupKeys, Keystore, KeystoreError};
+use crate::memory::Share;
 
 /// Why a group cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -115,6 +116,8 @@ pub(crate) struct Opening {
     pub drops: Drops,
     /// How long packets wait for their check.
     pub lag: Arc<Lag>,
+    /// Its share of the node's memory.
+    pub memory: Arc<Share>,
     /// Called with the reason if the group's thread ends because of a mistake in the program.
     pub died: Died,
 }
@@ -180,6 +183,7 @@ impl Group {
             events: opening.events,
             drops: opening.drops,
             lag: opening.lag,
+            memory: opening.memory,
             lagged: false,
             untold: None,
             callers: Callers::new(),

@@ -19,6 +19,7 @@ use super::telling::Untold;
 use super::{CommandAnswer, Committed, GroupDriver, Lag, Live, Message, Port, limit};
 use crate::dropped::Drops;
 use crate::groups::{Callers, NextTurn, Timer, Worker, link_loads, log_stall, send, waiting};
+use crate::memory::Share;
 
 /// Longest time between two turns while store or keystore have unfinished work, in milliseconds.
 const CHORES_MS: u64 = 500;
@@ -37,6 +38,7 @@ pub(super) struct BlockWorker {
     pub(super) events: broadcast::Sender<Committed>,
     pub(super) drops: Drops,
     pub(super) lag: Arc<Lag>,
+    pub(super) memory: Arc<Share>,
     /// Whether the last turn has told the replica of a lag.
     pub(super) lagged: bool,
     pub(super) untold: Option<Untold>,
@@ -129,6 +131,7 @@ impl BlockWorker {
             || self.generations.has_failed();
         let chores = has_chores.then(|| self.timer.env.now.after(CHORES_MS));
         self.timer.wake = turn.wake.into_iter().chain(chores).min();
+        self.memory.set(self.driver.replica().memory());
         self.publish(turn.stalled);
     }
 

@@ -177,6 +177,8 @@ pub struct Opening {
     pub rpc_address: String,
     /// The network to which packets go.
     pub network: Network,
+    /// Its share of the node's memory.
+    pub memory: Arc<crate::memory::Share>,
     /// Called with the reason if the thread ends because of a mistake in the program.
     pub died: Died,
 }
@@ -244,6 +246,7 @@ pub(super) fn start(opening: Opening) -> Result<Started, CftError> {
         aside: Vec::new(),
         reader: Arc::new(Reader::new(RealDisk::existing(&opening.dir), archived)),
         committed,
+        memory: opening.memory,
     };
     // The first outputs are dispatched before the caller has the handle, so that the first state is
     // there at once.

@@ -29,6 +29,7 @@ use super::keys::NodeKeys;
 use super::log::DiskLog;
 use super::{Live, known};
 use crate::groups::{AtOnce, Callers, NextTurn, QueueLimits, Timer, Worker, link_loads, log_stall};
+use crate::memory::Share;
 
 /// The limits of the waiting work. One turn takes all waiting commands.
 pub const LIMITS: QueueLimits = QueueLimits {
@@ -139,6 +140,7 @@ pub(super) struct CftWorker {
     pub aside: Vec<JoinHandle<Input>>,
     /// Reads the log on other threads.
     pub reader: Arc<Reader<RealDisk>>,
+    pub memory: Arc<Share>,
 }
 
 /// Secrets of the service that the keystore has not stored yet.
@@ -288,6 +290,7 @@ impl CftWorker {
         let again = self.unkept.as_ref().map(|unkept| unkept.again);
         self.timer.wake = turn.wake.into_iter().chain(again).min();
         let unkept = self.unkept.as_ref().map(|unkept| unkept.reason.clone());
+        self.memory.set(self.driver.memory());
         self.publish(turn.stalled.or(unkept));
         if self.driver.log().inner().is_damaged() {
             self.figures.damaged.set(1.0);

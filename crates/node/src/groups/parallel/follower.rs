@@ -23,6 +23,7 @@ use crate::groups::blocks::Group;
 use crate::groups::{
     AskError, AtOnce, Died, Host, Hosted, NextTurn, QueueLimits, Timer, Worker, rng,
 };
+use crate::memory::{MemoryBudget, Share};
 
 /// The limits of what waits for the thread. A chain gets no packets, and its only command is a poke.
 const LIMITS: QueueLimits = QueueLimits {
@@ -75,13 +76,15 @@ impl Follower {
     /// Opens the chain's directory, or makes it, and starts the chain's thread. Blocks.
     pub(super) fn open(
         main: Main,
-        title: Title,
-        founded: &Founded,
+        (title, founded): (Title, &Founded),
         sealing_key: SymmetricKey,
         recording: Option<Box<dyn Sink>>,
+        budget: &MemoryBudget,
         died: Died,
     ) -> Result<Self, String> {
         let dir = super::dir_of(&main.group).join(title.as_str());
+        let memory = budget.admit(main.group.id(), Some(title.clone()), dir.clone());
+        let memory = memory.map_err(|error| error.to_string())?;
         let disk = RealDisk::open(&dir).map_err(|error| error.to_string())?;
         let options = Options::new(sealing_key, rng(), trx_ids);
         let (mut store, recovered) =
@@ -123,6 +126,7 @@ impl Follower {
             timer,
             status: Arc::clone(&status),
             finality: compared,
+            memory,
         };
         host.start(group, worker, died).map_err(|error| format!("no thread: {error}"))?;
         Ok(Self { host, status, finality, main: blocks })
@@ -195,6 +199,7 @@ struct ChainWorker {
     timer: Timer,
     status: Arc<ArcSwap<Status>>,
     finality: watch::Sender<Finality>,
+    memory: Arc<Share>,
 }
 
 impl Worker for ChainWorker {
@@ -216,6 +221,9 @@ impl Worker for ChainWorker {
         }
         if let Some(now) = self.compare() {
             self.finality.send_if_modified(|before| std::mem::replace(before, now) != now);
+        }
+        if let Some(state) = self.driver.ledger().state() {
+            self.memory.set(state.memory());
         }
         self.tell();
     }

@@ -32,6 +32,7 @@ use crate::config::ParallelConfig;
 use crate::groups::blocks::Committed;
 use crate::groups::{AskError, Hosted, ends_node};
 use crate::limits::MAX_CHAINS;
+use crate::memory::MemoryBudget;
 use crate::stop::Stop;
 
 /// Reports when parallel chains may have something to do.
@@ -121,6 +122,7 @@ pub struct Followers {
     groups: Mutex<BTreeMap<GroupId, Watched>>,
     config: ParallelConfig,
     recorder: Recorder,
+    memory: Arc<MemoryBudget>,
     /// Held while a chain is opened or its data are replaced, and while a group is pruned.
     opening: tokio::sync::Mutex<()>,
     /// Ends the node if the thread of a chain panics.
@@ -169,7 +171,12 @@ fn remove_chain(dir: &Path) -> std::io::Result<()> {
 impl Followers {
     /// The chains of a node that follows none yet.
     #[must_use]
-    pub(crate) fn new(config: ParallelConfig, recorder: Recorder, stop: Stop) -> Self {
+    pub(crate) fn new(
+        config: ParallelConfig,
+        recorder: Recorder,
+        memory: Arc<MemoryBudget>,
+        stop: Stop,
+    ) -> Self {
         if config.wrong_results {
             tracing::warn!("parallel.wrong_results is set: this node computes wrong results");
         }
@@ -177,6 +184,7 @@ impl Followers {
             groups: Mutex::default(),
             config,
             recorder,
+            memory,
             opening: tokio::sync::Mutex::default(),
             stop,
         }
@@ -273,11 +281,31 @@ impl Followers {
             if is_wanted(group, &title, &founded)
                 && let Err(error) = self.open(group, key, &title, &founded).await
             {
-                tracing::error!(group = %group.id(), %title, %error, "a parallel chain cannot be followed");
-                if let Some(watched) = self.groups.lock().get_mut(&group.id()) {
-                    watched.unopened.insert(title, error.to_string());
-                }
+                self.not_opened(group.id(), title, &error);
             }
+        }
+    }
+
+    /// Lists a chain as one that the node does not follow, and logs a new reason.
+    fn not_opened(&self, group: GroupId, title: Title, error: &FollowError) {
+        let (mut groups, reason) = (self.groups.lock(), error.to_string());
+        let Some(watched) = groups.get_mut(&group) else { return };
+        watched.followers.remove(&title);
+        if watched.unopened.get(&title) != Some(&reason) {
+            tracing::error!(%group, %title, %error, "a parallel chain cannot be followed");
+        }
+        watched.unopened.insert(title, reason);
+    }
+
+    /// Ends a chain's thread, and keeps its data. Then it asks for the `reason`. The node tries to open the chain again
+    /// with each later write to a chain of the group. Blocks.
+    pub(crate) fn stop_one(&self, group: GroupId, title: &Title, reason: impl FnOnce() -> String) {
+        let Some(follower) = self.get(group, title) else { return };
+        follower.stop();
+        let _alone = self.opening.blocking_lock();
+        // The operator may have removed the chain meanwhile.
+        if self.get(group, title).is_some_and(|now| Arc::ptr_eq(&now, &follower)) {
+            self.not_opened(group, title.clone(), &FollowError::Open(reason()));
         }
     }
 
@@ -371,13 +399,15 @@ impl Followers {
         let main = Main { group: group_, runtime, config: self.config.clone() };
         let died = ends_node(&self.stop);
         let recording = (self.recorder)(group.id(), title.clone(), &key);
-        let open = move || Follower::open(main, title_, &founded, key, recording, died);
+        let memory = Arc::clone(&self.memory);
+        let open = move || Follower::open(main, (title_, &founded), key, recording, &memory, died);
         let opened = tokio::task::spawn_blocking(open).await;
         let opened = opened.unwrap_or_else(|error| Err(error.to_string()));
         let follower = opened.map_err(FollowError::Open)?;
         let follower = Arc::new(follower);
         let surplus = match self.groups.lock().get_mut(&group.id()) {
             Some(watched) if !watched.followers.contains_key(title) => {
+                watched.unopened.remove(title);
                 watched.followers.insert(title.clone(), Arc::clone(&follower));
                 None
             }

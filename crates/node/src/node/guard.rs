@@ -1,0 +1,75 @@
+//! Stops the largest group or chain before the system would end the whole node for lack of memory.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Node;
+use super::groups::stop_group;
+use crate::groups::Hosted;
+use crate::memory::{Limit, Share};
+
+/// A group that catches up grows by some tens of MiB in this time.
+const CHECK_EVERY: Duration = Duration::from_millis(200);
+/// After so many checks the node reads its limit again, and notes the estimates that have changed.
+const CHECKS_PER_NOTE: u64 = 25;
+
+impl Node {
+    /// Runs until the node stops.
+    pub(super) async fn guard_memory(self) {
+        for number in 1_u64.. {
+            tokio::time::sleep(CHECK_EVERY).await;
+            if let Some((share, limit)) = self.inner.memory.check() {
+                // The node must not cancel a stop half-way when it ends.
+                let _ = tokio::spawn(self.clone().stop_share(share, limit)).await;
+            }
+            if number.is_multiple_of(CHECKS_PER_NOTE) {
+                let memory = Arc::clone(&self.inner.memory);
+                // Without a wait, because a disk that hangs must not hold up the checks.
+                tokio::task::spawn_blocking(move || {
+                    memory.find_limit();
+                    memory.shares().iter().for_each(|share| share.note_change());
+                });
+            }
+        }
+    }
+
+    async fn stop_share(self, share: Arc<Share>, limit: Limit) {
+        let id = share.group;
+        // What is still being opened has no handle yet. The next check finds it.
+        let Some(group) = self.group(id) else { return };
+        if let Some(title) = share.chain.clone() {
+            let followers = Arc::clone(&self.inner.parallel);
+            let stop =
+                move || followers.stop_one(id, &title, || share.note_stop(limit).to_string());
+            // The thread has already reported any panic.
+            let _ = tokio::task::spawn_blocking(stop).await;
+            return;
+        }
+        // Before the lock: opening another group can hold it for minutes, in which this one would grow.
+        self.stop_parallel(id).await;
+        stop_group(group.clone()).await;
+        let _one = self.inner.groups.lock_changes().await;
+        if !self.group(id).is_some_and(|now| is_same(&now, &group)) {
+            return;
+        }
+        let Ok(error) = tokio::task::spawn_blocking(move || share.note_stop(limit)).await else {
+            return;
+        };
+        self.not_opened(id, Some(group.descriptor().clone()), &error.into());
+        self.inner.groups.remove(id);
+        self.choose_main();
+        self.stop_parallel(id).await;
+        // It fails only while the node stops.
+        let _ = self.inner.network.leave(id).await;
+        self.reopen_later();
+    }
+}
+
+/// Whether the node has not left and joined the group between taking these handles.
+fn is_same(one: &Hosted, other: &Hosted) -> bool {
+    match (one, other) {
+        (Hosted::Group(one), Hosted::Group(other)) => Arc::ptr_eq(one, other),
+        (Hosted::Cft(one), Hosted::Cft(other)) => Arc::ptr_eq(one, other),
+        _ => false,
+    }
+}
