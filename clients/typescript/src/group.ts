@@ -34,7 +34,6 @@ import type {
   RowChange,
   RowGap,
   RowsOptions,
-  ShareOption,
   Subject,
   Value,
   Write,
@@ -179,18 +178,13 @@ export class Group {
   }
 
   /** Writes one key, as `write` does. */
-  async put(
-    map: string,
-    key: Bytes,
-    value: Bytes,
-    options: Condition & WriteOptions & ShareOption = {},
-  ): Promise<Receipt> {
+  async put(map: string, key: Bytes, value: Bytes, options: Condition & WriteOptions = {}): Promise<Receipt> {
     const [condition, rest] = conditionIn(options);
     return this.write([{ map, key, value: bytesOf(value), ...condition }], rest);
   }
 
   /** Deletes one key, as `write` does. */
-  async delete(map: string, key: Bytes, options: Condition & WriteOptions & ShareOption = {}): Promise<Receipt> {
+  async delete(map: string, key: Bytes, options: Condition & WriteOptions = {}): Promise<Receipt> {
     const [condition, rest] = conditionIn(options);
     return this.write([{ map, key, value: null, ...condition }], rest);
   }
@@ -200,7 +194,7 @@ export class Group {
     map: string,
     key: Bytes,
     amount: number | bigint,
-    options: WriteOptions & ShareOption = {},
+    options: WriteOptions = {},
   ): Promise<Receipt & { readonly sum: bigint }> {
     const receipt = await this.write([{ map, key, add: amount }], options);
     const [sum] = receipt.sums ?? [];
@@ -217,10 +211,7 @@ export class Group {
    * Does all writes or none, and waits until that is final. Throws `Rejected` or a subclass if nothing was
    * written, and `NotFinal` after the client's timeout.
    */
-  async write(
-    writes: readonly Write[] | readonly (Write | Add)[],
-    options: WriteOptions & ShareOption = {},
-  ): Promise<Receipt> {
+  async write(writes: readonly Write[] | readonly (Write | Add)[], options: WriteOptions = {}): Promise<Receipt> {
     if (writes.length === 0) throw new InvalidInput("the list of writes is empty", "pass at least one write");
     const [ledger, call, asked, key] = [this.#ledger, this.#persistent(), writes.map(askedWrite), keyIn(options)];
     const shares = shareIn(options);

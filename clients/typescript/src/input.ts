@@ -3,7 +3,7 @@ import { utf8ToBytes } from "#verify/bytes";
 
 import { InvalidInput } from "./errors.js";
 import type { AskedWrite } from "./ledger.js";
-import type { Add, Condition, PrefixOption, ShareOption, Write, WriteOptions } from "./types.js";
+import type { Add, Condition, PrefixOption, Write, WriteOptions } from "./types.js";
 
 /** A copy, so that the caller cannot change what the client compares an answer with. */
 export function bytesOf(data: unknown): Uint8Array {
@@ -38,7 +38,7 @@ export function understood<T extends object>(given: T, ...known: (keyof T)[]): T
 export const keyIn = (options: WriteOptions): string | undefined =>
   understood(options, "idempotencyKey").idempotencyKey;
 
-export function shareIn({ share = false }: ShareOption): boolean {
+export function shareIn({ share = false }: WriteOptions): boolean {
   if (typeof share === "boolean") return share;
   throw new InvalidInput("share is not valid", "pass true or false");
 }
@@ -55,7 +55,7 @@ export function namesOf(names: readonly string[], what: string): readonly string
 }
 
 /** The options of a write to one key, apart. */
-export function conditionIn(options: Condition & WriteOptions & ShareOption): [Condition, WriteOptions & ShareOption] {
+export function conditionIn(options: Condition & WriteOptions): [Condition, WriteOptions] {
   const { expected, expectedVersion, idempotencyKey, share } = understood(
     options,
     "expected",

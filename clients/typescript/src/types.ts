@@ -164,9 +164,6 @@ export interface Add {
 export interface WriteOptions {
   /** 1 to 64 visible ASCII characters. A repetition with the same key writes nothing. Default: a random one. */
   idempotencyKey?: string | undefined;
-}
-
-export interface ShareOption {
   /** Lets a `cft` group put others' writes into the same entry. A repetition with your own key needs it, too. */
   share?: boolean | undefined;
 }
