@@ -1,4 +1,4 @@
-"""Measures the figures of docs/use/python-asyncio.md. It needs the servers of clients/testbed/run.py."""
+"""Measures the asyncio client with many puts or watches. It needs the servers of clients/testbed/run.py."""
 
 import asyncio
 import resource
@@ -27,7 +27,8 @@ async def measured(what: str, work: Awaitable[T]) -> T:
     print(
         f"{what}: {time.monotonic() - began:.1f} s, {time.process_time() - used:.1f} s of processor, "
         f"{threads} threads, {resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1024} MiB at most; "
-        f"a turn of the loop takes {delays[len(delays) * 99 // 100]:.0f} ms at the 99th percentile, {delays[-1]:.0f} at most"
+        f"a turn of the loop takes {delays[len(delays) * 99 // 100]:.0f} ms at the 99th percentile, "
+        f"{delays[-1]:.0f} at most"
     )
     return running.result()
 
