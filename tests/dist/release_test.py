@@ -16,7 +16,7 @@ mkdir changes work root
 mount -t overlay overlay -o "lowerdir=$FRESH,upperdir=changes,workdir=work" root
 mount -t proc proc root/proc
 mount -t tmpfs -o mode=755 none root/dev
-mknod -m 666 root/dev/null c 1 3 && mknod -m 666 root/dev/urandom c 1 9
+mknod -m 666 root/dev/null c 1 3 && mknod -m 666 root/dev/random c 1 8 && mknod -m 666 root/dev/urandom c 1 9
 mkdir root/downloads && cp quorate* root/downloads && chown 1000 root/downloads
 chroot --userspec="$AS" root sh -ec "cd /downloads; if command -v cargo rustc quorate; then exit 1; fi; $SCRIPT"
 """
