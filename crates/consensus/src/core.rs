@@ -13,7 +13,8 @@ use quorate_crypto::view::ViewKey;
 use quorate_ledger::checkpoint::Segments;
 use quorate_ledger::ids::{BlockId, Epoch};
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::state::State;
+use quorate_ledger::state::file::StateFiles;
+use quorate_ledger::state::{KeptState, State};
 use quorate_ledger::view::View;
 use rand_chacha::ChaCha20Rng;
 
@@ -506,6 +507,10 @@ impl<M, O, T> Released<M, O, T> {
 /// What storage returns after a restart.
 #[derive(Clone, Debug, Default)]
 pub struct Recovered {
+    /// The state in its file, if that fits the ledger. Then there is no `snapshot`.
+    pub kept: Option<KeptState>,
+    /// Takes a state that outgrows its memory.
+    pub files: Option<Arc<dyn StateFiles>>,
     /// The latest good snapshot of the state, if any: last block in it, and the state.
     pub snapshot: Option<(BlockId, State)>,
     /// Last block in the ledger files (0 if none); read them through [`Journal::block`].

@@ -279,6 +279,7 @@ mod tests {
     use super::{Image, ImageError, Loader, Saver};
 
     #[derive(Image, PartialEq, Debug)]
+    #[expect(clippy::large_enum_variant, reason = "the test makes only a few")]
     enum Shape<T> {
         Empty,
         Pair(T, i64),

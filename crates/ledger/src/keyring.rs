@@ -102,7 +102,7 @@ pub(crate) fn sealing_key(keys: &dyn Generations) -> &SymmetricKey {
 /// The generations after 0 that have come into force, each with its first block.
 fn first_blocks(state: &dyn Maps) -> impl Iterator<Item = (Generation, BlockId)> {
     state.range(GENERATIONS, &[]).filter_map(|(key, block)| {
-        Some((Generation::split(key)?.0, BlockId(u64::from_be_bytes(*block.first_chunk()?))))
+        Some((Generation::split(&key)?.0, BlockId(u64::from_be_bytes(*block.first_chunk()?))))
     })
 }
 

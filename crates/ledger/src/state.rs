@@ -8,38 +8,45 @@
 //!
 //! From format 5 on, the tree has an [`entry`] in place of each value, and a write set has [`records`]. Readers of
 //! values see no difference, except that they open them with [`sealed::open_stored`].
+//!
+//! A state that outgrows its share of the memory keeps rows and tree in a [`file`]. So readers get rows of their own.
 
 mod encoding;
 mod entries;
 pub mod entry;
+pub mod file;
+mod keeping;
 mod key;
+mod merged;
 pub mod part;
 pub(crate) mod path;
 mod recorder;
 pub mod records;
 mod reversal;
 mod small_map;
+mod tables;
 mod tree;
 mod undo;
 pub mod usage;
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::Arc;
 
 use compact_str::CompactString;
 use quorate_crypto::hash::{Digest, Hasher};
 
 pub use self::encoding::{DecoderPosition, StateDecoder};
-use self::entries::EntryMaps;
-use self::entry::Version;
+use self::entry::{Entry, Version};
+use self::file::Section;
+use self::keeping::Keeping;
+pub use self::keeping::{KeptState, NotWritten};
 pub use self::key::Key;
 pub use self::path::{Leaf, PathEnd, StatePath};
 pub use self::recorder::Recorder;
 use self::records::Records;
 pub use self::reversal::Reversal;
 use self::small_map::SmallMap;
+use self::tables::{Base, Row, Tables};
 pub use self::tree::{StateTree, WrongState};
 use self::undo::Undo;
 use crate::changes::{Author, WriteLog};
@@ -55,50 +62,58 @@ pub const SYSTEM: &str = "quorate.";
 pub type Value = Arc<[u8]>;
 /// The name of a map: short ones need no memory of their own.
 pub type MapName = CompactString;
-/// Copies share what they have in common, so that a copy of a large state costs nothing until one of them changes.
-pub(crate) type Entries = imbl::OrdMap<Key, Value>;
 /// What is written to a map: a value put, or `None` for a delete.
 pub(crate) type Rows = SmallMap<Key, Option<Value>>;
 
 /// Named maps. Cloning takes as long as there are maps, not entries.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct State {
-    /// The values before format 5. It never holds an empty map, so that equal contents are equal states.
-    maps: BTreeMap<MapName, Entries>,
+    /// The values before format 5.
+    values: Tables<Value>,
     /// From format 5 on, in their place: the entries that have a value.
-    entries: EntryMaps,
+    entries: Tables<Entry>,
     /// The other entries. They stand apart, so that a reader of values need not step over them.
-    tombstones: EntryMaps,
+    tombstones: Tables<Entry>,
     /// See [`State::size`].
     size: u64,
-    /// The values, entries and tombstones of all maps.
-    rows: u64,
+    /// Counts the changes of rows.
+    version: u64,
+    keeping: Box<Keeping>,
 }
+
+impl Default for State {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+/// Equal contents are equal states, wherever their rows are.
+impl PartialEq for State {
+    fn eq(&self, other: &Self) -> bool {
+        let values = |map| self.values.range(self.base(), map, &[]).eq(other.iter(map));
+        self.size == other.size
+            && self.values.names().eq(other.values.names())
+            && self.values.names().all(values)
+            && self.all_entries().eq(other.all_entries())
+    }
+}
+
+impl Eq for State {}
 
 /// Bytes that an entry counts beside its key and value.
 const ENTRY: usize = 64;
-/// What a row takes in memory beyond what it counts, in bytes: its share of the nodes of its map and of the tree.
-const ROW_MEMORY: u64 = 160;
 
 fn size_of(key: &[u8], value: &[u8]) -> u64 {
     (key.len() + value.len() + ENTRY) as u64
 }
 
-fn size_of_all(entries: &Entries) -> u64 {
-    entries.iter().map(|(key, value)| size_of(key, value)).sum()
-}
-
 /// Named maps as they can be read: a [`State`], or one that is kept in another way.
 pub trait Maps: std::fmt::Debug {
     /// The value of a key.
-    fn get(&self, map: &str, key: &[u8]) -> Option<&Value>;
+    fn get(&self, map: &str, key: &[u8]) -> Option<Value>;
 
     /// The entries of a map from key `from` on, in key order.
-    fn range<'a>(
-        &'a self,
-        map: &str,
-        from: &[u8],
-    ) -> Box<dyn Iterator<Item = (&'a [u8], &'a Value)> + 'a>;
+    fn range<'a>(&'a self, map: &str, from: &[u8]) -> Box<dyn Iterator<Item = (Key, Value)> + 'a>;
 
     /// The version of a key's value. Only a state with entries has versions, and a value gets its own when its block ends.
     fn version(&self, _map: &str, _key: &[u8]) -> Option<Version> {
@@ -111,15 +126,11 @@ impl Maps for State {
         self.entry(map, key).filter(|entry| entry.stored().is_some()).map(|entry| entry.version)
     }
 
-    fn get(&self, map: &str, key: &[u8]) -> Option<&Value> {
+    fn get(&self, map: &str, key: &[u8]) -> Option<Value> {
         Self::get(self, map, key)
     }
 
-    fn range<'a>(
-        &'a self,
-        map: &str,
-        from: &[u8],
-    ) -> Box<dyn Iterator<Item = (&'a [u8], &'a Value)> + 'a> {
+    fn range<'a>(&'a self, map: &str, from: &[u8]) -> Box<dyn Iterator<Item = (Key, Value)> + 'a> {
         Box::new(self.iter_from(map, from))
     }
 }
@@ -127,23 +138,30 @@ impl Maps for State {
 impl State {
     /// The empty state.
     #[must_use]
-    pub const fn new() -> Self {
-        let entries = EntryMaps(BTreeMap::new());
-        let tombstones = EntryMaps(BTreeMap::new());
-        Self { maps: BTreeMap::new(), entries, tombstones, size: 0, rows: 0 }
+    pub fn new() -> Self {
+        Self {
+            values: Tables::new(Section::Values),
+            entries: Tables::new(Section::Entries),
+            tombstones: Tables::new(Section::Tombstones),
+            size: 0,
+            version: 0,
+            keeping: Box::default(),
+        }
+    }
+
+    fn base(&self) -> Base<'_> {
+        base_of(&self.keeping)
     }
 
     /// The value of a key.
     #[must_use]
-    pub fn get(&self, map: &str, key: &[u8]) -> Option<&Value> {
-        match self.maps.get(map) {
-            Some(values) => values.get(key),
-            None => self.entries.get(map, key)?.stored(),
-        }
+    pub fn get(&self, map: &str, key: &[u8]) -> Option<Value> {
+        let value = self.values.read(self.base(), (map, key), Value::clone);
+        value.or_else(|| self.entries.read(self.base(), (map, key), |it| it.stored().cloned())?)
     }
 
     /// The entries of a map in key order.
-    pub fn iter(&self, map: &str) -> impl DoubleEndedIterator<Item = (&[u8], &Value)> {
+    pub fn iter(&self, map: &str) -> impl DoubleEndedIterator<Item = (Key, Value)> {
         self.iter_from(map, &[])
     }
 
@@ -152,23 +170,21 @@ impl State {
         &'a self,
         map: &str,
         from: &[u8],
-    ) -> impl DoubleEndedIterator<Item = (&'a [u8], &'a Value)> + use<'a> {
-        let range = (Bound::Included(from), Bound::Unbounded);
-        let entries = self.maps.get(map).map(|entries| entries.range::<_, [u8]>(range));
-        let entered = self.entries.range(map, from);
-        let entered = entered.filter_map(|(key, entry)| Some((key, entry.stored()?)));
-        entries.into_iter().flatten().map(|(key, value)| (&**key, value)).chain(entered)
+    ) -> impl DoubleEndedIterator<Item = (Key, Value)> + use<'a> {
+        let entered = self.entries.range(self.base(), map, from);
+        let entered = entered.filter_map(|(key, entry)| Some((key, entry.into_stored()?)));
+        self.values.range(self.base(), map, from).chain(entered)
     }
 
     /// Names of the maps that have entries.
     pub fn maps(&self) -> impl Iterator<Item = &str> {
-        self.maps.keys().chain(self.entries.0.keys()).map(MapName::as_str)
+        self.values.names().chain(self.entries.names())
     }
 
     /// Number of entries of a map.
     #[must_use]
     pub fn len(&self, map: &str) -> usize {
-        self.maps.get(map).map_or_else(|| self.entries.len(map), Entries::len)
+        self.values.len(map) + self.entries.len(map)
     }
 
     /// Number of entries of all maps.
@@ -183,10 +199,10 @@ impl State {
         self.size
     }
 
-    /// An estimate of the bytes of memory that the state takes with its tree. Allocators round a value up by an eighth.
+    /// An estimate of the bytes that its rows take in memory, with their leaves in the tree.
     #[must_use]
-    pub const fn memory(&self) -> u64 {
-        self.size + self.size / 8 + self.rows * ROW_MEMORY
+    pub fn memory(&self) -> u64 {
+        self.values.memory() + self.entries.memory() + self.tombstones.memory()
     }
 
     /// Whether there is nothing at all.
@@ -199,13 +215,13 @@ impl State {
     /// not slow down writes to the other maps.
     #[must_use]
     pub fn system_maps(&self) -> Self {
-        fn of<T: Clone>(maps: &BTreeMap<MapName, T>) -> BTreeMap<MapName, T> {
-            let from = maps.range::<str, _>((Bound::Included(SYSTEM), Bound::Unbounded));
-            let system = from.take_while(|(map, _)| map.starts_with(SYSTEM));
-            system.map(|(map, rows)| (map.clone(), rows.clone())).collect()
+        Self {
+            values: self.values.of_system(),
+            entries: self.entries.of_system(),
+            tombstones: Tables::new(Section::Tombstones),
+            keeping: self.keeping.clone(),
+            ..*self
         }
-        let entries = EntryMaps(of(&self.entries.0));
-        Self { maps: of(&self.maps), entries, tombstones: EntryMaps::default(), ..*self }
     }
 
     /// Applies the writes.
@@ -231,43 +247,34 @@ impl State {
     pub fn replace(&mut self, writes: &WriteSet, mut replaced: impl FnMut(Option<Value>)) {
         assert!(!self.has_entries() || writes.is_empty(), "formats never go back");
         assert!(!writes.has_records(), "records replace entries, not values");
-        for (map, rows) in writes.maps.iter() {
-            let entries = match self.maps.get_mut(map) {
-                Some(entries) => entries,
-                None => self.maps.entry(map.clone()).or_default(),
-            };
-            for (key, value) in rows.iter() {
-                self.size += value.as_ref().map_or(0, |value| size_of(key, value));
-                let before = match value {
-                    Some(value) => entries.insert(key.clone(), value.clone()),
-                    None => entries.remove(key),
-                };
-                self.size -= before.as_ref().map_or(0, |value| size_of(key, value));
-                self.rows = self.rows + u64::from(value.is_some()) - u64::from(before.is_some());
-                replaced(before);
-            }
-            if entries.is_empty() {
-                self.maps.remove(map);
-            }
+        for (map, key, value) in writes.iter() {
+            replaced(self.set_value(map, key, value.cloned()));
         }
     }
 
-    /// Adds a map that is not there yet. Sizes have been checked; there is at least one entry.
-    pub(crate) fn add_map(&mut self, map: &str, entries: Entries) {
-        assert!(!entries.is_empty(), "a map has entries");
-        self.size += size_of_all(&entries);
-        self.rows += entries.len() as u64;
-        let before = self.maps.insert(map.into(), entries);
-        assert!(before.is_none(), "the map is not in the state yet");
+    /// Sets or removes the value of a key. Sizes have been checked. Returns the value that it had.
+    pub(crate) fn set_value(
+        &mut self,
+        map: &str,
+        key: &[u8],
+        value: Option<Value>,
+    ) -> Option<Value> {
+        let removal = self.count_change(key, value.as_ref());
+        let base = base_of(&self.keeping);
+        let before = match value {
+            Some(value) => self.values.insert(base, (map, key), (value, self.version)),
+            None => self.values.remove(base, (map, key), removal),
+        };
+        self.size -= before.as_ref().map_or(0, |value| value.size(key));
+        before
     }
 
-    /// Adds a key that is not there yet. Sizes have been checked.
-    fn add_value(&mut self, map: &str, key: &[u8], value: Value) {
-        (self.size, self.rows) = (self.size + size_of(key, &value), self.rows + 1);
-        match self.maps.get_mut(map) {
-            Some(values) => values.insert(key.into(), value),
-            None => self.maps.entry(map.into()).or_default().insert(key.into(), value),
-        };
+    /// Counts the row that a key is about to get. Returns the version for [`Tables::remove`].
+    fn count_change(&mut self, key: &[u8], row: Option<&impl Row>) -> Option<u64> {
+        let size = row.map_or(0, |row| row.size(key));
+        (self.size, self.version) = (self.size + size, self.version + 1);
+        self.add_backlog(size.max(ENTRY as u64));
+        self.has_file().then_some(self.version)
     }
 
     /// Digest of all contents.
@@ -277,14 +284,18 @@ impl State {
         for map in self.maps() {
             hasher = hasher.field(map.as_bytes()).u64(self.len(map) as u64);
             for (key, value) in self.iter(map) {
-                hasher = hasher.field(key).field(value);
+                hasher = hasher.field(&key).field(&value);
             }
         }
         for (map, key, entry) in self.all_entries() {
-            hasher = hasher.field(map.as_bytes()).field(key).field(&entry.hash().0);
+            hasher = hasher.field(map.as_bytes()).field(&key).field(&entry.hash().0);
         }
         hasher.finish()
     }
+}
+
+fn base_of(keeping: &Keeping) -> Base<'_> {
+    keeping.last.as_ref().map(|commit| &commit.content)
 }
 
 fn read_name(reader: &mut Reader<'_>) -> Result<MapName, CodecError> {
@@ -512,15 +523,11 @@ impl Maps for StateView<'_> {
         self.base.version(map, key).filter(|_| self.writes.get(map, key).is_none())
     }
 
-    fn get(&self, map: &str, key: &[u8]) -> Option<&Value> {
+    fn get(&self, map: &str, key: &[u8]) -> Option<Value> {
         Self::get(self, map, key)
     }
 
-    fn range<'a>(
-        &'a self,
-        map: &str,
-        from: &[u8],
-    ) -> Box<dyn Iterator<Item = (&'a [u8], &'a Value)> + 'a> {
+    fn range<'a>(&'a self, map: &str, from: &[u8]) -> Box<dyn Iterator<Item = (Key, Value)> + 'a> {
         Box::new(self.iter_from(map, from))
     }
 }
@@ -558,8 +565,8 @@ impl<'a> StateView<'a> {
     pub fn compared_in_base(&self, map: &str, key: &[u8]) -> Option<Cow<'_, [u8]>> {
         let stored = self.base.get(map, key)?;
         let keys = self.keys.filter(|_| sealed::is_encrypted(map));
-        let opened = keys.and_then(|keys| entry::open_held(keys, map, key, stored));
-        Some(opened.map_or(Cow::Borrowed(&**stored), Cow::Owned))
+        let opened = keys.and_then(|keys| entry::open_held(keys, map, key, &stored));
+        Some(Cow::Owned(opened.unwrap_or_else(|| stored.to_vec())))
     }
 
     /// A writer's value as this view takes it: without the writer's seal, if the view is [`Self::opening`].
@@ -586,12 +593,12 @@ impl<'a> StateView<'a> {
 
     /// The value of a key.
     #[must_use]
-    pub fn get(&self, map: &str, key: &[u8]) -> Option<&Value> {
-        self.writes.get(map, key).unwrap_or_else(|| self.base.get(map, key))
+    pub fn get(&self, map: &str, key: &[u8]) -> Option<Value> {
+        self.writes.get(map, key).map_or_else(|| self.base.get(map, key), Option::<&Value>::cloned)
     }
 
     /// The entries of a map in key order.
-    pub fn iter(&self, map: &str) -> impl Iterator<Item = (&[u8], &Value)> {
+    pub fn iter(&self, map: &str) -> impl Iterator<Item = (Key, Value)> {
         self.iter_from(map, &[])
     }
 
@@ -600,7 +607,7 @@ impl<'a> StateView<'a> {
         &'b self,
         map: &str,
         from: &[u8],
-    ) -> impl Iterator<Item = (&'b [u8], &'b Value)> + use<'a, 'b> {
+    ) -> impl Iterator<Item = (Key, Value)> + use<'a, 'b> {
         let rows = self.writes.maps.get(map).map(|rows| rows.iter_from(from));
         let mut written = rows.into_iter().flatten().peekable();
         let mut base = self.base.range(map, from).peekable();
@@ -609,15 +616,15 @@ impl<'a> StateView<'a> {
                 let below = match (written.peek(), base.peek()) {
                     (None, _) => true,
                     (Some(_), None) => false,
-                    (Some((key, _)), Some((base_key, _))) => *base_key < &***key,
+                    (Some((key, _)), Some((base_key, _))) => base_key < *key,
                 };
                 if below {
                     return base.next();
                 }
                 let (key, value) = written.next()?;
-                base.next_if(|(base_key, _)| *base_key == &**key);
+                base.next_if(|(base_key, _)| base_key == key);
                 if let Some(value) = value {
-                    return Some((&**key, value));
+                    return Some((key.clone(), value.clone()));
                 }
             }
         })

@@ -283,7 +283,7 @@ impl Node {
         let recorder: Recorder = Box::new(move |group, title, key| {
             ring.sink(Subject { group, chain: Some(title) }, key)
         });
-        let memory = Arc::new(MemoryBudget::new(config.memory_limit));
+        let memory = Arc::new(MemoryBudget::new(config.memory_limit, config.memory_cache));
         let parallel =
             Followers::new(config.parallel.clone(), recorder, Arc::clone(&memory), stop.clone());
         let parallel = Arc::new(parallel);

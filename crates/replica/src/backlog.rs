@@ -23,6 +23,17 @@ impl Backlog {
         Self { bytes: 0, stored: state.size() }
     }
 
+    /// The note with which the state's file keeps it.
+    pub(crate) fn to_note(self) -> [u8; 16] {
+        (u128::from(self.bytes) << 64 | u128::from(self.stored)).to_be_bytes()
+    }
+
+    /// Reads what [`Self::to_note`] wrote.
+    pub(crate) fn from_note(note: &[u8]) -> Option<Self> {
+        let both = u128::from_be_bytes(note.try_into().ok()?);
+        Some(Self { bytes: (both >> 64) as u64, stored: both as u64 })
+    }
+
     /// Counts bytes that the ledger has gained.
     pub(crate) const fn add(&mut self, bytes: usize) {
         self.bytes = self.bytes.saturating_add(bytes as u64);

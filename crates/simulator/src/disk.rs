@@ -71,6 +71,8 @@ struct DiskState {
     /// The misdirected writes, each as the intended file and the file that it hit.
     strays: Vec<(String, String)>,
     wear: IoCounters,
+    /// See [`FaultyDisk::beside`].
+    beside: Option<FaultyDisk>,
 }
 
 /// A handle on a directory of a simulated disk. The world keeps a handle on the root to inject
@@ -237,6 +239,7 @@ impl FaultyDisk {
             counts: BTreeMap::new(),
             strays: Vec::new(),
             wear: IoCounters::default(),
+            beside: None,
         };
         Self { disk: Arc::new(Mutex::new(state)), root: String::new() }
     }
@@ -245,6 +248,13 @@ impl FaultyDisk {
     #[must_use]
     pub fn dir(&self, name: &str) -> Self {
         Self { disk: Arc::clone(&self.disk), root: format!("{}{name}/", self.root) }
+    }
+
+    /// The same directory on a second disk, which crashes with this one and has no other fault.
+    #[must_use]
+    pub fn beside(&self) -> Self {
+        let disk = Arc::clone(&self.state().beside.get_or_insert_with(|| Self::new(0)).disk);
+        Self { disk, root: self.root.clone() }
     }
 
     fn state(&self) -> MutexGuard<'_, DiskState> {
@@ -330,6 +340,7 @@ impl FaultyDisk {
         let mut guard = self.state();
         let state = &mut *guard;
         state.fuse = None;
+        state.beside.iter().for_each(Self::crash);
         let mut lost = 0;
         let mut torn = 0;
         for file in state.files.values_mut() {
@@ -407,6 +418,7 @@ impl FaultyDisk {
             counts: BTreeMap::new(),
             strays: Vec::new(),
             wear: IoCounters::default(),
+            beside: None,
         };
         Self { disk: Arc::new(Mutex::new(copy)), root: self.root.clone() }
     }

@@ -11,6 +11,7 @@ use quorate_ledger::codec::Canonical;
 use quorate_ledger::ids::BlockId;
 use quorate_storage::check;
 use quorate_storage::error::OpenError;
+use quorate_storage::states::{Cache, StateFolder};
 use quorate_storage::store::{GroupStore, Options};
 use rand::SeedableRng;
 use rand_chacha::ChaCha20Rng;
@@ -22,6 +23,9 @@ use crate::disk::FaultyDisk;
 const CHUNK_SIZE: u64 = 8 << 10;
 /// Size of a journal's segment in bytes: so small that it is compacted within a seed.
 const JOURNAL_SIZE: u64 = 64 << 10;
+
+/// Bytes of the cache of a member that keeps its state in a file: so few that it drops rows within a seed.
+const CACHE: u64 = 8 << 10;
 
 /// Finds the ids of the trxs in a block of the ledger, for the store's index.
 pub type TrxIds = fn(&[u8]) -> Vec<[u8; 16]>;
@@ -52,6 +56,17 @@ pub fn open(disk: &FaultyDisk, seed: u64, repair: bool) -> Result<OpenedStore, O
     open_with(disk, seed, repair, trx_ids)
 }
 
+/// As [`open`], for a member that runs. One start in four keeps the state in a file. That lies on a disk without
+/// faults, because a member that loses it stops; `tests/states.rs` has those faults.
+///
+/// # Errors
+/// As [`open`].
+pub fn open_member(disk: &FaultyDisk, seed: u64, repair: bool) -> Result<OpenedStore, OpenError> {
+    let folder = || StateFolder::new(|| disk.beside(), &Cache::new(CACHE), false);
+    let states = || seed.is_multiple_of(4).then(folder);
+    open_by(disk, repair, &|| Options { states: states(), ..options(seed, trx_ids) })
+}
+
 /// As [`open`], for a ledger with blocks of another kind.
 ///
 /// # Errors
@@ -62,11 +77,19 @@ pub fn open_with(
     repair: bool,
     trx_ids: TrxIds,
 ) -> Result<OpenedStore, OpenError> {
+    open_by(disk, repair, &|| options(seed, trx_ids))
+}
+
+fn open_by(
+    disk: &FaultyDisk,
+    repair: bool,
+    options: &dyn Fn() -> Options,
+) -> Result<OpenedStore, OpenError> {
     if repair {
         check::repair(&mut disk.clone())?;
     }
-    match GroupStore::open(disk.clone(), options(seed, trx_ids)) {
-        Err(OpenError::Corrupt(_)) if !repair => open_with(disk, seed, true, trx_ids),
+    match GroupStore::open(disk.clone(), options()) {
+        Err(OpenError::Corrupt(_)) if !repair => open_by(disk, true, options),
         Err(error) => Err(error),
         Ok((store, recovered)) => Ok(OpenedStore { store, recovered, repaired: repair }),
     }

@@ -19,6 +19,7 @@ mod rest;
 mod rules;
 mod seeds;
 mod set_back;
+mod states;
 mod treasons;
 
 /// Whether the tests run in their long form, as in `make check-long`.

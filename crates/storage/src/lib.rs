@@ -15,6 +15,7 @@
 //! | [`vault`] | sealed secrets, one file each, erasable |
 //! | `tiles` | the hashes of all blocks, also of pruned ones, with the tree over them |
 //! | `snapshot` | snapshots of the state |
+//! | [`states`] | the files of states that have outgrown their memory |
 //! | [`store`] | all of them behind the trait `Journal`. After a crash an append is there as a whole or not at all |
 //! | [`cft`] | the log of a `cft` node in CCF's files, with its vote, snapshots and secrets |
 //! | [`background`] | threads for long work that may wait |
@@ -38,6 +39,7 @@ pub mod private_file;
 pub mod sharing;
 mod slots;
 mod snapshot;
+pub mod states;
 pub mod store;
 #[cfg(test)]
 mod testing;

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use quorate_ledger::checkpoint::{SEGMENT, Segments};
 use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::state::file::StateFiles;
 use quorate_ledger::state::{State, StateDecoder};
 
 pub(crate) use self::aside::BackgroundWriter;
@@ -113,8 +114,24 @@ pub(crate) fn scan(
 
 /// Reads and checks a snapshot; `None` if it has the right checksum and is no state.
 pub(crate) fn read(disk: &impl Disk, id: u64) -> Result<Option<State>, StoreError> {
-    let mut decoder = StateDecoder::default();
-    scan(disk, id, |segment| decoder.push(segment))?;
+    read_into(disk, id, None)
+}
+
+/// As [`read`]. A large state goes to one of `files`.
+pub(crate) fn read_into(
+    disk: &impl Disk,
+    id: u64,
+    files: Option<Arc<dyn StateFiles>>,
+) -> Result<Option<State>, StoreError> {
+    let (mut decoder, mut spilled) = (StateDecoder::default(), Ok(()));
+    decoder.state.set_files(files);
+    scan(disk, id, |segment| {
+        if spilled.is_ok() {
+            decoder.push(segment);
+            spilled = decoder.state.spill();
+        }
+    })?;
+    spilled.map_err(|_| DiskError::Full { path: crate::states::DIR.to_owned() })?;
     Ok(decoder.finish())
 }
 

@@ -40,8 +40,10 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use quorate_consensus::core::{Durable, Record, Recovered, TileId};
 use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::block::Block;
 use quorate_ledger::ids::BlockId;
-use quorate_ledger::state::State;
+use quorate_ledger::state::file::StateFiles;
+use quorate_ledger::state::{KeptState, State};
 use rand_chacha::ChaCha20Rng;
 use rand_core::Rng;
 
@@ -51,6 +53,7 @@ use crate::error::{OpenError, StoreError};
 use crate::frame::Salt;
 use crate::index::{self, ClosedIndex, Key, TrxIndex};
 use crate::journal::{Heads, Live, NoteLog, Op};
+use crate::states::{Closer, StateFolder};
 use crate::{posts, snapshot, tiles, vault, witness};
 
 /// Prefix of the files of blocks.
@@ -80,6 +83,8 @@ pub struct Options {
     pub chunk_size: u64,
     /// See [`JOURNAL_SIZE`].
     pub journal_size: u64,
+    /// Takes a state that outgrows its memory. The store closes it when it ends.
+    pub states: Option<Arc<StateFolder>>,
 }
 
 impl Options {
@@ -91,7 +96,7 @@ impl Options {
         trx_ids: fn(&[u8]) -> Vec<[u8; 16]>,
     ) -> Self {
         let (chunk_size, journal_size) = (CHUNK_SIZE, JOURNAL_SIZE);
-        Self { sealing_key, rng, trx_ids, chunk_size, journal_size }
+        Self { sealing_key, rng, trx_ids, chunk_size, journal_size, states: None }
     }
 
     fn salt(&mut self) -> Salt {
@@ -160,6 +165,8 @@ pub struct GroupStore<D> {
     pruned: Vec<String>,
     /// Writes snapshots on another thread; `None`: each append writes its own.
     aside: Option<snapshot::BackgroundWriter<D>>,
+    /// It follows `aside`, whose thread reads the state's file.
+    states: Option<Closer>,
     /// Snapshots that the other thread has written and that do not count yet.
     written: Vec<u64>,
     appends: u64,
@@ -224,6 +231,7 @@ impl<D: Disk> GroupStore<D> {
         };
         let mut store = Self {
             disk,
+            states: options.states.clone().map(Closer),
             options,
             blocks,
             certificates,
@@ -264,9 +272,12 @@ impl<D: Disk> GroupStore<D> {
                 self.dead.push(vault::path(&name, version));
             }
         }
+        let folder = self.states.as_ref().map(|closer| &closer.0);
+        let files = folder.map(|folder| Arc::clone(folder) as Arc<dyn StateFiles>);
+        let kept = folder.map(|it| it.recover(|kept| self.fits(kept))).transpose()?.flatten();
         let mut good = None;
-        for id in live.snapshots.iter().rev() {
-            match snapshot::read(&self.disk, *id) {
+        for id in live.snapshots.iter().rev().filter(|_| kept.is_none()) {
+            match snapshot::read_into(&self.disk, *id, files.clone()) {
                 Ok(Some(state)) => {
                     good = Some((BlockId(*id), state));
                     break;
@@ -280,6 +291,8 @@ impl<D: Disk> GroupStore<D> {
         }
         let last = |head: Option<u64>| BlockId(head.map_or(0, |head| head.saturating_sub(1)));
         Ok(Recovered {
+            kept,
+            files,
             snapshot: good,
             last_block: last(self.blocks.head()),
             last_certificate: last(self.certificates.head()),
@@ -287,6 +300,18 @@ impl<D: Disk> GroupStore<D> {
             secrets,
             amnesia: self.amnesia,
         })
+    }
+
+    /// Whether a state is of a certified block in this ledger, has that block's root, and is not older than all
+    /// snapshots.
+    fn fits(&self, kept: &KeptState) -> bool {
+        let (id, hash) = kept.block;
+        let block = self.blocks.get(&self.disk, id.0).ok().flatten();
+        let Some(header) = block.and_then(|block| Block::peek(&block).ok()) else { return false };
+        self.certificates.head().is_some_and(|next| id.0 < next)
+            && self.journal.live().snapshots.first().is_none_or(|oldest| *oldest <= id.0)
+            && header.hash() == hash
+            && kept.tree.as_ref().is_none_or(|tree| header.state_root() == Some(tree.root()))
     }
 
     /// Loads the indexes of closed chunks or builds them again, and reads the open chunks.
@@ -671,6 +696,12 @@ impl<D: Disk> GroupStore<D> {
             failed_housekeeping: self.failed_housekeeping,
             corrupt_reads: self.corrupt_reads.load(Relaxed),
         }
+    }
+
+    /// The files of the group's state, if the store has been opened with them.
+    #[must_use]
+    pub fn states(&self) -> Option<&StateFolder> {
+        self.states.as_ref().map(|closer| &*closer.0)
     }
 
     /// The disk.

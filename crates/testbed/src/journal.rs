@@ -57,6 +57,8 @@ impl MemoryDisk {
         let mut notes: Vec<_> = self.notes.iter().collect();
         notes.sort_by_key(|(_, (order, _))| *order);
         Recovered {
+            kept: None,
+            files: None,
             snapshot: self.snapshot.as_ref().and_then(|(id, bytes)| {
                 Some((*id, quorate_ledger::state::State::from_bytes(bytes).ok()?))
             }),

@@ -177,7 +177,7 @@ fn snapshot_at<P: AsRef<Path>>(dirs: &[P], seqno: u64) -> Result<Snapshot> {
                     Snapshot::decode_public(content).map_err(|e| wrong(e.to_string()))?;
                 let service = snapshot.state.get(SERVICE_INFO, &SINGLE);
                 let service =
-                    service.and_then(|row| read_row::<ServiceInfo>(SERVICE_INFO, row).ok());
+                    service.and_then(|row| read_row::<ServiceInfo>(SERVICE_INFO, &row).ok());
                 let service = service.ok_or_else(|| wrong("it names no service".to_owned()))?;
                 snapshot::verify(&bytes, &service.cert).map_err(|e| wrong(e.to_string()))?;
                 return Ok(snapshot);

@@ -95,7 +95,7 @@ fn state(bytes: &[u8]) {
     let tree = StateTree::of(&state);
     for map in state.maps() {
         for (key, _) in state.iter(map).take(2) {
-            assert_eq!(tree.path(&state, map, key).root(map, key), Some(tree.root()));
+            assert_eq!(tree.path(&state, map, &key).root(map, &key), Some(tree.root()));
         }
     }
 }

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::txid::TxId;
-use crate::state::{State, Value, WriteError, WriteSet};
+use crate::state::{Key, State, Value, WriteError, WriteSet};
 
 /// Key of maps with one row: 8 zero bytes.
 pub const SINGLE: [u8; 8] = [0; 8];
@@ -243,7 +243,7 @@ pub fn put_service(set: &mut WriteSet, info: &ServiceInfo) -> Result<(), WriteEr
 /// # Errors
 /// [`RowError`] if the row is malformed.
 pub fn service(state: &State) -> Result<Option<ServiceInfo>, RowError> {
-    state.get(SERVICE_INFO, &SINGLE).map(|row| read_row(SERVICE_INFO, row)).transpose()
+    state.get(SERVICE_INFO, &SINGLE).map(|row| read_row(SERVICE_INFO, &row)).transpose()
 }
 
 /// A node's row, if there is one.
@@ -251,7 +251,7 @@ pub fn service(state: &State) -> Result<Option<ServiceInfo>, RowError> {
 /// # Errors
 /// [`RowError`] if the row is malformed.
 pub fn node(state: &State, node: &NodeId) -> Result<Option<NodeInfo>, RowError> {
-    state.get(NODES_INFO, &node_key(node)).map(|row| read_row(NODES_INFO, row)).transpose()
+    state.get(NODES_INFO, &node_key(node)).map(|row| read_row(NODES_INFO, &row)).transpose()
 }
 
 /// All nodes' rows, in the order of their ids.
@@ -266,10 +266,10 @@ pub fn nodes(state: &State) -> Result<Vec<(NodeId, NodeInfo)>, RowError> {
 ///
 /// # Errors
 /// [`RowError`] if a key or a row is malformed.
-pub fn nodes_in<'a>(
-    rows: impl Iterator<Item = (&'a [u8], &'a Value)>,
+pub fn nodes_in(
+    rows: impl Iterator<Item = (Key, Value)>,
 ) -> Result<Vec<(NodeId, NodeInfo)>, RowError> {
-    rows.filter(|(key, _)| *key != RELEASE).map(|(key, row)| node_row(key, row)).collect()
+    rows.filter(|(key, _)| key[..] != *RELEASE).map(|(key, row)| node_row(&key, &row)).collect()
 }
 
 /// The node rows in a write set, ordered by node id; `None` for a row that the set deletes.

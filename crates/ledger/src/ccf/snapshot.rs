@@ -20,7 +20,7 @@ use super::secret::LedgerSecret;
 use super::tree::{Tree, TreeError};
 use super::txid::TxId;
 pub use crate::limits::{MAX_SNAPSHOT, MAX_VIEWS};
-use crate::state::{Entries, Key, State, WriteError, WriteSet, check_write};
+use crate::state::{State, WriteError, WriteSet, check_write};
 
 /// The bit of the view that marks an entry as a snapshot.
 const MARK: u32 = 1 << 31;
@@ -119,11 +119,11 @@ impl Snapshot {
             number(out, 0);
             for (key, value) in self.state.iter(map) {
                 number(out, key.len() as u64);
-                out.extend_from_slice(key);
+                out.extend_from_slice(&key);
                 pad(out, key.len());
                 number(out, 8 + value.len() as u64);
                 number(out, self.id.seqno);
-                out.extend_from_slice(value);
+                out.extend_from_slice(&value);
                 pad(out, value.len());
             }
             let size = (out.len() - length - 8) as u64;
@@ -185,7 +185,7 @@ impl Snapshot {
     /// [`SnapshotError::OtherTree`] or [`SnapshotError::Tree`].
     pub fn tree(&self) -> Result<Tree, SnapshotError> {
         let row = self.state.get(TREE, &SINGLE).ok_or(SnapshotError::OtherTree)?;
-        let mut tree = Tree::deserialise(row)?;
+        let mut tree = Tree::deserialise(&row)?;
         if tree.size() != self.id.seqno {
             return Err(SnapshotError::OtherTree);
         }
@@ -277,21 +277,20 @@ fn read_maps(
         }
         last = Some(name);
         let mut rows = EntryReader(input.string()?);
-        let mut entries = Entries::new();
+        let mut last_key = None;
         while !rows.0.is_empty() {
             let key = padded(&mut rows)?;
             let value = padded(&mut rows)?;
             let mut value = EntryReader(value);
-            if value.number()? != seqno || entries.get_max().is_some_and(|(k, _)| **k >= *key) {
+            if value.number()? != seqno || last_key.replace(key).is_some_and(|last| last >= key) {
                 return Err(EntryError::Invalid("row").into());
             }
             check_write(name, key, value.0)?;
-            entries.insert(Key::from(key), value.0.into());
+            state.set_value(name, key, Some(value.0.into()));
         }
-        if entries.is_empty() {
+        if last_key.is_none() {
             return Err(EntryError::Invalid("empty map").into());
         }
-        state.add_map(name, entries);
     }
     Ok(())
 }

@@ -203,7 +203,7 @@ impl<V: Verifier> Validator<V> {
         validator.service = maps::service(&snapshot.state)?;
         for (node, info) in maps::nodes(&snapshot.state)? {
             let row = snapshot.state.get(ENDORSED_CERTIFICATES, &maps::node_key(&node));
-            let certificate = row.map(|row| text(row)).transpose()?;
+            let certificate = row.map(|row| text(&row)).transpose()?;
             validator.nodes.insert(node, KnownNode { info, certificate });
         }
         Ok(validator)

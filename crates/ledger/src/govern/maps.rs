@@ -70,7 +70,7 @@ pub fn list_key(sender: &Sender) -> Vec<u8> {
 }
 
 fn read<T: Canonical>(state: &dyn Maps, map: &str, key: &[u8]) -> Option<T> {
-    super::from_bare(state.get(map, key)?).ok()
+    super::from_bare(&state.get(map, key)?).ok()
 }
 
 fn number(value: &[u8]) -> Option<u64> {
@@ -135,7 +135,8 @@ impl ApprovedChange {
 /// The consensus change that its signer may run.
 #[must_use]
 pub fn approved_change(state: &dyn Maps) -> Option<ApprovedChange> {
-    let (expiry, request) = state.get(GROUP, CHANGE)?.split_first_chunk()?;
+    let value = state.get(GROUP, CHANGE)?;
+    let (expiry, request) = value.split_first_chunk()?;
     let request = ChangeConsensusReq::decode(request).ok()?;
     Some(ApprovedChange { expiry: i64::from_be_bytes(*expiry), request })
 }
@@ -178,7 +179,7 @@ pub fn member_by_name(state: &dyn Maps, name: &str) -> Option<Member> {
 /// Role, sponsor and removal of the member with this address. Much cheaper than [`member`].
 #[must_use]
 pub fn standing(state: &dyn Maps, address: &Address) -> Option<Standing> {
-    Some(Standing::of(state.get(MEMBERS, address)?).ok()?.0)
+    Some(Standing::of(&state.get(MEMBERS, address)?).ok()?.0)
 }
 
 /// Whether the member with this address was removed.
@@ -200,7 +201,7 @@ pub fn may_order(state: &dyn Maps, key: &MemberPublicKey) -> bool {
 /// The name under which people know an address, also after a removal. That of an application is `sponsor/name`.
 #[must_use]
 pub fn name_of(state: &dyn Maps, address: &Address) -> Option<String> {
-    let named = |address: &Address| Standing::of(state.get(MEMBERS, address)?).ok();
+    let named = |address: &Address| Standing::of(&state.get(MEMBERS, address)?).ok();
     let (standing, name) = named(address)?;
     Some(match standing.sponsor {
         Some(sponsor) => format!("{}/{name}", named(&sponsor)?.1),
@@ -216,13 +217,13 @@ pub fn account(state: &dyn Maps, address: &Address) -> Address {
 
 /// All members by address, with applications and removed ones.
 pub fn members(state: &dyn Maps) -> impl Iterator<Item = Member> {
-    state.range(MEMBERS, &[]).filter_map(|(_, value)| super::from_bare(value).ok())
+    state.range(MEMBERS, &[]).filter_map(|(_, value)| super::from_bare(&value).ok())
 }
 
 /// The address and the standing of all [`members`].
 pub fn standings(state: &dyn Maps) -> impl Iterator<Item = (Address, Standing)> {
     let rows = state.range(MEMBERS, &[]);
-    rows.filter_map(|(key, value)| Some((*key.first_chunk()?, Standing::of(value).ok()?.0)))
+    rows.filter_map(|(key, value)| Some((*key.first_chunk()?, Standing::of(&value).ok()?.0)))
 }
 
 /// The addresses of the applications of the sponsor with this name, also of removed ones.
@@ -243,7 +244,7 @@ pub fn invitation(state: &dyn Maps, key: &MemberPublicKey) -> Option<Invitation>
 /// All such invitations, with their keys.
 pub fn invitations(state: &dyn Maps) -> impl Iterator<Item = (MemberPublicKey, Invitation)> {
     state.range(INVITATIONS, &[]).filter_map(|(key, value)| {
-        Some((MemberPublicKey::from_bytes(key).ok()?, super::from_bare(value).ok()?))
+        Some((MemberPublicKey::from_bytes(&key).ok()?, super::from_bare(&value).ok()?))
     })
 }
 
@@ -256,7 +257,7 @@ pub fn proposal(state: &dyn Maps, id: &Digest) -> Option<Record> {
 /// All proposals with their ids, open and ended ones.
 pub fn proposals(state: &dyn Maps) -> impl Iterator<Item = (Digest, Record)> {
     let rows = state.range(PROPOSALS, &[]);
-    rows.filter_map(|(id, value)| Some((Digest::from_slice(id)?, super::from_bare(value).ok()?)))
+    rows.filter_map(|(id, value)| Some((Digest::from_slice(&id)?, super::from_bare(&value).ok()?)))
 }
 
 /// The proposal that invites with this key. It decodes only proposals that have the key's bytes.
@@ -265,26 +266,26 @@ pub fn proposal_of_invitation(state: &dyn Maps, key: &MemberPublicKey) -> Option
     let rows = state.range(PROPOSALS, &[]);
     let mut rows = rows.filter(|(_, value)| value.windows(33).any(|part| part == key.as_bytes()));
     rows.find_map(|(id, value)| {
-        let record: Record = super::from_bare(value).ok()?;
+        let record: Record = super::from_bare(&value).ok()?;
         let invites = |act: &Act| matches!(act, Act::Invite { key: own, .. } if own == key);
-        record.proposal.acts.iter().any(invites).then_some((Digest::from_slice(id)?, record))
+        record.proposal.acts.iter().any(invites).then_some((Digest::from_slice(&id)?, record))
     })
 }
 
 /// The bytes that an account may use: its own quota, or else the default one. `None`: no limit.
 #[must_use]
 pub fn quota(state: &dyn Maps, account: &Address) -> Option<u64> {
-    number(state.get(QUOTAS, account).or_else(|| state.get(QUOTAS, &[]))?)
+    number(&state.get(QUOTAS, account).or_else(|| state.get(QUOTAS, &[]))?)
 }
 
 /// All quotas. The default one has no account, and comes first.
 pub fn quotas(state: &dyn Maps) -> impl Iterator<Item = (Option<Address>, u64)> {
     let rows = state.range(QUOTAS, &[]);
-    rows.filter_map(|(account, bytes)| Some((account.first_chunk().copied(), number(bytes)?)))
+    rows.filter_map(|(account, bytes)| Some((account.first_chunk().copied(), number(&bytes)?)))
 }
 
 /// The bytes that an account uses.
 #[must_use]
 pub fn usage(state: &dyn Maps, account: &Address) -> u64 {
-    state.get(USAGE, account).and_then(|value| number(value)).unwrap_or_default()
+    state.get(USAGE, account).and_then(|value| number(&value)).unwrap_or_default()
 }

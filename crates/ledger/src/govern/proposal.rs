@@ -30,14 +30,14 @@ impl Listed {
     /// An entry as it is in `state`.
     #[must_use]
     pub fn of(state: &dyn Maps, map: &str, key: &[u8]) -> Self {
-        let value = state.get(map, key).map(|value| sha256(value));
+        let value = state.get(map, key).map(|value| sha256(&value));
         Self { map: map.to_owned(), key: key.to_vec(), value }
     }
 
     /// Whether `state` still has this value.
     #[must_use]
     pub fn holds(&self, state: &dyn Maps) -> bool {
-        state.get(&self.map, &self.key).map(|value| sha256(value)) == self.value
+        state.get(&self.map, &self.key).map(|value| sha256(&value)) == self.value
     }
 
     pub(super) fn read_all(reader: &mut Reader<'_>) -> Result<Vec<Self>, CodecError> {

@@ -297,7 +297,7 @@ impl Record {
         let (mut open, mut stored, mut bytes) = (0, 0, self.to_bare_bytes().len());
         for (_, value) in state.range(maps::PROPOSALS, &[]) {
             let own = |head: &Head<'_>| head.proposer == *self.proposal.proposer.as_bytes();
-            let Some(head) = Head::of(value).filter(own) else { continue };
+            let Some(head) = Head::of(&value).filter(own) else { continue };
             let waits = head.status == Status::Open && now <= head.expiry;
             open += usize::from(waits && head.overtaken(state, owners).is_none());
             (stored, bytes) = (stored + 1, bytes + value.len());

@@ -79,9 +79,11 @@ pub fn rule_expression(value: &[u8]) -> Option<&str> {
 }
 
 /// The rules in force, with their expressions.
-pub fn rules(state: &dyn Maps) -> impl Iterator<Item = (Coverage, &str)> {
+pub fn rules(state: &dyn Maps) -> impl Iterator<Item = (Coverage, String)> {
     let rows = state.range(RULES, &[]);
-    rows.filter_map(|(row, value)| Coverage::of_row(row).zip(rule_expression(value)))
+    rows.filter_map(|(row, value)| {
+        Coverage::of_row(&row).zip(rule_expression(&value).map(str::to_owned))
+    })
 }
 
 /// Writes the fields of act 9.

@@ -16,8 +16,8 @@ pub const HOLDERS: &[u8] = b"holders";
 /// The members that have approved the newest generation, or have said since that they hold it.
 #[must_use]
 pub fn holders(state: &dyn Maps) -> BTreeSet<Address> {
-    let addresses = state.get(maps::GROUP, HOLDERS).map(|value| value.as_chunks().0);
-    addresses.unwrap_or_default().iter().copied().collect()
+    let addresses = state.get(maps::GROUP, HOLDERS).unwrap_or_default();
+    addresses.as_chunks().0.iter().copied().collect()
 }
 
 /// The producers that keep the newest generation from coming into force in their view; none if it can.

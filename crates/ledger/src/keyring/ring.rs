@@ -94,7 +94,7 @@ impl KeyRing {
         ring.newest = Generation(govern::newest_generation(state));
         ring.wanted.clear();
         for (key, value) in state.range(KEYS, &[]) {
-            let Some((generation, _)) = Generation::split(key) else { continue };
+            let Some((generation, _)) = Generation::split(&key) else { continue };
             let Some(commitment) = value.first_chunk().copied().map(Digest) else { continue };
             let own = || {
                 let member = ring.recipient.as_ref()?;

@@ -21,13 +21,13 @@ impl State {
         mut after_row: impl FnMut(&mut Writer) -> Result<(), E>,
     ) -> Result<(), E> {
         let entered = self.entered_maps();
-        writer.count(self.maps.len() + entered.len());
-        for (map, values) in &self.maps {
+        writer.count(self.values.names().count() + entered.len());
+        for map in self.values.names() {
             writer.bytes(map.as_bytes());
-            writer.count(values.len());
-            for (key, value) in values {
-                writer.bytes(key);
-                writer.bytes(value);
+            writer.count(self.len(map));
+            for (key, value) in self.iter(map) {
+                writer.bytes(&key);
+                writer.bytes(&value);
                 after_row(writer)?;
             }
         }
@@ -35,7 +35,7 @@ impl State {
             writer.bytes(map.as_bytes());
             writer.count(self.entries.len(map) + self.tombstones.len(map));
             for (key, entry) in self.entries_from(map, &[]) {
-                writer.bytes(key);
+                writer.bytes(&key);
                 entry.write_bytes(writer);
                 after_row(writer)?;
             }
@@ -56,7 +56,7 @@ impl State {
 
 /// A snapshot of the whole state.
 impl Canonical for State {
-    /// Of a state that a node takes from others. [`StateDecoder`] has no limit, so a node can read all that it stores.
+    /// Of a state that is decoded in one piece. [`StateDecoder`] has no limit.
     const MAX_BYTES: usize = 4 * 1024 * 1024 * 1024 - 1;
     const NEWEST_VERSION: u8 = VERSION_WITH_HISTORY;
 
@@ -123,7 +123,7 @@ impl Place {
             let entry = Entry::decode(reader.bytes("entry", MAX_STATE_ENTRY)?);
             state.set_entry(map, &key, Some(entry.map_err(|_| CodecError::Invalid("entry"))?));
         } else {
-            state.add_value(map, &key, reader.bytes("value", MAX_VALUE)?.into());
+            state.set_value(map, &key, Some(reader.bytes("value", MAX_VALUE)?.into()));
         }
         (self.rows, self.key) = (self.rows - 1, Some(key));
         Ok(())

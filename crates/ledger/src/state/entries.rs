@@ -1,68 +1,23 @@
 //! The [entries](super::entry) of a state of format 5. Readers of its maps get their values from them.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
-
 use super::entry::Entry;
+use super::merged::Merged;
 use super::records::RecordedWrite;
-use super::{Key, MapName, State, size_of};
-
-/// Bytes that an entry counts beside its key and value. Members store their states by that count.
-const OVERHEAD: usize = 128;
-
-/// Entries by map and key. It never holds an empty map.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct EntryMaps(pub(super) BTreeMap<MapName, imbl::OrdMap<Key, Entry>>);
-
-impl EntryMaps {
-    pub(super) fn get(&self, map: &str, key: &[u8]) -> Option<&Entry> {
-        self.0.get(map)?.get(key)
-    }
-
-    pub(super) fn len(&self, map: &str) -> usize {
-        self.0.get(map).map_or(0, imbl::OrdMap::len)
-    }
-
-    /// The entries of a map from key `from` on, in key order.
-    pub(super) fn range<'a>(
-        &'a self,
-        map: &str,
-        from: &[u8],
-    ) -> impl DoubleEndedIterator<Item = (&'a [u8], &'a Entry)> + use<'a> {
-        let range = (Bound::Included(from), Bound::Unbounded);
-        let entries = self.0.get(map).map(|entries| entries.range::<_, [u8]>(range));
-        entries.into_iter().flatten().map(|(key, entry)| (&**key, entry))
-    }
-
-    fn insert(&mut self, map: &str, key: &[u8], entry: Entry) -> Option<Entry> {
-        match self.0.get_mut(map) {
-            Some(entries) => entries.insert(key.into(), entry),
-            None => self.0.entry(map.into()).or_default().insert(key.into(), entry),
-        }
-    }
-
-    fn remove(&mut self, map: &str, key: &[u8]) -> Option<Entry> {
-        // A removal copies the nodes on its way, also if it finds nothing.
-        let entries = self.0.get_mut(map).filter(|entries| entries.contains_key(key))?;
-        let removed = entries.remove(key);
-        if entries.is_empty() {
-            self.0.remove(map);
-        }
-        removed
-    }
-}
+use super::tables::Row as _;
+use super::{Key, State, base_of};
 
 impl State {
     /// Whether a block of format 5 has made it. It then has an entry for each value.
     #[must_use]
     pub fn has_entries(&self) -> bool {
-        !(self.entries.0.is_empty() && self.tombstones.0.is_empty())
+        !(self.entries.is_empty() && self.tombstones.is_empty())
     }
 
     /// The entry of a key, which may be a tombstone.
     #[must_use]
-    pub fn entry(&self, map: &str, key: &[u8]) -> Option<&Entry> {
-        self.entries.get(map, key).or_else(|| self.tombstones.get(map, key))
+    pub fn entry(&self, map: &str, key: &[u8]) -> Option<Entry> {
+        let tables = [&self.entries, &self.tombstones];
+        tables.iter().find_map(|tables| tables.read(self.base(), (map, key), Entry::clone))
     }
 
     /// The entries of a map from key `from` on, in key order, also the tombstones.
@@ -70,28 +25,21 @@ impl State {
         &'a self,
         map: &str,
         from: &[u8],
-    ) -> impl Iterator<Item = (&'a [u8], &'a Entry)> + use<'a> {
-        let mut values = self.entries.range(map, from).peekable();
-        let mut tombstones = self.tombstones.range(map, from).peekable();
-        std::iter::from_fn(move || {
-            let next = values.peek().map(|(key, _)| *key);
-            tombstones
-                .next_if(|(key, _)| next.is_none_or(|next| *key < next))
-                .or_else(|| values.next())
-        })
+    ) -> impl Iterator<Item = (Key, Entry)> + use<'a> {
+        let range = |tables: &'a super::Tables<Entry>| tables.range(self.base(), map, from);
+        Merged::new(range(&self.entries), range(&self.tombstones))
     }
 
     /// The maps that have an entry, in order.
     pub(super) fn entered_maps(&self) -> Vec<&str> {
-        let names = self.entries.0.keys().chain(self.tombstones.0.keys());
-        let mut names: Vec<&str> = names.map(MapName::as_str).collect();
+        let mut names = Vec::from_iter(self.entries.names().chain(self.tombstones.names()));
         names.sort_unstable();
         names.dedup();
         names
     }
 
     /// All entries with map and key, also the tombstones.
-    pub fn all_entries(&self) -> impl Iterator<Item = (&str, &[u8], &Entry)> {
+    pub fn all_entries(&self) -> impl Iterator<Item = (&str, Key, Entry)> {
         self.entered_maps().into_iter().flat_map(move |map| {
             self.entries_from(map, &[]).map(move |(key, entry)| (map, key, entry))
         })
@@ -104,22 +52,18 @@ impl State {
         key: &[u8],
         entry: Option<Entry>,
     ) -> Option<Entry> {
-        let size = |entry: &Entry| {
-            (key.len() + OVERHEAD) as u64 + entry.stored().map_or(0, |value| size_of(key, value))
-        };
-        self.size += entry.as_ref().map_or(0, size);
-        self.rows += u64::from(entry.is_some());
+        let removal = self.count_change(key, entry.as_ref());
+        let (base, name) = (base_of(&self.keeping), (map, key));
         let (own, other) = match entry.as_ref().and_then(Entry::stored) {
             Some(_) => (&mut self.entries, &mut self.tombstones),
             None => (&mut self.tombstones, &mut self.entries),
         };
         let before = match entry {
-            Some(entry) => own.insert(map, key, entry),
-            None => own.remove(map, key),
+            Some(entry) => own.insert(base, name, (entry, self.version)),
+            None => own.remove(base, name, removal),
         };
-        let before = before.or_else(|| other.remove(map, key));
-        self.size -= before.as_ref().map_or(0, size);
-        self.rows -= u64::from(before.is_some());
+        let before = before.or_else(|| other.remove(base, name, removal));
+        self.size -= before.as_ref().map_or(0, |entry| entry.size(key));
         before
     }
 

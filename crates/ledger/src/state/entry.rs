@@ -202,6 +202,11 @@ impl Entry {
         (self.kind != Kind::Tombstone).then_some(&self.held)
     }
 
+    /// [`Self::stored`] without a copy.
+    pub(super) fn into_stored(self) -> Option<Value> {
+        (self.kind != Kind::Tombstone).then_some(self.held)
+    }
+
     fn head(&self) -> [u8; HEAD] {
         let mut head = [self.kind as u8; HEAD];
         head[..16].copy_from_slice(&self.salt);

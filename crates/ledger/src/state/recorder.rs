@@ -74,16 +74,19 @@ impl<'a> Recorder<'a> {
     #[must_use]
     pub fn convert(&self, state: &State) -> State {
         let mut converted = State::new();
+        converted.set_files(state.files());
         let mut add = |map: &str, key: &[u8], value: Value| {
             let entry =
                 self.entry((map, &key_hash(map, key)), Version::CONVERTED, NOBODY, Some(value));
             converted.set_entry(map, key, Some(entry));
+            // What a full disk refuses stays in memory, where the node's guard sees it.
+            let _ = converted.spill();
         };
         for map in state.maps().filter(|map| ![GROUP, MAPS].contains(map)) {
             for (key, value) in state.iter(map) {
                 let seed_key = self.keys.key(Generation::SEED);
-                let opened = seed_key.and_then(|it| sealed::open_for_group(it, map, key, value));
-                add(map, key, opened.map_or_else(|| value.clone(), Value::from));
+                let opened = seed_key.and_then(|it| sealed::open_for_group(it, map, &key, &value));
+                add(map, &key, opened.map_or(value, Value::from));
             }
             let count = MapCount { count: state.len(map) as u64, forgotten: Version::NONE };
             add(MAPS, map.as_bytes(), count.encode().into());
@@ -140,7 +143,7 @@ impl<'a> Recorder<'a> {
             let entry = self.entry((MAPS, &hash), version, counted.payer, Some(value));
             list.push(recorded(
                 (MAPS, key, hash),
-                base.entry(MAPS, key),
+                base.entry(MAPS, key).as_ref(),
                 WriteRecord::NO_ITEM,
                 entry,
             ));
@@ -160,7 +163,8 @@ impl<'a> Recorder<'a> {
     ) {
         let hash = key_hash(&map, &key);
         let newest = made.newest.get(&hash).map(|at| &made.list[*at].shown.entry);
-        let before = newest.or_else(|| base.entry(&map, &key));
+        let stored = if newest.is_none() { base.entry(&map, &key) } else { None };
+        let before = newest.or(stored.as_ref());
         let had_value = before.is_some_and(|entry| entry.stored().is_some());
         if value.is_none() && !had_value {
             return;
@@ -251,7 +255,8 @@ fn recorded(
 /// The count of a map before the block. `writer` pays for it if the map has none yet.
 fn count_in(base: &State, map: &str, writer: Address) -> Counted {
     let entry = base.entry(MAPS, map.as_bytes());
-    let count = entry.and_then(Entry::stored).and_then(|value| MapCount::decode(value).ok());
+    let count =
+        entry.as_ref().and_then(Entry::stored).and_then(|value| MapCount::decode(value).ok());
     let (before, payer) = (count.unwrap_or_default(), entry.map_or(writer, |entry| entry.payer));
     Counted { before, now: before, payer }
 }

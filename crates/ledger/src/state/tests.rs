@@ -51,7 +51,7 @@ fn a_delete_and_an_empty_value_differ() {
 fn equal_contents_are_equal_states() {
     let mut state = State::new();
     state.apply(&sample());
-    assert_eq!(state.get("b", b"2").map(AsRef::as_ref), Some(b"two".as_slice()));
+    assert_eq!(state.get("b", b"2").as_deref(), Some(b"two".as_slice()));
     assert_eq!(state.maps().collect::<Vec<_>>(), ["a", "b"]);
     assert_eq!((state.len("b"), state.len("none")), (2, 0));
     let before = state.clone();
@@ -105,13 +105,13 @@ fn a_view_reads_its_own_writes() {
     view.put("b", "3", b"three".as_slice()).unwrap();
     let entries = |from: &str| -> Vec<(String, String)> {
         let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
-        view.iter_from("b", from.as_bytes()).map(|(k, v)| (text(k), text(v))).collect()
+        view.iter_from("b", from.as_bytes()).map(|(k, v)| (text(&k), text(&v))).collect()
     };
     let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
     assert_eq!(entries(""), [pair("15", "new"), pair("2", "TWO"), pair("3", "three")]);
     assert_eq!(entries("2"), [pair("2", "TWO"), pair("3", "three")]);
     assert_eq!(view.get("b", b"1"), None);
-    assert_eq!(view.get("a", b"1").map(AsRef::as_ref), Some(b"one".as_slice()));
+    assert_eq!(view.get("a", b"1").as_deref(), Some(b"one".as_slice()));
     assert_eq!(view.writes().len(), 4);
 }
 

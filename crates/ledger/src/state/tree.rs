@@ -1,11 +1,13 @@
-//! The Merkle tree over a state, in memory. `path.rs` defines its hashes.
+//! The Merkle tree over a state. `path.rs` defines its hashes, and `pages.rs` how it lies in a file.
 //!
 //! A tree never changes. [`StateTree::after`] makes a second one that shares all untouched subtrees
 //! with the first, so a block can wait for its certificate beside the certified state. It hashes
 //! each changed node once, however many writes lie below it.
 
+mod pages;
 mod part;
 
+use std::borrow::Cow;
 use std::fmt;
 use std::hint::black_box;
 use std::sync::Arc;
@@ -13,6 +15,8 @@ use std::sync::Arc;
 use quorate_crypto::hash::{Digest, sha256};
 use smallvec::SmallVec;
 
+use self::pages::{Builder, PAGE_LEAVES, toward};
+use super::file::Committed;
 use super::path::{EMPTY, Leaf, PathEnd, StatePath, key_hash, node_hash, turns_right};
 use super::{State, WriteSet};
 use crate::block::BlockHeader;
@@ -32,7 +36,17 @@ type Change = (Digest, Option<Digest>);
 /// The Merkle tree over all maps of a state. Its root depends on the entries alone, not on the
 /// writes that have led to them. Cloning takes constant time.
 #[derive(Clone)]
-pub struct StateTree(Subtree);
+pub struct StateTree {
+    top: Subtree,
+    /// Counts the trees that have led to this one.
+    version: u64,
+    /// Has the pages that are not in memory.
+    file: Option<Arc<dyn Committed>>,
+    /// The version that the file has.
+    stored: u64,
+    /// See [`Self::memory`].
+    memory: u64,
+}
 
 /// A state is not the one that a block's header names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -40,22 +54,22 @@ pub struct StateTree(Subtree);
 pub struct WrongState(pub BlockId);
 
 impl StateTree {
-    /// Builds the tree of a state, with about 4.5 hashes for each entry.
+    fn empty() -> Self {
+        Self { top: Subtree::of(&[], 0, 0), version: 0, file: None, stored: 0, memory: 0 }
+    }
+
+    /// Builds the tree of a state, with about 4.5 hashes for each entry. The first tree of a state with a file goes
+    /// into that file.
     #[must_use]
     pub fn of(state: &State) -> Self {
-        // One part for each first byte of a key's hash. A part fits the processor's cache, and the
-        // tree reuses its memory. The capacity is 7 % above the mean size.
-        let capacity = state.entries() / 240;
-        let mut parts: Vec<Vec<Change>> = (0..256).map(|_| Vec::with_capacity(capacity)).collect();
-        let mut add =
-            |leaf: Leaf| parts[usize::from(leaf.key.0[0])].push((leaf.key, Some(leaf.value)));
+        let mut builder = Builder::new(state.file_for_tree());
         for (map, key, entry) in state.all_entries() {
-            add(Leaf { key: key_hash(map, key), value: entry.hash() });
+            builder.add(Leaf { key: key_hash(map, &key), value: entry.hash() });
         }
         for map in state.maps().filter(|_| !state.has_entries()) {
-            state.iter(map).for_each(|(key, value)| add(Leaf::of(map, key, value)));
+            state.iter(map).for_each(|(key, value)| builder.add(Leaf::of(map, &key, &value)));
         }
-        parts.into_iter().fold(Self(Subtree::of(&[], 0)), |tree, part| tree.changed(part))
+        builder.finish()
     }
 
     /// Builds the tree of the state after a block, and compares its root with the block's header.
@@ -100,22 +114,34 @@ impl StateTree {
         let word = |key: &Digest| key.0.first_chunk().copied().map(u64::from_be_bytes);
         changes.sort_by(|(a, _), (b, _)| word(a).cmp(&word(b)).then_with(|| a.cmp(b)));
         changes.dedup_by_key(|(key, _)| *key);
-        Self(self.0.changed(&changes, 0, false))
+        let mut tree = Self { version: self.version + 1, ..self.clone() };
+        tree.top = self.top.changed(&mut tree, &changes, 0, false);
+        tree
+    }
+
+    /// A subtree on the path of `key`, read from the file if need be.
+    fn open<'a>(&self, subtree: &'a Subtree, key: &Digest, depth: usize) -> Cow<'a, Subtree> {
+        match subtree.content {
+            Content::Stored(_) => Cow::Owned(self.load(subtree, key, depth).0),
+            _ => Cow::Borrowed(subtree),
+        }
     }
 
     /// The root.
     #[must_use]
     pub const fn root(&self) -> Digest {
-        self.0.hash
+        self.top.hash
     }
 
     /// The path that proves the value of a key, or that it has none. `state` supplies the value, and
     /// must be the state of this tree.
     #[must_use]
     pub fn path(&self, state: &State, map: &str, key: &[u8]) -> StatePath {
-        let (leaf, siblings) = self.0.walk(&key_hash(map, key));
+        let mut siblings = Vec::new();
+        let leaf = self.top.walk(self, &key_hash(map, key), &mut siblings);
+        siblings.reverse();
         let end = match (state.get(map, key), leaf) {
-            (Some(value), _) => PathEnd::Value(Arc::clone(value)),
+            (Some(value), _) => PathEnd::Value(value),
             (None, Some(leaf)) if !mutated(Mutant::ProofOmitsOtherLeaf) => PathEnd::Other(leaf),
             (None, _) => PathEnd::Empty,
         };
@@ -134,6 +160,8 @@ impl fmt::Debug for StateTree {
 #[derive(Clone)]
 struct Subtree {
     hash: Digest,
+    /// That of the tree which has last changed it.
+    version: u64,
     content: Content,
 }
 
@@ -141,48 +169,79 @@ struct Subtree {
 enum Content {
     /// At most [`BUCKET`] leaves, sorted by key.
     Leaves(Arc<[Leaf]>),
-    /// The left and the right half of more leaves.
-    Halves(Arc<[Subtree; 2]>),
+    /// The number of [leaves](Subtree::leaves), which is greater, and the left and the right half.
+    Halves(u8, Arc<[Subtree; 2]>),
+    /// A page in the file, with the number of its leaves.
+    Stored(u8),
 }
 
 impl Subtree {
     /// The subtree of sorted leaves.
-    fn of(leaves: &[Leaf], depth: usize) -> Self {
+    fn of(leaves: &[Leaf], depth: usize, version: u64) -> Self {
         if leaves.len() <= BUCKET {
-            return Self { hash: hash_of(leaves, depth), content: Content::Leaves(leaves.into()) };
+            let content = Content::Leaves(leaves.into());
+            return Self { hash: hash_of(leaves, depth), version, content };
         }
-        Self::join(split(leaves, depth).map(|half| Self::of(half, depth + 1)))
+        Self::join(split(leaves, depth).map(|half| Self::of(half, depth + 1, version)), version)
     }
 
-    fn join(halves: [Self; 2]) -> Self {
+    fn join(halves: [Self; 2], version: u64) -> Self {
         let hash = node_hash(&halves[0].hash, &halves[1].hash);
-        Self { hash, content: Content::Halves(Arc::new(halves)) }
+        let leaves = halves[0].leaves().saturating_add(halves[1].leaves());
+        Self { hash, version, content: Content::Halves(leaves, Arc::new(halves)) }
     }
 
-    /// This subtree after sorted changes of different keys. `loaded` says whether a caller has preloaded
-    /// their paths.
-    fn changed(&self, changes: &[Change], depth: usize, mut loaded: bool) -> Self {
-        if changes.is_empty() {
-            return self.clone();
+    /// The number of its leaves, up to 255.
+    fn leaves(&self) -> u8 {
+        match &self.content {
+            Content::Leaves(leaves) => leaves.len() as u8,
+            Content::Halves(leaves, _) | Content::Stored(leaves) => *leaves,
         }
+    }
+
+    /// This subtree in the new `tree`, after sorted changes of different keys. `loaded` says whether a caller has
+    /// preloaded their paths.
+    fn changed(
+        &self,
+        tree: &mut StateTree,
+        changes: &[Change],
+        depth: usize,
+        mut loaded: bool,
+    ) -> Self {
+        let Some((first, _)) = changes.first() else { return self.clone() };
+        let version = tree.version;
         let [left, right] = match &self.content {
-            Content::Leaves(leaves) => return Self::of(&merge(leaves, changes), depth),
-            Content::Halves(halves) => &**halves,
+            Content::Leaves(leaves) => return Self::of(&merge(leaves, changes), depth, version),
+            Content::Halves(_, halves) => &**halves,
+            Content::Stored(_) => {
+                let (page, memory) = tree.load(self, first, depth);
+                tree.memory += memory;
+                return page.changed(tree, changes, depth, true);
+            }
         };
         if !loaded && changes.len() <= PRELOADED {
             self.preload(changes, depth);
             loaded = true;
         }
         let middle = changes.partition_point(|(key, _)| !turns_right(key, depth));
-        let left = left.changed(&changes[..middle], depth + 1, loaded);
-        let right = right.changed(&changes[middle..], depth + 1, loaded);
-        match (&left.content, &right.content) {
+        let left = left.changed(tree, &changes[..middle], depth + 1, loaded);
+        let right = right.changed(tree, &changes[middle..], depth + 1, loaded);
+        let is_one_page = left.leaves().saturating_add(right.leaves()) <= PAGE_LEAVES;
+        let mut halves = [left, right];
+        if is_one_page != (self.leaves() <= PAGE_LEAVES) {
+            // Pages merge or split, so the next commit has to write the unchanged half too.
+            for (side, half) in halves.iter_mut().enumerate() {
+                let opened = tree.open(half, &toward(first, depth, side), depth + 1).into_owned();
+                *half = Self { version, ..opened };
+            }
+        }
+        match (&halves[0].content, &halves[1].content) {
             (Content::Leaves(left), Content::Leaves(right))
                 if left.len() + right.len() <= BUCKET =>
             {
-                Self::of(&[&**left, &**right].concat(), depth)
+                Self::of(&[&**left, &**right].concat(), depth, version)
             }
-            _ => Self::join([left, right]),
+            _ => Self::join(halves, version),
         }
     }
 
@@ -193,13 +252,14 @@ impl Subtree {
         for depth in depth.. {
             let mut descends = false;
             for (subtree, (key, _)) in reached.iter_mut().zip(changes) {
-                if let Content::Halves(halves) = &subtree.content {
+                if let Content::Halves(_, halves) = &subtree.content {
                     *subtree = &halves[usize::from(turns_right(key, depth))];
                     descends = true;
                     for half in halves.iter() {
                         black_box(match &half.content {
                             Content::Leaves(leaves) => Arc::strong_count(leaves),
-                            Content::Halves(halves) => Arc::strong_count(halves),
+                            Content::Halves(_, halves) => Arc::strong_count(halves),
+                            Content::Stored(_) => 0,
                         });
                     }
                 }
@@ -210,19 +270,19 @@ impl Subtree {
         }
     }
 
-    /// Follows a key from the root to the first subtree with at most one leaf. Returns that leaf,
-    /// and the hashes beside the path from there upwards.
-    fn walk(&self, key: &Digest) -> (Option<Leaf>, Vec<Digest>) {
+    /// Follows a key to the first subtree with at most one leaf, and returns that leaf. `siblings` has the hashes
+    /// beside the path, from the root downwards.
+    fn walk(&self, tree: &StateTree, key: &Digest, siblings: &mut Vec<Digest>) -> Option<Leaf> {
         let side = |depth| usize::from(turns_right(key, depth));
-        let (mut subtree, mut siblings) = (self, Vec::new());
-        let mut leaves = loop {
-            match &subtree.content {
-                Content::Leaves(leaves) => break &**leaves,
-                Content::Halves(halves) => {
-                    let side = side(siblings.len());
-                    siblings.push(halves[1 - side].hash);
-                    subtree = &halves[side];
-                }
+        let mut leaves = match &self.content {
+            Content::Leaves(leaves) => &**leaves,
+            Content::Halves(_, halves) => {
+                let side = side(siblings.len());
+                siblings.push(halves[1 - side].hash);
+                return halves[side].walk(tree, key, siblings);
+            }
+            Content::Stored(_) => {
+                return tree.open(self, key, siblings.len()).walk(tree, key, siblings);
             }
         };
         while leaves.len() > 1 {
@@ -231,8 +291,7 @@ impl Subtree {
             siblings.push(hash_of(halves[1 - side(depth)], depth + 1));
             leaves = halves[side(depth)];
         }
-        siblings.reverse();
-        (leaves.first().copied(), siblings)
+        leaves.first().copied()
     }
 }
 

@@ -206,8 +206,9 @@ impl<'a> Meter<'a> {
                 has_value: entry.stored().is_some(),
             };
             let before = self.held.get(&name).copied();
-            let before =
-                before.or_else(|| self.base.entry(map, key).map(stored)).unwrap_or_default();
+            let before = before
+                .or_else(|| self.base.entry(map, key).as_ref().map(stored))
+                .unwrap_or_default();
             let (value, is_system) = (log.writes[index].2.value.as_ref(), map.starts_with(SYSTEM));
             if value.is_none() && !before.has_value {
                 continue;

@@ -117,7 +117,7 @@ fn true_proofs_hold_and_forged_ones_do_not() {
     for (name, proof) in proven.valid() {
         check_codec(&proof);
         assert_eq!(proof.verify_among(&proven.world.views), Ok(()), "{name}");
-        assert_eq!(proof.value(), proven.state.get(&proof.map, &proof.key), "{name}");
+        assert_eq!(proof.value(), proven.state.get(&proof.map, &proof.key).as_ref(), "{name}");
     }
     for (name, proof) in proven.invalid() {
         assert!(proof.verify_among(&proven.world.views).is_err(), "{name}");

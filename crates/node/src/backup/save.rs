@@ -17,6 +17,7 @@ use quorate_ledger::seed::Seed;
 use quorate_replica::blocks::genesis_of;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::error::StoreError;
+use quorate_storage::states::{Cache, StateFolder};
 use quorate_storage::store::{GroupStore, Options};
 
 use super::file::{MAGIC, Sealer};
@@ -181,7 +182,10 @@ fn open(
         return Ok(None);
     }
     let disk = RealDisk::open(&dir).map_err(|error| error.to_string())?;
-    let options = Options::new(keystore.storage_key(id), rng(), trx_ids);
+    const CACHE: u64 = 128 << 20;
+    // Opening a store loads its state, which may be larger than the memory.
+    let states = Some(StateFolder::new(|| RealDisk::existing(&dir), &Cache::new(CACHE), false));
+    let options = Options { states, ..Options::new(keystore.storage_key(id), rng(), trx_ids) };
     GroupStore::open(disk, options).map(Some).map_err(|error| error.to_string())
 }
 

@@ -68,11 +68,11 @@ impl Governance {
     fn heads(&self) -> impl Iterator<Item = (Digest, bool, i64)> {
         let now = now_ns();
         self.state.iter(maps::PROPOSALS).filter_map(move |(id, value)| {
-            let head = Head::of(value)?;
+            let head = Head::of(&value)?;
             let is_open = head.status == Status::Open
                 && now <= head.expiry
                 && head.overtaken(&self.state, &self.owners).is_none();
-            Some((Digest::from_slice(id)?, is_open, head.expiry))
+            Some((Digest::from_slice(&id)?, is_open, head.expiry))
         })
     }
 

@@ -62,6 +62,8 @@ pub(super) struct Host<W: Worker> {
     /// `None` before the thread starts and after it has ended.
     worker: Mutex<Option<W>>,
     thread: Mutex<Option<JoinHandle<()>>>,
+    /// The message of a panic in a turn that another thread has taken.
+    cause: Mutex<Option<String>>,
 }
 
 impl<W: Worker> Host<W> {
@@ -71,6 +73,7 @@ impl<W: Worker> Host<W> {
             inbox: Inbox::new(limits),
             worker: Mutex::new(None),
             thread: Mutex::new(None),
+            cause: Mutex::new(None),
         })
     }
 
@@ -82,7 +85,8 @@ impl<W: Worker> Host<W> {
             host.close();
             *host.worker.lock() = None;
             if let Err(panic) = result {
-                died(format!("group {group}: {}", message_of(&*panic)));
+                let why = host.cause.lock().take().unwrap_or_else(|| message_of(&*panic));
+                died(format!("group {group}: {why}"));
             }
         };
         let name = format!("group-{}", &group.to_string()[..8]);
@@ -154,7 +158,11 @@ impl<W: Worker> Host<W> {
         let mut worker = self.worker.lock();
         let Some(worker) = &mut *worker else { return };
         loop {
-            Self::work(worker, turn.work());
+            // The caller may serve other groups too. The unfinished turn ends this group's own thread.
+            if let Err(panic) = catch_unwind(AssertUnwindSafe(|| Self::work(worker, turn.work()))) {
+                *self.cause.lock() = Some(message_of(&*panic));
+                return;
+            }
             if turn.is_idle() {
                 look_on(LOOK);
             }

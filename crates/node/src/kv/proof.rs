@@ -93,7 +93,7 @@ impl<C: Caller> Store<C> {
         let version = proven.state.as_ref().and_then(|state| state.version(map, &key));
         Ok(Proved {
             at: Position::Block(proven.proof.basis.block().id),
-            value: blocks::open(group, map, &key, stored),
+            value: blocks::open(group, map, &key, stored.as_ref()),
             version: version.map(|version| version.to_string()),
             proof: Proof::Anchored(ProofFile::new(group.id(), &proven.proof)),
         })

@@ -262,19 +262,19 @@ impl Present {
                 page.next = Some(hex::encode(key));
                 break;
             }
-            let value = state.compared(map, key);
+            let value = state.compared(map, &key);
             let new = value.as_deref();
             spent += new.map_or(0, |value| value.len() as u64 / 64);
             let mut judge = |old| {
                 let mut budget = Budget::new(MAX_TRX_UNITS);
-                let verdict = case.in_scope(&[Write { map, key, old, new }], |scope| {
+                let verdict = case.in_scope(&[Write { map, key: &key, old, new }], |scope| {
                     rule.judge(scope, 0, &mut budget)
                 });
                 spent += MAX_TRX_UNITS - budget.left();
                 verdict
             };
             if let Err(error) = judge(None).or_else(|error| judge(new).map_err(|_| error)) {
-                let key = String::from_utf8_lossy(key).into_owned();
+                let key = String::from_utf8_lossy(&key).into_owned();
                 page.refused.push(RefusedEntry { key, message: located(rule.source(), &error) });
             }
             page.checked += 1;
@@ -285,11 +285,7 @@ impl Present {
 
 /// The rules in force, by the names of their maps.
 pub async fn list(group: &Hosted) -> Result<Vec<ValueRule>, AskError> {
-    let shown = |(Coverage { map, prefix }, source): (_, &str)| ValueRule {
-        map,
-        prefix,
-        expression: source.to_owned(),
-    };
+    let shown = |(Coverage { map, prefix }, source)| ValueRule { map, prefix, expression: source };
     let present = Present::of(group, Writer::Own(stamp::Caller::Unknown)).await?;
     let mut rules = present.view(|state| Vec::from_iter(govern::rules(&state).map(shown)));
     rules.sort_by(|a, b| a.map.cmp(&b.map));

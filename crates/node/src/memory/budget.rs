@@ -3,6 +3,7 @@
 //! Two figures count. The estimates of the states say ahead of time what fits, also before a group is opened. The
 //! measured memory of the process covers what they miss, such as old values that a snapshot in progress keeps.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -12,6 +13,7 @@ use parking_lot::Mutex;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::parallel::Title;
 use quorate_storage::private_file;
+use quorate_storage::states::Cache;
 
 use super::limit::Limit;
 
@@ -21,6 +23,9 @@ const NOTE: &str = "memory";
 const NOTE_STEP: u64 = 8 << 20;
 /// What the node keeps for itself beside a fifth of its limit, in bytes.
 const RESERVE: u64 = 100 << 20;
+
+/// The cache of a node that finds no limit, in bytes.
+const CACHE_WITHOUT_LIMIT: u64 = 1 << 30;
 
 /// The bytes of a limit that states may take.
 fn room_in(limit: u64) -> u64 {
@@ -145,13 +150,20 @@ struct Accounts {
 #[derive(Debug)]
 pub struct MemoryBudget {
     setting: Option<u64>,
+    /// Bounds the states of `poa` and `bft` groups.
+    pub(crate) cache: Arc<Cache>,
+    /// The groups that have lost the file of their state, and why. They must be opened again.
+    pub(crate) lost: Mutex<BTreeMap<GroupId, String>>,
     accounts: Mutex<Accounts>,
 }
 
 impl MemoryBudget {
-    /// `setting` is `memory.limit`.
-    pub(crate) fn new(setting: Option<u64>) -> Self {
-        let budget = Self { setting, accounts: Mutex::default() };
+    /// `setting` is `memory.limit`, and `cache` is `memory.cache`.
+    pub(crate) fn new(setting: Option<u64>, cache: Option<u64>) -> Self {
+        // A quarter, because a commit and a snapshot can each hold rows that the cache has dropped.
+        let usual = Limit::find(setting).map_or(CACHE_WITHOUT_LIMIT, |it| room_in(it.bytes) / 4);
+        let cache = Cache::new(cache.unwrap_or(usual));
+        let budget = Self { setting, cache, lost: Mutex::default(), accounts: Mutex::default() };
         budget.find_limit();
         budget
     }
@@ -189,7 +201,23 @@ impl MemoryBudget {
         chain: Option<Title>,
         dir: PathBuf,
     ) -> Result<Arc<Share>, NoRoom> {
-        let needs = noted_in(&dir);
+        self.admit_bytes(group, chain, noted_in(&dir), dir)
+    }
+
+    /// As [`Self::admit`], for a group whose state keeps to the cache. That needs no room of its own unless the cache is
+    /// larger than the room.
+    pub(crate) fn admit_cached(&self, group: GroupId, dir: PathBuf) -> Result<Arc<Share>, NoRoom> {
+        let fits = self.room().is_none_or(|room| self.cache.bytes() <= room);
+        self.admit_bytes(group, None, if fits { 0 } else { noted_in(&dir) }, dir)
+    }
+
+    fn admit_bytes(
+        &self,
+        group: GroupId,
+        chain: Option<Title>,
+        needs: u64,
+        dir: PathBuf,
+    ) -> Result<Arc<Share>, NoRoom> {
         let mut accounts = self.accounts.lock();
         let taken: u64 =
             accounts.shares.iter().filter_map(Weak::upgrade).map(|it| it.bytes()).sum();
@@ -288,7 +316,7 @@ mod tests {
         let admit = |budget: &MemoryBudget, number: usize| {
             budget.admit(GroupId(Uuid::nil()), None, dirs[number].path().into())
         };
-        let budget = MemoryBudget::new(Some(1000 * MIB));
+        let budget = MemoryBudget::new(Some(1000 * MIB), None);
         let [small, large] = [0, 1].map(|number| admit(&budget, number).expect("it is new"));
         small.set(201 * MIB);
         large.set(500 * MIB);
@@ -301,6 +329,6 @@ mod tests {
         assert_eq!(admit(&budget, 1).expect_err("it could hardly grow"), stopped);
         drop(small);
         assert_eq!(admit(&budget, 1).expect("it fits alone").bytes(), 562 * MIB + MIB / 2);
-        assert!(admit(&MemoryBudget::new(Some(512 * MIB)), 1).is_err());
+        assert!(admit(&MemoryBudget::new(Some(512 * MIB), None), 1).is_err());
     }
 }

@@ -1,11 +1,15 @@
-//! Stops the largest group or chain before the system would end the whole node for lack of memory.
+//! Stops the largest group or chain before the system would end the whole node for lack of memory, and opens a
+//! group again that has lost the file of its state.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Node;
+use quorate_ledger::ids::GroupId;
+
 use super::groups::stop_group;
+use super::{Node, NodeError};
 use crate::groups::Hosted;
+use crate::groups::blocks::Group;
 use crate::memory::{Limit, Share};
 
 /// A group that catches up grows by some tens of MiB in this time.
@@ -22,6 +26,13 @@ impl Node {
                 // The node must not cancel a stop half-way when it ends.
                 let _ = tokio::spawn(self.clone().stop_share(share, limit)).await;
             }
+            let lost = self.inner.memory.lost.lock().clone();
+            // What is still being opened has no handle yet. A later check finds it.
+            for (id, why) in lost.into_iter().filter(|(id, _)| self.group(*id).is_some()) {
+                self.inner.memory.lost.lock().remove(&id);
+                let error = Group::lost_state(id, &why);
+                let _ = tokio::spawn(self.clone().close_until_later(id, || error.into())).await;
+            }
             if number.is_multiple_of(CHECKS_PER_NOTE) {
                 let memory = Arc::clone(&self.inner.memory);
                 // Without a wait, because a disk that hangs must not hold up the checks.
@@ -35,9 +46,7 @@ impl Node {
 
     async fn stop_share(self, share: Arc<Share>, limit: Limit) {
         let id = share.group;
-        // What is still being opened has no handle yet. The next check finds it.
-        let Some(group) = self.group(id) else { return };
-        if let Some(title) = share.chain.clone() {
+        if let Some(title) = share.chain.clone().filter(|_| self.group(id).is_some()) {
             let followers = Arc::clone(&self.inner.parallel);
             let stop =
                 move || followers.stop_one(id, &title, || share.note_stop(limit).to_string());
@@ -45,6 +54,17 @@ impl Node {
             let _ = tokio::task::spawn_blocking(stop).await;
             return;
         }
+        self.close_until_later(id, move || share.note_stop(limit).into()).await;
+    }
+
+    /// `why` may block.
+    async fn close_until_later(
+        self,
+        id: GroupId,
+        why: impl FnOnce() -> NodeError + Send + 'static,
+    ) {
+        // What is still being opened has no handle yet. The next check finds it.
+        let Some(group) = self.group(id) else { return };
         // Before the lock: opening another group can hold it for minutes, in which this one would grow.
         self.stop_parallel(id).await;
         stop_group(group.clone()).await;
@@ -52,10 +72,10 @@ impl Node {
         if !self.group(id).is_some_and(|now| is_same(&now, &group)) {
             return;
         }
-        let Ok(error) = tokio::task::spawn_blocking(move || share.note_stop(limit)).await else {
+        let Ok(error) = tokio::task::spawn_blocking(why).await else {
             return;
         };
-        self.not_opened(id, Some(group.descriptor().clone()), &error.into());
+        self.not_opened(id, Some(group.descriptor().clone()), &error);
         self.inner.groups.remove(id);
         self.choose_main();
         self.stop_parallel(id).await;

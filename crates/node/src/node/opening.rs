@@ -77,7 +77,10 @@ impl Node {
         let id = descriptor.id;
         let keys = inner.keystore.group_keys(id)?;
         let dir = inner.files.store(id);
-        let memory = inner.memory.admit(id, None, dir.clone())?;
+        let memory = match descriptor.consensus {
+            Protocol::Cft => inner.memory.admit(id, None, dir.clone())?,
+            _ => inner.memory.admit_cached(id, dir.clone())?,
+        };
         let sealing_key = inner.keystore.storage_key(id);
         let network = inner.network.clone();
         let died = ends_node(&inner.stop);
@@ -126,6 +129,7 @@ impl Node {
                     events,
                     drops: inner.drops.clone(),
                     lag: inner.verifier.lag(),
+                    budget: Arc::clone(&inner.memory),
                     memory,
                     died,
                 };

@@ -89,9 +89,9 @@ impl RecordReader {
             let rows =
                 state.iter_from(RECORDS, &prefix).take_while(|(key, _)| key.starts_with(&prefix));
             for (_, value) in rows.take(MAX_RECORD_POSTERS) {
-                let hash = sha256(value);
+                let hash = sha256(&value);
                 if values.insert(hash) && !self.values.contains(&hash) {
-                    records.extend(Record::read(value));
+                    records.extend(Record::read(&value));
                 }
             }
         }

@@ -207,7 +207,7 @@ impl<C: Core> Replica<C> {
     /// An estimate of the bytes of memory that the state takes, with one that the member is downloading.
     #[must_use]
     pub fn memory(&self) -> u64 {
-        self.state().map_or(0, State::memory) + self.sync.memory()
+        self.ledger.chain().map_or(0, Chain::memory) + self.sync.memory()
     }
 
     /// The view in force, once the genesis documents are known.

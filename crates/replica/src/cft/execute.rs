@@ -5,7 +5,7 @@ use quorate_ledger::ccf::maps::is_reserved;
 pub use quorate_ledger::cft::request::version_of;
 use quorate_ledger::number;
 use quorate_ledger::result::Reason;
-use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, State, Value, WriteSet};
+use quorate_ledger::state::{Key, MAX_KEY, MAX_MAP_NAME, MAX_VALUE, State, Value, WriteSet};
 use quorate_ledger::trx::MAX_TRX;
 
 use super::kv::{Store, merge};
@@ -29,7 +29,7 @@ pub enum ReadState<'a> {
 
 impl<'a> ReadState<'a> {
     /// The value of a key.
-    pub fn get(self, map: &str, key: &[u8]) -> Option<&'a Value> {
+    pub fn get(self, map: &str, key: &[u8]) -> Option<Value> {
         match self {
             Self::Head(store) => store.head(map, key),
             Self::Ahead(store, writes) => current(Self::Head(store), writes, map, key),
@@ -39,11 +39,7 @@ impl<'a> ReadState<'a> {
     }
 
     /// The entries of a map from key `from` on.
-    pub fn range(
-        self,
-        map: &str,
-        from: &[u8],
-    ) -> Box<dyn Iterator<Item = (&'a [u8], &'a Value)> + 'a> {
+    pub fn range(self, map: &str, from: &[u8]) -> Box<dyn Iterator<Item = (Key, Value)> + 'a> {
         match self {
             Self::Head(store) => Box::new(store.head_from(map, from)),
             Self::Ahead(store, writes) => {
@@ -157,7 +153,7 @@ pub fn execute(view: ReadState<'_>, ops: &[Op]) -> Result<ExecutionResult, Error
     for (at, op) in ops.iter().enumerate() {
         let result = match op {
             Op::Get { map, key } => {
-                let value = current(view, &out.writes, map, key).cloned();
+                let value = current(view, &out.writes, map, key);
                 bytes =
                     value.as_ref().map_or(Some(bytes), |v| bytes.checked_sub(v.len())).ok_or_else(
                         || Error::new(Code::RequestBodyTooLarge, "the results are too large"),
@@ -174,12 +170,12 @@ pub fn execute(view: ReadState<'_>, ops: &[Op]) -> Result<ExecutionResult, Error
             Op::Put { map, key, value } => set(&mut out.writes, (map, key), Some(value))?,
             Op::Delete { map, key } => set(&mut out.writes, (map, key), None)?,
             Op::CompareAndSet { map, key, expected, value } => {
-                require(at, current(view, &out.writes, map, key) == expected.as_ref())?;
+                require(at, current(view, &out.writes, map, key) == *expected)?;
                 set(&mut out.writes, (map, key), value.as_ref())?
             }
             Op::Add { map, key, amount } => {
-                let value = current(view, &out.writes, map, key).map(|value| &**value);
-                let sum = number::sum(value, *amount).ok_or_else(|| {
+                let value = current(view, &out.writes, map, key);
+                let sum = number::sum(value.as_deref(), *amount).ok_or_else(|| {
                     Error::new(Code::NotANumber, format!("operation {at}: {}", Reason::NotANumber))
                 })?;
                 out.writes.put(map, key.as_slice(), number::value(sum)).map_err(too_large)?;
@@ -187,7 +183,7 @@ pub fn execute(view: ReadState<'_>, ops: &[Op]) -> Result<ExecutionResult, Error
             }
             Op::SetIfVersion { map, key, version, value } => {
                 let found = current(view, &out.writes, map, key);
-                require(at, found.is_some_and(|found| version_of(found) == **version))?;
+                require(at, found.is_some_and(|found| version_of(&found) == **version))?;
                 set(&mut out.writes, (map, key), value.as_ref())?
             }
             Op::Signed(_) => unreachable!("the member executes it itself"),
@@ -232,14 +228,9 @@ fn too_large(error: quorate_ledger::state::WriteError) -> Error {
     Error::new(Code::RequestBodyTooLarge, error.to_string())
 }
 
-fn current<'a>(
-    view: ReadState<'a>,
-    writes: &'a WriteSet,
-    map: &str,
-    key: &[u8],
-) -> Option<&'a Value> {
+fn current<'a>(view: ReadState<'a>, writes: &'a WriteSet, map: &str, key: &[u8]) -> Option<Value> {
     match writes.get(map, key) {
-        Some(written) => written,
+        Some(written) => written.cloned(),
         None => view.get(map, key),
     }
 }
@@ -255,7 +246,7 @@ fn range<'a>(
     let own = own.map(|(_, key, value)| (key, value));
     let rows = merge(view.range(map, from), own);
     let mut found = Vec::new();
-    for (key, value) in rows.take_while(|(key, _)| to.is_none_or(|to| *key < to)) {
+    for (key, value) in rows.take_while(|(key, _)| to.is_none_or(|to| key[..] < *to)) {
         let room = bytes.checked_sub(key.len() + value.len());
         let Some(room) = room.filter(|_| found.len() < limit) else {
             return (found, true);

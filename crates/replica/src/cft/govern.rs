@@ -70,7 +70,7 @@ pub(super) fn rows_after(state: ReadState<'_>, known: &State) -> Option<State> {
     for map in [GROUP, PROPOSALS, MEMBER_CHANGE, RULES] {
         for (key, value) in named.range(map, &[]) {
             let mut row = WriteSet::new();
-            row.put(map, key, value.clone()).expect("a stored row is within the limits");
+            row.put(map, key, value).expect("a stored row is within the limits");
             rows.apply(&row);
         }
     }

@@ -17,7 +17,7 @@ use quorate_ledger::state::{Key, MapName, State, Value, WriteSet};
 
 use super::replaced::RecentValues;
 
-type Row<'a> = (&'a [u8], &'a Value);
+type Row = (Key, Value);
 
 /// The newest pending write of each key of a map, and its transaction.
 type Overlay = BTreeMap<Key, (Seqno, Option<Value>)>;
@@ -75,9 +75,9 @@ impl Store {
     }
 
     /// A value in the state at [`Store::settled_idx`].
-    pub fn settled(&self, map: &str, key: &[u8]) -> Option<&Value> {
+    pub fn settled(&self, map: &str, key: &[u8]) -> Option<Value> {
         match self.replaced.get(map).and_then(|keys| keys.get(key)) {
-            Some(before) => before.as_ref(),
+            Some(before) => before.clone(),
             None => self.committed.get(map, key),
         }
     }
@@ -87,7 +87,7 @@ impl Store {
         &'a self,
         map: &str,
         from: &[u8],
-    ) -> impl Iterator<Item = (&'a [u8], &'a Value)> + use<'a> {
+    ) -> impl Iterator<Item = (Key, Value)> + use<'a> {
         let range = (Bound::Included(from), Bound::Unbounded);
         let before = self.replaced.get(map).map(|keys| keys.range::<[u8], _>(range));
         let before = before.into_iter().flatten().map(|(key, value)| (&**key, value.as_ref()));
@@ -132,9 +132,9 @@ impl Store {
     }
 
     /// A value in the state after the last appended transaction.
-    pub fn head(&self, map: &str, key: &[u8]) -> Option<&Value> {
+    pub fn head(&self, map: &str, key: &[u8]) -> Option<Value> {
         match self.over.get(map).and_then(|keys| keys.get(key)) {
-            Some((_, value)) => value.as_ref(),
+            Some((_, value)) => value.clone(),
             None => self.committed.get(map, key),
         }
     }
@@ -144,7 +144,7 @@ impl Store {
         &'a self,
         map: &str,
         from: &[u8],
-    ) -> impl Iterator<Item = (&'a [u8], &'a Value)> + use<'a> {
+    ) -> impl Iterator<Item = (Key, Value)> + use<'a> {
         let range = (Bound::Included(from), Bound::Unbounded);
         let over = self.over.get(map).map(|keys| keys.range::<[u8], _>(range));
         let over = over.into_iter().flatten();
@@ -205,7 +205,7 @@ impl Store {
                 None => self.replaced.entry(map.into()).or_default(),
             };
             if !keys.contains_key(key) {
-                keys.insert(key.into(), self.committed.get(map, key).cloned());
+                keys.insert(key.into(), self.committed.get(map, key));
             }
         }
     }
@@ -229,24 +229,24 @@ impl Store {
 /// Merges two sequences that are sorted by key. A row of `upper` replaces the row of `lower` with
 /// the same key.
 pub fn merge<'a>(
-    lower: impl Iterator<Item = Row<'a>>,
+    lower: impl Iterator<Item = Row>,
     upper: impl Iterator<Item = (&'a [u8], Option<&'a Value>)>,
-) -> impl Iterator<Item = Row<'a>> {
+) -> impl Iterator<Item = Row> {
     let (mut lower, mut upper) = (lower.peekable(), upper.peekable());
     std::iter::from_fn(move || {
         loop {
             let below = match (upper.peek(), lower.peek()) {
                 (None, _) => true,
                 (Some(_), None) => false,
-                (Some((key, _)), Some((low, _))) => low < key,
+                (Some((key, _)), Some((low, _))) => low[..] < **key,
             };
             if below {
                 return lower.next();
             }
             let (key, value) = upper.next()?;
-            lower.next_if(|(low, _)| *low == key);
+            lower.next_if(|(low, _)| low[..] == *key);
             if let Some(value) = value {
-                return Some((key, value));
+                return Some((key.into(), value.clone()));
             }
         }
     })
@@ -270,7 +270,7 @@ mod tests {
 
     fn head(store: &Store) -> Vec<(String, String)> {
         let text = |b: &[u8]| String::from_utf8_lossy(b).into_owned();
-        store.head_from("m", b"").map(|(k, v)| (text(k), text(v))).collect()
+        store.head_from("m", b"").map(|(k, v)| (text(&k), text(&v))).collect()
     }
 
     #[test]
@@ -283,7 +283,7 @@ mod tests {
         assert_eq!(head(&store), [("a".into(), "2".into()), ("d".into(), "3".into())]);
         assert_eq!(store.commit_next(1).map(|(at, _)| at), Some(1));
         assert_eq!(store.commit_next(1), None);
-        assert_eq!(store.committed().get("m", b"b").map(|v| &**v), Some(&b"1"[..]));
+        assert_eq!(store.committed().get("m", b"b").as_deref(), Some(&b"1"[..]));
         assert_eq!(store.head("m", b"b"), None);
         store.roll_back(2);
         assert_eq!(head(&store), [("a".into(), "2".into()), ("c".into(), "2".into())]);
@@ -308,7 +308,7 @@ mod tests {
         while store.commit_next(4).is_some() {}
         let text = |b: &[u8]| String::from_utf8_lossy(b).into_owned();
         let settled = |store: &Store| -> Vec<(String, String)> {
-            store.settled_from("m", b"").map(|(k, v)| (text(k), text(v))).collect()
+            store.settled_from("m", b"").map(|(k, v)| (text(&k), text(&v))).collect()
         };
         let row = |key: &str, value: &str| (key.to_owned(), value.to_owned());
         assert_eq!(settled(&store), [row("a", "1"), row("b", "2"), row("c", "1")]);

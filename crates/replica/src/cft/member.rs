@@ -293,7 +293,7 @@ impl<K: Keys> Member<K> {
     pub fn endorsements_since(&self, seqno: Seqno) -> Vec<String> {
         let from = (seqno + 1).to_be_bytes();
         let rows = self.log.store().committed().iter_from(SERVICE_ENDORSEMENTS, &from);
-        rows.map(|(_, pem)| String::from_utf8_lossy(pem).into_owned()).collect()
+        rows.map(|(_, pem)| String::from_utf8_lossy(&pem).into_owned()).collect()
     }
 
     /// The keys of this node and of the service.

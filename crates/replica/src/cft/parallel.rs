@@ -25,7 +25,7 @@ use quorate_ledger::parallel::derive::{MainBlock, MainTrx};
 use quorate_ledger::parallel::{Item, Point, Title, read_item};
 use quorate_ledger::proto::{MapWriteOp, ParallelItem, Trx, TrxType};
 use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::{Maps, SYSTEM, StateView, Value, WriteError, WriteSet};
+use quorate_ledger::state::{Key, Maps, SYSTEM, StateView, Value, WriteError, WriteSet};
 use quorate_ledger::trx::{self, MAX_TRX, Sender};
 
 use super::execute::ReadState;
@@ -67,15 +67,11 @@ pub(super) fn add_named(writes: &mut WriteSet, named: &WriteSet) -> Result<(), W
 }
 
 impl Maps for Named<'_> {
-    fn get(&self, map: &str, key: &[u8]) -> Option<&Value> {
+    fn get(&self, map: &str, key: &[u8]) -> Option<Value> {
         self.0.get(&name(map), key)
     }
 
-    fn range<'a>(
-        &'a self,
-        map: &str,
-        from: &[u8],
-    ) -> Box<dyn Iterator<Item = (&'a [u8], &'a Value)> + 'a> {
+    fn range<'a>(&'a self, map: &str, from: &[u8]) -> Box<dyn Iterator<Item = (Key, Value)> + 'a> {
         self.0.range(&name(map), from)
     }
 }
@@ -92,7 +88,7 @@ impl End {
     /// `named` is a [`Named`] state, or a view of one.
     fn of(named: &dyn Maps) -> Self {
         let read = |row: &Value| Self::from_bytes(row).expect("the leader writes what it can read");
-        named.get(END, &SINGLE).map(read).unwrap_or_default()
+        named.get(END, &SINGLE).as_ref().map(read).unwrap_or_default()
     }
 }
 
@@ -301,7 +297,7 @@ fn check_own(item: &Item) -> Result<(), Error> {
 /// The key that has made the group. It is the owner until the group has an owners' record.
 pub(super) fn founder(maps: &Named<'_>) -> Result<MemberPublicKey, Error> {
     let row = maps.0.get(GENESIS, GENESIS_BLOCK);
-    let block = row.and_then(|row| GenesisBlock::from_bytes(row).ok());
+    let block = row.and_then(|row| GenesisBlock::from_bytes(&row).ok());
     let missing = || Error::new(Code::InternalError, "the ledger does not say who owns the group");
     block.map(|block| block.owner).ok_or_else(missing)
 }
@@ -401,7 +397,7 @@ fn hash_of(maps: &Named<'_>, id: BlockId) -> Option<Digest> {
 fn rows<'a>(maps: &Named<'a>, first: BlockId) -> impl Iterator<Item = (u64, Row)> + use<'a> {
     let rows = maps.0.range(LOG, &first.0.to_be_bytes());
     (first.0..=u64::MAX).zip(rows).map_while(|(block, (key, row))| {
-        let row = Row::from_bytes(row).expect("the leader writes what it can read");
-        (key == block.to_be_bytes()).then_some((block, row))
+        let row = Row::from_bytes(&row).expect("the leader writes what it can read");
+        (*key == block.to_be_bytes()).then_some((block, row))
     })
 }

@@ -90,7 +90,7 @@ fn a_stalled_node_shows_the_state_before_the_block_that_its_disk_refuses() {
     let new = accepted(&mut net, put("new"));
     net.nodes[0].journal.set_full(true);
     net.run_for(5_000);
-    let value = |net: &Net| net.nodes[0].ledger().state().map(|s| s.get("public:m", b"k").cloned());
+    let value = |net: &Net| net.nodes[0].ledger().state().map(|s| s.get("public:m", b"k"));
     assert_eq!(value(&net), Ok(Some(b"old".as_slice().into())));
     let driver = net.nodes[0].driver();
     assert!(driver.status().head < driver.replica().status().head);

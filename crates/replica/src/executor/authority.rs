@@ -49,8 +49,9 @@ impl<'a> Authority<'a> {
     }
 
     fn approved_nonce(&self) -> u64 {
-        let stored = self.state.get(GROUP, APPROVED_NONCE).and_then(|value| value.first_chunk());
-        stored.map_or(0, |nonce| u64::from_be_bytes(*nonce))
+        let stored =
+            self.state.get(GROUP, APPROVED_NONCE).and_then(|value| value.first_chunk().copied());
+        stored.map_or(0, u64::from_be_bytes)
     }
 
     /// AUT-3.

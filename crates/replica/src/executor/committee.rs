@@ -168,7 +168,7 @@ impl Roster {
     pub fn of(state: &dyn Maps, view: &View) -> Self {
         let known =
             |bytes: &Value| Self::from_bytes(bytes).expect("the executor writes what it can read");
-        state.get(layout::COMMITTEE, ROSTER).map_or_else(
+        state.get(layout::COMMITTEE, ROSTER).as_ref().map_or_else(
             || Self {
                 members: view.producers.iter().map(|producer| (producer.member, 1)).collect(),
                 ..Self::default()
@@ -562,8 +562,9 @@ pub(super) fn close(
         return Ok(None);
     }
     let Some(elected) = &roster.elected else {
-        let called_off = state.get(layout::COMMITTEE, CALLED_OFF).and_then(|id| id.first_chunk());
-        let called_off = called_off.map_or(0, |id| u64::from_be_bytes(*id));
+        let called_off =
+            state.get(layout::COMMITTEE, CALLED_OFF).and_then(|id| id.first_chunk().copied());
+        let called_off = called_off.map_or(0, u64::from_be_bytes);
         let blocks = position.block.0.saturating_sub(view.parent.0.0.max(called_off));
         if roster.rotate_after > 0 && blocks >= roster.rotate_after {
             roster.elect(position, &BTreeSet::new());
@@ -611,5 +612,5 @@ pub(super) fn close(
 #[must_use]
 pub fn succession(state: &State, number: quorate_ledger::ids::ViewNumber) -> Option<View> {
     let view = state.get(layout::SUCCESSIONS, &number.0.to_be_bytes())?;
-    Some(View::from_bytes(view).expect("the executor writes what it can read"))
+    Some(View::from_bytes(&view).expect("the executor writes what it can read"))
 }

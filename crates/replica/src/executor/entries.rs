@@ -35,7 +35,7 @@ fn decode<T: Canonical>(value: &[u8]) -> Option<T> {
 /// The group's charter. An upgraded group has it from its first block of format 5 on.
 #[must_use]
 pub fn charter(state: &State) -> Option<Charter> {
-    decode(state.get(GROUP, CHARTER)?)
+    decode(&state.get(GROUP, CHARTER)?)
 }
 
 /// The owners' record; `None` before the first block of format 5.

@@ -404,7 +404,7 @@ fn current<'a>(
     longest: usize,
 ) -> Option<Option<Cow<'a, [u8]>>> {
     let written = own.get(map, key);
-    let stored = written.unwrap_or_else(|| state.get(map, key));
+    let stored = written.map_or_else(|| state.get(map, key), Option::<&Value>::cloned);
     if stored.is_some_and(|stored| stored.len() > longest + SEAL) {
         return None;
     }

@@ -219,10 +219,10 @@ pub(crate) fn tidy(state: &mut StateView<'_>, owners: &Owners, now: i64) -> Resu
 fn expire(state: &mut StateView<'_>, now: i64) -> Result<(), WriteError> {
     let invitations = state
         .iter(INVITATIONS)
-        .filter_map(|(key, value)| Some((Invitation::expiry_of(value)?, INVITATIONS, key)));
+        .filter_map(|(key, value)| Some((Invitation::expiry_of(&value)?, INVITATIONS, key)));
     let proposals = state
         .iter(PROPOSALS)
-        .filter_map(|(id, value)| Some((Head::of(value)?.expiry, PROPOSALS, id)));
+        .filter_map(|(id, value)| Some((Head::of(&value)?.expiry, PROPOSALS, id)));
     let due = invitations.chain(proposals).filter(|(expiry, ..)| *expiry < now);
     let mut due: Vec<_> = due.map(|(expiry, map, key)| (expiry, map, key.to_vec())).collect();
     due.sort();
@@ -238,8 +238,8 @@ fn expire(state: &mut StateView<'_>, now: i64) -> Result<(), WriteError> {
 /// Readers see such a proposal as failed at once. The mark keeps it so if the group changes back.
 fn fail_overtaken(state: &mut StateView<'_>, owners: &Owners) -> Result<(), WriteError> {
     let overtaken = state.iter(PROPOSALS).filter_map(|(id, value)| {
-        let status = Status::Failed(Head::of(value)?.overtaken(state, owners)?);
-        let id = Digest::from_slice(id)?;
+        let status = Status::Failed(Head::of(&value)?.overtaken(state, owners)?);
+        let id = Digest::from_slice(&id)?;
         Some((id, Record { status, ..govern::proposal(state, &id)? }))
     });
     let overtaken: Vec<_> = overtaken.take(MAX_OPEN_PROPOSALS).collect();

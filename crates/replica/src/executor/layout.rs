@@ -73,34 +73,34 @@ fn decode<M: prost::Message + Default>(value: &Value) -> M {
 /// A member's announcement as producer, if there is one.
 #[must_use]
 pub fn announced_producer(state: &State, member: &MemberPublicKey) -> Option<AnnounceItem> {
-    state.get(ANNOUNCED_PRODUCERS, member.as_bytes()).map(decode)
+    state.get(ANNOUNCED_PRODUCERS, member.as_bytes()).as_ref().map(decode)
 }
 
 /// A member's announcement as user, if there is one.
 #[must_use]
 pub fn announced_user(state: &State, member: &MemberPublicKey) -> Option<AnnounceItem> {
-    state.get(ANNOUNCED_USERS, member.as_bytes()).map(decode)
+    state.get(ANNOUNCED_USERS, member.as_bytes()).as_ref().map(decode)
 }
 
 /// All announcements of a kind, in key order.
 pub fn announced(state: &State, kind: AnnounceType) -> impl Iterator<Item = AnnounceItem> {
-    state.iter(announced_map(kind)).map(|(_, value)| decode(value))
+    state.iter(announced_map(kind)).map(|(_, value)| decode(&value))
 }
 
 /// Approved users of a private group, in key order.
 pub fn users(state: &State) -> impl Iterator<Item = UserItem> {
-    state.iter(USERS).map(|(_, value)| decode(value))
+    state.iter(USERS).map(|(_, value)| decode(&value))
 }
 
 /// Application settings, in name order.
 pub fn app_config(state: &State) -> impl Iterator<Item = AppConfigItem> {
-    state.iter(APP).map(|(_, value)| decode(value))
+    state.iter(APP).map(|(_, value)| decode(&value))
 }
 
 /// Highest nonce of a consensus change that has a result on the ledger; 0 is the genesis proof.
 #[must_use]
 pub fn last_nonce(state: &State) -> u64 {
-    let last = state.iter(PROOFS).next_back().and_then(|(key, _)| number(key));
+    let last = state.iter(PROOFS).next_back().and_then(|(key, _)| number(&key));
     last.unwrap_or_default()
 }
 
@@ -148,15 +148,15 @@ impl Proof {
 /// this program.
 pub fn proofs(state: &State) -> impl DoubleEndedIterator<Item = (u64, Proof)> {
     state.iter(PROOFS).map(|(key, value)| {
-        let nonce = number(key).expect("the executor writes nonces of 8 bytes");
-        (nonce, Proof::decode(value).expect("the executor writes what it can read"))
+        let nonce = number(&key).expect("the executor writes nonces of 8 bytes");
+        (nonce, Proof::decode(&value).expect("the executor writes what it can read"))
     })
 }
 
 /// The result of the consensus change with this nonce.
 #[must_use]
 pub fn proof(state: &State, nonce: u64) -> Option<Proof> {
-    state.get(PROOFS, &nonce.to_be_bytes()).and_then(Proof::decode)
+    state.get(PROOFS, &nonce.to_be_bytes()).as_ref().and_then(Proof::decode)
 }
 
 /// Where a view comes from: the block and the request that made it.
@@ -187,14 +187,14 @@ impl ViewEntry {
 /// If the state has something that the executor cannot have written. That would be a mistake in
 /// this program.
 pub fn views(state: &State) -> impl DoubleEndedIterator<Item = ViewEntry> {
-    state.iter(VIEWS).map(|(key, value)| read_view_entry(key, value))
+    state.iter(VIEWS).map(|(key, value)| read_view_entry(&key, &value))
 }
 
 /// The entry of one view.
 #[must_use]
 pub fn view_entry(state: &State, view: ViewNumber) -> Option<ViewEntry> {
     let key = view.0.to_be_bytes();
-    state.get(VIEWS, &key).map(|value| read_view_entry(&key, value))
+    state.get(VIEWS, &key).map(|value| read_view_entry(&key, &value))
 }
 
 fn read_view_entry(key: &[u8], value: &[u8]) -> ViewEntry {
@@ -251,9 +251,9 @@ impl ChainConfig {
 /// The permissions in force.
 #[must_use]
 pub fn chain_config(state: &State) -> ChainConfig {
-    let list = |map| state.iter(map).map(|(_, value)| list_entry(value)).collect();
+    let list = |map| state.iter(map).map(|(_, value)| list_entry(&value)).collect();
     let modes = state.iter(MODES).filter_map(|(key, value)| {
-        let kind = i32::from_be_bytes(key.try_into().ok()?);
+        let kind = i32::from_be_bytes(key[..].try_into().ok()?);
         let mode = i32::from(*value.first()?);
         Some((TrxType::try_from(kind).ok()?, TrxAuthMode::try_from(mode).ok()?))
     });
@@ -271,7 +271,7 @@ fn listed(state: &dyn Maps, map: &str, sender: &Sender, kind: TrxType) -> bool {
     state.range(map, &[]).next().is_some()
         && state
             .get(map, &list_key(sender))
-            .is_some_and(|value| list_entry(value).rule.r#type.contains(&(kind as i32)))
+            .is_some_and(|value| list_entry(&value).rule.r#type.contains(&(kind as i32)))
 }
 
 /// The permission rule. A sender in the allow list may send the trx type. Otherwise a sender in the
@@ -306,11 +306,11 @@ pub fn holds_permissions(map: &str) -> bool {
 /// Whether the lists or the mode of a trx type exclude anybody.
 #[must_use]
 pub fn excludes_some(state: &State, kind: TrxType) -> bool {
-    let denies = |(_, value): (_, &Value)| list_entry(value).rule.r#type.contains(&(kind as i32));
+    let denies = |(_, value): (_, Value)| list_entry(&value).rule.r#type.contains(&(kind as i32));
     follows_allow_list(state, kind) || state.iter(DENY).any(denies)
 }
 
 fn follows_allow_list(state: &dyn Maps, kind: TrxType) -> bool {
     let mode = state.get(MODES, &(kind as i32).to_be_bytes());
-    mode.is_some_and(|value| **value == [TrxAuthMode::FollowAlwList as u8])
+    mode.is_some_and(|value| *value == [TrxAuthMode::FollowAlwList as u8])
 }

@@ -85,7 +85,7 @@ pub fn admit(ground: &RuleContext<'_>, item: &UpdGroupUserItem) -> Result<(), Us
     }
     let announced = state.get(layout::ANNOUNCED_USERS, member.as_bytes());
     let announced = announced.ok_or(UserError::NotAnnounced(member))?;
-    key_of(announced).ok_or(UserError::NoEncryptionKey(member))?;
+    key_of(&announced).ok_or(UserError::NoEncryptionKey(member))?;
     if !known && state.len(layout::USERS) >= MAX_USERS {
         return Err(UserError::Full);
     }
@@ -109,7 +109,7 @@ pub(super) fn execute(
         state.delete(layout::USERS, member)?;
         return Ok(TrxResult::Done);
     }
-    let key = state.get(layout::ANNOUNCED_USERS, &member).and_then(key_of);
+    let key = state.get(layout::ANNOUNCED_USERS, &member).as_ref().and_then(key_of);
     let full = !known && state.iter(layout::USERS).count() >= MAX_USERS;
     let Some(encrypt_pubkey) = key.filter(|_| !full) else { return Ok(FAILED) };
     let user = UserItem {

@@ -50,14 +50,14 @@ fn decode<M: prost::Message + Default>(value: &Value) -> M {
 /// The rules in force.
 #[must_use]
 pub fn rules(state: &dyn Maps) -> Vec<WritersItem> {
-    state.range(RULES, &[]).map(|(_, rule)| decode(rule)).collect()
+    state.range(RULES, &[]).map(|(_, rule)| decode(&rule)).collect()
 }
 
 /// The open votes of each producer of the view.
 #[must_use]
 pub fn votes(state: &dyn Maps, view: &View) -> Vec<(MemberPublicKey, Vec<WritersItem>)> {
     let of = |member: MemberPublicKey| {
-        Some((member, decode::<Votes>(state.get(VOTES, member.as_bytes())?).items))
+        Some((member, decode::<Votes>(&state.get(VOTES, member.as_bytes())?).items))
     };
     view.producers.iter().filter_map(|producer| of(producer.member)).collect()
 }
@@ -87,7 +87,7 @@ pub fn authority(founder: &MemberPublicKey, state: &dyn Maps, view: &View) -> St
 }
 
 /// The row and the encoding of the rule with the longest prefix of a key, among those for this name of a map.
-fn longest<'a>(state: &'a dyn Maps, map: &str, key: &[u8]) -> Option<(Vec<u8>, &'a Value)> {
+fn longest(state: &dyn Maps, map: &str, key: &[u8]) -> Option<(Vec<u8>, Value)> {
     let mut at = row(map, &key[..key.len().min(MAX_RULE_PREFIX)]);
     while at.len() > map.len() {
         if let Some(rule) = state.get(RULES, &at) {
@@ -99,7 +99,7 @@ fn longest<'a>(state: &'a dyn Maps, map: &str, key: &[u8]) -> Option<(Vec<u8>, &
 }
 
 /// WRT-1: the row and the encoding of the rule for a key.
-fn rule_for<'a>(state: &'a dyn Maps, target: Target<'_>) -> Option<(Vec<u8>, &'a Value)> {
+fn rule_for(state: &dyn Maps, target: Target<'_>) -> Option<(Vec<u8>, Value)> {
     let Target { ledger, map, key } = target;
     let named = if ledger.is_empty() {
         longest(state, map, key)
@@ -143,7 +143,7 @@ pub fn permit<'a>(
     let mut checked = BTreeSet::new();
     for (at, rule) in targets.filter_map(|target| rule_for(state, target)) {
         if checked.insert(at) {
-            let rule: WritersItem = decode(rule);
+            let rule: WritersItem = decode(&rule);
             if !rule.everyone && !names(&rule, sender) {
                 return Err(Excluded { map: rule.map, prefix: rule.prefix });
             }
@@ -243,7 +243,7 @@ fn save_votes(
     for (member, items) in open.into_iter().filter(|(_, items)| !items.is_empty()) {
         let (key, bytes) = (member.as_bytes().as_slice(), Votes { items }.encode_to_vec());
         ended.remove(key);
-        if state.get(VOTES, key).is_none_or(|stored| **stored != *bytes) {
+        if state.get(VOTES, key).is_none_or(|stored| *stored != *bytes) {
             state.put(VOTES, key, bytes)?;
         }
     }

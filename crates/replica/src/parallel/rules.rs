@@ -11,7 +11,7 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::parallel::derive::{ChainTrx, Terms};
 use quorate_ledger::result::Breach;
-use quorate_ledger::state::{Maps, SYSTEM, State, StateView, Value, WriteSet};
+use quorate_ledger::state::{Key, Maps, SYSTEM, State, StateView, Value, WriteSet};
 use quorate_ledger::trx::Sender;
 
 use crate::executor::values::{Case, Judge};
@@ -39,15 +39,11 @@ impl Ruled<'_> {
 }
 
 impl Maps for Ruled<'_> {
-    fn get(&self, map: &str, key: &[u8]) -> Option<&Value> {
+    fn get(&self, map: &str, key: &[u8]) -> Option<Value> {
         self.of(map).get(map, key)
     }
 
-    fn range<'a>(
-        &'a self,
-        map: &str,
-        from: &[u8],
-    ) -> Box<dyn Iterator<Item = (&'a [u8], &'a Value)> + 'a> {
+    fn range<'a>(&'a self, map: &str, from: &[u8]) -> Box<dyn Iterator<Item = (Key, Value)> + 'a> {
         self.of(map).range(map, from)
     }
 }

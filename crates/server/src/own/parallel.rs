@@ -152,7 +152,7 @@ async fn value_of(
 ) -> Result<(Option<Bytes>, u64), ApiError> {
     let (map, key) = (map.to_owned(), key.to_vec());
     let found = chain.read(move |ledger| {
-        Ok((ledger.state().and_then(|state| state.get(&map, &key)).cloned(), ledger.height()))
+        Ok((ledger.state().and_then(|state| state.get(&map, &key)), ledger.height()))
     });
     Ok(found.await?)
 }

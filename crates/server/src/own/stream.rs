@@ -609,7 +609,7 @@ impl StreamState {
         let maps: Vec<String> = contents.maps().map(str::to_owned).collect();
         for map in maps {
             for (key, value) in contents.iter(&map) {
-                if self.filter.wants_key(&map, key) {
+                if self.filter.wants_key(&map, &key) {
                     let (map, key, value) = (map.clone(), key.to_vec(), value.clone());
                     let values = self.ledger.value_opener();
                     let data =

@@ -507,7 +507,7 @@ impl ConsortiumModel {
         let settings = state.iter(APP).map(|(name, item)| {
             (
                 name.to_vec(),
-                quorate_ledger::proto::AppConfigItem::decode(&**item).unwrap_or_default().value,
+                quorate_ledger::proto::AppConfigItem::decode(&*item).unwrap_or_default().value,
             )
         });
         let invitations = govern::invitations(state).map(|(key, it)| (key, it.role));

@@ -45,11 +45,11 @@ pub fn defined_root(state: &State) -> Digest {
     if state.has_entries() {
         let entries = state.all_entries();
         return subtree(
-            entries.map(|(map, key, entry)| leaf(map, key, &entry.encode())).collect(),
+            entries.map(|(map, key, entry)| leaf(map, &key, &entry.encode())).collect(),
             0,
         );
     }
-    let of_map = |map| state.iter(map).map(move |(key, value)| leaf(map, key, value));
+    let of_map = |map| state.iter(map).map(move |(key, value)| leaf(map, &key, &value));
     subtree(state.maps().flat_map(of_map).collect(), 0)
 }
 

@@ -63,7 +63,7 @@ impl States {
     fn follow_keys(&mut self) {
         for (number, _) in self.state.iter(KEYS) {
             let generation =
-                Generation(u32::from_be_bytes(number.try_into().expect("a generation")));
+                Generation(u32::from_be_bytes(number[..].try_into().expect("a generation")));
             if self.keys.key(generation).is_none()
                 && let Some(wrapped) = govern::wrapped_key(&self.state, generation.0)
                 && let Some(key) =
@@ -134,10 +134,11 @@ impl States {
 fn first_difference(ours: &State, theirs: &State) -> String {
     let maps = ours.maps().chain(theirs.maps());
     for map in maps {
-        let differs = |(key, _): &(&[u8], _)| ours.get(map, key) != theirs.get(map, key);
+        let differs =
+            |(key, _): &(quorate_ledger::state::Key, _)| ours.get(map, key) != theirs.get(map, key);
         let mut entries = ours.iter(map).chain(theirs.iter(map));
         if let Some((key, _)) = entries.find(differs) {
-            let size = |state: &State| state.get(map, key).map(|value| value.len());
+            let size = |state: &State| state.get(map, &key).map(|value| value.len());
             let key = key.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
             let (ours, theirs) = (size(ours), size(theirs));
             return format!("; first in map {map}, key {key}: {theirs:?} bytes, not {ours:?}");

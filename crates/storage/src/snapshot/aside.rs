@@ -72,7 +72,12 @@ impl<D: Disk> BackgroundWriter<D> {
 
     /// Begins to write the state that waits, if the pause is over.
     pub fn resume(&mut self) {
-        if self.next.is_none() || self.disk.is_none() || Instant::now() < self.not_before {
+        // A state that waits keeps its file from reusing any page.
+        let may_wait = self.next.as_ref().is_none_or(|(_, state)| !state.has_file());
+        if self.next.is_none()
+            || self.disk.is_none()
+            || may_wait && Instant::now() < self.not_before
+        {
             return;
         }
         let Some(((id, state), mut disk)) = self.next.take().zip(self.disk.take()) else { return };

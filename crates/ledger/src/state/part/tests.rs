@@ -166,7 +166,7 @@ fn a_leaf_away_from_its_place_is_refused_under_its_own_root() {
     let shown = StatePart::Shown(Box::new(discloser().show(
         "m",
         &[0],
-        ledger.state.entry("m", &[0]).unwrap(),
+        &ledger.state.entry("m", &[0]).unwrap(),
     )));
     let twice = StatePart::Halves(Box::new([shown.clone(), shown]));
     assert_eq!(twice.check(&hash_of(&twice)).err(), Some(PartError::Misplaced));

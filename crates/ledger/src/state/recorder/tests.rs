@@ -52,7 +52,8 @@ impl Ledger {
             ends.push(view.mark());
         }
         let (writes, log) = recorder.record(base, view.into_logged().1, &ends);
-        let changes = BlockWrites::new(writes.clone(), log, |m, k| self.state.get(m, k).into());
+        let changes =
+            BlockWrites::new(writes.clone(), log, |m, k| self.state.get(m, k).as_ref().into());
         let writes = writes.with_converted(converted);
         self.tree = self.tree.after(&writes);
         let (before, reversal) = (self.state.clone(), self.state.apply_reversibly(&writes));
@@ -60,18 +61,18 @@ impl Ledger {
         applied.apply(&writes);
         reversed.reverse(&reversal);
         assert!(applied == self.state && reversed == before);
-        assert!(writes.iter().all(|(map, key, value)| self.state.get(map, key) == value));
+        assert!(writes.iter().all(|(map, key, value)| self.state.get(map, key).as_ref() == value));
         assert_eq!(self.tree.root(), StateTree::of(&self.state).root());
         assert_eq!(State::from_bytes(&self.state.to_bytes()).as_ref(), Ok(&self.state));
         changes
     }
 
     fn count(&self, map: &str) -> MapCount {
-        MapCount::decode(self.state.get(MAPS, map.as_bytes()).unwrap()).unwrap()
+        MapCount::decode(&self.state.get(MAPS, map.as_bytes()).unwrap()).unwrap()
     }
 
     fn plain(&self, map: &str, key: &[u8]) -> Option<Vec<u8>> {
-        Some(sealed::open_stored(&CIPHER, None, map, key, self.state.get(map, key)?)?.into_owned())
+        Some(sealed::open_stored(&CIPHER, None, map, key, &self.state.get(map, key)?)?.into_owned())
     }
 }
 
@@ -210,7 +211,7 @@ fn a_disclosed_key_opens_its_entry_and_no_other() {
     }
     // A writer has copied an age file to another key. Its file key is right, but the place is not.
     ledger.block(&[&[("m", b"e", Some(&c))]]);
-    let copied = discloser.show("m", b"e", ledger.state.entry("m", b"e").unwrap());
+    let copied = discloser.show("m", b"e", &ledger.state.entry("m", b"e").unwrap());
     assert_eq!(copied.open(), Ok(Opened::Closed));
     let disclosed = sealed::file_key(&reader, "m", b"c", &c).unwrap().to_vec();
     assert_eq!(ShownEntry { disclosed, ..copied }.open(), Err(WrongKey));

@@ -28,26 +28,36 @@ impl StateTree {
             keys.into_iter().map(|(map, key)| (key_hash(map, key), map, key)).collect();
         wanted.sort_unstable();
         let show = |map: &str, key: &[u8]| {
-            Some(StatePart::Shown(Box::new(discloser.show(map, key, state.entry(map, key)?))))
+            Some(StatePart::Shown(Box::new(discloser.show(map, key, &state.entry(map, key)?))))
         };
-        self.0.part(&wanted, 0, &show)
+        self.top.part(self, &wanted, 0, &show)
     }
 
     /// The part that proves all values of a map, and that none is missing.
     #[must_use]
     pub fn whole_map(&self, state: &State, map: &str, discloser: &Discloser) -> StatePart {
-        let keys = state.iter(map).map(|(key, _)| (map, key));
+        let keys = Vec::from_iter(state.iter(map).map(|(key, _)| key));
+        let keys = keys.iter().map(|key| (map, &**key));
         self.part(state, keys.chain([(MAPS, map.as_bytes())]), discloser)
     }
 }
 
 impl Subtree {
-    fn part(&self, wanted: &[Wanted<'_>], depth: usize, show: Show<'_>) -> StatePart {
+    fn part(
+        &self,
+        tree: &StateTree,
+        wanted: &[Wanted<'_>],
+        depth: usize,
+        show: Show<'_>,
+    ) -> StatePart {
         match &self.content {
             _ if wanted.is_empty() => hidden(self.hash),
             Content::Leaves(leaves) => part_of(leaves, wanted, depth, show),
-            Content::Halves(halves) => {
-                join(wanted, depth, |side, wanted| halves[side].part(wanted, depth + 1, show))
+            Content::Stored(_) => {
+                tree.open(self, &wanted[0].0, depth).part(tree, wanted, depth, show)
+            }
+            Content::Halves(_, halves) => {
+                join(wanted, depth, |side, wanted| halves[side].part(tree, wanted, depth + 1, show))
             }
         }
     }

@@ -4,7 +4,7 @@ use super::*;
 
 /// The root by the definition, without any stored node.
 fn defined_root(state: &State) -> Digest {
-    let leaves_of = |map| state.iter(map).map(move |(key, value)| Leaf::of(map, key, value));
+    let leaves_of = |map| state.iter(map).map(move |(key, value)| Leaf::of(map, &key, &value));
     let mut leaves: Vec<_> = state.maps().flat_map(leaves_of).collect();
     leaves.sort_by_key(|leaf| leaf.key);
     hash_of(&leaves, 0)
@@ -32,15 +32,15 @@ fn the_root_is_that_of_jmt() {
 fn a_write_copies_only_the_nodes_above_its_key() {
     fn copied(old: &Subtree, new: &Subtree) -> usize {
         match (&old.content, &new.content) {
-            (Content::Halves(old), Content::Halves(new)) if !Arc::ptr_eq(old, new) => {
+            (Content::Halves(_, old), Content::Halves(_, new)) if !Arc::ptr_eq(old, new) => {
                 1 + copied(&old[0], &new[0]) + copied(&old[1], &new[1])
             }
             _ => 0,
         }
     }
     let tree = StateTree::of(&State::new()).after(&numbers(4096));
-    assert_eq!(copied(&tree.0, &tree.after(&WriteSet::new()).0), 0);
-    assert!((8..14).contains(&copied(&tree.0, &tree.after(&numbers(1)).0)));
+    assert_eq!(copied(&tree.top, &tree.after(&WriteSet::new()).top), 0);
+    assert!((8..14).contains(&copied(&tree.top, &tree.after(&numbers(1)).top)));
 }
 
 #[test]
@@ -53,7 +53,9 @@ fn keys_that_differ_only_in_their_last_bits_have_paths_and_leave_nothing_behind(
     };
     let puts = (0..9).map(|bits| (near(bits), Some(own.value))).collect();
     let tree = StateTree::of(&State::new()).changed(puts);
-    let (leaf, siblings) = tree.0.walk(&own.key);
+    let mut siblings = Vec::new();
+    let leaf = tree.top.walk(&tree, &own.key, &mut siblings);
+    siblings.reverse();
     assert_eq!((leaf, siblings.len()), (Some(own), 256));
     let mut path = StatePath { end: PathEnd::Value(Arc::from(*b"v")), siblings };
     assert_eq!(path.root("m", b"k"), Some(tree.root()));
@@ -61,7 +63,7 @@ fn keys_that_differ_only_in_their_last_bits_have_paths_and_leave_nothing_behind(
     assert_eq!(path.root("m", b"k"), None);
     let tree = tree.changed((1..9).map(|bits| (near(bits), None)).collect());
     assert_eq!(tree.root(), own.hash());
-    assert!(matches!(&tree.0.content, Content::Leaves(leaves) if **leaves == [own]));
+    assert!(matches!(&tree.top.content, Content::Leaves(leaves) if **leaves == [own]));
 }
 
 proptest! {

@@ -80,7 +80,7 @@ proptest! {
             state = if admitted { next } else { state };
         }
         let stored = whole.iter(USAGE).map(|(account, _)| {
-            (account.to_vec(), govern::usage(&whole, account.try_into().unwrap()))
+            (account.to_vec(), govern::usage(&whole, account[..].try_into().unwrap()))
         });
         prop_assert_eq!(stored.collect::<BTreeMap<_, _>>(), sums(&whole));
         prop_assert_eq!(sums(&whole), sums(&state));

@@ -1,5 +1,6 @@
 //! Opens a `poa` or `bft` group from its directory, and starts its thread.
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ use quorate_replica::incident::Sink;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use quorate_storage::disk::{DiskError, RealDisk};
 use quorate_storage::error::OpenError as StoreError;
+use quorate_storage::states::{self, LOST, StateFolder};
 use quorate_storage::store::{GroupStore, Options};
 use tokio::sync::broadcast;
 
@@ -32,7 +34,7 @@ use crate::dropped::Drops;
 use crate::groups::parallel::Followers;
 use crate::groups::{Callers, Died, Timer, rng, waiting};
 use crate::keystore::{GroupKeys, Keystore, KeystoreError};
-use crate::memory::Share;
+use crate::memory::{MemoryBudget, Share};
 
 /// Why a group cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -118,6 +120,8 @@ pub(crate) struct Opening {
     pub lag: Arc<Lag>,
     /// Its share of the node's memory.
     pub memory: Arc<Share>,
+    /// The node's memory, with the cache for the states of all groups.
+    pub budget: Arc<MemoryBudget>,
     /// Called with the reason if the group's thread ends because of a mistake in the program.
     pub died: Died,
 }
@@ -125,11 +129,41 @@ pub(crate) struct Opening {
 impl Group {
     /// Opens a group from its directory and starts its thread. This reads the ledger, so it may
     /// take a while.
-    pub(crate) fn open(opening: Opening) -> Result<Self, GroupError> {
+    pub(crate) fn open(mut opening: Opening) -> Result<Self, GroupError> {
+        let (group, died) = (opening.descriptor.id, opening.died);
+        // The folder has reported such an end.
+        opening.died = Box::new(move |why| {
+            if !why.contains(LOST) {
+                died(why)
+            }
+        });
+        catch_unwind(AssertUnwindSafe(|| Self::start(opening))).unwrap_or_else(|panic| match panic
+            .downcast_ref::<String>()
+            .filter(|why| why.starts_with(LOST))
+        {
+            Some(why) => Err(Self::lost_state(group, why)),
+            None => resume_unwind(panic),
+        })
+    }
+
+    /// The error of a group that has lost the file of its state. The node tries again after it.
+    pub(crate) fn lost_state(group: GroupId, why: &str) -> GroupError {
+        let source = DiskError::Io { path: states::DIR.to_owned(), message: why.to_owned() };
+        GroupError::Disk { group, source }
+    }
+
+    fn start(opening: Opening) -> Result<Self, GroupError> {
         let group = opening.descriptor.id;
         let disk =
             RealDisk::open(&opening.dir).map_err(|source| GroupError::Disk { group, source })?;
-        let options = || Options::new(opening.sealing_key.clone(), rng(), trx_ids);
+        let options = || Options {
+            states: Some(StateFolder::new(
+                || RealDisk::existing(&opening.dir),
+                &opening.budget.cache,
+                true,
+            )),
+            ..Options::new(opening.sealing_key.clone(), rng(), trx_ids)
+        };
         let damaged = |source| match source {
             // An error of the disk does not mean that the data are damaged.
             StoreError::Disk(source) => GroupError::Disk { group, source },
@@ -158,6 +192,10 @@ impl Group {
         let mut timer = Timer::start();
         let (mut driver, first) = GroupDriver::open(&mut timer.env, config, recovered, store)
             .map_err(|source| GroupError::Replica { group, source })?;
+        if let Some(states) = driver.journal().states() {
+            let budget = Arc::clone(&opening.budget);
+            states.on_loss(move |why| drop(budget.lost.lock().insert(group, why)));
+        }
         if let Some(sink) = opening.recording {
             driver.record(sink);
         }

@@ -147,7 +147,7 @@ pub fn recover(recovery: Recovery) -> Result<Recovered, CftError> {
 /// The service that a log names, whether a signature covers that or not.
 fn service_of(driver: &Driver) -> Option<ServiceInfo> {
     let row = driver.member()?.store().head(SERVICE_INFO, &SINGLE)?;
-    read_row(SERVICE_INFO, row).ok()
+    read_row(SERVICE_INFO, &row).ok()
 }
 
 /// Whether these keys belong to the service of a log.

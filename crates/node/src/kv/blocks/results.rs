@@ -136,8 +136,7 @@ async fn stored_before(
         let (state, head) =
             group.read(|ledger| Ok((ledger.state()?.clone(), ledger.head()?))).await?;
         for ((map, key), value) in &mut values {
-            *value =
-                (state.get(map, key).cloned(), state.entry(map, key).map(|entry| entry.version));
+            *value = (state.get(map, key), state.entry(map, key).map(|entry| entry.version));
         }
         last = head;
     }

@@ -234,7 +234,8 @@ fn seal_in(
         if is_encrypted(&write.map) && write.has_value() {
             if let Some(expected) = write.expected_value() {
                 let stored = written.get(&at).map(Vec::as_slice);
-                let stored = stored.or_else(|| state.get(at.0, at.1).map(|value| &**value));
+                let in_state = state.get(at.0, at.1);
+                let stored = stored.or(in_state.as_deref());
                 if stays_plain || !expect_stored(group, state, &mut entry, stored) {
                     entry.expected = Some(encrypt(write, expected)?);
                     out.must_fail = is_private(group);
@@ -295,7 +296,7 @@ pub async fn match_conditions(
         for entry in &mut batch.entries {
             if written.insert((entry.map.clone(), entry.key.clone())) {
                 let stored = state.get(&entry.map, &entry.key);
-                expect_stored(group, &state, entry, stored.map(|value| &**value));
+                expect_stored(group, &state, entry, stored.as_deref());
             }
         }
         batch

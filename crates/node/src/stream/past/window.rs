@@ -101,12 +101,13 @@ impl Window {
     }
 
     /// Puts ascending keys, up to the end of the range.
-    pub fn fill<'a>(
+    pub fn fill(
         &mut self,
-        keys: impl Iterator<Item = &'a [u8]>,
+        keys: impl Iterator<Item = impl AsRef<[u8]>>,
         row: impl Fn(&[u8]) -> Option<Row>,
     ) {
         for key in keys {
+            let key = key.as_ref();
             if !self.ends_after(key) {
                 return;
             }

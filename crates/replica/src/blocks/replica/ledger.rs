@@ -26,7 +26,8 @@ use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
 use quorate_ledger::keyring::{GENERATIONS, Generation, KEYS, KeyRing, Wrap};
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::state::{Reversal, State, StateTree, WriteSet, WrongState};
+use quorate_ledger::state::file::StateFiles;
+use quorate_ledger::state::{NotWritten, Reversal, State, StateTree, WriteSet, WrongState};
 use quorate_ledger::summary;
 use quorate_ledger::view::{Link, View};
 
@@ -44,6 +45,9 @@ use lineage::{Origin, edge_note};
 /// Note of [`Topic::Group`] with the last block for which this member has voted in a view that can be taken over (TKO-4).
 /// It stays after the certificate, because damage to the ledger files must not undo that vote (TKO-5).
 pub(super) const PENDING_NOTE: &[u8] = b"pending";
+
+/// Executing a block again costs about as much as this many bytes of its trxs.
+const BLOCK_COST: u64 = 4096;
 
 fn pending_note(bytes: Arc<[u8]>) -> Record {
     Record::Note { topic: Topic::Group, key: PENDING_NOTE.to_vec(), bytes }
@@ -158,7 +162,9 @@ impl Chain {
     /// last stored state, from which every start executes. Earlier releases store at the multiples of the period alone.
     fn count(&mut self, config: &GroupConfig, block: &Block) -> Option<Record> {
         let (id, blocks) = (block.header.id, config.snapshot_blocks);
-        self.backlog.add(block.trxs.iter().map(|trx| trx.encoded_len()).sum());
+        let bytes = block.trxs.iter().map(|trx| trx.encoded_len()).sum();
+        self.backlog.add(bytes);
+        self.state.add_backlog(bytes as u64 + BLOCK_COST);
         let least = SNAPSHOT_BACKLOG / SNAPSHOT_BLOCKS * blocks.max(1);
         if !id.0.is_multiple_of(period(blocks, &self.state))
             && !self.backlog.is_due(&self.state, least)
@@ -166,7 +172,19 @@ impl Chain {
             return None;
         }
         self.backlog = Backlog::after(&self.state);
+        // The blocks before a snapshot may be pruned, so the state's file must not stay behind it.
+        self.state.add_backlog(u64::MAX);
         Some(Record::Snapshot { id, state: self.state.clone() })
+    }
+
+    /// Keeps state and tree within their memory. The journal must have the head.
+    fn keep_state(&mut self) -> Result<(), NotWritten> {
+        self.state.keep(self.tree.as_mut(), (self.head.id, self.head.hash), &self.backlog.to_note())
+    }
+
+    /// An estimate of the bytes that state and tree take in memory.
+    pub(crate) fn memory(&self) -> u64 {
+        self.state.memory() + self.tree.as_ref().map_or(0, StateTree::memory)
     }
 
     /// Continues after `block`, with the state and the views that it has led to.
@@ -191,7 +209,7 @@ impl Chain {
 
     /// What the next block changes by these writes.
     fn changes(&self, writes: WriteSet, log: WriteLog) -> BlockWrites {
-        BlockWrites::new(writes, log, |map, key| self.state.get(map, key).into())
+        BlockWrites::new(writes, log, |map, key| self.state.get(map, key).as_ref().into())
     }
 
     /// The view that made a block.
@@ -261,12 +279,20 @@ pub(crate) struct Ledger {
     /// Callers read this while the disk refuses the turn.
     #[unsaved]
     chain_before: ChainBefore,
+    /// Takes a state that outgrows its memory.
+    #[unsaved]
+    files: Option<Arc<dyn StateFiles>>,
     /// The links that proofs have needed. Each has cost the reading of a block.
     #[unsaved]
     summary_links: RefCell<BTreeMap<ViewNumber, summary::Link>>,
 }
 
 impl Ledger {
+    /// A ledger without a chain, whose state may go to these files.
+    pub(super) fn new(files: Option<Arc<dyn StateFiles>>) -> Self {
+        Self { files, ..Self::default() }
+    }
+
     /// Head, views and state; `None` until the genesis documents are known.
     pub(crate) const fn chain(&self) -> Option<&Chain> {
         self.chain.as_ref()
@@ -412,10 +438,13 @@ impl Ledger {
         self.fresh.clear();
         self.durable = self.head_id();
         self.chain_before = ChainBefore::Same;
+        // What a full disk refuses stays in memory. That disk also stalls the journal, so the state stops growing.
+        let _ = self.chain.as_mut().map(Chain::keep_state);
     }
 
     /// Begins an empty ledger with verified genesis documents, and records them.
-    pub(super) fn begin(&mut self, chain: Chain, out: &mut Out) {
+    pub(super) fn begin(&mut self, mut chain: Chain, out: &mut Out) {
+        chain.state.set_files(self.files.clone());
         assert!(self.chain.is_none(), "a ledger begins once");
         self.chain = Some(chain);
         self.record_genesis(out);
@@ -513,6 +542,7 @@ impl Ledger {
         let chain = self.change_chain();
         let earlier = chain.state.clone();
         chain.jump_to(&block, state, tree, views);
+        chain.state.add_backlog(u64::MAX);
         chain.keep_certificate(&certificate);
         self.keep_reversal(earlier.into());
         let text = format!("begins with the state after block {id}, {bytes} bytes");

@@ -1,7 +1,7 @@
 //! Opens a group: a new one, or from what the journal has recovered.
 //!
-//! The ledger files are the source of truth. The state is derived from them: the replica takes the
-//! last snapshot, executes every later certified block again, and checks its link and write set. It
+//! The ledger files are the source of truth. The state is derived from them: the replica takes the state's
+//! file or the last snapshot, executes every later certified block again, and checks its link and write set. It
 //! compares the resulting state with the root in the last header. If an uncertified block follows, the
 //! replica keeps it and votes for it again.
 
@@ -222,8 +222,16 @@ impl<C: Core> Replica<C> {
         assumed: Option<Assumed<<C::Generation as KeyGeneration>::Keys>>,
     ) -> Result<(Self, Out), OpenError> {
         let mut out = Step::new();
-        let Recovered { snapshot, last_block, last_certificate, notes, secrets, amnesia } =
-            recovered;
+        let Recovered {
+            kept,
+            files,
+            snapshot,
+            last_block,
+            last_certificate,
+            notes,
+            secrets,
+            amnesia,
+        } = recovered;
         let mut sorted = Sorted { secrets, amnesia, ..Sorted::new(notes) };
         let keeper = KeyKeeper::new(sorted.secrets.remove(KEYS_SECRET).unwrap_or_default());
         let mut created = None;
@@ -239,7 +247,7 @@ impl<C: Core> Replica<C> {
             }
             None => None,
         };
-        let (mut ledger, mut pool) = (Ledger::default(), Mempool::default());
+        let (mut ledger, mut pool) = (Ledger::new(files), Mempool::default());
         for (key, bytes) in &sorted.group {
             ledger.restore_note(key, bytes);
             pool.restore_note(key, bytes);
@@ -261,13 +269,22 @@ impl<C: Core> Replica<C> {
         let chain =
             Chain::new::<C::Generation>(descriptor, config.key_ring(keeper.stored()), documents)
                 .map_err(|error| OpenError::Documents(error.to_string()))?;
-        let due = ledger.recover::<C::Generation, J>(
-            &config,
-            journal,
-            chain,
-            snapshot,
-            last_certificate,
-        )?;
+        let due = match kept {
+            Some(kept) => ledger.reopen::<C::Generation, J>(
+                &config,
+                journal,
+                chain,
+                kept,
+                last_certificate,
+            )?,
+            None => ledger.recover::<C::Generation, J>(
+                &config,
+                journal,
+                chain,
+                snapshot,
+                last_certificate,
+            )?,
+        };
         if let Some(snapshot) = due {
             out.record(snapshot);
         }

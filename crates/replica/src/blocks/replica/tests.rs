@@ -665,7 +665,7 @@ fn map_writes_are_executed_and_read() {
         let trx_id = net.submit(0, TrxType::MapWrite, payload).expect("accepted");
         net.run_until("ordered", |net| net.everywhere(&trx_id));
     }
-    let value = net.nodes[0].ledger().state().expect("ready").get("counters", b"a").cloned();
+    let value = net.nodes[0].ledger().state().expect("ready").get("counters", b"a");
     assert_eq!(value.as_deref(), Some(&b"2"[..]), "a comparison that fails writes nothing");
 }
 

@@ -180,13 +180,13 @@ impl<'a, K: Keys, L: Log<Error: Display>> CftLedger<'a, K, L> {
         } else {
             store.committed().get(map, key)
         };
-        Ok(value.cloned())
+        Ok(value)
     }
 
     /// The value of a key at the end of this node's log, which the next leader may roll back.
     pub fn local_value(&self, map: &str, key: &[u8]) -> Result<Option<Value>, Error> {
         let store = self.member(|_| true)?.store();
-        Ok(if self.is_stalled() { store.settled(map, key) } else { store.head(map, key) }.cloned())
+        Ok(if self.is_stalled() { store.settled(map, key) } else { store.head(map, key) })
     }
 
     /// The committed state, and the last transaction in it.

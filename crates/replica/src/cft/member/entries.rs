@@ -82,7 +82,7 @@ impl<K: Keys> Member<K> {
         // A node that was added again has a later certificate in the ledger than it was given.
         // Readers of the log use the one in the ledger.
         let row = self.log.store().head(ENDORSED_CERTIFICATES, &row_key(&self.raft.me()));
-        let certificate = row.and_then(|pem| std::str::from_utf8(pem).ok());
+        let certificate = row.as_ref().and_then(|pem| std::str::from_utf8(pem).ok());
         let certificate = certificate.unwrap_or_else(|| self.keys.certificate());
         let by = (&self.keys, certificate);
         let signed = self.log.chain().sign(self.raft.view(), env.now, by, cut);

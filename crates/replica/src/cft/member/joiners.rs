@@ -116,7 +116,7 @@ impl<K: Keys> Member<K> {
             return Err(Error::new(Code::StartupSeqnoIsOld, message));
         }
         let certificate = self.log.store().head(ENDORSED_CERTIFICATES, &row_key(node));
-        let certificate = certificate.and_then(|pem| std::str::from_utf8(pem).ok());
+        let certificate = certificate.as_ref().and_then(|pem| std::str::from_utf8(pem).ok());
         let certificate = certificate.ok_or_else(|| internal("it has no certificate".into()))?;
         let service_key = self.keys.service_key().map_err(|e| internal(e.to_string()))?;
         let mut secrets = self.log.chain().secret().key().as_bytes().to_vec();

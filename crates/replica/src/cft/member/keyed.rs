@@ -88,7 +88,7 @@ impl Keyed {
             if map != IDEMPOTENCY {
                 continue;
             }
-            if let Some(before) = store.head(map, key).and_then(|row| KeyedRow::read(row)) {
+            if let Some(before) = store.head(map, key).and_then(|row| KeyedRow::read(&row)) {
                 self.0.remove(&(before.tx.seqno, key.to_vec()));
             }
             if let Some(row) = row.and_then(|row| KeyedRow::read(row)) {
@@ -101,7 +101,7 @@ impl Keyed {
     pub fn reload(&mut self, store: &Store) {
         self.0.clear();
         for (key, row) in store.head_from(IDEMPOTENCY, b"") {
-            if let Some(row) = KeyedRow::read(row) {
+            if let Some(row) = KeyedRow::read(&row) {
                 self.0.insert((row.tx.seqno, key.to_vec()), row.at_ms);
             }
         }

@@ -132,7 +132,7 @@ impl LogState {
         self.keyed.reload(&self.store);
         self.nodes.reload(&self.store).map_err(|e| e.to_string())?;
         let service = self.store.head(SERVICE_INFO, &SINGLE);
-        let service = service.map(|row| read_row(SERVICE_INFO, row)).transpose();
+        let service = service.map(|row| read_row(SERVICE_INFO, &row)).transpose();
         self.service = service.map_err(|e| e.to_string())?;
         Ok(())
     }
@@ -238,12 +238,12 @@ impl LogState {
 
     /// The change that waits for learners.
     pub(super) fn change(&self) -> Option<Change> {
-        change_of(self.store.head(MEMBER_CHANGE, &SINGLE)).ok().flatten()
+        change_of(self.store.head(MEMBER_CHANGE, &SINGLE).as_ref()).ok().flatten()
     }
 
     /// The same change, if it is committed.
     pub(super) fn committed_change(&self) -> Option<Change> {
-        change_of(self.store.committed().get(MEMBER_CHANGE, &SINGLE)).ok().flatten()
+        change_of(self.store.committed().get(MEMBER_CHANGE, &SINGLE).as_ref()).ok().flatten()
     }
 
     /// Whether the retirement of a node is complete according to the committed state.

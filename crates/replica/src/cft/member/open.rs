@@ -344,7 +344,7 @@ impl<K: Keys> Member<K> {
             maps::put_node(&mut writes, &digest(node), &gone)?;
         }
         let before = self.log.store().head(SERVICE_INFO, &SINGLE);
-        let before = before.and_then(|row| read_row::<ServiceInfo>(SERVICE_INFO, row).ok());
+        let before = before.and_then(|row| read_row::<ServiceInfo>(SERVICE_INFO, &row).ok());
         let count = before.map_or(0, |service| service.recovery_count) + 1;
         let id = TxId::new(self.raft.view(), self.raft.last_idx() + 1);
         self.put_self(&mut writes, count, id, env.now)?;

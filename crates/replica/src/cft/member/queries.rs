@@ -20,7 +20,7 @@ impl<K: Keys> Member<K> {
         let row = self.log.store().committed().get(SERVICE_INFO, &SINGLE);
         let row = row.or_else(|| self.log.store().head(SERVICE_INFO, &SINGLE));
         let missing = || Error::new(Code::ResourceNotFound, "the service is not known yet");
-        let info = read_row(SERVICE_INFO, row.ok_or_else(missing)?);
+        let info = read_row(SERVICE_INFO, &row.ok_or_else(missing)?);
         info.map_err(|e| Error::new(Code::InternalError, e.to_string()))
     }
 
@@ -61,7 +61,7 @@ impl<K: Keys> Member<K> {
     pub(in crate::cft) fn network(&self) -> Result<NetworkInfo, Error> {
         let service = self.committed_service()?;
         let endorsements = self.log.store().committed().iter(SERVICE_ENDORSEMENTS).rev();
-        let endorsements = endorsements.map(|(_, pem)| String::from_utf8_lossy(pem).into_owned());
+        let endorsements = endorsements.map(|(_, pem)| String::from_utf8_lossy(&pem).into_owned());
         Ok(NetworkInfo {
             service_status: service.status,
             service_certificate: service.cert,

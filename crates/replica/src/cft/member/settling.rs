@@ -62,7 +62,7 @@ impl<K: Keys> Member<K> {
 
     /// The leader records in the ledger that the configurations before the present one have ended.
     pub(super) fn settle_members(&self, writes: &mut WriteSet) -> Result<(), WriteError> {
-        let told = settled_at(self.log.store().head(SETTLED, &SINGLE));
+        let told = settled_at(self.log.store().head(SETTLED, &SINGLE).as_ref());
         if self.successor().is_some_and(|began| told < began) {
             writes.put(SETTLED, SINGLE, maps::row(&self.raft.commit_idx()))?;
         }
@@ -78,8 +78,9 @@ impl<K: Keys> Member<K> {
             return false;
         }
         let Some(began) = self.successor() else { return true };
-        let written = settled_at(self.log.store().head(SETTLED, &SINGLE)) >= began;
-        let committed = settled_at(self.log.store().committed().get(SETTLED, &SINGLE)) >= began;
+        let written = settled_at(self.log.store().head(SETTLED, &SINGLE).as_ref()) >= began;
+        let committed =
+            settled_at(self.log.store().committed().get(SETTLED, &SINGLE).as_ref()) >= began;
         let heartbeats = self.config.settings.election_timeout_ms.saturating_mul(2);
         let is_old = !written && !self.leads() && self.now >= self.sole.since.after(heartbeats);
         // A snapshot does not contain the entry that began its configuration.

@@ -310,7 +310,7 @@ impl<K: Keys> Member<K> {
             return;
         };
         let row = self.log.store().head(SNAPSHOT_EVIDENCE, &SINGLE);
-        let row = row.and_then(|row| read_row::<SnapshotEvidence>(SNAPSHOT_EVIDENCE, row).ok());
+        let row = row.and_then(|row| read_row::<SnapshotEvidence>(SNAPSHOT_EVIDENCE, &row).ok());
         if row.is_some_and(|row| row.version >= *seqno) {
             return;
         }

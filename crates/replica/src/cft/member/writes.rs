@@ -137,7 +137,7 @@ impl<K: Keys> Member<K> {
         let keyed = idempotency.as_ref().map(|key| (key.as_slice(), request_digest(ops)));
         if let Some((key, request)) = keyed
             && let Some(row) =
-                self.log.store().head(IDEMPOTENCY, key).and_then(|row| KeyedRow::read(row))
+                self.log.store().head(IDEMPOTENCY, key).and_then(|row| KeyedRow::read(&row))
             && (row.tx.view == self.raft.view() || !mutated(Mutant::CftKeysOfOwnView))
         {
             return self.written_before(origin, &row, request, deadline);

@@ -191,7 +191,7 @@ impl Fixture {
     fn apples(&self, member: usize) -> String {
         let value =
             self.members[member].ledger().state().and_then(|state| state.get("stock", b"apples"));
-        value.map(|value| String::from_utf8_lossy(value).into_owned()).unwrap_or_default()
+        value.map(|value| String::from_utf8_lossy(&value).into_owned()).unwrap_or_default()
     }
 
     fn tip(&self, member: usize) -> Digest {

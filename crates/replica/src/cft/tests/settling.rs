@@ -87,7 +87,7 @@ fn the_end_of_a_change_is_in_the_ledger_once() {
     world.run(1_000);
     let row = |world: &World| {
         let member = world.member("a").expect("a member");
-        member.store().committed().get(SETTLED, &SINGLE).cloned()
+        member.store().committed().get(SETTLED, &SINGLE)
     };
     let (before, last) =
         (row(&world).expect("it is written"), world.member("a").expect("one").last_tx());
@@ -108,7 +108,7 @@ fn the_end_of_a_change_is_in_the_ledger_once() {
     let leader = world.await_leader(10_000);
     world.put(&leader, "k", "1");
     assert_eq!(
-        world.member(&leader).map(|m| m.store().committed().get(SETTLED, &SINGLE).cloned()),
+        world.member(&leader).map(|m| m.store().committed().get(SETTLED, &SINGLE)),
         Some(Some(before))
     );
 }

@@ -683,7 +683,7 @@ impl World {
 
     pub fn value(&self, name: &str, key: &str) -> Option<String> {
         let value = self.member(name)?.store().committed().get("records", key.as_bytes())?;
-        Some(String::from_utf8_lossy(value).into_owned())
+        Some(String::from_utf8_lossy(&value).into_owned())
     }
 }
 

@@ -39,7 +39,7 @@ fn amount(value: Option<&Value>) -> u64 {
 /// Changes an amount. Returns `false` and changes nothing if the result would be below 0 or too
 /// large.
 fn change(state: &mut StateView<'_>, map: &str, key: &[u8], by: i128) -> Result<bool, WriteError> {
-    let new = i128::from(amount(state.get(map, key))) + by;
+    let new = i128::from(amount(state.get(map, key).as_ref())) + by;
     let Ok(new) = u64::try_from(new) else { return Ok(false) };
     if new == 0 {
         state.delete(map, key)?;
@@ -52,7 +52,7 @@ fn change(state: &mut StateView<'_>, map: &str, key: &[u8], by: i128) -> Result<
 /// How much of an asset a member has.
 #[must_use]
 pub fn balance(state: &dyn Maps, asset: &Title, member: &MemberPublicKey) -> u64 {
-    amount(state.get(ASSETS, &key(asset, member.as_bytes())))
+    amount(state.get(ASSETS, &key(asset, member.as_bytes())).as_ref())
 }
 
 /// Moves an amount within one ledger. Returns `false` and changes nothing if the sender has too
@@ -105,7 +105,7 @@ impl Transfers {
         let value = state.get(TRANSFERS, &key(title, &block.0.to_be_bytes()));
         let read =
             |value: &Value| Self::from_bytes(value).expect("the executor writes what it can read");
-        value.map(read).unwrap_or_default()
+        value.as_ref().map(read).unwrap_or_default()
     }
 
     /// How many transfers wait.

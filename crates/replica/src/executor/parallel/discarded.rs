@@ -57,7 +57,7 @@ impl Discarded {
 #[must_use]
 pub fn result(state: &dyn Maps, title: &Title, height: u64, trx: TrxId) -> Option<TrxResult> {
     let row = state.get(DISCARDED, &key(title, &height.to_be_bytes()))?;
-    let all = Discarded::from_bytes(row).expect("the executor writes what it can read");
+    let all = Discarded::from_bytes(&row).expect("the executor writes what it can read");
     all.0.into_iter().find(|(id, _)| *id == trx).map(|(_, result)| result)
 }
 

@@ -25,7 +25,7 @@ use quorate_ledger::parallel::{Title, deciding_chain, key};
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, ParallelPart};
 use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::usage::{PENDING, reserve};
-use quorate_ledger::state::{StateView, Value, WriteError, WriteSet};
+use quorate_ledger::state::{Key, StateView, Value, WriteError, WriteSet};
 use quorate_ledger::trx::{MAX_MAP_WRITES, Sender};
 
 use super::terms::ruled_chain;
@@ -253,8 +253,9 @@ impl Pending {
         let prefix = key(title, &block.0.to_be_bytes());
         let rows =
             state.iter_from(PENDING, &prefix).take_while(|(row, _)| row.starts_with(&prefix));
-        let read =
-            |row| Self::read(prefix.len(), row).expect("the executor writes what it can read");
+        let read = |(row, value): (Key, Value)| {
+            Self::read(prefix.len(), (&row, &value)).expect("the executor writes what it can read")
+        };
         rows.map(read).collect()
     }
 

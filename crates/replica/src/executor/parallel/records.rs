@@ -10,7 +10,7 @@ use quorate_ledger::parallel::{
     Final, MAX_MEMBERS, MAX_OUTCOME, MEMBERS_BYTES, Outcome, Title, key, read_members,
     write_members,
 };
-use quorate_ledger::state::{Maps, StateView, Value, WriteError};
+use quorate_ledger::state::{Key, Maps, StateView, Value, WriteError};
 use uuid::Uuid;
 
 use super::super::layout;
@@ -41,7 +41,7 @@ impl Founded {
     }
 
     pub(super) fn read(state: &StateView<'_>, title: &Title) -> Option<Self> {
-        state.get(layout::PARALLEL, title.as_str().as_bytes()).map(decode)
+        state.get(layout::PARALLEL, title.as_str().as_bytes()).as_ref().map(decode)
     }
 
     pub(super) fn save(&self, state: &mut StateView<'_>, title: &Title) -> Result<(), WriteError> {
@@ -82,10 +82,12 @@ pub struct Commits(pub BTreeMap<MemberPublicKey, Outcome>);
 
 impl Commits {
     /// Reads the entries whose keys begin with `prefix`, up to the first other key.
-    fn collect<'a>(prefix: &[u8], from: impl Iterator<Item = (&'a [u8], &'a Value)>) -> Self {
-        let said = from.map_while(|(key, value)| Some((key.strip_prefix(prefix)?, decode(value))));
-        let member = |bytes| MemberPublicKey::from_bytes(bytes).expect("the executor writes keys");
-        Self(said.map(|(bytes, outcome)| (member(bytes), outcome)).collect())
+    fn collect(prefix: &[u8], from: impl Iterator<Item = (Key, Value)>) -> Self {
+        let said = from.map_while(|(key, value)| {
+            let member = MemberPublicKey::from_bytes(key.strip_prefix(prefix)?);
+            Some((member.expect("the executor writes keys"), decode(&value)))
+        });
+        Self(said.collect())
     }
 
     pub(super) fn read(state: &StateView<'_>, title: &Title, height: u64) -> Self {
@@ -132,7 +134,7 @@ pub struct Proposal {
 
 impl Proposal {
     pub(super) fn read(state: &StateView<'_>, title: &Title, id: &TrxId) -> Option<Self> {
-        state.get(layout::PARALLEL_PROPOSALS, &key(title, id.0.as_bytes())).map(decode)
+        state.get(layout::PARALLEL_PROPOSALS, &key(title, id.0.as_bytes())).as_ref().map(decode)
     }
 
     pub(super) fn save(
@@ -203,15 +205,15 @@ pub(super) fn forget(
 /// All parallel chains of a group, by title.
 pub fn chains(state: &dyn Maps) -> impl Iterator<Item = (Title, Founded)> {
     state.range(layout::PARALLEL, &[]).map(|(key, value)| {
-        let title = std::str::from_utf8(key).ok().and_then(|text| text.parse().ok());
-        (title.expect("the executor writes titles"), decode(value))
+        let title = std::str::from_utf8(&key).ok().and_then(|text| text.parse().ok());
+        (title.expect("the executor writes titles"), decode(&value))
     })
 }
 
 /// A parallel chain.
 #[must_use]
 pub fn founded(state: &dyn Maps, title: &Title) -> Option<Founded> {
-    state.get(layout::PARALLEL, title.as_str().as_bytes()).map(decode)
+    state.get(layout::PARALLEL, title.as_str().as_bytes()).as_ref().map(decode)
 }
 
 /// What members have committed for a height.
@@ -224,7 +226,7 @@ pub fn commits(state: &dyn Maps, title: &Title, height: u64) -> Commits {
 /// The final outcome of a height, if it is among the last ones that the state keeps.
 #[must_use]
 pub fn final_height(state: &dyn Maps, title: &Title, height: u64) -> Option<Final> {
-    state.get(layout::PARALLEL_FINAL, &key(title, &height.to_be_bytes())).map(decode)
+    state.get(layout::PARALLEL_FINAL, &key(title, &height.to_be_bytes())).as_ref().map(decode)
 }
 
 /// How many changes of a chain's members wait for votes.
@@ -244,6 +246,6 @@ pub fn proposals<'a>(
     let from: Vec<_> = from.take_while(|(key, _)| key.starts_with(&prefix)).collect();
     from.into_iter().map(move |(key, value)| {
         let id = Uuid::from_slice(&key[prefix.len()..]);
-        (TrxId(id.expect("the executor writes ids")), decode(value))
+        (TrxId(id.expect("the executor writes ids")), decode(&value))
     })
 }

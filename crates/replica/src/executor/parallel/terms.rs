@@ -39,7 +39,7 @@ fn note(
     if state.get(PAST, &key).is_some() {
         return Ok(());
     }
-    let before = state.get(NOTED[usize::from(kind)], row).cloned();
+    let before = state.get(NOTED[usize::from(kind)], row);
     state.put(PAST, key, before.unwrap_or_default())
 }
 
@@ -91,7 +91,7 @@ pub struct Past<'a> {
     /// Those of rules.
     rule_changes: Vec<Place>,
     /// For each row what these have replaced, in their order.
-    replaced: BTreeMap<Row, Vec<(Place, &'a Value)>>,
+    replaced: BTreeMap<Row, Vec<(Place, Value)>>,
     /// The rules that were read last, with the number of their changes before that place.
     rules: Option<(usize, State)>,
 }
@@ -103,7 +103,7 @@ impl<'a> Past<'a> {
         let (mut changes, mut replaced) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
         let mut rule_changes = Vec::new();
         for (key, before) in state.range(PAST, &first.0.to_be_bytes()) {
-            let (place, kind, row) = read_key(key).expect("the executor writes what it can read");
+            let (place, kind, row) = read_key(&key).expect("the executor writes what it can read");
             changes.push(place);
             rule_changes.extend((kind == RULE).then_some(place));
             replaced.entry((kind, row.to_vec())).or_default().push((place, before));
@@ -134,10 +134,10 @@ impl<'a> Past<'a> {
         self.changes.partition_point(|change| *change < place)
     }
 
-    fn value(&self, place: Place, kind: u8, row: &[u8]) -> Option<&'a Value> {
+    fn value(&self, place: Place, kind: u8, row: &[u8]) -> Option<Value> {
         let replaced = self.replaced.get(&(kind, row.to_vec())).map_or(&[][..], Vec::as_slice);
         match replaced.get(replaced.partition_point(|(change, _)| *change < place)) {
-            Some((_, before)) => Some(*before).filter(|before| !before.is_empty()),
+            Some((_, before)) => Some(before.clone()).filter(|before| !before.is_empty()),
             None => self.state.get(NOTED[usize::from(kind)], row),
         }
     }
@@ -161,7 +161,7 @@ impl<'a> Past<'a> {
             let sponsor = govern::standing(self.state, &address).and_then(|it| it.sponsor);
             for address in sponsor.into_iter().chain([address]) {
                 if let Some(member) = self.value(place, MEMBER, &address) {
-                    members.put(MEMBERS, address, member.clone()).expect("the state has had it");
+                    members.put(MEMBERS, address, member).expect("the state has had it");
                 }
             }
         }
@@ -171,14 +171,15 @@ impl<'a> Past<'a> {
 
     fn read_rules(&self, place: Place) -> State {
         let changed = self.replaced.keys().filter(|(kind, _)| *kind == RULE);
-        let present = self.state.range(RULES, &[]).map(|(row, _)| row);
+        let present = Vec::from_iter(self.state.range(RULES, &[]).map(|(row, _)| row));
         let (mut writes, mut rules) = (WriteSet::new(), State::new());
-        for row in changed.map(|(_, row)| row.as_slice()).chain(present) {
+        for row in changed.map(|(_, row)| row.as_slice()).chain(present.iter().map(|row| &row[..]))
+        {
             if let Some((title, within)) = Coverage::of_row(row).and_then(|keys| keys.chain())
                 && title == *self.title
                 && let Some(rule) = self.value(place, RULE, row)
             {
-                writes.put(RULES, within.row(), rule.clone()).expect("the state has had it");
+                writes.put(RULES, within.row(), rule).expect("the state has had it");
             }
         }
         rules.apply(&writes);

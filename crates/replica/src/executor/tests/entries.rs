@@ -50,7 +50,9 @@ impl Fixture {
 
     fn value(&self) -> Vec<u8> {
         let stored = self.state.get("m", b"k").expect("a value");
-        sealed::open_stored(&self.cipher(), None, "m", b"k", stored).expect("it opens").into_owned()
+        sealed::open_stored(&self.cipher(), None, "m", b"k", &stored)
+            .expect("it opens")
+            .into_owned()
     }
 }
 

@@ -145,7 +145,7 @@ fn a_write_takes_effect_if_the_groups_own_part_does() {
         ..item(ParallelAction::Write)
     };
     assert_eq!(world.say(&members[0], both(None)), TrxResult::Done);
-    assert_eq!(world.state.get("stock", b"apples").map(|value| &**value), Some(&b"5"[..]));
+    assert_eq!(world.state.get("stock", b"apples").as_deref(), Some(&b"5"[..]));
     let failed = TrxResult::ConditionFailed { write: 0 };
     assert_eq!(world.say(&members[0], both(None)), failed);
     let elsewhere = ParallelItem {

@@ -138,7 +138,7 @@ struct Judged<'a> {
     map: &'a str,
     key: &'a [u8],
     new: Option<&'a [u8]>,
-    rules: Vec<Stored<'a>>,
+    rules: Vec<Stored>,
 }
 
 impl Judge {
@@ -239,8 +239,8 @@ impl Judge {
     }
 
     /// The block pays for this, so that the result of a trx does not depend on those before it.
-    fn parse(&mut self, Stored { row, value, .. }: &Stored<'_>) -> Arc<Rule> {
-        if let Some((_, rule)) = self.parsed.get(*row).filter(|(known, _)| known == *value) {
+    fn parse(&mut self, Stored { row, value, .. }: &Stored) -> Arc<Rule> {
+        if let Some((_, rule)) = self.parsed.get(&row[..]).filter(|(known, _)| known == value) {
             return Arc::clone(rule);
         }
         let rule = rule_expression(value).and_then(|source| Rule::parse(source).ok());
@@ -256,7 +256,7 @@ impl Judge {
 fn is_overlooked(
     case: &Case<'_>,
     (place, key): (usize, &Judged<'_>),
-    rule: &Stored<'_>,
+    rule: &Stored,
     fault: &Fault,
 ) -> bool {
     let is_narrowest = || key.rules.last().is_some_and(|last| last.row == rule.row);

@@ -4,20 +4,20 @@ use quorate_cel::{Budget, Fault};
 use quorate_ledger::govern::Coverage;
 use quorate_ledger::govern::maps::{RULES, rule_key};
 use quorate_ledger::result::Breach;
-use quorate_ledger::state::{StateView, Value};
+use quorate_ledger::state::{Key, StateView, Value};
 
 /// The units for one look into the map of rules.
 const LOOK: u64 = 4;
 
 /// A rule as the state has it.
-pub(super) struct Stored<'a> {
-    pub row: &'a [u8],
-    pub value: &'a Value,
+pub(super) struct Stored {
+    pub row: Key,
+    pub value: Value,
     /// As in a [`Breach`].
     pub scope: u16,
 }
 
-type Row<'a> = (&'a [u8], &'a Value);
+type Row = (Key, Value);
 
 const ALL: &[u8] = b"\x01*";
 
@@ -25,9 +25,9 @@ const ALL: &[u8] = b"\x01*";
 /// those of the last key. A step costs the same units either way.
 pub(super) struct Search<'a> {
     state: &'a StateView<'a>,
-    for_all_maps: Option<&'a Value>,
+    for_all_maps: Option<Value>,
     /// Where each step has begun, and the first row from there on.
-    steps: Vec<(Vec<u8>, Option<Row<'a>>)>,
+    steps: Vec<(Vec<u8>, Option<Row>)>,
 }
 
 impl<'a> Search<'a> {
@@ -41,10 +41,13 @@ impl<'a> Search<'a> {
         map: &str,
         key: &[u8],
         budget: &mut Budget,
-    ) -> Result<Vec<Stored<'a>>, Fault> {
+    ) -> Result<Vec<Stored>, Fault> {
         budget.charge(LOOK)?;
-        let all =
-            self.for_all_maps.map(|value| Stored { row: ALL, value, scope: Breach::ALL_MAPS });
+        let all = self.for_all_maps.clone().map(|value| Stored {
+            row: ALL.into(),
+            value,
+            scope: Breach::ALL_MAPS,
+        });
         let mut found = Vec::from_iter(all);
         if map == Coverage::ALL_MAPS {
             return Ok(found);
@@ -68,13 +71,13 @@ impl<'a> Search<'a> {
         Ok(found)
     }
 
-    fn first_from(&mut self, step: usize, start: &[u8]) -> Option<Row<'a>> {
+    fn first_from(&mut self, step: usize, start: &[u8]) -> Option<Row> {
         if let Some((_, row)) = self.steps.get(step).filter(|(known, _)| known == start) {
-            return *row;
+            return row.clone();
         }
         let row = self.state.iter_from(RULES, start).next();
         self.steps.truncate(step);
-        self.steps.push((start.to_vec(), row));
+        self.steps.push((start.to_vec(), row.clone()));
         row
     }
 }

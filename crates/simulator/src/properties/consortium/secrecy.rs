@@ -103,7 +103,9 @@ impl Loot {
             entry.version.block == block.header.id && entry.kind() == Kind::Sealed
         });
         values
-            .find_map(|(map, key, entry)| open_stored(&ring, None, map, key, entry.stored()?))
-            .map(|_| "a value")
+            .find_map(|(map, key, entry)| {
+                open_stored(&ring, None, map, &key, entry.stored()?).map(drop)
+            })
+            .map(|()| "a value")
     }
 }

@@ -47,7 +47,7 @@ impl CftWorld {
         };
         let can_go_on = |members: &Members| self.may_become(members).iter().all(goes_on);
         let settled = checker.kv().state().get(SETTLED_MEMBERS, &SINGLE);
-        let settled: Seqno = settled.and_then(|r| read_row(SETTLED_MEMBERS, r).ok()).unwrap_or(0);
+        let settled: Seqno = settled.and_then(|r| read_row(SETTLED_MEMBERS, &r).ok()).unwrap_or(0);
         let there = (0..self.nodes.len()).filter(|other| !self.nodes[*other].health.gone);
         let mut shadows = there.map(|other| checker.member(other));
         checker.prospects().iter().all(can_go_on)

@@ -154,8 +154,8 @@ impl CftWorld {
             let state = self.play.checker.kv().state();
             for map in state.maps() {
                 for (key, _) in state.iter(map) {
-                    let expected = self.play.checker.kv().get(map, key, commit);
-                    match driver.ledger().committed_value(map, key) {
+                    let expected = self.play.checker.kv().get(map, &key, commit);
+                    match driver.ledger().committed_value(map, &key) {
                         Ok(found) if found.as_ref() == expected => {}
                         // A node that has not been admitted refuses reads.
                         Err(_) => {}

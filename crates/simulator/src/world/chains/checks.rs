@@ -56,7 +56,7 @@ pub const PROPERTIES: &[Property] = &[
 
 fn total(state: &State, map: &str) -> u64 {
     let amount = |value: &Value| u64::from_be_bytes(value[..].try_into().expect("8 bytes"));
-    state.iter(map).map(|(_, value)| amount(value)).sum()
+    state.iter(map).map(|(_, value)| amount(&value)).sum()
 }
 
 /// `cipher` opens the values that the nodes of a main group of format 5 have sealed.
@@ -65,10 +65,9 @@ fn compare(
     (state, cipher): (&State, Option<&SymmetricKey>),
     expected: &Rows,
 ) -> Result<(), Violation> {
-    let plain =
-        |key, value| cipher.and_then(|cipher| sealed::open_stored(cipher, None, MAP, key, value));
     let rows = state.iter(MAP).map(|(key, value)| {
-        (key.to_vec(), plain(key, value).map_or_else(|| value.to_vec(), Vec::from))
+        let plain = cipher.and_then(|cipher| sealed::open_stored(cipher, None, MAP, &key, &value));
+        (key.to_vec(), plain.map_or_else(|| value.to_vec(), Vec::from))
     });
     let found: Rows = rows.collect();
     let mut keys = found.keys().chain(expected.keys());
@@ -115,7 +114,7 @@ impl<P: MainProtocol> ChainWorld<P> {
         let map = [P::MAP_PREFIX, FINAL_MAP].concat();
         let row = |height: u64| P::state(replica)?.get(&map, &key(&title(), &height.to_be_bytes()));
         while let Some(row) = row(self.agreed() + 1) {
-            let settled = Final::from_bytes(row).expect("the executor writes what it can read");
+            let settled = Final::from_bytes(&row).expect("the executor writes what it can read");
             let Outcome { height, main, .. } = settled.outcome;
             let Some(Ok(hash)) = P::ledger(replica).map(|it| it.hash(main.block)) else { break };
             if hash != Some(main.hash) {

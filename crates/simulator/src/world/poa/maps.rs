@@ -155,7 +155,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         let (ledger, group) = (driver.ledger(), &self.play.groups[place.group]);
         let (Ok(head), Ok(state)) = (ledger.head(), ledger.state()) else { return };
         let model = &group.checks.maps;
-        let mut result = model.read(head, map, key, state.get(map, key).map(|value| &**value));
+        let mut result = model.read(head, map, key, state.get(map, key).as_deref());
         // In block format 5 only the auditor checks proofs.
         if self.plan.format.is_some_and(Format::has_history) {
             self.check(result);

@@ -164,13 +164,13 @@ impl<C: ObservedCore> PoaWorld<C> {
         };
         let seat = &mut machine.seats[place.group];
         seat.env = Env { now, rng: ChaCha20Rng::seed_from_u64(seed) };
-        let OpenedStore { store, mut recovered, repaired } = match store::open(&disk, seed, repair)
-        {
-            Ok(opened) => opened,
-            // Misdirected writes may corrupt the repair itself, so the operator retries.
-            Err(_) if disk.fails() => return Err(OpenFailure::Disk),
-            Err(error) => return Err(OpenFailure::Damaged(error.to_string())),
-        };
+        let OpenedStore { store, mut recovered, repaired } =
+            match store::open_member(&disk, seed, repair) {
+                Ok(opened) => opened,
+                // Misdirected writes may corrupt the repair itself, so the operator retries.
+                Err(_) if disk.fails() => return Err(OpenFailure::Disk),
+                Err(error) => return Err(OpenFailure::Damaged(error.to_string())),
+            };
         if traitor::role_of(&config.member.public()) == Some(Attack::Amnesiac) {
             traitor::amnesia::forget(&mut recovered);
         }

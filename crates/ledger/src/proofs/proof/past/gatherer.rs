@@ -128,7 +128,7 @@ impl Gatherer {
             self.want(at.next(), Task::Header);
         }
         let names = match &key {
-            Some(key) => vec![(map.as_str(), key.as_slice())],
+            Some(key) => vec![(map.as_str(), key.as_slice().into())],
             None => {
                 let had = Vec::from_iter(state.entries_from(&map, &[]).take(MAX_PAST_KEYS + 1));
                 if had.len() > MAX_PAST_KEYS {
@@ -137,19 +137,20 @@ impl Gatherer {
                 let may_count = |it: &Entry| it.version.block > at || it.kind() != Kind::Tombstone;
                 let keys = had.into_iter().filter(|(_, entry)| may_count(entry));
                 let keys = keys.map(|(key, _)| (map.as_str(), key));
-                [(MAPS, map.as_bytes())].into_iter().chain(keys).collect()
+                [(MAPS, map.as_bytes().into())].into_iter().chain(keys).collect()
             }
         };
         for (map, key) in names {
-            match state.entry(map, key) {
+            match state.entry(map, &key) {
                 Some(entry) if entry.version.block > at => {
                     let last = entry.version.block;
-                    let block = successor(map, key).filter(|it| (at.next()..last).contains(it));
+                    let block = successor(map, &key).filter(|it| (at.next()..last).contains(it));
                     self.want(block.unwrap_or(last), Task::Successor(self.keys.len()));
                 }
                 entry => {
                     self.bytes += map.len() + 2 * key.len();
-                    self.bytes += entry.and_then(Entry::stored).map_or(0, |value| value.len());
+                    self.bytes +=
+                        entry.as_ref().and_then(Entry::stored).map_or(0, |value| value.len());
                 }
             }
             self.keys.push((map.to_owned(), key.to_vec(), Source::Present));

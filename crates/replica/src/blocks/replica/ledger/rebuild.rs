@@ -12,7 +12,7 @@ use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::{DocumentsError, GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::{BlockId, Epoch};
 use quorate_ledger::keyring::KeyRing;
-use quorate_ledger::state::{State, StateDecoder, StateTree, WriteSet, WrongState};
+use quorate_ledger::state::{KeptState, State, StateDecoder, StateTree, WriteSet, WrongState};
 use quorate_ledger::view::View;
 
 use super::{Chain, Ledger};
@@ -63,8 +63,8 @@ impl Chain {
         Ok(changes)
     }
 
-    /// Extends the chain by this member's blocks up to `last`. It builds the tree once, at the end:
-    /// the last root covers the whole state, and each block's write set is checked by its digest.
+    /// Extends the chain by this member's blocks up to `last`. A chain without a tree builds it once, at the
+    /// end: the last root covers the whole state, and each block's write set is checked by its digest.
     /// Also returns the record of the last state that was due among these blocks.
     ///
     /// It ends early if this member has lost a key. The replica then goes on as if damage had cut its ledger back.
@@ -78,16 +78,33 @@ impl Chain {
         while self.head.id < last && self.keys.lacks().is_none() {
             let block = read_block(journal, self.head.id.next())?;
             let (writes, _, next_view) = self.redo::<G>(&config.descriptor, &block)?;
-            self.extend(&block.header, block.hash(), &writes, next_view, None);
+            let tree = match self.tree {
+                Some(_) => self.checked_tree_after(&block.header, &writes)?,
+                None => None,
+            };
+            self.extend(&block.header, block.hash(), &writes, next_view, tree);
             due = self.count(config, &block).or(due);
+            self.keep_state().map_err(|error| OpenError::Journal(error.to_string()))?;
         }
         if let Some(header) = &self.header {
-            self.tree = StateTree::checked(&self.state, header)?;
+            if self.tree.is_none() {
+                self.tree = StateTree::checked(&self.state, header)?;
+                self.state.add_backlog(u64::MAX);
+            }
             if header.format().has_history() {
                 self.keep_certificate(&read_certificate(journal, header.id)?);
             }
         }
         Ok((self, due))
+    }
+
+    /// Compares a large state from a snapshot with its root, because a start trusts the file that it goes to.
+    fn check_before_keeping(&mut self) -> Result<(), OpenError> {
+        if let Some(header) = self.header.as_ref().filter(|_| self.state.has_file()) {
+            self.tree = StateTree::checked(&self.state, header)?;
+            self.state.add_backlog(u64::MAX);
+        }
+        Ok(())
     }
 
     /// Executes a block of this member's ledger again.
@@ -131,18 +148,20 @@ impl Ledger {
         &mut self,
         config: &GroupConfig,
         journal: &J,
-        chain: Chain,
+        mut chain: Chain,
         snapshot: Option<(BlockId, State)>,
         last: BlockId,
     ) -> Result<Option<Record>, OpenError> {
+        chain.state.set_files(self.files.clone());
         let descriptor = &config.descriptor;
         // A snapshot is derived data, so a damaged one, or one ahead of the ledger, is ignored.
         let snapshot = snapshot.filter(|(id, _)| (BlockId(1)..=last).contains(id));
         let (chain, due) = if let Some((id, state)) = snapshot {
             let mut later = chain.clone();
             let jumped = self.jump::<G, J>(descriptor, journal, &mut later, id, state);
+            let jumped = jumped.and_then(|()| later.check_before_keeping());
             match jumped.and_then(|()| later.replay_to::<G, J>(config, journal, last)) {
-                Err(OpenError::Damaged(_)) if is_refuted(journal, id) => {
+                Err(OpenError::Damaged(_)) if is_refuted(journal, id, &chain.state) => {
                     tracing::warn!(group = %descriptor.id, "ignores a stored state: {}", WrongState(id));
                     return self.recover::<G, J>(config, journal, chain, None, last);
                 }
@@ -157,12 +176,33 @@ impl Ledger {
         } else {
             chain.replay_to::<G, J>(config, journal, last)?
         };
+        self.continue_with(chain, journal);
+        Ok(due)
+    }
+
+    /// As [`Self::recover`], from the state's file.
+    pub(in crate::blocks::replica) fn reopen<G: KeyGeneration, J: Journal<Error: Display>>(
+        &mut self,
+        config: &GroupConfig,
+        journal: &J,
+        mut chain: Chain,
+        KeptState { state, tree, block: (id, _), note }: KeptState,
+        last: BlockId,
+    ) -> Result<Option<Record>, OpenError> {
+        self.jump::<G, J>(&config.descriptor, journal, &mut chain, id, state)?;
+        chain.tree = tree;
+        chain.backlog = Backlog::from_note(&note).unwrap_or(chain.backlog);
+        let (chain, due) = chain.replay_to::<G, J>(config, journal, last)?;
+        self.continue_with(chain, journal);
+        Ok(due)
+    }
+
+    fn continue_with<J: Journal>(&mut self, chain: Chain, journal: &J) {
         self.durable = chain.head.id;
         if self.before.begins > BlockId(0) {
             self.missing_ids = journal.missing_ids();
         }
         self.chain = Some(chain);
-        Ok(due)
     }
 
     /// Takes the state after block `id` from a snapshot, and derives the views from it.
@@ -251,10 +291,15 @@ impl From<WrongState> for OpenError {
 
 /// Whether the header of block `id` shows that the snapshot is not the state after that block. It reads the snapshot
 /// again, because a copy would keep every value that later blocks have replaced.
-fn is_refuted<J: Journal<Error: Display>>(journal: &J, id: BlockId) -> bool {
+fn is_refuted<J: Journal<Error: Display>>(journal: &J, id: BlockId, genesis: &State) -> bool {
     let mut decoder = StateDecoder::default();
+    decoder.state.set_files(genesis.files());
     let segments = (0..).map_while(|index| journal.segment(id, index).ok().flatten());
-    segments.take_while(|segment| !segment.is_empty()).for_each(|segment| decoder.push(&segment));
+    segments.take_while(|segment| !segment.is_empty()).for_each(|segment| {
+        decoder.push(&segment);
+        // What a full disk refuses stays in memory.
+        let _ = decoder.state.spill();
+    });
     let found = read_block(journal, id).ok().zip(decoder.finish());
     found.is_some_and(|(block, state)| StateTree::checked(&state, &block.header).is_err())
 }

@@ -30,6 +30,7 @@ use quorate_ledger::certificate::Certificate;
 use quorate_ledger::checkpoint::{CertifiedCheckpoint, Checkpoint};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::{BlockId, GroupId, ViewNumber};
+use quorate_ledger::state::file::StateFiles;
 use quorate_ledger::state::{StateDecoder, StateTree};
 use quorate_ledger::view::{Link, View};
 
@@ -107,6 +108,9 @@ pub(in crate::blocks::replica) struct Bootstrap {
     target: Option<TargetState>,
     ask_at: Time,
     give_up_at: Time,
+    /// Takes a state that outgrows its memory while it arrives.
+    #[unsaved]
+    files: Option<Arc<dyn StateFiles>>,
 }
 
 impl Bootstrap {
@@ -119,6 +123,7 @@ impl Bootstrap {
             links: BTreeMap::new(),
             offers: BTreeMap::new(),
             target: None,
+            files: chain.state.files(),
             ask_at: now,
             give_up_at: now.after(OFFER_PATIENCE_MS),
         }
@@ -346,8 +351,11 @@ impl Bootstrap {
         let received = target.download.receive(peer, index as usize, bytes);
         if received == Received::Taken {
             target.until = now.after(OFFER_PATIENCE_MS);
+            target.decoder.state.set_files(self.files.clone());
             while let Some(segment) = target.download.take_next() {
                 target.decoder.push(&segment);
+                // What a full disk refuses stays in memory, where the node's guard sees it.
+                let _ = target.decoder.state.spill();
             }
         }
         if received == Received::Wrong {

@@ -108,7 +108,7 @@ fn publish(net: &mut Net, text: &str) -> TrxId {
 
 fn value(net: &Net, keys: &KeyRing, key: &str) -> Option<Vec<u8>> {
     let stored = net.nodes[0].chain().state.get("m", key.as_bytes()).expect("it has a value");
-    open_stored(keys, None, "m", key.as_bytes(), stored).map(Vec::from)
+    open_stored(keys, None, "m", key.as_bytes(), &stored).map(Vec::from)
 }
 
 fn block_with(net: &Net, id: TrxId) -> (Arc<Block>, usize) {

@@ -45,7 +45,7 @@ impl<K: Keys, L: Log<Error: Display>> CftLedger<'_, K, L> {
     pub fn lineage(&self) -> Result<Lineage, Error> {
         let member = self.witnessing()?;
         let (state, present) = (member.store().committed(), member.keys().service_certificate());
-        let owner = state.get(GENESIS, OWNER_SIGNATURE).map_or(&[][..], |row| &row[..]);
+        let owner = state.get(GENESIS, OWNER_SIGNATURE).unwrap_or_default();
         let certificate_at = |seqno: Seqno| {
             let entry = Transaction::decode_public(&self.0.entry(member, seqno).ok()?).ok()?;
             let row = entry.writes.get(SERVICE_INFO, &SINGLE)??;
@@ -54,7 +54,7 @@ impl<K: Keys, L: Log<Error: Display>> CftLedger<'_, K, L> {
         let (mut seqnos, mut handovers) = (vec![1], Vec::new());
         for (key, signature) in state.iter(SERVICE_HANDOVERS) {
             seqnos.push(key.first_chunk().map_or(0, |key| Seqno::from_be_bytes(*key)));
-            handovers.push(&signature[..]);
+            handovers.push(signature);
         }
         // The last of these entries has the present certificate.
         seqnos.pop();
@@ -62,6 +62,7 @@ impl<K: Keys, L: Log<Error: Display>> CftLedger<'_, K, L> {
         let mut certificates = earlier.unwrap_or_default();
         handovers.truncate(certificates.len());
         certificates.push(present.to_owned());
-        Ok(Lineage::new(owner, certificates, &handovers))
+        let handovers = Vec::from_iter(handovers.iter().map(|signature| &signature[..]));
+        Ok(Lineage::new(&owner, certificates, &handovers))
     }
 }

@@ -56,18 +56,19 @@ impl LogState {
         if transaction.id.view == self.verified_view {
             return Ok(signature);
         }
-        let by = self.identities(&signature)?;
+        let (node, service) = self.identities(&signature)?;
+        let by = Identities { node: &node, service };
         signature.verify(self.chain.tree(), by, keys).map_err(|e| e.to_string())?;
         self.verified_view = transaction.id.view;
         Ok(signature)
     }
 
-    /// The certificates for checking a signature, as the ledger has them now.
-    pub(super) fn identities(&self, signature: &Signature) -> Result<Identities<'_>, String> {
+    /// The certificates of the signing node and of the service, as the ledger has them now.
+    pub(super) fn identities(&self, signature: &Signature) -> Result<(String, &str), String> {
         let node = self.store.head(ENDORSED_CERTIFICATES, &node_key(&signature.node));
-        let node = node.and_then(|pem| std::str::from_utf8(pem).ok());
+        let node = node.and_then(|pem| String::from_utf8(pem.to_vec()).ok());
         match (node, self.service.as_ref()) {
-            (Some(node), Some(service)) => Ok(Identities { node, service: &service.cert }),
+            (Some(node), Some(service)) => Ok((node, &service.cert)),
             _ => Err("the certificate of the node that signed is not in the ledger".to_owned()),
         }
     }

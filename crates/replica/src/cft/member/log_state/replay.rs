@@ -101,7 +101,7 @@ impl LogState {
         if let Some(last) = &found.last {
             self.check_last(keys, last).map_err(|what| OpenError::Entry(last.seqno, what))?;
         }
-        let settled = settled_at(self.store.head(SETTLED, &SINGLE));
+        let settled = settled_at(self.store.head(SETTLED, &SINGLE).as_ref());
         let kept = PersistedState {
             view: recovered.view,
             voted_for: recovered.voted_for.filter(|_| !mutated(Mutant::CftVoteForgotten)),
@@ -135,8 +135,8 @@ impl LogState {
         }
         if signs {
             let signature = self.check_signature(keys, &transaction).map_err(wrong)?;
-            let by = self.identities(&signature).map_err(wrong)?;
-            let (node, service) = (by.node.to_owned(), by.service.to_owned());
+            let (node, service) = self.identities(&signature).map_err(wrong)?;
+            let service = service.to_owned();
             let (bytes, previous) = (bytes.clone(), self.chain.last_signature());
             found.last = Some(LastSignature { seqno, bytes, signature, previous, node, service });
         }
@@ -190,7 +190,7 @@ impl LogState {
         let service = snapshot.state.get(SERVICE_INFO, &SINGLE).ok_or("it names no service");
         let service = service.map_err(|what| wrong(what.to_owned()))?;
         let service: ServiceInfo =
-            read_row(SERVICE_INFO, service).map_err(|e| wrong(e.to_string()))?;
+            read_row(SERVICE_INFO, &service).map_err(|e| wrong(e.to_string()))?;
         keys.check_snapshot(&file.bytes, &service.cert).map_err(wrong)?;
         let tree = snapshot.tree().map_err(|e| wrong(e.to_string()))?;
         self.chain = Chain::after_snapshot(secret, config.settings.chunk_size, tree, seqno);

@@ -128,8 +128,8 @@ impl Group {
         assert_eq!(self.block([commit]), [DONE]);
     }
 
-    fn get(&self, key: &str) -> Option<&str> {
-        self.state.get("m", key.as_bytes()).map(|value| std::str::from_utf8(value).unwrap())
+    fn get(&self, key: &str) -> Option<String> {
+        self.state.get("m", key.as_bytes()).map(|value| String::from_utf8(value.to_vec()).unwrap())
     }
 
     fn has_pending(&self) -> bool {
@@ -148,9 +148,9 @@ fn the_groups_part_follows_the_result_at_its_place_in_the_chains_block() {
         depends("a", false, vec![put("no", "1")]),
         Item::Withdraw(title("a"), payment),
     ]);
-    assert_eq!((group.get("yes"), group.get("no")), (None, None));
+    assert_eq!((group.get("yes").as_deref(), group.get("no").as_deref()), (None, None));
     group.commit("a");
-    assert_eq!((group.get("yes"), group.get("no")), (Some("1"), None));
+    assert_eq!((group.get("yes").as_deref(), group.get("no").as_deref()), (Some("1"), None));
     assert!(!group.has_pending());
 }
 
@@ -158,7 +158,7 @@ fn the_groups_part_follows_the_result_at_its_place_in_the_chains_block() {
 fn format_3_writes_the_groups_part_at_once() {
     let mut group = Group::new(Format::WITH_NEXT_VIEW);
     group.block([depends("a", false, vec![put("k", "1")])]);
-    assert_eq!((group.get("k"), group.has_pending()), (Some("1"), false));
+    assert_eq!((group.get("k").as_deref(), group.has_pending()), (Some("1"), false));
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn conditions_on_a_pending_key_fail_until_a_write_supersedes_it() {
     ]);
     assert_eq!(results, [DONE, FAILED, FAILED, DONE, DONE]);
     group.commit("a");
-    assert_eq!((group.get("k"), group.get("other")), (Some("4"), Some("1")));
+    assert_eq!((group.get("k").as_deref(), group.get("other").as_deref()), (Some("4"), Some("1")));
     assert!(!group.has_pending());
 }
 
@@ -193,7 +193,11 @@ fn the_last_successful_write_stays_whichever_chain_is_final_first() {
                 depends("b", b, vec![put("k", "b")]),
             ]);
             order.into_iter().for_each(|chain| group.commit(chain));
-            assert_eq!((group.get("k"), group.has_pending()), (expected, false), "{order:?}");
+            assert_eq!(
+                (group.get("k").as_deref(), group.has_pending()),
+                (expected, false),
+                "{order:?}"
+            );
         }
     }
 }

@@ -22,7 +22,8 @@ fn trx(entries: &[MapWrite]) -> (TrxType, Vec<u8>) {
 impl Firms {
     fn text(&self, key: &str) -> Option<String> {
         let (cipher, key) = (&self.world.descriptor().cipher_key, key.as_bytes());
-        let value = sealed::open_stored(cipher, None, "m", key, self.state().get("m", key)?);
+        let stored = self.state().get("m", key)?;
+        let value = sealed::open_stored(cipher, None, "m", key, &stored);
         Some(String::from_utf8(value.expect("it opens").into_owned()).expect("a text"))
     }
 

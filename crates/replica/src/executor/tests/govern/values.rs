@@ -237,8 +237,11 @@ fn a_write_with_a_chain_is_judged_at_its_place_and_again_when_it_is_released() {
     let position = Position { view: &world.view, block, epoch: EPOCH, timestamp: NOW, previous };
     let executed = execute(&world.ground(), &position, &[trx], [&admitted].into_iter());
     world.state.apply(&executed.writes);
-    let keys: Vec<_> = world.state.iter("stock").map(|(key, _)| key).collect();
-    assert_eq!((keys, world.state.len("paid")), (vec![&b"good"[..], b"superseded"], 0));
+    let keys: Vec<_> = world.state.iter("stock").map(|(key, _)| key.to_vec()).collect();
+    assert_eq!(
+        (keys, world.state.len("paid")),
+        (vec![b"good".to_vec(), b"superseded".to_vec()], 0)
+    );
 }
 
 #[test]

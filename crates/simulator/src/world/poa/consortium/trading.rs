@@ -107,8 +107,9 @@ fn encoded(Write { map, key, change }: &Write) -> MapWrite {
 fn contents(state: &State, keys: &KeyRing) -> Contents {
     let view = StateView::opening(state, keys);
     Contents::read(RULES, |map| {
-        let plain =
-            |(key, _): (&[u8], _)| Some((key.to_vec(), view.compared(map, key)?.into_owned()));
+        let plain = |(key, _): (quorate_ledger::state::Key, _)| {
+            Some((key.to_vec(), view.compared(map, &key)?.into_owned()))
+        };
         state.iter(map).filter_map(plain).collect()
     })
 }

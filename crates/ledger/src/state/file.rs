@@ -1,0 +1,70 @@
+//! What a state needs of the files in which it keeps rows and tree. `quorate-storage` implements it.
+//!
+//! A read has no error value, because no caller could go on without the row. A file that cannot answer panics, so
+//! nothing that was computed from it leaves the node.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use super::{Key, Value};
+
+/// The first byte of each key in a file.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Section {
+    Summary = 0,
+    Values = 1,
+    Entries = 2,
+    Tombstones = 3,
+    InnerPages = 4,
+    LeafPages = 5,
+    /// Leaves that wait to be sorted into a new tree.
+    Runs = 6,
+}
+
+/// Keys with their values, in the order of the keys.
+pub type StoredRange = Box<dyn DoubleEndedIterator<Item = (Key, Value)> + Send>;
+
+/// The content of a file after one commit. Later commits do not change it.
+pub trait Committed: Debug + Send + Sync {
+    /// The value of a key.
+    fn get(&self, key: &[u8]) -> Option<Value>;
+
+    /// The keys from `from` on that are below `to`.
+    fn range(&self, from: &[u8], to: &[u8]) -> StoredRange;
+
+    /// Reports content that cannot be right. The file is not opened again.
+    fn refute(&self, what: &str) -> !;
+}
+
+/// Sets a key, or removes it.
+pub type Put<'a> = &'a mut dyn FnMut(&[u8], Option<&[u8]>);
+
+/// A file with ordered keys. It ends with its last reference, unless it is the latest [whole](Self::is_whole) one.
+pub trait StateFile: Debug + Send + Sync {
+    /// Whether the disk has taken all earlier commits.
+    fn is_writable(&self) -> bool;
+
+    /// Makes the changes of `fill`. After a crash the file has all of them or none.
+    fn commit(self: Arc<Self>, fill: &mut dyn FnMut(Put<'_>)) -> Arc<dyn Committed>;
+
+    /// Learns that it has a whole state, with which the next start can begin.
+    fn is_whole(&self);
+}
+
+/// The files and the memory of one group's states.
+pub trait StateFiles: Debug + Send + Sync {
+    /// An empty file; `None` if the disk refuses it.
+    fn create(&self) -> Option<Arc<dyn StateFile>>;
+
+    /// How many bytes of memory the group's state may take now.
+    fn allowance(&self) -> u64;
+
+    /// Learns how many it takes.
+    fn set_used(&self, bytes: u64);
+
+    /// Runs `work`, perhaps on another thread.
+    fn begin(&self, work: Box<dyn FnOnce() + Send>);
+
+    /// Waits for that work, and passes on its panic.
+    fn wait(&self);
+}

@@ -1,0 +1,293 @@
+//! Decides when a state and its tree go to their file, and when they leave the memory.
+//!
+//! Each row and each node of the tree has the version that has written it. A commit writes what is newer than the
+//! file, and only what is not newer is ever dropped. None of this changes what a reader gets.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
+
+use quorate_crypto::hash::Digest;
+
+use super::file::{Committed, Put, Section, StateFile, StateFiles};
+use super::{State, StateTree};
+use crate::codec::{Canonical as _, CodecError, Reader, Writer};
+use crate::ids::BlockId;
+
+/// A state gets a file at this many bytes of memory at the latest. A start decodes a smaller one in about a second.
+const MOST_WITHOUT_FILE: u64 = 256 << 20;
+/// A commit follows this many bytes of changes and blocks at the latest, which a start executes again.
+const MOST_UNCOMMITTED: u64 = 64 << 20;
+/// The first byte of a summary. A file with another one is made again.
+const LAYOUT: u8 = 1;
+/// Most bytes of the owner's note.
+const MAX_NOTE: usize = 1024;
+
+/// The state exceeds its memory, and the disk takes no more of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the state exceeds its cache, and the disk does not take it: free some space")]
+pub struct NotWritten;
+
+/// One commit of a state.
+#[derive(Clone, Debug)]
+pub(super) struct Commit {
+    pub(super) content: Arc<dyn Committed>,
+    /// The version of the state.
+    rows: u64,
+    /// The version of the tree, if the commit has one.
+    tree: Option<u64>,
+}
+
+#[derive(Clone, Debug)]
+struct OwnFile {
+    file: Arc<dyn StateFile>,
+    /// A file has room for the pages of one tree.
+    has_tree: Arc<AtomicBool>,
+}
+
+/// How a state stands to its file. Of all copies of a state, only one may go on to commit.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Keeping {
+    files: Option<Arc<dyn StateFiles>>,
+    own: Option<OwnFile>,
+    pub(super) last: Option<Commit>,
+    /// Takes the commit that is being written.
+    running: Option<Arc<OnceLock<Commit>>>,
+    /// Bytes of changes and blocks since the last commit has begun.
+    pub(super) uncommitted: u64,
+    /// The memory at that time, less what was dropped since.
+    memory_then: u64,
+    /// Whether the memory may have rows that the file has too.
+    can_evict: bool,
+}
+
+/// A state as its file has it.
+#[derive(Clone, Debug)]
+pub struct KeptState {
+    /// The state.
+    pub state: State,
+    /// Its tree, if it was kept with one.
+    pub tree: Option<StateTree>,
+    /// Its last block, with the hash.
+    pub block: (BlockId, Digest),
+    /// What the caller of [`State::keep`] has noted.
+    pub note: Vec<u8>,
+}
+
+impl KeptState {
+    /// Opens the last commit of a file; `None` if that has no whole state.
+    #[must_use]
+    pub fn open(
+        files: Arc<dyn StateFiles>,
+        file: Arc<dyn StateFile>,
+        content: Arc<dyn Committed>,
+    ) -> Option<Self> {
+        let summary = content.get(&[Section::Summary as u8])?;
+        let mut kept = Self::read(&mut Reader::new(&summary), &content).ok()?;
+        let own = Some(OwnFile { file, has_tree: Arc::new(kept.tree.is_some().into()) });
+        let last = Some(Commit { content, rows: 0, tree: None });
+        *kept.state.keeping = Keeping { files: Some(files), own, last, ..Keeping::default() };
+        Some(kept)
+    }
+
+    fn read(reader: &mut Reader<'_>, content: &Arc<dyn Committed>) -> Result<Self, CodecError> {
+        if reader.u8()? != LAYOUT {
+            return Err(CodecError::Invalid("layout of a state's file"));
+        }
+        let block = (BlockId::read(reader)?, Digest::read(reader)?);
+        let note = reader.bytes("note", MAX_NOTE)?.to_vec();
+        let mut state = State { size: reader.u64()?, ..State::new() };
+        state.values.read_summary(reader, content)?;
+        state.entries.read_summary(reader, content)?;
+        state.tombstones.read_summary(reader, content)?;
+        let tree = reader.option(|reader| StateTree::read_summary(reader, content))?;
+        Ok(Self { state, tree, block, note })
+    }
+}
+
+/// A state with its tree, while they are being kept.
+struct Keeper<'a> {
+    state: &'a mut State,
+    tree: Option<&'a mut StateTree>,
+    files: Arc<dyn StateFiles>,
+    allowance: u64,
+}
+
+impl Keeper<'_> {
+    fn memory(&self) -> u64 {
+        self.state.memory() + self.tree.as_ref().map_or(0, |tree| tree.memory())
+    }
+
+    fn uncommitted(&self) -> u64 {
+        let keeping = &self.state.keeping;
+        keeping.uncommitted.max(self.memory().saturating_sub(keeping.memory_then))
+    }
+
+    /// Reads from the newest commit, and drops what that has if the memory is short.
+    fn follow(&mut self) {
+        let State { keeping, values, entries, tombstones, .. } = &mut *self.state;
+        if let Some(done) = keeping.running.as_ref().and_then(|it| it.get()).cloned() {
+            values.settle(done.rows);
+            entries.settle(done.rows);
+            tombstones.settle(done.rows);
+            (keeping.last, keeping.running, keeping.can_evict) = (Some(done), None, true);
+        }
+        let Some(Commit { content, rows, tree: version }) = &keeping.last else { return };
+        // The tree of a block that has waited for its certificate can stand on an earlier commit.
+        if let Some((tree, version)) = self.tree.as_mut().zip(*version) {
+            keeping.can_evict |= tree.follow(content, version);
+        }
+        let (rows, before) = (*rows, self.memory());
+        if before <= self.allowance || !std::mem::take(&mut self.state.keeping.can_evict) {
+            return;
+        }
+        self.state.values.evict(rows, self.allowance / 8);
+        self.state.entries.evict(rows, self.allowance / 8);
+        self.state.tombstones.evict(rows, 0);
+        if let Some(tree) = &mut self.tree {
+            tree.evict();
+        }
+        let freed = before.saturating_sub(self.memory());
+        self.state.keeping.memory_then = self.state.keeping.memory_then.saturating_sub(freed);
+    }
+
+    fn wait(&mut self) {
+        if self.state.keeping.running.is_some() {
+            self.files.wait();
+            self.follow();
+        }
+    }
+
+    /// With a note the commit is a whole state.
+    fn begin(&mut self, note: Option<Vec<u8>>) -> Result<(), NotWritten> {
+        let memory = self.memory();
+        let keeping = &mut self.state.keeping;
+        if keeping.own.is_none() {
+            keeping.own =
+                self.files.create().map(|file| OwnFile { file, has_tree: Arc::default() });
+        }
+        let own = keeping.own.clone().filter(|own| own.file.is_writable()).ok_or(NotWritten)?;
+        own.has_tree.fetch_or(self.tree.is_some(), Relaxed);
+        let (state, tree) = (self.state.clone(), self.tree.as_deref().cloned());
+        let result = Arc::new(OnceLock::new());
+        let keeping = &mut self.state.keeping;
+        keeping.running = Some(Arc::clone(&result));
+        (keeping.uncommitted, keeping.memory_then) = (0, memory);
+        self.files.begin(Box::new(move || {
+            let mut fill = |put: Put<'_>| state.write_changes(tree.as_ref(), note.as_deref(), put);
+            let content = Arc::clone(&own.file).commit(&mut fill);
+            if note.is_some() {
+                own.file.is_whole();
+            }
+            let tree = tree.as_ref().map(StateTree::version);
+            result.get_or_init(|| Commit { content, rows: state.version, tree });
+        }));
+        Ok(())
+    }
+
+    fn keep(&mut self, note: impl FnOnce() -> Option<Vec<u8>>) -> Result<(), NotWritten> {
+        self.follow();
+        if self.memory() > self.allowance {
+            self.wait();
+        }
+        let is_due = match self.state.keeping.own {
+            // Only a commit frees changed pages, however few bytes have changed them.
+            Some(_) if self.memory() > self.allowance => self.uncommitted() > 0,
+            Some(_) => self.uncommitted() > (self.allowance / 3).min(MOST_UNCOMMITTED),
+            None => self.memory() > (self.allowance / 2).min(MOST_WITHOUT_FILE),
+        };
+        if !is_due || self.state.keeping.running.is_some() {
+            return Ok(());
+        }
+        let begun = self.begin(note());
+        if self.memory() <= self.allowance {
+            return Ok(());
+        }
+        self.wait();
+        begun
+    }
+}
+
+impl State {
+    /// The files to which this state may go.
+    #[must_use]
+    pub fn files(&self) -> Option<Arc<dyn StateFiles>> {
+        self.keeping.files.clone()
+    }
+
+    /// Lets this state go to one of these files when it grows.
+    pub fn set_files(&mut self, files: Option<Arc<dyn StateFiles>>) {
+        self.keeping.files = files;
+    }
+
+    /// Whether it has grown into a file.
+    #[must_use]
+    pub const fn has_file(&self) -> bool {
+        self.keeping.own.is_some()
+    }
+
+    /// Counts bytes that a start would have to execute again.
+    pub const fn add_backlog(&mut self, bytes: u64) {
+        self.keeping.uncommitted = self.keeping.uncommitted.saturating_add(bytes);
+    }
+
+    /// Begins a commit if one is due, and keeps state and tree within the group's memory, for which it may wait for the
+    /// disk. The journal must have the state's last block, with this id and hash. [`KeptState::note`] returns the `note`.
+    ///
+    /// # Errors
+    /// [`NotWritten`]; state and tree are still right.
+    pub fn keep(
+        &mut self,
+        tree: Option<&mut StateTree>,
+        (id, hash): (BlockId, Digest),
+        note: &[u8],
+    ) -> Result<(), NotWritten> {
+        let Some(files) = self.files() else { return Ok(()) };
+        let mut keeper = Keeper { state: self, tree, allowance: files.allowance(), files };
+        let kept = keeper.keep(|| {
+            let mut writer = Writer::with_capacity(MAX_NOTE);
+            id.write(&mut writer);
+            hash.write(&mut writer);
+            writer.bytes(note);
+            Some(writer.finish())
+        });
+        keeper.files.set_used(keeper.memory());
+        kept
+    }
+
+    /// As [`Self::keep`], for a state that is still being filled. No start begins with it.
+    ///
+    /// # Errors
+    /// [`NotWritten`]; the state is still right.
+    pub fn spill(&mut self) -> Result<(), NotWritten> {
+        let Some(files) = self.files() else { return Ok(()) };
+        Keeper { state: self, tree: None, allowance: files.allowance(), files }.keep(|| None)
+    }
+
+    /// The file for the first tree of this state, and the bytes of memory that building it may take.
+    pub(super) fn file_for_tree(&self) -> Option<(Arc<dyn StateFile>, u64)> {
+        let own = self.keeping.own.as_ref().filter(|own| !own.has_tree.swap(true, Relaxed))?;
+        let room = (self.keeping.files.as_ref()?.allowance() / 2).min(MOST_UNCOMMITTED);
+        Some((Arc::clone(&own.file), room))
+    }
+
+    fn write_changes(&self, tree: Option<&StateTree>, note: Option<&[u8]>, put: Put<'_>) {
+        let stored = self.keeping.last.as_ref().map_or(0, |commit| commit.rows);
+        self.values.write_changes(stored, put);
+        self.entries.write_changes(stored, put);
+        self.tombstones.write_changes(stored, put);
+        if let Some(tree) = tree {
+            tree.write_changes(put);
+        }
+        let Some(note) = note else { return };
+        let mut writer = Writer::with_capacity(MAX_NOTE);
+        writer.u8(LAYOUT);
+        writer.raw(note);
+        writer.u64(self.size);
+        self.values.write_summary(&mut writer);
+        self.entries.write_summary(&mut writer);
+        self.tombstones.write_summary(&mut writer);
+        writer.option(tree, |writer, tree| tree.write_summary(writer));
+        put(&[Section::Summary as u8], Some(&writer.finish()));
+    }
+}

@@ -1,0 +1,214 @@
+//! A state that is far larger than its cache, on a disk that tears, fills up and rots. A state without a file is the model.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use quorate_crypto::hash::Digest;
+use quorate_ledger::ids::BlockId;
+use quorate_ledger::state::{KeptState, State, StateTree, WriteSet};
+use quorate_simulator::disk::{DiskFaults, FaultyDisk};
+use quorate_storage::disk::Disk as _;
+use quorate_storage::states::{Cache, LOST, StateFolder};
+use rand::{RngExt as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+
+const CACHE: u64 = 128 << 10;
+const MAPS: [&str; 3] = ["", "m", "quorate.m"];
+const KEYS: u16 = 600;
+
+/// The writes of each block, and the state and tree after it.
+struct Model(Vec<(WriteSet, State, StateTree)>);
+
+impl Model {
+    /// The state grows and shrinks by turns, so that pages split and merge.
+    fn new(rng: &mut ChaCha8Rng, blocks: usize) -> Self {
+        let mut all = vec![(WriteSet::new(), State::new(), StateTree::of(&State::new()))];
+        for block in 0..blocks {
+            let (mut writes, grows) = (WriteSet::new(), block % 40 < 25);
+            for _ in 0..rng.random_range(0..if grows { 120 } else { 600 }) {
+                let (map, key) = (MAPS[rng.random_range(0..3)], rng.random_range(0..KEYS));
+                let value = vec![block as u8; rng.random_range(0..400)];
+                let written = match rng.random_bool(if grows { 0.9 } else { 0.02 }) {
+                    true => writes.put(map, key.to_be_bytes(), value),
+                    false => writes.delete(map, key.to_be_bytes()),
+                };
+                written.expect("it is within the limits");
+            }
+            let (mut state, tree) = (all[block].1.clone(), all[block].2.after(&writes));
+            state.apply(&writes);
+            all.push((writes, state, tree));
+        }
+        Self(all)
+    }
+}
+
+struct Member {
+    folder: Arc<StateFolder>,
+    head: usize,
+    state: State,
+    tree: StateTree,
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        self.folder.close();
+    }
+}
+
+impl Member {
+    fn open(disk: &FaultyDisk, model: &Model) -> Self {
+        let folder = StateFolder::new(|| disk.clone(), &Cache::new(CACHE), false);
+        let kept = folder.recover(|_| true).expect("the disk can be read");
+        let (head, mut state, tree) = match kept {
+            Some(KeptState { state, tree, block, .. }) => (block.0.0 as usize, state, tree),
+            None => (0, State::new(), Some(model.0[0].2.clone())),
+        };
+        state.set_files(Some(folder.clone()));
+        Self { folder, head, state, tree: tree.expect("each commit has a tree") }
+    }
+
+    /// As a replica does, it makes the next tree before it keeps the present one.
+    fn step(&mut self, model: &Model) -> bool {
+        let writes = &model.0[self.head + 1].0;
+        let next = self.tree.after(writes);
+        let block = (BlockId(self.head as u64), Digest::default());
+        let early = self.state.keep(Some(&mut self.tree), block, &[]);
+        self.state.apply(writes);
+        (self.head, self.tree) = (self.head + 1, next);
+        let block = (BlockId(self.head as u64), Digest::default());
+        early.and(self.state.keep(Some(&mut self.tree), block, &[])).is_ok()
+    }
+
+    fn compare(&self, model: &Model) {
+        let (_, state, tree) = &model.0[self.head];
+        assert!(self.state == *state && self.tree.root() == tree.root(), "block {}", self.head);
+        for (map, key) in
+            MAPS.iter().flat_map(|map| (0..KEYS).step_by(37).map(move |key| (map, key)))
+        {
+            let key = key.to_be_bytes();
+            assert_eq!(self.tree.path(&self.state, map, &key), tree.path(state, map, &key));
+            let ends = |state: &State| {
+                let mut rows = state.iter_from(map, &key);
+                [rows.next_back(), rows.next(), rows.next_back(), rows.next()]
+            };
+            assert_eq!((ends(&self.state), self.state.len(map)), (ends(state), state.len(map)));
+        }
+    }
+}
+
+/// Returns `false` if `work` has lost its file. Any other panic fails the test.
+fn keeps_its_file(work: impl FnOnce()) -> bool {
+    let Err(panic) = catch_unwind(AssertUnwindSafe(work)) else { return true };
+    assert!(panic.downcast_ref::<String>().is_some_and(|text| text.starts_with(LOST)));
+    false
+}
+
+#[test]
+fn a_state_far_above_its_cache_reads_and_proves_as_one_in_memory() {
+    let (model, disk) = (Model::new(&mut ChaCha8Rng::seed_from_u64(1), 100), FaultyDisk::new(1));
+    let mut member = Member::open(&disk, &model);
+    let mut largest = 0;
+    while member.head < 100 {
+        assert!(member.step(&model));
+        member.compare(&model);
+        assert!(member.state.memory() + member.tree.memory() <= CACHE, "block {}", member.head);
+        largest = largest.max(model.0[member.head].1.memory());
+    }
+    assert!(largest > 3 * CACHE, "{largest}");
+}
+
+#[test]
+fn a_start_after_a_power_loss_finds_a_recent_whole_state() {
+    for seed in 0..4 {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let (model, disk) = (Model::new(&mut rng, 80), FaultyDisk::new(seed));
+        let (mut reached, mut losses) = (0, 0);
+        while reached < 80 {
+            let mut member = Member::open(&disk, &model);
+            assert!(member.head + 8 >= reached, "seed {seed}: {} after {reached}", member.head);
+            member.compare(&model);
+            disk.light_fuse(rng.random_range(1..1500));
+            keeps_its_file(|| {
+                while !disk.is_dead() && member.head < 80 {
+                    member.step(&model);
+                }
+            });
+            (reached, losses) = (member.head, losses + 1);
+            drop(member);
+            disk.crash();
+        }
+        assert!(losses > 5, "seed {seed}: {losses}");
+    }
+}
+
+#[test]
+fn a_full_disk_hinders_no_read_and_the_file_catches_up() {
+    let (model, disk) = (Model::new(&mut ChaCha8Rng::seed_from_u64(2), 30), FaultyDisk::new(2));
+    let mut member = Member::open(&disk, &model);
+    while member.head < 5 {
+        assert!(member.step(&model));
+    }
+    disk.set_faults(DiskFaults { capacity: disk.used(), ..DiskFaults::default() });
+    let mut refusals = 0;
+    while member.head < 25 {
+        refusals += usize::from(!member.step(&model));
+        member.compare(&model);
+    }
+    assert!(refusals > 0);
+    disk.set_faults(DiskFaults::default());
+    assert!(member.step(&model));
+    drop(member);
+    disk.crash();
+    let member = Member::open(&disk, &model);
+    assert!(member.head >= 25);
+    member.compare(&model);
+}
+
+#[test]
+fn damage_never_gives_a_wrong_answer_and_the_file_is_not_opened_again() {
+    let (model, good) = (Model::new(&mut ChaCha8Rng::seed_from_u64(3), 25), FaultyDisk::new(3));
+    let mut member = Member::open(&good, &model);
+    while member.head < 25 {
+        member.step(&model);
+    }
+    drop(member);
+    let (mut at_the_start, mut later) = (0, 0);
+    for page in 0..good.len("state/0").expect("the state has a file") / 4096 {
+        let (mut disk, at) = (good.copy(), page * 4096 + page * 37 % 4096);
+        let byte = disk.read("state/0", at, 1).expect("it is there")[0];
+        disk.write("state/0", at, &[byte ^ 1]).expect("the disk is good");
+        let member = Member::open(&disk, &model);
+        at_the_start += usize::from(member.head == 0);
+        if !keeps_its_file(|| member.compare(&model)) {
+            later += 1;
+            drop(member);
+            assert_eq!(Member::open(&disk, &model).head, 0);
+        }
+    }
+    assert!(at_the_start > 0 && later > 0, "{at_the_start} {later}");
+}
+
+#[test]
+fn the_first_tree_of_a_large_state_is_built_in_its_file() {
+    let (mut model, mut state, disk) = (State::new(), State::new(), FaultyDisk::new(4));
+    let folder = StateFolder::new(|| disk.clone(), &Cache::new(CACHE), false);
+    state.set_files(Some(folder.clone()));
+    for hundred in 0..100_u32 {
+        let mut writes = WriteSet::new();
+        for key in hundred * 100..hundred * 100 + 100 {
+            writes.put("m", key.to_be_bytes(), [7; 20]).expect("it is within the limits");
+        }
+        model.apply(&writes);
+        state.apply(&writes);
+        state.spill().expect("the disk is good");
+    }
+    let (written, tree, whole) = (disk.wear().bytes, StateTree::of(&state), StateTree::of(&model));
+    assert!(disk.wear().bytes > written + 10_000 * 64 && state.memory() <= CACHE);
+    for key in (0..11_000_u32).step_by(97).map(u32::to_be_bytes) {
+        assert_eq!(tree.path(&state, "m", &key), whole.path(&model, "m", &key));
+    }
+    folder.close();
+    let again = StateFolder::new(|| disk.clone(), &Cache::new(CACHE), false);
+    assert!(again.recover(|_| true).expect("readable").is_none(), "it was never whole");
+    assert_eq!(disk.used(), 0);
+}

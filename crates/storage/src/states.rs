@@ -1,0 +1,335 @@
+//! The files of states that have outgrown their memory: `state/<number>`, each a redb database.
+//!
+//! They are derived data, and the journal does not name them. A start uses the newest whole one if the ledger has its
+//! block with the same hash and root, and removes all others. A state that is decoded or converted begins a new file.
+
+mod cache;
+mod pages;
+
+use std::collections::BTreeSet;
+use std::fmt::{self, Display};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Weak};
+use std::thread::JoinHandle;
+
+use parking_lot::Mutex;
+use quorate_ledger::state::file::{Committed, Put, StateFile, StateFiles, StoredRange};
+use quorate_ledger::state::{KeptState, Value};
+use redb::{Database, ReadOnlyTable, ReadableDatabase as _, TableDefinition};
+
+pub use self::cache::Cache;
+use self::cache::CacheShare;
+use self::pages::{Backend, Pages, sums_of};
+use crate::disk::{Disk, DiskError};
+
+/// The directory of these files, in that of the group.
+pub const DIR: &str = "state";
+const TABLE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("state");
+
+/// The beginning of the message with which a read panics if its file is lost.
+pub const LOST: &str = "the file of the state is lost";
+
+fn path(number: u64) -> String {
+    format!("{DIR}/{number}")
+}
+
+/// The disk of a group. `None` once the group is closed, because another store may then own the files.
+type SharedDisk = Arc<Mutex<Option<Box<dyn Disk>>>>;
+
+type OnLoss = Box<dyn FnOnce(String) + Send>;
+
+#[derive(Default)]
+struct Numbers {
+    next: u64,
+    open: BTreeSet<u64>,
+    /// The file with which the next start can begin.
+    whole: Option<u64>,
+}
+
+/// The files of one group's states.
+pub struct StateFolder {
+    this: Weak<Self>,
+    disk: SharedDisk,
+    /// Another handle, so that a read does not wait for a commit's sync.
+    reader: SharedDisk,
+    share: CacheShare,
+    numbers: Mutex<Numbers>,
+    commits_aside: bool,
+    thread: Mutex<Option<JoinHandle<()>>>,
+    on_loss: Mutex<Option<OnLoss>>,
+}
+
+impl fmt::Debug for StateFolder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StateFolder").finish_non_exhaustive()
+    }
+}
+
+impl StateFolder {
+    /// `disk` makes handles for the group's directory. With `commits_aside`, another thread writes the commits.
+    #[must_use]
+    pub fn new<D: Disk>(
+        disk: impl Fn() -> D,
+        cache: &Arc<Cache>,
+        commits_aside: bool,
+    ) -> Arc<Self> {
+        Arc::new_cyclic(|this| Self {
+            this: this.clone(),
+            disk: Arc::new(Mutex::new(Some(Box::new(disk())))),
+            reader: Arc::new(Mutex::new(Some(Box::new(disk())))),
+            share: cache.share(),
+            numbers: Mutex::default(),
+            commits_aside,
+            thread: Mutex::default(),
+            on_loss: Mutex::default(),
+        })
+    }
+
+    /// Opens the newest whole state for which `fits` holds, and removes the other files.
+    ///
+    /// # Errors
+    /// The disk's, if it cannot list the files.
+    pub fn recover(
+        self: &Arc<Self>,
+        fits: impl Fn(&KeptState) -> bool,
+    ) -> Result<Option<KeptState>, DiskError> {
+        let names = match self.disk.lock().as_ref().map(|disk| disk.list(DIR)) {
+            None | Some(Err(DiskError::NotFound { .. })) => Vec::new(),
+            Some(names) => names?,
+        };
+        let numbers = names.iter().filter_map(|name| name.split('.').next()?.parse().ok());
+        let numbers: BTreeSet<u64> = numbers.collect();
+        self.numbers.lock().next = numbers.last().map_or(0, |last| last.saturating_add(1));
+        let mut found = None;
+        for number in numbers.into_iter().rev() {
+            if found.is_none() {
+                // A damaged page ends in a panic, also here.
+                let open = std::panic::AssertUnwindSafe(|| self.open_whole(number, &fits));
+                found = std::panic::catch_unwind(open).ok().flatten();
+                if found.is_some() {
+                    continue;
+                }
+                tracing::info!(number, "a file of the state is unfinished, old or damaged");
+            }
+            self.remove(number);
+        }
+        Ok(found)
+    }
+
+    fn open_whole(
+        self: &Arc<Self>,
+        number: u64,
+        fits: impl Fn(&KeptState) -> bool,
+    ) -> Option<KeptState> {
+        let file = File::open(self, number).ok()?;
+        let content = Arc::clone(&file).content().ok()?;
+        let kept = KeptState::open(self.clone(), file.clone(), content).filter(fits)?;
+        file.is_whole();
+        Some(kept)
+    }
+
+    fn remove(&self, number: u64) {
+        // Each handle may have the files open, which would keep their space.
+        for disk in [&self.disk, &self.reader] {
+            let mut disk = disk.lock();
+            let Some(disk) = disk.as_mut() else { return };
+            // The next start removes what stays.
+            let _ = disk.remove(&path(number));
+            let _ = disk.remove(&sums_of(&path(number)));
+        }
+    }
+
+    /// Calls `report` with the reason when a file is lost, on whichever thread finds that. The group must then be
+    /// opened again.
+    pub fn on_loss(&self, report: impl FnOnce(String) + Send + 'static) {
+        *self.on_loss.lock() = Some(Box::new(report));
+    }
+
+    /// Ends all use of the disk. A commit that is being written is given up.
+    pub fn close(&self) {
+        *self.disk.lock() = None;
+        *self.reader.lock() = None;
+        let thread = self.thread.lock().take();
+        // It ends at its next call of the disk.
+        drop(thread.map(JoinHandle::join));
+        self.share.set_used(0);
+    }
+}
+
+impl StateFiles for StateFolder {
+    fn create(&self) -> Option<Arc<dyn StateFile>> {
+        self.disk.lock().as_mut()?.create_dir_all(DIR).ok()?;
+        let mut numbers = self.numbers.lock();
+        let number = numbers.next;
+        numbers.next += 1;
+        drop(numbers);
+        let file = File::open(&self.this.upgrade()?, number).inspect_err(|_| self.remove(number));
+        Some(file.ok()?)
+    }
+
+    fn allowance(&self) -> u64 {
+        self.share.allowance()
+    }
+
+    fn set_used(&self, bytes: u64) {
+        self.share.set_used(bytes);
+    }
+
+    fn begin(&self, work: Box<dyn FnOnce() + Send>) {
+        self.wait();
+        if !self.commits_aside {
+            return work();
+        }
+        // At the usual priority, because the group may have to wait for it.
+        let thread = std::thread::Builder::new().name("state".to_owned()).spawn(work);
+        *self.thread.lock() = Some(thread.expect("the system has a thread for the state's file"));
+    }
+
+    fn wait(&self) {
+        let thread = self.thread.lock().take();
+        if let Some(Err(panic)) = thread.map(JoinHandle::join) {
+            std::panic::resume_unwind(panic);
+        }
+    }
+}
+
+/// Closes a folder when its store ends. Copies of a state may live longer.
+#[derive(Debug)]
+pub(crate) struct Closer(pub(crate) Arc<StateFolder>);
+
+impl Drop for Closer {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+#[derive(Debug)]
+struct File {
+    folder: Arc<StateFolder>,
+    number: u64,
+    pages: Arc<Pages>,
+    database: Database,
+    is_refuted: AtomicBool,
+}
+
+impl File {
+    fn open(folder: &Arc<StateFolder>, number: u64) -> Result<Arc<Self>, redb::Error> {
+        let pages =
+            Arc::new(Pages::open([&folder.disk, &folder.reader].map(Arc::clone), path(number))?);
+        let database = Database::builder()
+            .set_cache_size(folder.share.page_cache())
+            // Each commit has all that a start needs. Anything else would be a read of the whole file.
+            .set_repair_callback({
+                let is_new = pages.is_empty();
+                move |repair| {
+                    if !is_new {
+                        repair.abort()
+                    }
+                }
+            })
+            .create_with_backend(Backend(Arc::clone(&pages)))?;
+        folder.numbers.lock().open.insert(number);
+        let folder = Arc::clone(folder);
+        Ok(Arc::new(Self { folder, number, pages, database, is_refuted: false.into() }))
+    }
+
+    fn content(self: Arc<Self>) -> Result<Arc<dyn Committed>, redb::Error> {
+        let table = self.database.begin_read()?.open_table(TABLE)?;
+        Ok(Arc::new(Content { table, file: self }))
+    }
+
+    fn write(&self, fill: &mut dyn FnMut(Put<'_>)) -> Result<(), redb::Error> {
+        let mut transaction = self.database.begin_write()?;
+        // This also commits in two phases, so that a start never reads a torn page.
+        transaction.set_quick_repair(true);
+        let mut table = transaction.open_table(TABLE)?;
+        fill(&mut |key, value| {
+            let done = match value {
+                Some(value) => table.insert(key, value).map(drop),
+                None => table.remove(key).map(drop),
+            };
+            done.unwrap_or_else(|error| self.lose(&error));
+        });
+        drop(table);
+        Ok(transaction.commit()?)
+    }
+
+    fn lose(&self, why: &dyn Display) -> ! {
+        let message = format!("{LOST}: {}: {why}", path(self.number));
+        if self.pages.is_damaged() || self.is_refuted.load(Relaxed) {
+            self.pages.end_writes();
+            self.folder.remove(self.number);
+        }
+        if self.folder.disk.lock().is_some() {
+            tracing::error!("{message}; the ledger has all its data");
+            let report = self.folder.on_loss.lock().take();
+            report.into_iter().for_each(|report| report(message.clone()));
+        }
+        // Without the hook for panics, because this is no mistake of the program.
+        std::panic::resume_unwind(Box::new(message))
+    }
+}
+
+impl Drop for File {
+    fn drop(&mut self) {
+        self.pages.end_writes();
+        let mut numbers = self.folder.numbers.lock();
+        numbers.open.remove(&self.number);
+        if numbers.whole != Some(self.number) {
+            self.folder.remove(self.number);
+        }
+    }
+}
+
+impl StateFile for File {
+    fn is_writable(&self) -> bool {
+        self.pages.retry()
+    }
+
+    fn commit(self: Arc<Self>, fill: &mut dyn FnMut(Put<'_>)) -> Arc<dyn Committed> {
+        let content = self.write(fill).and_then(|()| Arc::clone(&self).content());
+        content.unwrap_or_else(|error| self.lose(&error))
+    }
+
+    fn is_whole(&self) {
+        let mut numbers = self.folder.numbers.lock();
+        let before = numbers.whole.replace(self.number);
+        if let Some(before) = before.filter(|before| !numbers.open.contains(before)) {
+            self.folder.remove(before);
+        }
+    }
+}
+
+/// A read transaction. While it lives, redb reuses no page that a later commit frees.
+struct Content {
+    table: ReadOnlyTable<&'static [u8], &'static [u8]>,
+    file: Arc<File>,
+}
+
+impl fmt::Debug for Content {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&path(self.file.number))
+    }
+}
+
+impl Committed for Content {
+    fn get(&self, key: &[u8]) -> Option<Value> {
+        let found = self.table.get(key).unwrap_or_else(|error| self.file.lose(&error));
+        found.map(|value| value.value().into())
+    }
+
+    fn range(&self, from: &[u8], to: &[u8]) -> StoredRange {
+        let file = Arc::clone(&self.file);
+        let rows = self.table.range::<&[u8]>(from..to).unwrap_or_else(|error| file.lose(&error));
+        Box::new(rows.map(move |row| {
+            let (key, value) = row.unwrap_or_else(|error| file.lose(&error));
+            (key.value().into(), value.value().into())
+        }))
+    }
+
+    fn refute(&self, what: &str) -> ! {
+        self.file.is_refuted.store(true, Relaxed);
+        self.file.lose(&what)
+    }
+}
