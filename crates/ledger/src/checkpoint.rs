@@ -10,11 +10,10 @@ use quorate_crypto::hash::{Digest, Hasher};
 pub use self::proof::{CertifiedCheckpoint, StateError, StateProof};
 use crate::codec::{Canonical, CodecError, Reader, Writer, fields_in_order};
 use crate::ids::BlockId;
+pub use crate::limits::MAX_SEGMENTS;
 
 /// Length of every segment but the last, in bytes.
 pub const SEGMENT: usize = 1024 * 1024;
-/// Most segments of a state. An offer has the hashes of two states, and must fit into a packet.
-pub const MAX_SEGMENTS: usize = 32 * 1024;
 
 /// The segments of an encoded state: how long it is, and the hash of each segment.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]

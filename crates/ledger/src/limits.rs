@@ -251,3 +251,9 @@ pub const MAX_EXPIRED_AT_ONCE: usize = 256;
 
 /// Longest file with a proposal, in bytes: the largest proposal in base64, and the names of all members.
 pub const MAX_PROPOSAL_FILE: usize = 1024 * 1024;
+
+/// Most segments of a state. An offer has the hashes of two states, and must fit into a packet.
+pub const MAX_SEGMENTS: usize = 32 * 1024;
+
+/// Most bytes of the note with which a state is kept in its file.
+pub const MAX_STATE_NOTE: usize = 1024;

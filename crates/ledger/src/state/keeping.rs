@@ -13,6 +13,7 @@ use super::file::{Committed, Put, Section, StateFile, StateFiles};
 use super::{State, StateTree};
 use crate::codec::{Canonical as _, CodecError, Reader, Writer};
 use crate::ids::BlockId;
+use crate::limits::MAX_STATE_NOTE;
 
 /// A state gets a file at this many bytes of memory at the latest. A start decodes a smaller one in about a second.
 const MOST_WITHOUT_FILE: u64 = 256 << 20;
@@ -20,8 +21,6 @@ const MOST_WITHOUT_FILE: u64 = 256 << 20;
 const MOST_UNCOMMITTED: u64 = 64 << 20;
 /// The first byte of a summary. A file with another one is made again.
 const LAYOUT: u8 = 1;
-/// Most bytes of the owner's note.
-const MAX_NOTE: usize = 1024;
 
 /// The state exceeds its memory, and the disk takes no more of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -95,7 +94,7 @@ impl KeptState {
             return Err(CodecError::Invalid("layout of a state's file"));
         }
         let block = (BlockId::read(reader)?, Digest::read(reader)?);
-        let note = reader.bytes("note", MAX_NOTE)?.to_vec();
+        let note = reader.bytes("note", MAX_STATE_NOTE)?.to_vec();
         let mut state = State { size: reader.u64()?, ..State::new() };
         state.values.read_summary(reader, content)?;
         state.entries.read_summary(reader, content)?;
@@ -245,7 +244,7 @@ impl State {
         let Some(files) = self.files() else { return Ok(()) };
         let mut keeper = Keeper { state: self, tree, allowance: files.allowance(), files };
         let kept = keeper.keep(|| {
-            let mut writer = Writer::with_capacity(MAX_NOTE);
+            let mut writer = Writer::with_capacity(MAX_STATE_NOTE);
             id.write(&mut writer);
             hash.write(&mut writer);
             writer.bytes(note);
@@ -280,7 +279,7 @@ impl State {
             tree.write_changes(put);
         }
         let Some(note) = note else { return };
-        let mut writer = Writer::with_capacity(MAX_NOTE);
+        let mut writer = Writer::with_capacity(MAX_STATE_NOTE);
         writer.u8(LAYOUT);
         writer.raw(note);
         writer.u64(self.size);
