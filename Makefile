@@ -29,6 +29,8 @@ SEED := 1
 PASSES := 4
 RATE := 2
 LAST_RELEASE := 38c8407
+# The last program that keeps all states in memory.
+IN_MEMORY := target/release-59bc64d9/quorate
 OLD := target/release-$(LAST_RELEASE)/quorate
 # The program that `install` and `deb` take. quorate-lab is beside it. They build both unless another is named.
 PROGRAM := target/release/quorate
@@ -262,7 +264,7 @@ fmt: $(LINTERS)/.installed ## Format the code.
 	$(LINTERS)/bin/ruff format
 	cargo fmt --all
 
-bench: program $(OLD) ## The figures of docs/develop/benchmarks.md.
+bench: program $(OLD) $(IN_MEMORY) ## The figures of docs/develop/benchmarks.md.
 	.ci/setup build etcd web postgres
 	$(PROGRAM) bench posts many single format4 --against $(OLD) --write docs/develop/benchmarks.md
 	$(PROGRAM) bench posts many single --protocol poa --against $(OLD) --write docs/develop/benchmarks.md
@@ -278,6 +280,10 @@ bench: program $(OLD) ## The figures of docs/develop/benchmarks.md.
 	$(PROGRAM) bench rules block --write docs/develop/benchmarks.md
 	$(PROGRAM) bench rules history --write docs/develop/benchmarks.md
 	$(PROGRAM) bench source --write docs/develop/benchmarks.md
+	$(PROGRAM) bench memory speed --against $(IN_MEMORY) --write docs/develop/benchmarks.md
+	$(PROGRAM) bench memory speed --protocol cft --against $(IN_MEMORY) --write docs/develop/benchmarks.md
+	$(PROGRAM) bench memory large --write docs/develop/benchmarks.md
+	$(PROGRAM) bench memory large --protocol cft --write docs/develop/benchmarks.md
 	$(PROGRAM) bench state --proof target/proof.json
 	cd web && npm ci && npm run bench -- ../target/proof.json --write ../docs/develop/benchmarks.md
 

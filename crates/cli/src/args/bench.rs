@@ -21,6 +21,8 @@ pub enum BenchCommand {
     /// Measure what block format 5 costs in throughput, memory and start time, and how long a
     /// proof of a value takes.
     State(StateArgs),
+    /// Measure a state that is larger than the memory, and what its file costs in speed.
+    Memory(MemoryArgs),
     /// Measure what a rule costs in throughput, how long the most expensive block takes, and how
     /// long a client verifies the history of a key.
     Rules(RulesArgs),
@@ -177,6 +179,46 @@ pub struct StateArgs {
     #[arg(long, value_name = "FILE")]
     pub proof: Option<PathBuf>,
     /// Write the result into the section `state` of this Markdown file.
+    #[arg(long, value_name = "FILE")]
+    pub write: Option<PathBuf>,
+}
+
+/// A measurement of `bench memory`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub enum MemoryPart {
+    /// Load, read, prove and restart a node under a cap, and join a second one.
+    Large,
+    /// Writes and reads per second with states below and above the cache.
+    Speed,
+}
+
+/// Flags of `bench memory`.
+#[derive(Args, Clone, Debug)]
+pub struct MemoryArgs {
+    /// What to measure.
+    pub part: MemoryPart,
+    /// The group's protocol.
+    #[arg(long, default_value = "bft", value_parser = ["poa", "bft", "cft"])]
+    pub protocol: String,
+    /// For `large`: number of keys with values of 1 KB. Plan ten times their size on the disk.
+    #[arg(long, default_value_t = 5_000_000, value_parser = clap::value_parser!(u64).range(10..=30_000_000))]
+    pub keys: u64,
+    /// For `large`: each node's memory in MB. As root it is the limit of a cgroup, else `memory.limit`.
+    #[arg(long, default_value_t = 512, value_parser = clap::value_parser!(u64).range(128..=1_000_000))]
+    pub cap: u64,
+    /// For `speed`: `memory.cache` in MB.
+    #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=3000))]
+    pub cache: u64,
+    /// For `speed`: an earlier program to compare with, which keeps all states in memory.
+    #[arg(long, value_name = "PROGRAM")]
+    pub against: Option<PathBuf>,
+    /// For `speed`: how often each node takes each load.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=100))]
+    pub rounds: u16,
+    /// Length of each load in seconds.
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    pub seconds: u64,
+    /// Write the result into a section of this Markdown file.
     #[arg(long, value_name = "FILE")]
     pub write: Option<PathBuf>,
 }

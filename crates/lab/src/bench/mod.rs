@@ -6,6 +6,7 @@ mod kv;
 mod ledger;
 pub mod lines;
 mod load;
+mod memory;
 mod per_post;
 mod posts;
 pub(crate) mod process_usage;
@@ -28,6 +29,7 @@ pub async fn run(command: BenchCommand) -> Result<Report> {
         BenchCommand::Posts(args) => posts::run(&args).await,
         BenchCommand::Kv(args) => kv::run(&args).await,
         BenchCommand::State(args) => state::run(&args).await,
+        BenchCommand::Memory(args) => memory::run(&args).await,
         BenchCommand::Rules(args) => rules::run(&args).await,
         BenchCommand::Source(args) => source::run(&args).await,
         BenchCommand::Ledger(args) => ledger::run(&args).await,
