@@ -65,7 +65,7 @@ monitoring:
   # Labels by which your Prometheus selects both.
   labels: {}
 
-# A node keeps the states of cft groups and chains in memory, and stops the largest before it exceeds `limits.memory`: see
+# A node sizes the cache for its states by `limits.memory`, and keeps the rest of them on the disk: see
 # docs/use/memory.md. Without a limit it counts on the whole machine. Opening the keystore takes 256 MiB.
 resources:
   requests:

@@ -1,4 +1,6 @@
-//! A state that outgrows its cache goes to the disk. One that outgrows the node's memory stops its own group or chain, and nothing else.
+//! Under a cache that is too large, a state that outgrows the node's memory stops its own group or chain, and nothing else.
+
+mod files;
 
 use quorate_client::KvApi;
 use quorate_client::calls::kv::WriteOptions;
@@ -133,61 +135,4 @@ async fn a_chain_outgrows_its_node_after_a_warning_and_its_main_group_goes_on() 
     assert!(read.printed().contains("out of memory"), "{read:?}");
     put(&api, &group, 0).await.expect("the main group goes on");
     cluster.stop().await;
-}
-
-/// The files of a group's state on a node.
-fn state_files(data_dir: &str, group: &str) -> Vec<std::path::PathBuf> {
-    let dir = std::path::Path::new(data_dir).join("groups").join(group).join("state");
-    let files = std::fs::read_dir(dir).expect("the state has outgrown its cache");
-    files.map(|file| file.expect("it can be read").path()).collect()
-}
-
-async fn has_all(api: &Api, group: &str, keys: usize) {
-    let kv = KvApi::new(api.clone(), Some(group));
-    for key in 0..keys {
-        let read = async || kv.read(MAP, &key.to_string(), None).await;
-        let body =
-            async || read().await.map(|found| found.map(|it| it.body == value_of(key).as_bytes()));
-        let found = wait_for("an answer", body, Result::is_ok).await;
-        assert!(matches!(found, Ok(Some(true))), "{key}: {found:?}");
-    }
-}
-
-async fn a_group_outgrows_its_cache(protocol: &str, format: u8) {
-    const KEYS: usize = 160;
-    let mut cluster = peers_with(1, &[("memory.limit", "128MB")]).await;
-    let api = cluster.api("p1");
-    let group = cluster.group_in(Some(format), protocol, "large", &["p1"]).await.id;
-    for first in (0..KEYS).step_by(8) {
-        let puts = (first..first + 8).map(|key| put(&api, &group, key));
-        futures::future::try_join_all(puts).await.expect("the group goes on");
-    }
-    let room = gauge(&api, "quorate_memory_for_states_bytes").await.expect("a limit");
-    let share = gauge(&api, &format!("quorate_state_memory_bytes{{group=\"{group}\"}}")).await;
-    assert!(KEYS * VALUE > room as usize && share.is_some_and(|it| it < room / 2), "{share:?}");
-    has_all(&api, &group, KEYS).await;
-
-    let files = state_files(&cluster.data_dir("p1"), &group);
-    cluster.restart("p1").await;
-    has_all(&api, &group, KEYS).await;
-    assert_eq!(state_files(&cluster.data_dir("p1"), &group), files, "the start has used the file");
-
-    // Under the running node, so that a read finds the damage.
-    let file = files.iter().find(|file| file.extension().is_none()).expect("a file");
-    let length = std::fs::metadata(file).expect("it is there").len() as usize;
-    std::fs::write(file, vec![0x55; length]).expect("it can be written");
-    has_all(&api, &group, KEYS).await;
-    log_with(cluster.node("p1"), &["ERROR", "the file of the state is lost", "damaged"]).await;
-    put(&api, &group, KEYS).await.expect("the group goes on");
-    cluster.stop().await;
-}
-
-#[tokio::test]
-async fn a_poa_group_without_state_roots_outgrows_its_cache() {
-    a_group_outgrows_its_cache("poa", 3).await;
-}
-
-#[tokio::test]
-async fn a_bft_group_outgrows_its_cache() {
-    a_group_outgrows_its_cache("bft", 5).await;
 }

@@ -33,6 +33,8 @@ _SETTINGS = {
     "QUORATE_SERVICE_LEDGER_CHUNK_SIZE": "200KB",
     "QUORATE_SERVICE_SNAPSHOTS_TX_COUNT": "200",
     "QUORATE_PARALLEL_SEND_INTERVAL": "500ms",
+    # Smaller than the states, so that they lie in files.
+    "QUORATE_MEMORY_CACHE": "32KB",
     "NO_COLOR": "1",
 }
 

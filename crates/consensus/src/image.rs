@@ -13,6 +13,7 @@ mod standard;
 use std::sync::Arc;
 
 pub use quorate_derive::Image;
+use quorate_ledger::blob::{Blob, Source as _};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::state::State;
 
@@ -65,7 +66,7 @@ impl ImageError {
 #[derive(Clone)]
 enum Shared {
     Bytes(Arc<[u8]>),
-    Vector(Arc<Vec<u8>>),
+    Blob(Blob),
     State(State),
 }
 
@@ -149,12 +150,6 @@ impl Saver {
         self.share(bytes.len() as u64, Shared::Bytes(Arc::clone(bytes)));
     }
 
-    /// As [`Self::shared_bytes`].
-    pub fn shared_vector(&mut self, bytes: &Arc<Vec<u8>>) {
-        self.number(bytes.len() as u64);
-        self.share(bytes.len() as u64, Shared::Vector(Arc::clone(bytes)));
-    }
-
     /// Appends another image.
     pub fn append(&mut self, other: Self) {
         let start = self.bytes.len();
@@ -169,14 +164,18 @@ impl Saver {
             return take(&[&self.bytes]);
         }
         let encode = |(_, shared): &(usize, Shared)| match shared {
-            Shared::Bytes(_) | Shared::Vector(_) => None,
-            Shared::State(state) => {
-                let (mut length, bytes) = (Self::default(), state.to_bytes());
-                length.number(bytes.len() as u64);
-                Some([length.bytes, bytes])
-            }
+            Shared::Bytes(_) => None,
+            // The replay of a blob that the disk has lost differs, and says so.
+            Shared::Blob(blob) => Some(blob.read(0..blob.size()).unwrap_or_default()),
+            Shared::State(state) => Some(state.to_bytes()),
         };
-        let encoded: Vec<[Vec<u8>; 2]> = self.shared.iter().filter_map(encode).collect();
+        let with_length = |bytes: Vec<u8>| {
+            let mut length = Self::default();
+            length.number(bytes.len() as u64);
+            [length.bytes, bytes]
+        };
+        let encoded: Vec<[Vec<u8>; 2]> =
+            self.shared.iter().filter_map(encode).map(with_length).collect();
         let (mut encoded, mut done) = (encoded.iter(), 0);
         let mut parts: Vec<&[u8]> = Vec::with_capacity(2 * self.shared.len() + 1);
         for (at, shared) in &self.shared {
@@ -184,8 +183,7 @@ impl Saver {
             done = *at;
             match shared {
                 Shared::Bytes(bytes) => parts.push(bytes),
-                Shared::Vector(bytes) => parts.push(bytes),
-                Shared::State(_) => {
+                Shared::Blob(_) | Shared::State(_) => {
                     parts.extend(encoded.next().into_iter().flatten().map(Vec::as_slice));
                 }
             }

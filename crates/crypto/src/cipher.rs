@@ -4,6 +4,8 @@
 //! used for everything sealed under a symmetric key. Nonces are random, so a key must not seal more
 //! than about 2^32 texts. A key that may be shown to strangers seals one text only, by [`seal_committed`].
 
+mod stream;
+
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -13,6 +15,7 @@ use rand_core::CryptoRng;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
+pub use self::stream::GcmStream;
 use crate::hash::{Digest, HexError, from_hex, hex_text, sha256_concat};
 
 /// Length of the nonce in front of a sealed text.

@@ -4,10 +4,12 @@
 //! executes the block, and stores both as [`BlockWrites`].
 
 mod infer;
+mod record;
 
 use std::ops::Range;
 
 pub use self::infer::{infer_log, log_of_records};
+pub use self::record::{LostValues, SentValues};
 use crate::codec::{Canonical, CodecError, Reader, VERSION, VERSION_WITH_HISTORY, Writer};
 use crate::limits::{MAX_ID_TEXT, MAX_ITEMS, MAX_REPLACED_BYTES, MAX_VALUE, MAX_WRITES};
 use crate::proto::{MapWrite, MapWriteOp, Trx};
@@ -176,13 +178,6 @@ impl BlockWrites {
         }
         Self { writes, authors, keys }
     }
-
-    /// The bytes to store: the whole encoding, or only the write set if that is too long.
-    #[must_use]
-    pub fn to_record(&self) -> Value {
-        let bytes = self.to_bytes();
-        if bytes.len() <= Self::MAX_BYTES { bytes } else { self.writes.to_bytes() }.into()
-    }
 }
 
 fn read_before(reader: &mut Reader<'_>) -> Result<Before, CodecError> {
@@ -297,7 +292,7 @@ mod tests {
         let expected =
             [change(None, vec![]), change(Some(1), vec![first]), change(Some(1), vec![])];
         assert_eq!(all.keys, expected);
-        assert_eq!(BlockWrites::from_bytes(&all.to_record()), Ok(all));
+        assert_eq!(BlockWrites::from_bytes(&all.to_record(SentValues::default)), Ok(all));
         let bare = BlockWrites::from_bytes(&writes.to_bytes());
         assert_eq!(bare, Ok(BlockWrites { writes, ..BlockWrites::default() }));
     }

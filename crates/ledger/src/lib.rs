@@ -53,6 +53,7 @@ pub mod anchor;
 pub mod announce;
 pub mod audience;
 pub mod batch;
+pub mod blob;
 pub mod block;
 pub mod ccf;
 pub mod certificate;

@@ -53,8 +53,9 @@ pub const MAX_ENDORSEMENTS: usize = 16;
 /// Size limit for a signature or certificate in a row, in bytes; far above what EC keys need.
 pub const MAX_SIGNATURE: usize = 8 * 1024;
 
-/// Maximum size of a snapshot, in bytes: the largest length that fits in 32 bits.
-pub const MAX_SNAPSHOT: usize = 4 * 1024 * 1024 * 1024 - 1;
+/// Maximum size of a snapshot, in bytes: half of what AES-GCM can seal, and the size of the largest stored state of
+/// other groups.
+pub const MAX_SNAPSHOT: usize = 32 * 1024 * 1024 * 1024;
 
 /// Maximum number of views in a snapshot's view history, which then takes 8 MiB.
 pub const MAX_VIEWS: usize = 1024 * 1024;
@@ -255,5 +256,5 @@ pub const MAX_PROPOSAL_FILE: usize = 1024 * 1024;
 /// Most segments of a state. An offer has the hashes of two states, and must fit into a packet.
 pub const MAX_SEGMENTS: usize = 32 * 1024;
 
-/// Most bytes of the note with which a state is kept in its file.
-pub const MAX_STATE_NOTE: usize = 1024;
+/// Most bytes of the note with which a state is kept in its file. That of a `cft` group has its view history.
+pub const MAX_STATE_NOTE: usize = 1024 + 8 * MAX_VIEWS;

@@ -1,10 +1,13 @@
 //! How the process uses the system's memory.
 
 mod budget;
+mod files;
 mod limit;
 
 pub(crate) use self::budget::noted_in;
 pub use self::budget::{MemoryBudget, NoRoom, Share};
+pub use self::files::Scratch;
+pub(crate) use self::files::{catching_loss, lost_state, unless_lost};
 pub use self::limit::Limit;
 
 /// A size in `/proc/self/status`, in bytes.

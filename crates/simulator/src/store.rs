@@ -53,31 +53,33 @@ fn options(seed: u64, trx_ids: TrxIds) -> Options {
 /// # Errors
 /// If the disk fails, or the store is still corrupt after the repair.
 pub fn open(disk: &FaultyDisk, seed: u64, repair: bool) -> Result<OpenedStore, OpenError> {
-    open_with(disk, seed, repair, trx_ids)
+    open_by(disk, repair, &|| options(seed, trx_ids))
 }
 
-/// As [`open`], for a member that runs. One start in four keeps the state in a file. That lies on a disk without
-/// faults, because a member that loses it stops; `tests/states.rs` has those faults.
+/// The files for the state of a member that runs, at one start in four. They lie on a disk without faults, because a
+/// member that loses one stops; `tests/states.rs` has those faults.
+#[must_use]
+pub fn states(disk: &FaultyDisk, seed: u64) -> Option<Arc<StateFolder>> {
+    let sealing = (&SymmetricKey([7; 32]), &mut ChaCha20Rng::seed_from_u64(seed));
+    let folder = || StateFolder::new(|| disk.beside(), &Cache::new(CACHE), sealing, false);
+    seed.is_multiple_of(4).then(folder)
+}
+
+/// As [`open`], for a member that runs.
 ///
 /// # Errors
 /// As [`open`].
 pub fn open_member(disk: &FaultyDisk, seed: u64, repair: bool) -> Result<OpenedStore, OpenError> {
-    let folder = || StateFolder::new(|| disk.beside(), &Cache::new(CACHE), false);
-    let states = || seed.is_multiple_of(4).then(folder);
-    open_by(disk, repair, &|| Options { states: states(), ..options(seed, trx_ids) })
+    open_by(disk, repair, &|| Options { states: states(disk, seed), ..options(seed, trx_ids) })
 }
 
-/// As [`open`], for a ledger with blocks of another kind.
+/// As [`open_member`], for a parallel chain.
 ///
 /// # Errors
 /// As [`open`].
-pub fn open_with(
-    disk: &FaultyDisk,
-    seed: u64,
-    repair: bool,
-    trx_ids: TrxIds,
-) -> Result<OpenedStore, OpenError> {
-    open_by(disk, repair, &|| options(seed, trx_ids))
+pub fn open_chain(disk: &FaultyDisk, seed: u64) -> Result<OpenedStore, OpenError> {
+    use quorate_replica::parallel::block::{fits, trx_ids};
+    open_by(disk, false, &|| Options { states: states(disk, seed), fits, ..options(seed, trx_ids) })
 }
 
 fn open_by(

@@ -3,6 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::state::{KeptState, State, StateTree, WriteSet};
@@ -14,7 +15,12 @@ use rand_chacha::ChaCha8Rng;
 
 const CACHE: u64 = 128 << 10;
 const MAPS: [&str; 3] = ["", "m", "quorate.m"];
-const KEYS: u16 = 600;
+const KEYS: u16 = 900;
+
+fn folder_on(disk: &FaultyDisk) -> Arc<StateFolder> {
+    let sealing = (&SymmetricKey([1; 32]), &mut ChaCha8Rng::seed_from_u64(disk.wear().bytes));
+    StateFolder::new(|| disk.clone(), &Cache::new(CACHE), sealing, false)
+}
 
 /// The writes of each block, and the state and tree after it.
 struct Model(Vec<(WriteSet, State, StateTree)>);
@@ -57,7 +63,7 @@ impl Drop for Member {
 
 impl Member {
     fn open(disk: &FaultyDisk, model: &Model) -> Self {
-        let folder = StateFolder::new(|| disk.clone(), &Cache::new(CACHE), false);
+        let folder = folder_on(disk);
         let kept = folder.recover(|_| true).expect("the disk can be read");
         let (head, mut state, tree) = match kept {
             Some(KeptState { state, tree, block, .. }) => (block.0.0 as usize, state, tree),
@@ -114,7 +120,7 @@ fn a_state_far_above_its_cache_reads_and_proves_as_one_in_memory() {
         assert!(member.state.memory() + member.tree.memory() <= CACHE, "block {}", member.head);
         largest = largest.max(model.0[member.head].1.memory());
     }
-    assert!(largest > 3 * CACHE, "{largest}");
+    assert!(largest > 4 * CACHE, "{largest}");
 }
 
 #[test]
@@ -191,7 +197,7 @@ fn damage_never_gives_a_wrong_answer_and_the_file_is_not_opened_again() {
 #[test]
 fn the_first_tree_of_a_large_state_is_built_in_its_file() {
     let (mut model, mut state, disk) = (State::new(), State::new(), FaultyDisk::new(4));
-    let folder = StateFolder::new(|| disk.clone(), &Cache::new(CACHE), false);
+    let folder = folder_on(&disk);
     state.set_files(Some(folder.clone()));
     for hundred in 0..100_u32 {
         let mut writes = WriteSet::new();
@@ -208,7 +214,7 @@ fn the_first_tree_of_a_large_state_is_built_in_its_file() {
         assert_eq!(tree.path(&state, "m", &key), whole.path(&model, "m", &key));
     }
     folder.close();
-    let again = StateFolder::new(|| disk.clone(), &Cache::new(CACHE), false);
+    let again = folder_on(&disk);
     assert!(again.recover(|_| true).expect("readable").is_none(), "it was never whole");
     assert_eq!(disk.used(), 0);
 }

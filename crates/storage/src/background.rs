@@ -36,7 +36,7 @@ pub fn spawn<T: Send + 'static>(
 /// # Errors
 /// The disk's.
 pub(crate) fn write(
-    disk: &mut impl Disk,
+    disk: &mut (impl Disk + ?Sized),
     path: &str,
     offset: usize,
     bytes: &[u8],

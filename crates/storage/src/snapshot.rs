@@ -113,12 +113,8 @@ pub(crate) fn scan(
 }
 
 /// Reads and checks a snapshot; `None` if it has the right checksum and is no state.
-pub(crate) fn read(disk: &impl Disk, id: u64) -> Result<Option<State>, StoreError> {
-    read_into(disk, id, None)
-}
-
-/// As [`read`]. A large state goes to one of `files`.
-pub(crate) fn read_into(
+/// A large state goes to one of `files`.
+pub(crate) fn read(
     disk: &impl Disk,
     id: u64,
     files: Option<Arc<dyn StateFiles>>,
@@ -213,7 +209,7 @@ mod tests {
         assert_eq!((pieces, list(&disk).expect("readable")), (7, vec![]));
         assert!(disk.files().is_empty(), "it takes no space");
         write(&mut disk, 5, &state()).expect("the disk is good");
-        assert!(read(&disk, 5).expect("whole") == Some(state()));
+        assert!(read(&disk, 5, None).expect("whole") == Some(state()));
     }
 
     #[test]
@@ -226,7 +222,7 @@ mod tests {
         assert_eq!(segments(&disk, 5), Ok(Some(Segments::of(&payload))));
 
         disk.tamper("snapshot_5", |bytes| *bytes = file(FIRST_MAGIC));
-        assert!(read(&disk, 5).expect("whole") == Some(state()));
+        assert!(read(&disk, 5, None).expect("whole") == Some(state()));
         assert_eq!(segments(&disk, 5), Ok(None));
     }
 
@@ -237,7 +233,7 @@ mod tests {
                 let mut disk = MemDisk::default();
                 write(&mut disk, 5, &state()).expect("the disk is good");
                 disk.tamper("snapshot_5", |it| if cuts { it.truncate(at) } else { it[at] ^= 0x80 });
-                assert!(matches!(read(&disk, 5), Err(StoreError::Corrupt(_))), "{at} {cuts}");
+                assert!(matches!(read(&disk, 5, None), Err(StoreError::Corrupt(_))), "{at} {cuts}");
             }
         }
     }

@@ -2,30 +2,40 @@
 //!
 //! They are derived data, and the journal does not name them. A start uses the newest whole one if the ledger has its
 //! block with the same hash and root, and removes all others. A state that is decoded or converted begins a new file.
+//! The directory also takes the blobs of a `cft` group until they are stored as snapshots.
 
 mod cache;
 mod pages;
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
+use std::ops::Range;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::blob::{BlobError, BlobFile};
 use quorate_ledger::state::file::{Committed, Put, StateFile, StateFiles, StoredRange};
 use quorate_ledger::state::{KeptState, Value};
+use rand_core::CryptoRng;
 use redb::{Database, ReadOnlyTable, ReadableDatabase as _, TableDefinition};
 
 pub use self::cache::Cache;
 use self::cache::CacheShare;
-use self::pages::{Backend, Pages, sums_of};
+use self::pages::{Backend, Pages, Sealer, seals_of};
 use crate::disk::{Disk, DiskError};
+use crate::{background, blob};
 
 /// The directory of these files, in that of the group.
 pub const DIR: &str = "state";
 const TABLE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("state");
+
+/// Changes wait so long for a commit at most, if the group takes turns. So a start seldom has blocks to execute again.
+const COMMIT_EVERY: Duration = Duration::from_secs(5);
 
 /// The beginning of the message with which a read panics if its file is lost.
 pub const LOST: &str = "the file of the state is lost";
@@ -55,7 +65,9 @@ pub struct StateFolder {
     reader: SharedDisk,
     share: CacheShare,
     numbers: Mutex<Numbers>,
-    commits_aside: bool,
+    sealer: Arc<Sealer>,
+    /// When the last commit has begun, if another thread writes the commits.
+    aside_since: Option<Mutex<Instant>>,
     thread: Mutex<Option<JoinHandle<()>>>,
     on_loss: Mutex<Option<OnLoss>>,
 }
@@ -67,11 +79,13 @@ impl fmt::Debug for StateFolder {
 }
 
 impl StateFolder {
-    /// `disk` makes handles for the group's directory. With `commits_aside`, another thread writes the commits.
+    /// `disk` makes handles for the group's directory. `key` seals the pages, with nonces from `rng`. With
+    /// `commits_aside`, another thread writes the commits, and time makes them due too.
     #[must_use]
     pub fn new<D: Disk>(
         disk: impl Fn() -> D,
         cache: &Arc<Cache>,
+        (key, rng): (&SymmetricKey, &mut impl CryptoRng),
         commits_aside: bool,
     ) -> Arc<Self> {
         Arc::new_cyclic(|this| Self {
@@ -80,7 +94,8 @@ impl StateFolder {
             reader: Arc::new(Mutex::new(Some(Box::new(disk())))),
             share: cache.share(),
             numbers: Mutex::default(),
-            commits_aside,
+            sealer: Arc::new(Sealer::new(key, rng)),
+            aside_since: commits_aside.then(|| Mutex::new(Instant::now())),
             thread: Mutex::default(),
             on_loss: Mutex::default(),
         })
@@ -129,6 +144,13 @@ impl StateFolder {
         Some(kept)
     }
 
+    fn next_number(&self) -> Result<u64, DiskError> {
+        self.disk.lock().as_mut().ok_or_else(closed)?.create_dir_all(DIR)?;
+        let mut numbers = self.numbers.lock();
+        numbers.next += 1;
+        Ok(numbers.next - 1)
+    }
+
     fn remove(&self, number: u64) {
         // Each handle may have the files open, which would keep their space.
         for disk in [&self.disk, &self.reader] {
@@ -136,7 +158,7 @@ impl StateFolder {
             let Some(disk) = disk.as_mut() else { return };
             // The next start removes what stays.
             let _ = disk.remove(&path(number));
-            let _ = disk.remove(&sums_of(&path(number)));
+            let _ = disk.remove(&seals_of(&path(number)));
         }
     }
 
@@ -159,13 +181,18 @@ impl StateFolder {
 
 impl StateFiles for StateFolder {
     fn create(&self) -> Option<Arc<dyn StateFile>> {
-        self.disk.lock().as_mut()?.create_dir_all(DIR).ok()?;
-        let mut numbers = self.numbers.lock();
-        let number = numbers.next;
-        numbers.next += 1;
-        drop(numbers);
+        let number = self.next_number().ok()?;
         let file = File::open(&self.this.upgrade()?, number).inspect_err(|_| self.remove(number));
         Some(file.ok()?)
+    }
+
+    fn create_blob(&self) -> Result<Arc<dyn BlobFile>, BlobError> {
+        let folder = self.this.upgrade().ok_or_else(closed)?;
+        Ok(Arc::new(Spool { folder, number: self.next_number()? }))
+    }
+
+    fn is_commit_overdue(&self) -> bool {
+        self.aside_since.as_ref().is_some_and(|since| since.lock().elapsed() >= COMMIT_EVERY)
     }
 
     fn allowance(&self) -> u64 {
@@ -178,9 +205,8 @@ impl StateFiles for StateFolder {
 
     fn begin(&self, work: Box<dyn FnOnce() + Send>) {
         self.wait();
-        if !self.commits_aside {
-            return work();
-        }
+        let Some(since) = &self.aside_since else { return work() };
+        *since.lock() = Instant::now();
         // At the usual priority, because the group may have to wait for it.
         let thread = std::thread::Builder::new().name("state".to_owned()).spawn(work);
         *self.thread.lock() = Some(thread.expect("the system has a thread for the state's file"));
@@ -191,6 +217,36 @@ impl StateFiles for StateFolder {
         if let Some(Err(panic)) = thread.map(JoinHandle::join) {
             std::panic::resume_unwind(panic);
         }
+    }
+}
+
+fn closed() -> DiskError {
+    DiskError::Io { path: DIR.to_owned(), message: "the group is closed".to_owned() }
+}
+
+/// The file of a blob. No start needs it.
+struct Spool {
+    folder: Arc<StateFolder>,
+    number: u64,
+}
+
+impl BlobFile for Spool {
+    fn read(&self, range: Range<u64>) -> Result<Vec<u8>, BlobError> {
+        let disk = self.folder.reader.lock();
+        blob::read(disk.as_deref().ok_or_else(closed)?, &path(self.number), range)
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BlobError> {
+        let mut disk = self.folder.disk.lock();
+        let disk = disk.as_deref_mut().ok_or_else(closed)?;
+        background::write(disk, &path(self.number), offset as usize, bytes, |_| true)?;
+        Ok(())
+    }
+}
+
+impl Drop for Spool {
+    fn drop(&mut self) {
+        self.folder.remove(self.number);
     }
 }
 
@@ -215,8 +271,8 @@ struct File {
 
 impl File {
     fn open(folder: &Arc<StateFolder>, number: u64) -> Result<Arc<Self>, redb::Error> {
-        let pages =
-            Arc::new(Pages::open([&folder.disk, &folder.reader].map(Arc::clone), path(number))?);
+        let disks = [&folder.disk, &folder.reader].map(Arc::clone);
+        let pages = Arc::new(Pages::open(disks, Arc::clone(&folder.sealer), path(number))?);
         let database = Database::builder()
             .set_cache_size(folder.share.page_cache())
             // Each commit has all that a start needs. Anything else would be a read of the whole file.

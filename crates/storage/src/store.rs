@@ -32,29 +32,27 @@
 //! [`Record::Skip`].
 
 mod read;
+mod recovery;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorate_consensus::core::{Durable, Record, Recovered, TileId};
+use quorate_consensus::core::{Durable, Record, TileId};
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::block::Block;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::state::file::StateFiles;
 use quorate_ledger::state::{KeptState, State};
 use rand_chacha::ChaCha20Rng;
 use rand_core::Rng;
 
-use crate::chunk::{ChunkLog, Span, list_chunks};
+use crate::chunk::{ChunkLog, Span};
 use crate::disk::{Disk, DiskError};
 use crate::error::{OpenError, StoreError};
 use crate::frame::Salt;
-use crate::index::{self, ClosedIndex, Key, TrxIndex};
-use crate::journal::{Heads, Live, NoteLog, Op};
+use crate::index::{Key, TrxIndex};
+use crate::journal::{Heads, NoteLog, Op};
 use crate::states::{Closer, StateFolder};
-use crate::{posts, snapshot, tiles, vault, witness};
+use crate::{posts, snapshot, tiles, vault};
 
 /// Prefix of the files of blocks.
 pub(crate) const LEDGER: &str = "ledger";
@@ -85,6 +83,8 @@ pub struct Options {
     pub journal_size: u64,
     /// Takes a state that outgrows its memory. The store closes it when it ends.
     pub states: Option<Arc<StateFolder>>,
+    /// Whether a state in a file is that after the block with this encoding. The flag says whether that is certified.
+    pub fits: fn(&KeptState, &[u8], bool) -> bool,
 }
 
 impl Options {
@@ -96,7 +96,15 @@ impl Options {
         trx_ids: fn(&[u8]) -> Vec<[u8; 16]>,
     ) -> Self {
         let (chunk_size, journal_size) = (CHUNK_SIZE, JOURNAL_SIZE);
-        Self { sealing_key, rng, trx_ids, chunk_size, journal_size, states: None }
+        Self {
+            sealing_key,
+            rng,
+            trx_ids,
+            chunk_size,
+            journal_size,
+            states: None,
+            fits: recovery::fits_block,
+        }
     }
 
     fn salt(&mut self) -> Salt {
@@ -194,166 +202,6 @@ struct AppendPlan<'a> {
 }
 
 impl<D: Disk> GroupStore<D> {
-    /// Opens a group's directory, new or not, and reads what a restart needs.
-    ///
-    /// What is left of appends that never finished is removed. If there is a ledger, a secret or a
-    /// snapshot but no journal, notes were lost: [`Recovered::amnesia`].
-    ///
-    /// # Errors
-    /// The disk's; corruption of anything that was durable, named; a wrong sealing key.
-    pub fn open(mut disk: D, mut options: Options) -> Result<(Self, Recovered), OpenError> {
-        disk.create_dir_all("")?;
-        disk.create_dir_all(vault::DIR)?;
-        for name in disk.list("")?.iter().filter(|name| name.ends_with(".tmp")) {
-            disk.remove(name)?;
-        }
-        let mut amnesia = disk.exists(AMNESIA)?;
-        let journal = NoteLog::recover(&mut disk)?;
-        if journal.is_none() {
-            put_late_ledger_aside(&mut disk)?;
-        }
-        let heads = journal.as_ref().map(|j| j.live().heads);
-        let (size, journal_size) = (options.chunk_size, options.journal_size);
-        let blocks = ChunkLog::recover(&mut disk, LEDGER, size, heads.map(|h| h.blocks))?;
-        let certificates =
-            ChunkLog::recover(&mut disk, CERTIFICATES, size, heads.map(|h| h.certificates))?;
-        let writes = recover_writes(&mut disk, size, blocks.head().unwrap_or(0))?;
-        let journal = match journal {
-            Some(journal) => journal,
-            None => {
-                let (live, next) = found(&disk, &blocks, &certificates)?;
-                if !amnesia && live != Live::default() {
-                    mark_amnesia(&mut disk)?;
-                    amnesia = true;
-                }
-                NoteLog::create(&mut disk, 1, options.salt(), next, live)?
-            }
-        };
-        let mut store = Self {
-            disk,
-            states: options.states.clone().map(Closer),
-            options,
-            blocks,
-            certificates,
-            writes,
-            journal: journal.sized(journal_size),
-            index: TrxIndex::default(),
-            amnesia,
-            unborn: Vec::new(),
-            dead: Vec::new(),
-            unindexed: Vec::new(),
-            renamed: false,
-            surplus_snapshots: true,
-            pruned: Vec::new(),
-            aside: None,
-            written: Vec::new(),
-            appends: 0,
-            failed_appends: 0,
-            failed_housekeeping: 0,
-            corrupt_reads: AtomicU64::new(0),
-        };
-        store.recover_index()?;
-        let recovered = store.recovered()?;
-        store.keep_house();
-        Ok((store, recovered))
-    }
-
-    fn recovered(&mut self) -> Result<Recovered, OpenError> {
-        let live = self.journal.live();
-        let mut secrets = BTreeMap::new();
-        for (name, version) in &live.secrets {
-            let key = &self.options.sealing_key;
-            secrets.insert(name.clone(), vault::read(&self.disk, key, name, *version)?);
-        }
-        for file in self.disk.list(vault::DIR)? {
-            if let Some((name, version)) = vault::parse_name(&file)
-                && live.secrets.get(&name) != Some(&version)
-            {
-                self.dead.push(vault::path(&name, version));
-            }
-        }
-        let folder = self.states.as_ref().map(|closer| &closer.0);
-        let files = folder.map(|folder| Arc::clone(folder) as Arc<dyn StateFiles>);
-        let kept = folder.map(|it| it.recover(|kept| self.fits(kept))).transpose()?.flatten();
-        let mut good = None;
-        for id in live.snapshots.iter().rev().filter(|_| kept.is_none()) {
-            match snapshot::read_into(&self.disk, *id, files.clone()) {
-                Ok(Some(state)) => {
-                    good = Some((BlockId(*id), state));
-                    break;
-                }
-                Ok(None)
-                | Err(StoreError::Corrupt(_) | StoreError::Disk(DiskError::NotFound { .. })) => {
-                    tracing::warn!(id, "a snapshot is bad: recovery starts from an earlier one");
-                }
-                Err(error) => return Err(error.into()),
-            }
-        }
-        let last = |head: Option<u64>| BlockId(head.map_or(0, |head| head.saturating_sub(1)));
-        Ok(Recovered {
-            kept,
-            files,
-            snapshot: good,
-            last_block: last(self.blocks.head()),
-            last_certificate: last(self.certificates.head()),
-            notes: live.notes(),
-            secrets,
-            amnesia: self.amnesia,
-        })
-    }
-
-    /// Whether a state is of a certified block in this ledger, has that block's root, and is not older than all
-    /// snapshots.
-    fn fits(&self, kept: &KeptState) -> bool {
-        let (id, hash) = kept.block;
-        let block = self.blocks.get(&self.disk, id.0).ok().flatten();
-        let Some(header) = block.and_then(|block| Block::peek(&block).ok()) else { return false };
-        self.certificates.head().is_some_and(|next| id.0 < next)
-            && self.journal.live().snapshots.first().is_none_or(|oldest| *oldest <= id.0)
-            && header.hash() == hash
-            && kept.tree.as_ref().is_none_or(|tree| header.state_root() == Some(tree.root()))
-    }
-
-    /// Loads the indexes of closed chunks or builds them again, and reads the open chunks.
-    fn recover_index(&mut self) -> Result<(), StoreError> {
-        // The indexes of removed chunks stay.
-        let first = self.blocks.span().first;
-        let names = self.disk.list("")?;
-        let mut removed: Vec<(u64, u64)> =
-            names.iter().filter_map(|name| index::parse_name(name)).collect();
-        removed.retain(|(_, last)| *last < first);
-        removed.sort_unstable();
-        for (first, last) in removed {
-            let loaded = ClosedIndex::load(&self.disk, first, last);
-            self.index.adopt(loaded.map_err(|error| match error {
-                StoreError::Corrupt(_) => index::irreplaceable(first, last),
-                error => error,
-            })?);
-        }
-        for (first, last) in self.blocks.closed_ranges() {
-            match ClosedIndex::load(&self.disk, first, last) {
-                Ok(index) => self.index.adopt(index),
-                Err(StoreError::Corrupt(_) | StoreError::Disk(DiskError::NotFound { .. })) => {
-                    self.index_from_blocks(first..last + 1)?;
-                    self.unindexed.push((first, last));
-                    // Written at once, so that memory holds one chunk's trxs at a time.
-                    self.write_indexes().or_else(tolerate_full)?;
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        self.index.join_filters(&mut self.disk);
-        self.index_from_blocks(self.blocks.open_ids())
-    }
-
-    fn index_from_blocks(&mut self, ids: impl IntoIterator<Item = u64>) -> Result<(), StoreError> {
-        for id in ids {
-            let block = self.blocks.get(&self.disk, id)?.expect("ids are those of the chunks");
-            self.index.insert(id, &(self.options.trx_ids)(&block));
-        }
-        Ok(())
-    }
-
     fn plan<'a>(&self, records: &'a [Record]) -> Result<AppendPlan<'a>, StoreError> {
         let mut plan = AppendPlan::default();
         let mut next_block = self.blocks.head();
@@ -655,7 +503,7 @@ impl<D: Disk> GroupStore<D> {
         vault::read(&self.disk, &self.options.sealing_key, name, *version).map(Some)
     }
 
-    /// Whether notes were lost, see [`Recovered::amnesia`].
+    /// Whether notes were lost, see [`Recovered::amnesia`](quorate_consensus::core::Recovered::amnesia).
     #[must_use]
     pub const fn amnesia(&self) -> bool {
         self.amnesia
@@ -734,62 +582,6 @@ impl<D: Disk> Durable for GroupStore<D> {
     }
 }
 
-/// The write sets, if they are those of all blocks from some block on up to `head`; else none.
-fn recover_writes(disk: &mut impl Disk, size: u64, head: u64) -> Result<ChunkLog, StoreError> {
-    let names = list_chunks(disk, WRITES)?;
-    let span = names.first().map(|name| Span { first: name.first, next: head });
-    match ChunkLog::recover(disk, WRITES, size, span) {
-        Err(StoreError::Corrupt(damage)) => {
-            tracing::warn!(%damage, "what earlier blocks have written is forgotten");
-            for name in list_chunks(disk, WRITES)? {
-                disk.remove(&name.text(WRITES))?;
-            }
-            disk.sync_dir("")?;
-            ChunkLog::recover(disk, WRITES, size, None)
-        }
-        other => other,
-    }
-}
-
-/// Puts a ledger aside that does not begin with the first block, because the journal with all that the
-/// member knew of the blocks before is lost. The member begins anew.
-fn put_late_ledger_aside(disk: &mut impl Disk) -> Result<(), DiskError> {
-    if list_chunks(disk, LEDGER)?.first().is_none_or(|name| name.first <= 1) {
-        return Ok(());
-    }
-    for name in disk.list("")? {
-        let kind = name.split_once('_').map_or("", |(kind, _)| kind);
-        let belongs =
-            [LEDGER, CERTIFICATES, WRITES, "snapshot", "index", "filter", "posts"].contains(&kind);
-        if belongs && !name.ends_with(".corrupt") {
-            disk.rename(&name, &format!("{name}.corrupt"))?;
-        }
-    }
-    disk.sync_dir("")
-}
-
-/// The contents of a disk without a journal, and a sequence number above all in use.
-fn found(
-    disk: &impl Disk,
-    blocks: &ChunkLog,
-    certificates: &ChunkLog,
-) -> Result<(Live, u64), StoreError> {
-    let heads = Heads { blocks: blocks.span(), certificates: certificates.span() };
-    let mut live = Live::new(heads);
-    let mut next = witness::read(disk)?.max(1);
-    for (name, version) in disk.list(vault::DIR)?.iter().filter_map(|f| vault::parse_name(f)) {
-        // The highest version is the last one that was set. Without the journal a removed secret
-        // looks like a live one.
-        let newest = live.secrets.entry(name).or_default();
-        *newest = version.max(*newest);
-        next = next.max(version.saturating_add(1));
-    }
-    for id in snapshot::list(disk)?.into_iter().filter(|id| *id < heads.blocks.next) {
-        live.apply(Op::Snapshot { id });
-    }
-    Ok((live, next))
-}
-
 /// Notes, durably, that notes were lost.
 pub(crate) fn mark_amnesia(disk: &mut impl Disk) -> Result<(), DiskError> {
     disk.write(
@@ -799,13 +591,6 @@ pub(crate) fn mark_amnesia(disk: &mut impl Disk) -> Result<(), DiskError> {
     )?;
     disk.sync(AMNESIA)?;
     disk.sync_dir("")
-}
-
-fn tolerate_full(error: StoreError) -> Result<(), StoreError> {
-    match error {
-        StoreError::Disk(DiskError::Full { .. }) => Ok(()),
-        other => Err(other),
-    }
 }
 
 #[cfg(test)]

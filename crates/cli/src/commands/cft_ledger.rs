@@ -9,6 +9,8 @@ use quorate_ledger::ccf::files::ChunkName;
 use quorate_ledger::ccf::maps::{SERVICE_INFO, SINGLE, ServiceInfo, read_row};
 use quorate_ledger::ccf::snapshot::{self, Snapshot};
 use quorate_ledger::proofs::{LedgerCheck, LedgerSummary, Reliance, Trust};
+use quorate_storage::blob::FileSource;
+use quorate_storage::disk::RealDisk;
 use serde_json::{Value, json};
 
 use crate::error::{CliError, Result};
@@ -170,11 +172,11 @@ fn snapshot_at<P: AsRef<Path>>(dirs: &[P], seqno: u64) -> Result<Snapshot> {
                     continue;
                 }
                 let path = entry.path();
-                let bytes = std::fs::read(&path).map_err(|e| CliError::file("read", &path, &e))?;
                 let wrong = |what: String| CliError::failed(format!("{}: {what}", path.display()));
-                let (content, _) = snapshot::split(&bytes).map_err(|e| wrong(e.to_string()))?;
+                let disk = RealDisk::read_only(&place);
+                let bytes = FileSource::open(&disk, &name).map_err(|e| wrong(e.to_string()))?;
                 let snapshot =
-                    Snapshot::decode_public(content).map_err(|e| wrong(e.to_string()))?;
+                    Snapshot::decode_builtin(&bytes, None).map_err(|e| wrong(e.to_string()))?;
                 let service = snapshot.state.get(SERVICE_INFO, &SINGLE);
                 let service =
                     service.and_then(|row| read_row::<ServiceInfo>(SERVICE_INFO, &row).ok());

@@ -11,7 +11,8 @@ use quorate_client::answers::own::{StateSegment, StoredState};
 use quorate_ledger::checkpoint::{SEGMENT, StateError, StateProof};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::proofs::{ProofError, Trust};
-use quorate_ledger::state::StateDecoder;
+use quorate_ledger::state::{NotWritten, StateDecoder};
+use quorate_node::memory::Scratch;
 use serde_json::json;
 
 use super::verify::Footing;
@@ -72,6 +73,10 @@ fn decode(file: &File, path: &Path, most: u64, decoder: &mut StateDecoder) -> Re
             return Ok(length);
         }
         decoder.push(&segment);
+        let full = |error: NotWritten| {
+            CliError::failed(error.to_string()).hint("set TMPDIR to another disk")
+        };
+        decoder.state.spill().map_err(full)?;
         length += segment.len() as u64;
         segment.clear();
     }
@@ -106,7 +111,9 @@ pub fn verify(path: &Path, trust: &Trust) -> Result<Report> {
     checkpoint.verify_among(&views.all).map_err(failed)?;
     let (header, certificate) = (&checkpoint.header, &checkpoint.certificate);
     let standing = views.standing(header, certificate)?;
+    let scratch = Scratch::new();
     let (size, mut decoder) = (checkpoint.segments.size(), StateDecoder::default());
+    decoder.state.set_files(Some(scratch.files()));
     // One more byte shows a file that is too long.
     let mut length = decode(&file, path, size + 1, &mut decoder)?;
     if length == 0 && path.extension().is_some_and(|extension| extension == "proof") {

@@ -8,6 +8,7 @@ use quorate_ledger::checkpoint::StateError;
 use quorate_ledger::ids::BlockId;
 use quorate_node::data_dir::{StoredGroup, lock, stored_groups};
 use quorate_node::keystore::{KeystoreError, password_of};
+use quorate_node::memory::Scratch;
 use quorate_p2p::clocks::{self, Comparison};
 use quorate_replica::blocks::{AuditError, audit_state};
 use quorate_storage::check::{
@@ -179,7 +180,8 @@ fn check_states(
     let mut proved = Vec::new();
     for &id in &stored.blocks {
         let read = |id: BlockId| stored.certified(id.0);
-        let audited = stored.state(id).map(|state| {
+        let scratch = Scratch::new();
+        let audited = stored.state(id, Some(scratch.files())).map(|state| {
             audit_state::<BlsGeneration>(
                 &group.descriptor,
                 group.has_key,

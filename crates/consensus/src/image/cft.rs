@@ -1,10 +1,9 @@
 //! Images of the types that only `cft` members have.
 
-use std::sync::Arc;
-
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::ec::EcKey;
 use quorate_crypto::hash::Digest;
+use quorate_ledger::blob::{Blob, Source as _};
 use quorate_ledger::ccf::maps::{NodeInfo, ServiceInfo, read_row, row};
 use quorate_ledger::ccf::notary::NodeNotary;
 use quorate_ledger::ccf::signature::{NotaryError, ServiceSecrets, Signed};
@@ -13,7 +12,7 @@ use quorate_ledger::ccf::{LedgerSecret, Notary as _, TxId};
 use quorate_ledger::cft::stamp::Caller;
 
 use super::foreign::{encoded, fields};
-use super::{Image, ImageError, Loader, Saver};
+use super::{Image, ImageError, Loader, Saver, Shared};
 use crate::raft::durable::SnapshotFile;
 
 fields! {
@@ -95,14 +94,24 @@ impl Image for Tree {
     }
 }
 
+impl Image for Blob {
+    fn save(&self, to: &mut Saver) {
+        to.share(self.size(), Shared::Blob(self.clone()));
+    }
+
+    fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+        from.bytes().map(Self::from)
+    }
+}
+
 impl Image for SnapshotFile {
     fn save(&self, to: &mut Saver) {
         (self.seqno, self.evidence).save(to);
-        to.shared_vector(&self.bytes);
+        self.bytes.save(to);
     }
 
     fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
         let (seqno, evidence) = Image::load(from)?;
-        Ok(Self { seqno, evidence, bytes: Arc::load(from)? })
+        Ok(Self { seqno, evidence, bytes: Blob::load(from)? })
     }
 }

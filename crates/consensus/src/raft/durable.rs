@@ -2,12 +2,16 @@
 
 use std::sync::Arc;
 
+use quorate_ledger::blob::Blob;
+use quorate_ledger::state::KeptState;
+use quorate_ledger::state::file::StateFiles;
+
 use super::{LogRecord, NodeId, Seqno, View};
 use crate::core::Durable;
 use crate::image::Image;
 
 /// What was on the disk when the member was opened.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Image)]
+#[derive(Clone, Debug, Default, Image)]
 pub struct Recovered {
     /// The last view written.
     pub view: View,
@@ -19,6 +23,9 @@ pub struct Recovered {
     pub snapshot: Option<SnapshotFile>,
     /// A later snapshot of the log. A member can begin with it and execute only the entries after it.
     pub later: Option<SnapshotFile>,
+    /// The committed state in its file, if the log has its last entry. A member begins with it rather than a snapshot.
+    #[unsaved]
+    pub kept: Option<Kept>,
     /// Last entry in the log (the snapshot's if it has none; 0 if there is nothing).
     pub last_idx: Seqno,
     /// View and sequence number of the last committed entry in the copy of the ledger files, if
@@ -26,15 +33,24 @@ pub struct Recovered {
     pub beyond: Option<(View, Seqno)>,
 }
 
+/// A committed state in its file. Unlike a snapshot, it need not end a ledger file.
+#[derive(Clone, Debug)]
+pub struct Kept {
+    /// The state, after a signature.
+    pub state: KeptState,
+    /// The entries of that signature's ledger file, up to the signature.
+    pub chunk: Vec<Arc<[u8]>>,
+}
+
 /// A committed snapshot in the format of CCF's files.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct SnapshotFile {
     /// The last transaction it stands for.
     pub seqno: Seqno,
     /// The transaction that has its digest.
     pub evidence: Seqno,
     /// The whole file.
-    pub bytes: Arc<Vec<u8>>,
+    pub bytes: Blob,
 }
 
 /// The log of one `cft` group. Records are written through [`Durable`], and entries can be read
@@ -52,6 +68,11 @@ pub trait Log: Durable<LogRecord> {
         to: Seqno,
         max_bytes: usize,
     ) -> Result<Vec<Arc<[u8]>>, Self::Error>;
+
+    /// The files for states and snapshots that outgrow their memory.
+    fn files(&self) -> Option<Arc<dyn StateFiles>> {
+        None
+    }
 
     /// Whether an error means that durable data are damaged. Other errors of the disk may pass.
     fn is_damage(error: &Self::Error) -> bool;

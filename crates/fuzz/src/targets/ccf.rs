@@ -12,6 +12,7 @@ use quorate_ledger::ccf::{
 };
 use quorate_ledger::cft::stamp::Stamp;
 use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::state::State;
 use quorate_ledger::state::WriteSet;
 
 use crate::fixtures::START_MS;
@@ -45,15 +46,17 @@ fn chunk(bytes: &[u8]) {
 }
 
 fn snapshot_file(file: &[u8]) {
-    if let Ok((bytes, _)) = snapshot::verify(file, NOTARY.service_certificate()) {
-        assert!(HISTORY.snapshot.starts_with(bytes), "a changed snapshot verifies");
+    let file = &file.to_vec();
+    if snapshot::verify(file, NOTARY.service_certificate()).is_ok() {
+        let original = snapshot::digest(&HISTORY.snapshot);
+        assert_eq!(snapshot::digest(file), original, "a changed snapshot verifies");
     }
-    let Ok((bytes, _)) = snapshot::split(file) else { return };
-    let _ = Snapshot::decode(bytes, &secret());
-    let Ok(public) = Snapshot::decode_public(bytes) else { return };
-    let _ = (maps::nodes(&public.state), Validator::after(&public, EcVerifier, None));
-    let again = public.encode(&secret()).expect("it was a snapshot");
-    assert_eq!(Snapshot::decode(&again, &secret()), Ok(public));
+    if let Ok(builtin) = Snapshot::decode_builtin(file, None) {
+        let _ = (maps::nodes(&builtin.state), Validator::after(&builtin, EcVerifier, None));
+    }
+    let Ok(whole) = Snapshot::decode(file, &secret(), State::new()) else { return };
+    let again = whole.encode(&secret()).expect("it was a snapshot");
+    assert_eq!(snapshot::digest(&again), snapshot::digest(file), "a snapshot has one form");
 }
 
 /// A tree that decodes can grow, and its paths lead to its root.

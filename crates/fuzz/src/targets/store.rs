@@ -144,7 +144,7 @@ pub fn blocks(input: &[u8]) {
     let Some(mut disk) = changed(&STORE, input) else { return };
     let _ = check::check(&disk);
     if let Ok(states) = StoredStates::read(&disk) {
-        states.blocks.iter().for_each(|id| drop((states.state(*id), states.certified(*id))));
+        states.blocks.iter().for_each(|id| drop((states.state(*id, None), states.certified(*id))));
     }
     if let Ok(keys) = KeyIndex::open(disk.copy()) {
         let _ = (keys.at_or_before(&[2; 16], u64::MAX), keys.at_or_after(&[2; 16], 0));

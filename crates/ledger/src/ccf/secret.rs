@@ -3,7 +3,7 @@
 
 use std::fmt::{self, Write as _};
 
-use quorate_crypto::cipher::{GcmKey, NONCE, OpenError, SymmetricKey, TAG};
+use quorate_crypto::cipher::{GcmKey, GcmStream, NONCE, OpenError, SymmetricKey, TAG};
 use quorate_crypto::hash::{Digest, sha256};
 use quorate_crypto::mac::MacKey;
 
@@ -83,20 +83,10 @@ impl LedgerSecret {
         self.cipher.open(nonce(id), public, private, tag)
     }
 
-    /// As [`LedgerSecret::seal`], for the snapshot after the transaction.
-    pub(super) fn seal_snapshot(&self, id: TxId, public: &[u8], private: &mut [u8]) -> [u8; TAG] {
-        self.cipher.seal_in_place(snapshot_nonce(id), public, private)
-    }
-
-    /// As [`LedgerSecret::open`], for the snapshot after the transaction.
-    pub(super) fn open_snapshot(
-        &self,
-        id: TxId,
-        public: &[u8],
-        private: &[u8],
-        tag: &[u8; TAG],
-    ) -> Result<Vec<u8>, OpenError> {
-        self.cipher.open(snapshot_nonce(id), public, private, tag)
+    /// The cipher for the snapshot after a transaction.
+    pub(super) fn snapshot_cipher(&self, id: TxId) -> GcmStream {
+        let key = SymmetricKey(MacKey::new(self.secret.as_bytes()).tag(ENCRYPTION));
+        GcmStream::new(&key, snapshot_nonce(id))
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::ec::EcKey;
 use quorate_crypto::hash::{Digest, sha256};
+use quorate_ledger::blob::Source as _;
 use quorate_ledger::ccf::files::{self, ChunkName, SnapshotName};
 use quorate_ledger::ccf::maps::{
     self, ENDORSED_CERTIFICATES, NodeId, NodeInfo, NodeStatus, ServiceInfo, ServiceStatus, node_key,
@@ -222,7 +223,8 @@ impl Service {
     /// file.
     pub fn prove(&mut self, of: &Snapshot) -> (SnapshotName, Vec<u8>) {
         let bytes = of.encode(&self.secret).expect("fits");
-        let (writes, claims) = snapshot::evidence(&bytes, of.id.seqno).expect("small");
+        let bytes = bytes.read(0..bytes.size()).expect("it is in memory");
+        let (writes, claims) = snapshot::evidence(sha256(&bytes), of.id.seqno).expect("small");
         let id = self.append_with(writes, claims, Flags::NONE);
         self.sign(Flags::NONE);
         let receipt = self.covering(id.seqno).receipt(self.entry(id.seqno), &self.secret);

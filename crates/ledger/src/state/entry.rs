@@ -17,6 +17,7 @@ use crate::block::Salt;
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::ids::BlockId;
 use crate::keyring::{Generation, Generations, KeyRing};
+use crate::proto::MapWrite;
 use crate::sealed;
 
 /// The system map with a [`MapCount`] for each other map.
@@ -223,6 +224,12 @@ impl Entry {
         }
     }
 
+    /// The bytes of its value as they stand in its encoding, and whether they are [sealed](seal_after).
+    pub(crate) fn text(&self) -> (&[u8], bool) {
+        let is_sealed = self.kind == Kind::Sealed;
+        (&self.rest()[if is_sealed { GENERATION } else { 0 }..], is_sealed)
+    }
+
     /// The number of its bytes.
     pub(super) fn length(&self) -> usize {
         HEAD + self.rest().len()
@@ -288,6 +295,18 @@ pub(crate) fn open_held(
     let (salt, generation, text) = split_held(held)?;
     let own = value_key(&*keys.deriving(generation)?, &key_hash(map, key), salt);
     cipher::open_committed(&own, text).ok()
+}
+
+/// Seals a value again. `before` ends with the encoding of its entry up to the sealed text, which this returns.
+pub(crate) fn seal_after(
+    keys: &dyn Generations,
+    before: &[u8],
+    write: &MapWrite,
+) -> Option<Vec<u8>> {
+    let start = before.last_chunk::<{ HEAD + GENERATION }>()?;
+    let group = keys.deriving(Generation::split(&start[HEAD..])?.0)?;
+    let own = value_key(&group, &key_hash(&write.map, &write.key), start.first_chunk()?);
+    Some(cipher::seal_committed(&own, &write.value))
 }
 
 /// The keys with which a node discloses values.

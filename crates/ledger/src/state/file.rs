@@ -7,6 +7,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use super::{Key, Value};
+use crate::blob::{BlobError, BlobFile};
 
 /// The first byte of each key in a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,6 +56,12 @@ pub trait StateFile: Debug + Send + Sync {
 pub trait StateFiles: Debug + Send + Sync {
     /// An empty file; `None` if the disk refuses it.
     fn create(&self) -> Option<Arc<dyn StateFile>>;
+
+    /// An empty file for a blob.
+    fn create_blob(&self) -> Result<Arc<dyn BlobFile>, BlobError>;
+
+    /// Whether the last commit is so long ago that any change calls for the next.
+    fn is_commit_overdue(&self) -> bool;
 
     /// How many bytes of memory the group's state may take now.
     fn allowance(&self) -> u64;

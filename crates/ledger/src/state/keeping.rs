@@ -171,7 +171,8 @@ impl Keeper<'_> {
         let result = Arc::new(OnceLock::new());
         let keeping = &mut self.state.keeping;
         keeping.running = Some(Arc::clone(&result));
-        (keeping.uncommitted, keeping.memory_then) = (0, memory);
+        // A state that is not whole in its file still lacks a commit.
+        (keeping.uncommitted, keeping.memory_then) = (note.is_none().into(), memory);
         self.files.begin(Box::new(move || {
             let mut fill = |put: Put<'_>| state.write_changes(tree.as_ref(), note.as_deref(), put);
             let content = Arc::clone(&own.file).commit(&mut fill);
@@ -184,7 +185,8 @@ impl Keeper<'_> {
         Ok(())
     }
 
-    fn keep(&mut self, note: impl FnOnce() -> Option<Vec<u8>>) -> Result<(), NotWritten> {
+    /// Returns whether a commit is due.
+    fn tend(&mut self) -> bool {
         self.follow();
         if self.memory() > self.allowance {
             self.wait();
@@ -192,10 +194,17 @@ impl Keeper<'_> {
         let is_due = match self.state.keeping.own {
             // Only a commit frees changed pages, however few bytes have changed them.
             Some(_) if self.memory() > self.allowance => self.uncommitted() > 0,
-            Some(_) => self.uncommitted() > (self.allowance / 3).min(MOST_UNCOMMITTED),
+            Some(_) => {
+                self.uncommitted() > (self.allowance / 3).min(MOST_UNCOMMITTED)
+                    || self.uncommitted() > 0 && self.files.is_commit_overdue()
+            }
             None => self.memory() > (self.allowance / 2).min(MOST_WITHOUT_FILE),
         };
-        if !is_due || self.state.keeping.running.is_some() {
+        is_due && self.state.keeping.running.is_none()
+    }
+
+    fn keep(&mut self, note: impl FnOnce() -> Option<Vec<u8>>) -> Result<(), NotWritten> {
+        if !self.tend() {
             return Ok(());
         }
         let begun = self.begin(note());
@@ -241,26 +250,40 @@ impl State {
         (id, hash): (BlockId, Digest),
         note: &[u8],
     ) -> Result<(), NotWritten> {
-        let Some(files) = self.files() else { return Ok(()) };
-        let mut keeper = Keeper { state: self, tree, allowance: files.allowance(), files };
-        let kept = keeper.keep(|| {
-            let mut writer = Writer::with_capacity(MAX_STATE_NOTE);
+        let summary = || {
+            let mut writer = Writer::new();
             id.write(&mut writer);
             hash.write(&mut writer);
             writer.bytes(note);
             Some(writer.finish())
-        });
-        keeper.files.set_used(keeper.memory());
-        kept
+        };
+        self.with_keeper(tree, |keeper| keeper.keep(summary)).unwrap_or(Ok(()))
     }
 
-    /// As [`Self::keep`], for a state that is still being filled. No start begins with it.
+    /// As [`Self::keep`] without a tree, but begins no commit. Returns whether one is due, for a caller that has to
+    /// prepare it.
+    pub fn tend(&mut self) -> bool {
+        self.with_keeper(None, |keeper| keeper.tend()).unwrap_or(false)
+    }
+
+    fn with_keeper<T>(
+        &mut self,
+        tree: Option<&mut StateTree>,
+        work: impl FnOnce(&mut Keeper<'_>) -> T,
+    ) -> Option<T> {
+        let files = self.files()?;
+        let mut keeper = Keeper { state: self, tree, allowance: files.allowance(), files };
+        let result = work(&mut keeper);
+        keeper.files.set_used(keeper.memory());
+        Some(result)
+    }
+
+    /// As [`Self::keep`], for a state with which no start may begin, such as one that is still being filled.
     ///
     /// # Errors
     /// [`NotWritten`]; the state is still right.
     pub fn spill(&mut self) -> Result<(), NotWritten> {
-        let Some(files) = self.files() else { return Ok(()) };
-        Keeper { state: self, tree: None, allowance: files.allowance(), files }.keep(|| None)
+        self.with_keeper(None, |keeper| keeper.keep(|| None)).unwrap_or(Ok(()))
     }
 
     /// The file for the first tree of this state, and the bytes of memory that building it may take.
@@ -278,8 +301,8 @@ impl State {
         if let Some(tree) = tree {
             tree.write_changes(put);
         }
-        let Some(note) = note else { return };
-        let mut writer = Writer::with_capacity(MAX_STATE_NOTE);
+        let Some(note) = note else { return put(&[Section::Summary as u8], None) };
+        let mut writer = Writer::new();
         writer.u8(LAYOUT);
         writer.raw(note);
         writer.u64(self.size);

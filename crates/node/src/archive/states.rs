@@ -20,16 +20,18 @@ use quorate_ledger::checkpoint::{Checkpoint, SEGMENT};
 use quorate_ledger::codec::{Canonical as _, Writer};
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::GroupId;
-use quorate_ledger::state::StateDecoder;
+use quorate_ledger::state::{NotWritten, StateDecoder};
 
 use super::blocks::{blocks, genesis};
 use super::parts::Parts;
 use super::place::ArchiveStore;
 use super::{ArchiveError, RestoreError};
+use crate::backup::BackupError;
 use crate::backup::restore::LedgerWriter;
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
 use crate::keystore::Keystore;
+use crate::memory::Scratch;
 
 /// How many segments of a state are in one file.
 const SEGMENTS: usize = 16;
@@ -147,7 +149,8 @@ pub async fn bring_back(
     if name_of(&documents, &checkpoint) != name {
         return Err(wrong(&file).into());
     }
-    let mut state = StateDecoder::default();
+    let (scratch, mut state) = (Scratch::below(root), StateDecoder::default());
+    state.state.set_files(Some(scratch.files()));
     for number in 0..checkpoint.segments.count().div_ceil(SEGMENTS) {
         let file = part(group, name, number);
         let bytes = read(&file).await?;
@@ -156,6 +159,11 @@ pub async fn bring_back(
             return Err(wrong(&file).into());
         }
         state.push(&bytes);
+        let full = |error: NotWritten| BackupError::Group {
+            group: group.to_string(),
+            why: error.to_string(),
+        };
+        state.state.spill().map_err(full)?;
     }
     let state = state.finish().ok_or_else(|| wrong(&file))?;
 

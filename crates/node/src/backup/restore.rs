@@ -30,6 +30,7 @@ use crate::data_dir::{Files, GroupRecord, group_dir, make_private};
 use crate::groups::blocks::{Ordering, trx_ids};
 use crate::groups::rng;
 use crate::keystore::{Keystore, open_backup_key};
+use crate::memory::Scratch;
 use crate::{audit, cosigner, tokens};
 
 /// The temporary directory.
@@ -251,6 +252,8 @@ pub(crate) struct LedgerWriter {
     /// Derives what each block has written, which neither backups nor archives hold. `None` after a block that
     /// cannot be executed: that must not keep the keys and the other groups from being restored.
     replay: Option<Replay<Ordering>>,
+    /// Takes the state of the replay.
+    _scratch: Scratch,
 }
 
 impl LedgerWriter {
@@ -272,13 +275,10 @@ impl LedgerWriter {
         if let Some(keys) = keystore.producer_keys(group)? {
             records.extend(returned(keys.view(), keys.secret.clone(), keys.last_word()));
         }
-        let mut this = Self {
-            group,
-            store,
-            next: 1,
-            last: None,
-            replay: replay(half, keystore, group, documents),
-        };
+        let (mut replay, scratch) =
+            (replay(half, keystore, group, documents), Scratch::below(&dir));
+        replay.iter_mut().for_each(|replay| replay.set_files(scratch.files()));
+        let mut this = Self { group, store, next: 1, last: None, replay, _scratch: scratch };
         this.append(&records)?;
         Ok(this)
     }
@@ -305,8 +305,11 @@ impl LedgerWriter {
             }
             self.next += 1;
             records.push(Record::Block { id, bytes: bytes.into(), trx_ids: trx_ids(bytes) });
-            match self.replay.as_mut().and_then(|replay| replay.execute(&block).ok()) {
-                Some(writes) => records.push(Record::Writes { id, bytes: writes.to_record() }),
+            let record = |replay: &mut Replay<_>| {
+                replay.execute(&block).ok().map(|writes| replay.record(&block, &writes))
+            };
+            match self.replay.as_mut().and_then(record) {
+                Some(bytes) => records.push(Record::Writes { id, bytes }),
                 None => self.replay = None,
             }
             records.push(Record::Certificate { id, bytes: certificate.into() });

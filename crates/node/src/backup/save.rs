@@ -17,7 +17,6 @@ use quorate_ledger::seed::Seed;
 use quorate_replica::blocks::genesis_of;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::error::StoreError;
-use quorate_storage::states::{Cache, StateFolder};
 use quorate_storage::store::{GroupStore, Options};
 
 use super::file::{MAGIC, Sealer};
@@ -31,6 +30,7 @@ use crate::groups::blocks::{Group, trx_ids};
 use crate::groups::{Hosted, Registry, rng};
 use crate::keystore::{Keystore, ProducerKeys};
 use crate::limits::MAX_SMALL_FILE;
+use crate::memory::MemoryBudget;
 
 /// An item with blocks ends when it has so many bytes.
 const BATCH: usize = 4 << 20;
@@ -182,9 +182,8 @@ fn open(
         return Ok(None);
     }
     let disk = RealDisk::open(&dir).map_err(|error| error.to_string())?;
-    const CACHE: u64 = 128 << 20;
     // Opening a store loads its state, which may be larger than the memory.
-    let states = Some(StateFolder::new(|| RealDisk::existing(&dir), &Cache::new(CACHE), false));
+    let states = Some(MemoryBudget::new(None, None).folder(&dir, &keystore.storage_key(id)));
     let options = Options { states, ..Options::new(keystore.storage_key(id), rng(), trx_ids) };
     GroupStore::open(disk, options).map(Some).map_err(|error| error.to_string())
 }

@@ -31,7 +31,7 @@ settings! {
         cpu_cores: Option<usize> = None => ("cpu.cores", some(number), Plain);
         /// How much memory the node may use, in bytes. `None`: all that the machine or the cgroup gives it.
         memory_limit: Option<u64> = None => ("memory.limit", some(bytes), Bytes);
-        /// The memory for the states of all `poa` and `bft` groups; `None`: a quarter of what states may take.
+        /// The memory for the states of all groups and chains; `None`: a quarter of what states may take.
         memory_cache: Option<u64> = None => ("memory.cache", some(bytes), Bytes);
         /// Free space of the data directory's disk, in bytes, below which the node warns. `None`: a tenth of the disk,
         /// at most 5 GiB.

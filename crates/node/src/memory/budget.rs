@@ -150,7 +150,7 @@ struct Accounts {
 #[derive(Debug)]
 pub struct MemoryBudget {
     setting: Option<u64>,
-    /// Bounds the states of `poa` and `bft` groups.
+    /// Bounds the states of all groups and chains.
     pub(crate) cache: Arc<Cache>,
     /// The groups that have lost the file of their state, and why. They must be opened again.
     pub(crate) lost: Mutex<BTreeMap<GroupId, String>>,
@@ -194,30 +194,15 @@ impl MemoryBudget {
     /// Gives a share to the group or chain in `dir`, before it is opened.
     ///
     /// # Errors
-    /// If its state was larger than the room that is left.
+    /// If the cache is larger than the room, and the state was larger than the room that is left.
     pub(crate) fn admit(
         &self,
         group: GroupId,
         chain: Option<Title>,
         dir: PathBuf,
     ) -> Result<Arc<Share>, NoRoom> {
-        self.admit_bytes(group, chain, noted_in(&dir), dir)
-    }
-
-    /// As [`Self::admit`], for a group whose state keeps to the cache. That needs no room of its own unless the cache is
-    /// larger than the room.
-    pub(crate) fn admit_cached(&self, group: GroupId, dir: PathBuf) -> Result<Arc<Share>, NoRoom> {
         let fits = self.room().is_none_or(|room| self.cache.bytes() <= room);
-        self.admit_bytes(group, None, if fits { 0 } else { noted_in(&dir) }, dir)
-    }
-
-    fn admit_bytes(
-        &self,
-        group: GroupId,
-        chain: Option<Title>,
-        needs: u64,
-        dir: PathBuf,
-    ) -> Result<Arc<Share>, NoRoom> {
+        let needs = if fits { 0 } else { noted_in(&dir) };
         let mut accounts = self.accounts.lock();
         let taken: u64 =
             accounts.shares.iter().filter_map(Weak::upgrade).map(|it| it.bytes()).sum();
@@ -316,7 +301,7 @@ mod tests {
         let admit = |budget: &MemoryBudget, number: usize| {
             budget.admit(GroupId(Uuid::nil()), None, dirs[number].path().into())
         };
-        let budget = MemoryBudget::new(Some(1000 * MIB), None);
+        let budget = MemoryBudget::new(Some(1000 * MIB), Some(u64::MAX));
         let [small, large] = [0, 1].map(|number| admit(&budget, number).expect("it is new"));
         small.set(201 * MIB);
         large.set(500 * MIB);
@@ -329,6 +314,7 @@ mod tests {
         assert_eq!(admit(&budget, 1).expect_err("it could hardly grow"), stopped);
         drop(small);
         assert_eq!(admit(&budget, 1).expect("it fits alone").bytes(), 562 * MIB + MIB / 2);
-        assert!(admit(&MemoryBudget::new(Some(512 * MIB), None), 1).is_err());
+        assert!(admit(&MemoryBudget::new(Some(512 * MIB), Some(u64::MAX)), 1).is_err());
+        assert!(admit(&MemoryBudget::new(Some(512 * MIB), None), 1).is_ok(), "the cache bounds it");
     }
 }

@@ -9,8 +9,8 @@ use quorate_ledger::ids::GroupId;
 use super::groups::stop_group;
 use super::{Node, NodeError};
 use crate::groups::Hosted;
-use crate::groups::blocks::Group;
-use crate::memory::{Limit, Share};
+use crate::groups::blocks::GroupError;
+use crate::memory::{Limit, Share, lost_state};
 
 /// A group that catches up grows by some tens of MiB in this time.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
@@ -30,7 +30,7 @@ impl Node {
             // What is still being opened has no handle yet. A later check finds it.
             for (id, why) in lost.into_iter().filter(|(id, _)| self.group(*id).is_some()) {
                 self.inner.memory.lost.lock().remove(&id);
-                let error = Group::lost_state(id, &why);
+                let error = GroupError::Disk { group: id, source: lost_state(&why) };
                 let _ = tokio::spawn(self.clone().close_until_later(id, || error.into())).await;
             }
             if number.is_multiple_of(CHECKS_PER_NOTE) {

@@ -77,13 +77,10 @@ impl Node {
         let id = descriptor.id;
         let keys = inner.keystore.group_keys(id)?;
         let dir = inner.files.store(id);
-        let memory = match descriptor.consensus {
-            Protocol::Cft => inner.memory.admit(id, None, dir.clone())?,
-            _ => inner.memory.admit_cached(id, dir.clone())?,
-        };
+        let memory = inner.memory.admit(id, None, dir.clone())?;
         let sealing_key = inner.keystore.storage_key(id);
         let network = inner.network.clone();
-        let died = ends_node(&inner.stop);
+        let died = crate::memory::unless_lost(ends_node(&inner.stop));
         match descriptor.consensus {
             Protocol::Cft => {
                 let keystore = Arc::clone(&inner.keystore);
@@ -100,6 +97,7 @@ impl Node {
                     config,
                     rpc_address,
                     network,
+                    budget: Arc::clone(&inner.memory),
                     memory,
                     died,
                 };

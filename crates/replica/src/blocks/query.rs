@@ -309,7 +309,7 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// What a block has written, with proof.
     pub fn written(&self, id: BlockId) -> Result<Written, QueryError> {
         let Certified { block, certificate, .. } = self.block(id)?;
-        let writes = self.journal.writes(id).map_err(storage)?;
+        let writes = self.writes_of(id)?;
         let writes = writes.ok_or(QueryError::NotFound("write set"))?;
         let writes = BlockWrites::from_bytes(&writes).map_err(storage)?.writes;
         Ok(Written { header: block.header, certificate, writes })
@@ -318,21 +318,19 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// Blocks as they are stored, from `first` on: some of them, or none at the end of the ledger.
     pub fn stored(&self, first: BlockId) -> Result<Vec<ledger::Stored>, QueryError> {
         self.key_ring()?;
-        ledger::read(self.journal, first, self.head()?)
+        self.read_stored(first, self.head()?)
     }
 
     /// One block as it is stored; `None` after the end of the ledger.
     pub fn stored_block(&self, id: BlockId) -> Result<Option<ledger::Stored>, QueryError> {
-        Ok(ledger::read(self.journal, id, self.head()?.min(id))?.pop())
+        Ok(self.read_stored(id, self.head()?.min(id))?.pop())
     }
 
     /// The encoded [`BlockWrites`] of the first of these blocks, as many as fit in one answer. `None`
     /// for a block whose writes this node lacks.
     pub fn stored_writes(&self, ids: &[u64]) -> Result<Vec<Option<Arc<[u8]>>>, QueryError> {
         let head = self.head()?.0;
-        read_each(ids, |id| {
-            if id > head { Ok(None) } else { self.journal.writes(BlockId(id)).map_err(storage) }
-        })
+        read_each(ids, |id| if id > head { Ok(None) } else { self.writes_of(BlockId(id)) })
     }
 
     /// Announced producers or users.

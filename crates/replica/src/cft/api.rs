@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 use quorate_consensus::image::Image;
 pub use quorate_consensus::raft::{NodeId, Phase, Role, Seqno, Status as TxStatus, View};
-use quorate_crypto::hash::{Digest, sha256};
+use quorate_crypto::hash::Digest;
 use quorate_crypto::recipient::EncryptKey;
+use quorate_ledger::blob::Blob;
 pub use quorate_ledger::ccf::maps::{NodeStatus, ServiceStatus};
 pub use quorate_ledger::ccf::signature::ServiceSecrets;
-use quorate_ledger::ccf::snapshot::Snapshot;
+use quorate_ledger::ccf::snapshot::{self, Snapshot};
 pub use quorate_ledger::ccf::{LedgerSecret, TxId};
 pub use quorate_ledger::cft::stamp::Caller;
 use quorate_ledger::ids::GroupId;
@@ -246,10 +247,6 @@ pub enum Output {
     Examine(Box<History>),
 }
 
-/// Room for the receipt that completes a snapshot, in bytes. The receipt of a ledger with a billion transactions
-/// needs less than half.
-const RECEIPT_ROOM: usize = 16 * 1024;
-
 /// A snapshot to be encoded.
 #[derive(Clone, Debug)]
 pub struct Encoding {
@@ -261,14 +258,9 @@ impl Encoding {
     /// Encodes and hashes the snapshot. Takes seconds if the state is large.
     #[must_use]
     pub fn run(self) -> Encoded {
-        let bytes = self.snapshot.encode(&self.secret).map_err(|error| error.to_string());
-        let seqno = self.snapshot.id.seqno;
-        let result = bytes.map(|mut bytes| {
-            // Otherwise the member's thread would copy the snapshot when it adds the receipt.
-            bytes.reserve_exact(RECEIPT_ROOM);
-            (sha256(&bytes), bytes)
-        });
-        Encoded { seqno, result }
+        let bytes = self.snapshot.encode(&self.secret);
+        let result = bytes.and_then(|bytes| Ok((snapshot::digest(&bytes)?, bytes)));
+        Encoded { seqno: self.snapshot.id.seqno, result: result.map_err(|error| error.to_string()) }
     }
 }
 
@@ -278,7 +270,7 @@ pub struct Encoded {
     /// The last transaction in it.
     pub(super) seqno: Seqno,
     /// Its digest and bytes, or the reason why it could not be encoded.
-    pub(super) result: Result<(Digest, Vec<u8>), String>,
+    pub(super) result: Result<(Digest, Blob), String>,
 }
 
 /// News for watchers.

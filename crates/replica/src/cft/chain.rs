@@ -69,6 +69,11 @@ impl Chain {
         self.signatures.back().copied().unwrap_or_default()
     }
 
+    /// The last committed signature; 0 if there is none.
+    pub fn committed_signature(&self) -> Seqno {
+        self.signatures.front().copied().unwrap_or_default()
+    }
+
     /// How many entries follow the last signature.
     pub fn unsigned(&self) -> u64 {
         self.last_idx() - self.last_signature()
@@ -130,13 +135,10 @@ impl Chain {
         is_signature: bool,
         now: Time,
     ) -> Result<(), EntryError> {
-        let head = Head::read(bytes)?;
+        Head::read(bytes)?;
         self.tree.append(leaf_of(bytes)?);
         self.before.push_back(self.chunk);
-        self.chunk += bytes.len() as u64;
-        if head.flags.ends_chunk() {
-            self.chunk = 0;
-        }
+        self.count_in_chunk(bytes);
         if is_signature {
             self.signatures.push_back(self.last_idx());
             self.unsigned_since = None;
@@ -146,12 +148,18 @@ impl Chain {
         Ok(())
     }
 
+    /// Adds an entry to the size of the open chunk, or ends that.
+    pub(super) fn count_in_chunk(&mut self, bytes: &[u8]) {
+        let ends = Head::read(bytes).is_ok_and(|head| head.flags.ends_chunk());
+        self.chunk = if ends { 0 } else { self.chunk + bytes.len() as u64 };
+    }
+
     /// Notes that everything up to the signature `seqno` is committed.
     pub fn commit(&mut self, seqno: Seqno) {
         while self.signatures.get(1).is_some_and(|next| *next <= seqno) {
             self.signatures.pop_front();
         }
-        self.tree.flush(self.signatures.front().copied().unwrap_or_default());
+        self.tree.flush(self.committed_signature());
         let uncommitted = usize::try_from(self.last_idx() - seqno).unwrap_or(usize::MAX);
         let committed = self.before.len().saturating_sub(uncommitted);
         self.before.drain(..committed);

@@ -4,9 +4,10 @@
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 use quorate_consensus::raft::durable::SnapshotFile;
+use quorate_ledger::blob::{Blob, Source as _};
+use quorate_ledger::ccf::snapshot::MAX_SNAPSHOT;
 
 use super::api::PeerRef;
-use super::limits::MAX_SNAPSHOT;
 use super::wire::Packet;
 
 /// The fields of a [`Packet::SnapshotPart`].
@@ -21,13 +22,13 @@ pub(super) struct Part<'a> {
 impl Part<'_> {
     /// Whether its sender has a snapshot, and one that is not too large.
     pub(super) const fn names_snapshot(&self) -> bool {
-        self.seqno > 0 && self.total > 0 && self.total <= MAX_SNAPSHOT
+        self.seqno > 0 && self.total > 0 && self.total <= MAX_SNAPSHOT as u64
     }
 }
 
 /// What a part has done to a download.
 pub(super) enum Arrived {
-    /// Nothing: it is not the part that comes next.
+    /// Nothing: it is not the part that comes next, or the disk has refused it.
     Ignored,
     /// The download has grown, and the caller asks for the next part.
     More,
@@ -42,13 +43,13 @@ pub(super) struct SnapshotDownload {
     seqno: Seqno,
     /// The entry with the snapshot's digest, and its size in bytes, as the first part names them.
     named: Option<(Seqno, u64)>,
-    bytes: Vec<u8>,
+    bytes: Blob,
 }
 
 impl SnapshotDownload {
-    /// Begins to fetch the snapshot at `seqno`.
-    pub(super) const fn new(from: PeerRef, seqno: Seqno) -> Self {
-        Self { from, seqno, named: None, bytes: Vec::new() }
+    /// Begins to fetch the snapshot at `seqno` into an empty blob.
+    pub(super) const fn new(from: PeerRef, seqno: Seqno, bytes: Blob) -> Self {
+        Self { from, seqno, named: None, bytes }
     }
 
     /// The node that sends the parts.
@@ -56,35 +57,34 @@ impl SnapshotDownload {
         &self.from
     }
 
-    /// How many bytes have arrived.
-    pub(super) const fn received(&self) -> u64 {
-        self.bytes.len() as u64
+    /// The bytes of memory that it takes.
+    pub(super) const fn memory(&self) -> u64 {
+        self.bytes.memory()
     }
 
     /// The request for the next part.
     pub(super) fn request(&self) -> Packet {
-        Packet::FetchSnapshot { seqno: self.seqno, offset: self.bytes.len() as u64 }
+        Packet::FetchSnapshot { seqno: self.seqno, offset: self.bytes.size() }
     }
 
     /// Takes a part that [names a snapshot](Part::names_snapshot).
     pub(super) fn receive(&mut self, peer: &PeerRef, part: &Part<'_>) -> Arrived {
         let Part { seqno, evidence, offset, total, bytes } = *part;
-        let is_next = (peer, seqno, offset) == (&self.from, self.seqno, self.bytes.len() as u64);
+        let is_next = (peer, seqno, offset) == (&self.from, self.seqno, self.bytes.size());
         if !is_next
             || bytes.is_empty()
             || *self.named.get_or_insert((evidence, total)) != (evidence, total)
         {
             return Arrived::Ignored;
         }
-        self.bytes.extend_from_slice(bytes);
-        if (self.bytes.len() as u64) < total {
+        if let Err(error) = self.bytes.push(bytes) {
+            tracing::warn!(seqno, %error, "a part of a snapshot cannot be written");
+            return Arrived::Ignored;
+        }
+        if self.bytes.size() < total {
             return Arrived::More;
         }
-        Arrived::Whole(SnapshotFile {
-            seqno,
-            evidence,
-            bytes: std::mem::take(&mut self.bytes).into(),
-        })
+        Arrived::Whole(SnapshotFile { seqno, evidence, bytes: std::mem::take(&mut self.bytes) })
     }
 }
 
@@ -95,7 +95,7 @@ mod tests {
     #[test]
     fn only_the_next_part_of_the_same_snapshot_and_sender_counts() {
         let (source, other) = (PeerRef([1].into()), PeerRef([2].into()));
-        let mut download = SnapshotDownload::new(source.clone(), 7);
+        let mut download = SnapshotDownload::new(source.clone(), 7, Blob::default());
         let first = Part { seqno: 7, evidence: 9, offset: 0, total: 4, bytes: b"ab" };
         let last = Part { offset: 2, bytes: b"cd", ..first };
         assert!(matches!(download.receive(&source, &first), Arrived::More));
@@ -110,6 +110,6 @@ mod tests {
         assert!(matches!(download.receive(&other, &last), Arrived::Ignored));
         assert!(matches!(download.request(), Packet::FetchSnapshot { seqno: 7, offset: 2 }));
         let Arrived::Whole(file) = download.receive(&source, &last) else { panic!("it is whole") };
-        assert_eq!((file.seqno, file.evidence, &file.bytes[..]), (7, 9, &b"abcd"[..]));
+        assert_eq!((file.seqno, file.evidence, file.bytes), (7, 9, b"abcd"[..].into()));
     }
 }

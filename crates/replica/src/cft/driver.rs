@@ -15,7 +15,6 @@ mod taped;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::Arc;
 
 use quorate_consensus::core::{Durable as _, Env, Time};
 use quorate_consensus::footprint::Footprint;
@@ -212,14 +211,14 @@ where
         if let Begin::Join { encrypt, from_snapshot } = begin {
             let startup = recovered.snapshot.as_ref().map_or(0, |snapshot| snapshot.seqno);
             let at = (startup, recovered.last_idx);
-            let joining = Joining::new(config, keys, encrypt, from_snapshot, at);
+            let joining = Joining::new(config, keys, encrypt, from_snapshot, at, log.files());
             let stage = Stage::Joining(Box::new(joining));
             let mut driver = Self::at(stage, TapedLog(log), recovered);
             let turn = driver.take_turn(env, Vec::new(), None);
             return Ok((driver, turn));
         }
         let resumes = matches!(begin, Begin::Resume { .. });
-        let (later, log) = (recovered.later.clone(), TapedLog(log));
+        let log = TapedLog(log);
         let (member, step) = Member::open(env, config, begin, keys, &recovered, &log)?;
         // What a member resumes from is durable in its log. So clients can read it even if the disk
         // is full from the beginning.
@@ -227,7 +226,7 @@ where
         let stage = Stage::Running(Box::new(member));
         let mut driver = Self::at(stage, log, Recovered::default());
         driver.durable = durable;
-        driver.load_snapshot(later)?;
+        driver.load_snapshot()?;
         let turn = driver.finish(env, step, None);
         Ok((driver, turn))
     }
@@ -405,13 +404,10 @@ where
         std::mem::replace(&mut self.stage, Stage::Ended(node, String::new()))
     }
 
-    /// Finds the latest snapshot of the log. `later` is a snapshot that the member may have begun with; then it
-    /// has checked it.
-    fn load_snapshot(&mut self, later: Option<SnapshotFile>) -> Result<(), OpenError> {
+    /// Finds the latest snapshot of the log, unless the member has one.
+    fn load_snapshot(&mut self) -> Result<(), OpenError> {
         let Stage::Running(member) = &mut self.stage else { return Ok(()) };
-        let startup = member.raft_state().startup_seqno();
-        if let Some(file) = later.filter(|file| file.seqno == startup) {
-            member.set_latest_snapshot(Some(Arc::new(file)));
+        if member.latest_snapshot() > 0 {
             return Ok(());
         }
         let snapshot = self.log.snapshot().map_err(|error| OpenError::Log(error.to_string()))?;
@@ -484,24 +480,15 @@ where
         }
     }
 
-    /// An estimate of the most bytes of memory that the state takes, with its snapshots and with one that the member is
-    /// downloading.
+    /// An estimate of the bytes of memory that the state and its snapshots take.
     #[must_use]
     pub fn memory(&self) -> u64 {
-        /// The latest snapshot, the next one, and its copy while that gets its receipt.
-        const SNAPSHOTS: u64 = 3;
-        let (own, downloaded) = match &self.stage {
-            Stage::Running(member) => {
-                let state = member.store().committed();
-                (state.memory() + SNAPSHOTS * state.size(), member.downloaded())
-            }
-            Stage::Joining(joining) => (0, joining.downloaded()),
-            Stage::Installing(it) => {
-                (0, it.snapshot.as_ref().map_or(0, |file| file.bytes.len() as u64))
-            }
-            Stage::Ended(..) => (0, 0),
-        };
-        own + (SNAPSHOTS + 1) * downloaded
+        match &self.stage {
+            Stage::Running(member) => member.memory(),
+            Stage::Joining(joining) => joining.memory(),
+            Stage::Installing(it) => it.snapshot.as_ref().map_or(0, |file| file.bytes.memory()),
+            Stage::Ended(..) => 0,
+        }
     }
 
     /// The member, once there is one. For tests and the simulator's checks.

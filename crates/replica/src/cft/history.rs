@@ -1,9 +1,9 @@
 //! Examines the entries that a member has not executed.
 //!
-//! A member that resumes takes the state from the latest snapshot of its log and executes only the
-//! entries after it. So it is ready after a time that depends on the state and not on the history.
+//! A member that resumes takes the state from its file or from the latest snapshot, and executes
+//! only the entries after it. So the time until it is ready does not depend on the history.
 //! The log still has the earlier entries, for clients and for members that are behind. Another
-//! thread reads them and compares their Merkle root with that of the snapshot. Until it has done so,
+//! thread reads them and compares their Merkle root with that of the state. Until it has done so,
 //! the member gives none of them away. If the roots differ, the disk has changed an entry, and the
 //! member stops.
 
@@ -17,8 +17,8 @@ use quorate_consensus::raft::{EntryKind, Seqno};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::entry::leaf_of;
 use quorate_ledger::ccf::maps::NODES_INFO;
-use quorate_ledger::ccf::snapshot::{self, Snapshot};
-use quorate_ledger::ccf::{Head, LedgerSecret, Transaction, Tree};
+use quorate_ledger::ccf::snapshot::{self, Snapshot, SnapshotError};
+use quorate_ledger::ccf::{Head, Transaction, Tree};
 
 use super::kv::Store;
 use super::nodes::Nodes;
@@ -30,9 +30,12 @@ pub struct History {
     pub(super) before: Option<SnapshotFile>,
     /// The last entry.
     pub(super) last: Seqno,
-    /// The root of the Merkle tree after the last entry, according to the snapshot there.
+    /// The last entries, if their file may be open. Another thread can read only complete files.
+    pub(super) tail: Vec<Arc<[u8]>>,
+    /// The root of the Merkle tree after the last entry, according to the state there.
     pub(super) root: Digest,
-    pub(super) secret: LedgerSecret,
+    /// The latest snapshot with the digest that it must have, if the member has not read it.
+    pub(super) unread: Option<(SnapshotFile, Digest)>,
 }
 
 /// The result of [`History::examine`].
@@ -43,6 +46,9 @@ pub struct Examined {
     /// What entries mean to the protocol if they change the members, or why the entries are not
     /// what was written.
     pub(super) result: Result<BTreeMap<Seqno, EntryKind>, String>,
+    /// The transaction of a snapshot that is damaged.
+    #[added]
+    pub(super) damaged_snapshot: Option<Seqno>,
 }
 
 impl Examined {
@@ -61,7 +67,11 @@ impl History {
         read: impl FnMut(Seqno) -> Result<Vec<Arc<[u8]>>, E>,
     ) -> Examined {
         let base = self.before.as_ref().map_or(0, |file| file.seqno);
-        Examined { base, result: self.kinds(read) }
+        let is_damaged = |(file, digest): &&(SnapshotFile, Digest)| {
+            patiently(|| snapshot::digest(&file.bytes)) != Ok(*digest)
+        };
+        let damaged_snapshot = self.unread.as_ref().filter(is_damaged).map(|(file, _)| file.seqno);
+        Examined { base, result: self.kinds(read), damaged_snapshot }
     }
 
     fn kinds<E: Display>(
@@ -71,7 +81,11 @@ impl History {
         let (mut tree, mut nodes) = self.beginning()?;
         let mut kinds = BTreeMap::new();
         while tree.size() <= self.last {
-            let entries = read(tree.size()).map_err(|error| error.to_string())?;
+            let left = (self.last + 1 - tree.size()) as usize;
+            let entries = match self.tail.len().checked_sub(left) {
+                Some(done) => self.tail[done..].to_vec(),
+                None => read(tree.size()).map_err(|error| error.to_string())?,
+            };
             if entries.is_empty() {
                 return Err(format!("entry {} is missing", tree.size()));
             }
@@ -107,14 +121,21 @@ impl History {
     /// The Merkle tree and the nodes before the first entry.
     fn beginning(&self) -> Result<(Tree, Nodes), String> {
         let Some(file) = &self.before else { return Ok((Tree::new(), Nodes::default())) };
-        let (bytes, _) = snapshot::split(&file.bytes).map_err(|e| e.to_string())?;
-        let snapshot = Snapshot::decode(bytes, &self.secret).map_err(|e| e.to_string())?;
+        let snapshot = patiently(|| Snapshot::decode_builtin(&file.bytes, None));
+        let snapshot = snapshot.map_err(|e| e.to_string())?;
         let tree = snapshot.tree().map_err(|e| e.to_string())?;
         let mut nodes = Nodes::default();
         let store = Store::from_snapshot(snapshot.state, file.seqno);
         nodes.reload(&store).map_err(|e| e.to_string())?;
         Ok((tree, nodes))
     }
+}
+
+/// Repeats a read after an error of the disk, which may pass.
+fn patiently<T>(read: impl Fn() -> Result<T, SnapshotError>) -> Result<T, SnapshotError> {
+    const READS: usize = 20;
+    let mut reads = (1..READS).map(|_| read());
+    reads.find(|result| !matches!(result, Err(SnapshotError::Disk(_)))).unwrap_or_else(&read)
 }
 
 /// Whether an entry may write rows of nodes: it has the name of their map somewhere. Decoding every

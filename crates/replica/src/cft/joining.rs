@@ -1,11 +1,15 @@
 //! A joiner before its admission. It asks to join, fetches a snapshot if it begins with one, and
 //! opens the secrets that are sealed to it.
 
+use std::sync::Arc;
+
 use quorate_consensus::core::{Env, Time};
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::{NodeId, Seqno};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::recipient::{EncryptKey, open_sealed};
+use quorate_ledger::blob::Blob;
+use quorate_ledger::state::file::StateFiles;
 
 use super::api::{
     Address, Admission, Config, Input, LedgerSecret, Notice, Output, PeerRef, ServiceSecrets,
@@ -41,6 +45,9 @@ pub(super) struct Joining<K> {
     /// When this node first asked to join.
     began: Option<Time>,
     pub(super) stopped: Option<String>,
+    /// They take a long snapshot.
+    #[unsaved]
+    files: Option<Arc<dyn StateFiles>>,
 }
 
 impl JoinRequest {
@@ -70,9 +77,9 @@ pub(super) enum Progress {
 }
 
 impl<K: Keys> Joining<K> {
-    /// How many bytes of a snapshot the joiner has fetched.
-    pub(super) fn downloaded(&self) -> u64 {
-        self.download.as_ref().map_or(0, |(download, _)| download.received())
+    /// The bytes of memory that its download takes.
+    pub(super) fn memory(&self) -> u64 {
+        self.download.as_ref().map_or(0, |(download, _)| download.memory())
     }
 
     pub(super) fn new(
@@ -81,8 +88,10 @@ impl<K: Keys> Joining<K> {
         encrypt: EncryptKey,
         from_snapshot: bool,
         (startup_seqno, last_idx): (Seqno, Seqno),
+        files: Option<Arc<dyn StateFiles>>,
     ) -> Self {
         Self {
+            files,
             config,
             keys,
             encrypt,
@@ -299,8 +308,8 @@ impl<K: Keys> Joining<K> {
             return Ok(self.without_snapshot());
         }
         let seqno = part.seqno;
-        let (download, asked) =
-            self.download.get_or_insert_with(|| (SnapshotDownload::new(peer.clone(), seqno), 0));
+        let begin = || SnapshotDownload::new(peer.clone(), seqno, Blob::new(self.files.clone()));
+        let (download, asked) = self.download.get_or_insert_with(|| (begin(), 0));
         let file = match download.receive(peer, part) {
             Arrived::Ignored => return Ok(Progress::Waits),
             Arrived::More => {

@@ -2,7 +2,9 @@
 
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::{Notary, snapshot};
+use quorate_ledger::blob::Blob;
+use quorate_ledger::ccf::Notary;
+use quorate_ledger::ccf::snapshot::{self, SnapshotError};
 
 /// The keys of a node: a [`Notary`], which can also prove that it has the key with which the node
 /// joins. Nodes use real keys. The simulator uses keyed hashes in most of its seeds.
@@ -16,13 +18,15 @@ pub trait Keys: Notary + Image {
     /// Whether the node with this public key (SPKI DER) has signed the statement.
     fn check(&self, public_key: &[u8], statement: &Digest, proof: &[u8]) -> bool;
 
-    /// Checks the receipt at the end of a snapshot file against a service certificate (PEM), and
-    /// returns the snapshot itself.
-    ///
-    /// # Errors
-    /// The reason why the receipt is not valid.
-    fn check_snapshot<'a>(&self, file: &'a [u8], service: &str) -> Result<&'a [u8], String> {
-        let checked = snapshot::verify(file, service);
-        checked.map(|(snapshot, _)| snapshot).map_err(|error| error.to_string())
+    /// Checks the receipt at the end of a snapshot file against a service certificate (PEM). Returns the digest that the
+    /// snapshot must have.
+    fn check_receipt(&self, file: &Blob, service: &str) -> Result<Digest, SnapshotError> {
+        snapshot::verify_receipt(file, service).map(|proven| proven.claims)
+    }
+
+    /// Checks the receipt, and reads the whole snapshot to compare it.
+    fn check_snapshot(&self, file: &Blob, service: &str) -> Result<(), SnapshotError> {
+        let is_it = self.check_receipt(file, service)? == snapshot::digest(file)?;
+        if is_it { Ok(()) } else { Err(SnapshotError::OtherSnapshot) }
     }
 }

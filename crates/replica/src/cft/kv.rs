@@ -126,6 +126,11 @@ impl Store {
         &self.committed
     }
 
+    /// The same, to keep it within its memory. That changes no row.
+    pub(super) const fn committed_mut(&mut self) -> &mut State {
+        &mut self.committed
+    }
+
     /// The last transaction in [`Store::committed`].
     pub const fn commit_idx(&self) -> Seqno {
         self.commit_idx

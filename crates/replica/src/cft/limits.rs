@@ -149,9 +149,6 @@ pub const PART_ATTEMPTS: u32 = 20;
 /// Size of the parts in which a joiner fetches a snapshot, in bytes.
 pub const SNAPSHOT_PART: usize = 1024 * 1024;
 
-/// Largest snapshot that a joiner accepts, in bytes.
-pub const MAX_SNAPSHOT: u64 = 1024 * 1024 * 1024;
-
 /// Longest public key, certificate, address or other text of a joiner, in bytes.
 pub const MAX_JOIN_FIELD: usize = 16 * 1024;
 

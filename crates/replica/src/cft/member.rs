@@ -140,6 +140,7 @@ impl<K: Keys> Member<K> {
         self.ages.note(env.now, self.raft.commit_idx());
         self.now = env.now;
         self.log.begin_turn();
+        self.keep_state();
         self.links.clear();
         self.effort = Effort::default();
         let was_stopped = self.stopped.is_some();
@@ -222,9 +223,25 @@ impl<K: Keys> Member<K> {
     }
 
     /// Whether the next turn may take long, even with few inputs, because many transactions may be
-    /// committed, or a snapshot is made or written.
+    /// committed, a snapshot is made or written, or the state may have to wait for its file.
     pub(in crate::cft) fn may_take_long(&self) -> bool {
-        self.log.store().pending() > FEW || self.may_change_snapshot()
+        let store = self.log.store();
+        store.pending() > FEW || store.committed().has_file() || self.may_change_snapshot()
+    }
+
+    /// Keeps the committed state within its memory. All entries must be durable.
+    fn keep_state(&mut self) {
+        if self.stopped.is_none() && self.log.is_commit_due() {
+            // A start takes the members of its state as settled.
+            let starts = self.is_settled().then(|| self.raft.view_history().starts());
+            // What a full disk refuses stays in memory. That disk also stalls the log, so the state stops growing.
+            let _ = self.log.keep_state(starts);
+        }
+    }
+
+    /// An estimate of the bytes of memory that the state and its snapshots take.
+    pub(in crate::cft) fn memory(&self) -> u64 {
+        self.log.store().committed().memory() + self.snapshots.memory() + self.behind.memory()
     }
 
     /// Completes a member that was loaded from an image, which leaves out what follows from the store.

@@ -6,13 +6,14 @@ use quorate_consensus::image::Image;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::block::{MAX_CONTENT, MAX_TRXS};
-use quorate_ledger::changes::{Author, BlockWrites, WriteLog};
+use quorate_ledger::changes::{Author, BlockWrites, SentValues, WriteLog};
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::number;
 use quorate_ledger::parallel::derive::{ChainTrx, Draft, Moved, Terms};
 use quorate_ledger::parallel::{MAX_TITLE, Outcome, Point, Results, Title};
 use quorate_ledger::result::TrxResult;
+use quorate_ledger::state::KeptState;
 use quorate_ledger::state::{MAX_WRITES, State, StateView, Value, WriteError, WriteSet};
 
 use super::rules::ChainRules;
@@ -79,6 +80,12 @@ impl Block {
     #[must_use]
     pub fn written_bytes(&self) -> usize {
         self.trxs.iter().map(|trx| prost::Message::encoded_len(&trx.writes)).sum()
+    }
+
+    /// The long values that its trxs write.
+    #[must_use]
+    pub fn sent_values(&self) -> SentValues<'_> {
+        SentValues::among(self.trxs.iter().flat_map(|trx| &trx.writes.entries))
     }
 
     /// What the block has changed by its `writes`, which `undo` takes back.
@@ -231,6 +238,12 @@ fn carry_out(
 pub fn trx_ids(block: &[u8]) -> Vec<[u8; 16]> {
     let trxs = Block::from_bytes(block).map(|block| block.trxs).unwrap_or_default();
     trxs.iter().map(|trx| *trx.id.0.as_bytes()).collect()
+}
+
+/// Whether a state in a file is that after the block with this encoding. Chains have no certificates.
+#[must_use]
+pub fn fits(kept: &KeptState, block: &[u8], _is_certified: bool) -> bool {
+    Block::from_bytes(block).is_ok_and(|block| block.hash() == kept.block.1)
 }
 
 /// The write set that undoes `writes` on the state for which it was made.

@@ -1,14 +1,16 @@
 //! The end of a parallel chain: its state, and the blocks that the main group can still take back.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::changes::BlockWrites;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::Point;
 use quorate_ledger::parallel::derive::{Derived, MainBlock, MainChange, Rules, Tip, derive};
+use quorate_ledger::state::file::StateFiles;
 use quorate_ledger::state::{State, WriteSet};
 
 use super::block::{Block, root, undoes};
@@ -54,6 +56,11 @@ impl Chain {
         Self { rules, state, settled: tip, settled_hash: hash, open, read, failed: Vec::new() }
     }
 
+    /// Lets the state go to one of these files when it grows.
+    pub(super) fn set_files(&mut self, files: Option<Arc<dyn StateFiles>>) {
+        self.state.set_files(files);
+    }
+
     /// The state after the last block.
     #[must_use]
     pub const fn state(&self) -> &State {
@@ -80,6 +87,22 @@ impl Chain {
         let mut state = self.state.clone();
         self.open.iter().rev().for_each(|open| state.apply(&open.undo));
         state
+    }
+
+    /// Keeps the state within its memory. The journal must have the last settled block.
+    pub(super) fn keep_state(&mut self, note: &[u8]) {
+        if !self.state.tend() {
+            return;
+        }
+        self.open.iter().rev().for_each(|open| self.state.apply(&open.undo));
+        // What a full disk refuses stays in memory. That disk also stalls the journal, so the state stops growing.
+        let _ = self.state.keep(None, (BlockId(self.settled.height), self.settled_hash), note);
+        self.open.iter().for_each(|open| self.state.apply(&open.writes));
+    }
+
+    /// Makes a commit of the state due.
+    pub(super) const fn demand_commit(&mut self) {
+        self.state.add_backlog(u64::MAX);
     }
 
     /// The height of the last block that cannot be taken back.

@@ -22,6 +22,7 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::derive::{Draft, Rules, Tip};
 use quorate_ledger::parallel::{Outcome, Point, agreement};
+use quorate_ledger::state::file::StateFiles;
 
 pub use self::ledger::{ChainLedger, Located};
 use super::block::{Block, root, undoes};
@@ -225,6 +226,9 @@ pub type ChainDriver<J> = Driver<Member, J>;
 pub struct Member {
     config: Config,
     chain: Option<Chain>,
+    /// They take the state when it outgrows its memory.
+    #[unsaved]
+    files: Option<Arc<dyn StateFiles>>,
     queue: CommitQueue,
     /// When the next turn is due.
     wake: Time,
@@ -251,8 +255,8 @@ fn note_key(main: Point) -> Vec<u8> {
     [&main.block.to_be_bytes()[..], &main.hash.0].concat()
 }
 
-fn writes_record(height: u64, writes: &BlockWrites) -> Record {
-    Record::Writes { id: BlockId(height), bytes: writes.to_record() }
+fn writes_record(block: &Block, writes: &BlockWrites) -> Record {
+    Record::Writes { id: BlockId(block.height), bytes: writes.to_record(|| block.sent_values()) }
 }
 
 fn read_note((topic, key, bytes): &(Topic, Vec<u8>, Arc<[u8]>)) -> Option<(Point, Digest)> {
@@ -297,6 +301,7 @@ impl<J: Journal<Error: Display>> ChainDriver<J> {
         let mut member = Member {
             config,
             chain,
+            files: recovered.files.clone(),
             queue,
             wake,
             stalled,
@@ -337,6 +342,9 @@ impl<J: Journal<Error: Display>> Machine<J> for Member {
         journal: &J,
         main: Self::Inputs<'_>,
     ) -> Step<Infallible, Output> {
+        if let Some(chain) = &mut self.chain {
+            chain.keep_state(&self.backlog.to_note());
+        }
         let (now, mut step, before) = (env.now, Step::new(), self.status.main);
         match self.advance(&Reads(journal), now, main, &mut step) {
             // The member will try the failed commit again. Until then the status shows the
@@ -396,8 +404,8 @@ impl<J: Journal<Error: Display>> Machine<J> for Member {
 type Main<'a> = dyn MainGroup<Error = String> + 'a;
 
 impl Member {
-    /// Derives the chain from the last snapshot and the blocks after it. If the journal lacks write
-    /// sets, it executes all blocks and stores what they write.
+    /// Derives the chain from the state's file or the last snapshot, and the blocks after it. If the journal lacks
+    /// write sets, it executes all blocks and stores what they write.
     fn replay(
         &mut self,
         journal: &mut impl Journal<Error: Display>,
@@ -406,9 +414,13 @@ impl Member {
         let damaged = |why: String| OpenError::Damaged(why);
         let refills = matches!(journal.writes(BlockId(self.stored)), Ok(None));
         let mut step: Step<Infallible, Output> = Step::new();
-        let snapshot = recovered.snapshot.filter(|(id, _)| !refills && id.0 <= self.stored);
-        let (BlockId(mut height), mut state) = snapshot.unwrap_or_default();
-        self.backlog = Backlog::after(&state);
+        let kept = recovered.kept.filter(|_| !refills);
+        let noted = kept.as_ref().and_then(|kept| Backlog::from_note(&kept.note));
+        let stored = kept.map(|kept| (kept.block.0, kept.state)).or(recovered.snapshot);
+        let stored = stored.filter(|(id, _)| !refills && id.0 <= self.stored);
+        let (BlockId(mut height), mut state) = stored.unwrap_or_default();
+        state.set_files(recovered.files);
+        self.backlog = noted.unwrap_or(Backlog::after(&state));
         let mut hash = root(&self.config.rules.title);
         let mut main = Point::default();
         if height > 0 {
@@ -431,7 +443,7 @@ impl Member {
             }
             if refills {
                 let changes = block.changes(writes.clone(), &undoes(&state, &writes));
-                step.record(writes_record(height, &changes));
+                step.record(writes_record(&block, &changes));
                 if step.records().len() == REFILL_BLOCKS || height == self.stored {
                     let stored = journal.persist(std::mem::replace(&mut step, Step::new()));
                     stored.map(drop).map_err(|(error, _)| OpenError::Journal(error.to_string()))?;
@@ -439,6 +451,8 @@ impl Member {
             }
             state.apply(&writes);
             (hash, main) = (block.hash(), block.main);
+            let kept = state.keep(None, (BlockId(height), hash), &self.backlog.to_note());
+            kept.map_err(|error| OpenError::Journal(error.to_string()))?;
         }
         Ok(Chain::after(self.config.rules.clone(), state, Tip { height, main }, hash))
     }
@@ -456,7 +470,8 @@ impl Member {
             let start = self.config.start;
             let Some(hash) = main.hash(start)? else { return Ok(Reason::CatchingUp) };
             let point = Point { block: start, hash };
-            self.chain = Some(Chain::new(self.config.rules.clone(), point));
+            let chain = self.chain.insert(Chain::new(self.config.rules.clone(), point));
+            chain.set_files(self.files.clone());
         }
         if !self.go_back(main)? {
             // If the main group has lost the end of its ledger, it gets it back from its peers.
@@ -546,7 +561,7 @@ impl Member {
                 bytes: block.to_bytes().into(),
                 trx_ids: block.trxs.iter().map(|trx| *trx.id.0.as_bytes()).collect(),
             });
-            step.record(writes_record(block.height, &writes));
+            step.record(writes_record(&block, &writes));
         }
         let blocks = period(SNAPSHOT_BLOCKS, chain.state());
         if self.stored / blocks > before / blocks
@@ -554,6 +569,8 @@ impl Member {
         {
             let state = chain.settled_state();
             self.backlog = Backlog::after(&state);
+            // A start does not use a file that is behind all snapshots.
+            chain.demand_commit();
             step.record(Record::Snapshot { id: BlockId(self.stored), state });
         }
     }

@@ -6,9 +6,11 @@
 use quorate_consensus::image::Image;
 use quorate_crypto::ec::{EcKey, EcPublic};
 use quorate_crypto::hash::{Digest, sha256, sha256_concat};
+use quorate_ledger::blob::Blob;
 use quorate_ledger::ccf::notary::NodeNotary;
 use quorate_ledger::ccf::receipt::Receipt;
 use quorate_ledger::ccf::signature::{Identities, NotaryError, ServiceSecrets};
+use quorate_ledger::ccf::snapshot::SnapshotError;
 use quorate_ledger::ccf::{Notary, Signed, TxId, snapshot};
 use quorate_replica::cft::keys::Keys;
 use quorate_testbed::notary::{self, HashKeys, Proven};
@@ -185,18 +187,13 @@ impl Keys for NodeKeys {
         }
     }
 
-    fn check_snapshot<'a>(&self, file: &'a [u8], service: &str) -> Result<&'a [u8], String> {
-        let (snapshot, receipt) = snapshot::split(file).map_err(|error| error.to_string())?;
+    fn check_receipt(&self, file: &Blob, service: &str) -> Result<Digest, SnapshotError> {
         let kind = match self {
             Self::Hashed(_) => KeyScheme::Hashed,
             Self::Real(_) => KeyScheme::Real,
         };
-        let (_, claims) = kind.check_receipt(receipt, service)?;
-        if claims == sha256(snapshot) {
-            Ok(snapshot)
-        } else {
-            Err("the receipt is not that of the snapshot".to_owned())
-        }
+        let checked = kind.check_receipt(&snapshot::receipt(file)?, service);
+        checked.map(|(_, claims)| claims).map_err(|_| SnapshotError::OtherSnapshot)
     }
 }
 

@@ -9,6 +9,7 @@ use quorate_replica::cft::history::{Examined, History};
 use quorate_storage::cft::{CftLog, LogObserver, MemberLog, Options};
 use quorate_storage::disk::Disk;
 use quorate_storage::error::{OpenError, StoreError};
+use quorate_storage::states::StateFolder;
 
 /// A write that has become durable.
 #[derive(Clone, Debug)]
@@ -62,12 +63,16 @@ impl LogObserver for DurableWrites {
 ///
 /// # Errors
 /// If the disk fails or the log is corrupt.
-pub fn open<D: Disk>(
+pub fn open<D: Disk + Clone + Sync>(
     disk: D,
     options: Options,
+    states: Option<Arc<StateFolder>>,
 ) -> Result<(Watched<D>, durable::Recovered), OpenError> {
-    let (log, found) =
-        MemberLog::open(disk, Vec::new(), usize::MAX, options, DurableWrites::default())?;
+    let (mut log, found) =
+        MemberLog::open(disk.clone(), Vec::new(), usize::MAX, options, DurableWrites::default())?;
+    if let Some(states) = states {
+        log.use_files(states, move || disk.clone());
+    }
     let recovered = log.recovered(&found)?;
     Ok((log, recovered))
 }

@@ -4,9 +4,10 @@
 //! signatures over them.
 
 use quorate_ledger::ccf::files::ChunkName;
-use quorate_ledger::ccf::snapshot::{self, Snapshot};
+use quorate_ledger::ccf::snapshot::{self, Snapshot, SnapshotError};
 use quorate_ledger::ccf::validate::{EcVerifier, Validator};
 
+use crate::blob::FileSource;
 use crate::check::{Problem, Report};
 use crate::chunk::read_all;
 use crate::disk::{Disk, DiskError};
@@ -111,13 +112,16 @@ fn validator_after(
     let Some(name) = names.iter().find(usable) else { return Ok(None) };
     let path = name.path();
     let wrong = |what: String| Corruption::new(&path, 0, Some(name.seqno), what);
-    let bytes = read_all(disk, &path, MAX_CHUNK_FILE)?;
-    let (content, _) = snapshot::split(&bytes).map_err(|e| wrong(e.to_string()))?;
-    let snapshot = Snapshot::decode_public(content).map_err(|e| wrong(e.to_string()))?;
+    let bytes = FileSource::open(disk, &path)?;
+    let unusable = |error| match error {
+        SnapshotError::Disk(why) => DiskError::Io { path: path.clone(), message: why.0 }.into(),
+        error => StoreError::from(wrong(error.to_string())),
+    };
+    let snapshot = Snapshot::decode_builtin(&bytes, None).map_err(unusable)?;
     let validator = Validator::after(&snapshot, EcVerifier, None);
     let validator = validator.map_err(|e| wrong(e.to_string()))?;
     let service = validator.service().map_or("", |service| &service.cert);
-    snapshot::verify(&bytes, service).map_err(|e| wrong(e.to_string()))?;
+    snapshot::verify(&bytes, service).map_err(unusable)?;
     Ok(Some(validator))
 }
 

@@ -2,14 +2,22 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use quorate_consensus::core::Durable;
-use quorate_consensus::raft::durable::{self, Log, SnapshotFile};
+use quorate_consensus::raft::durable::{self, Kept, Log, SnapshotFile};
 use quorate_consensus::raft::{LogRecord, Seqno};
+use quorate_ledger::blob::{Blob, BlobFile};
+use quorate_ledger::ccf::entry::leaf_of;
+use quorate_ledger::state::KeptState;
+use quorate_ledger::state::file::StateFiles;
 
+use super::names::FileName as _;
 use super::{CftLog, Options, Recovered, SnapshotName, snapshots};
 use crate::background;
+use crate::blob::StoredBlob;
 use crate::disk::Disk;
 use crate::error::{OpenError, StoreError};
+use crate::states::{Closer, StateFolder};
 
 /// Is told what a member's log writes: for metrics, and for checkers.
 pub trait LogObserver {
@@ -30,12 +38,36 @@ pub trait LogObserver {
 #[derive(Debug)]
 struct SnapshotWriter(std::sync::mpsc::Sender<(Arc<SnapshotFile>, u64)>);
 
+/// Makes handles for the log's directory, with which any thread can read a stored snapshot.
+#[derive(Clone)]
+struct Handles(Arc<dyn Fn() -> Box<dyn Disk> + Send + Sync>);
+
+impl Handles {
+    fn open(&self, name: SnapshotName) -> Arc<dyn BlobFile> {
+        Arc::new(StoredBlob(Mutex::new(self.0()), name.path()))
+    }
+
+    /// Frees the file in which a snapshot has waited until it was stored.
+    fn release(handles: Option<&Self>, stored: &SnapshotFile) {
+        handles.into_iter().for_each(|it| stored.bytes.move_to(it.open(name_of(stored))));
+    }
+}
+
+impl std::fmt::Debug for Handles {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Handles")
+    }
+}
+
 /// The log of one member on its disk.
 #[derive(Debug)]
 pub struct MemberLog<D, W> {
     log: CftLog<D>,
     /// Writes snapshots on another thread, on a handle of its own for the same directory.
     writer: Option<SnapshotWriter>,
+    states: Option<Closer>,
+    /// Without them, snapshots are read into the memory.
+    handles: Option<Handles>,
     kept_snapshots: usize,
     watch: W,
 }
@@ -54,7 +86,21 @@ impl<D: Disk, W: LogObserver> MemberLog<D, W> {
         watch: W,
     ) -> Result<(Self, Recovered), OpenError> {
         let (log, recovered) = CftLog::open_with(disk, read_only, options)?;
-        Ok((Self { log, writer: None, kept_snapshots, watch }, recovered))
+        Ok((
+            Self { log, writer: None, states: None, handles: None, kept_snapshots, watch },
+            recovered,
+        ))
+    }
+
+    /// Keeps a large state and its snapshots out of the memory. `disk` makes handles for the log's directory. The log
+    /// closes `states` when it ends. Call it before all other methods.
+    pub fn use_files(
+        &mut self,
+        states: Arc<StateFolder>,
+        disk: impl Fn() -> D + Send + Sync + 'static,
+    ) {
+        self.states = Some(Closer(states));
+        self.handles = Some(Handles(Arc::new(move || Box::new(disk()))));
     }
 
     /// Writes snapshots on a thread from now on, because a large one takes long. `disk` is another handle for the
@@ -64,11 +110,12 @@ impl<D: Disk, W: LogObserver> MemberLog<D, W> {
     /// The operating system's, if there is no thread.
     pub fn write_snapshots_aside(&mut self, mut disk: D) -> std::io::Result<()> {
         let (snapshots, written) = std::sync::mpsc::channel::<(Arc<SnapshotFile>, u64)>();
-        let kept = self.kept_snapshots;
+        let (kept, handles) = (self.kept_snapshots, self.handles.clone());
         let write = move || {
             while let Ok((snapshot, base)) = written.recv() {
                 let (name, bytes) = (name_of(&snapshot), &snapshot.bytes);
                 let result = snapshots::write_slowly(&mut disk, name, bytes, std::thread::sleep)
+                    .map(|()| Handles::release(handles.as_ref(), &snapshot))
                     .and_then(|()| snapshots::prune(&mut disk, kept, base));
                 if let Err(error) = result {
                     tracing::warn!(seqno = snapshot.seqno, %error, "a snapshot could not be stored");
@@ -105,7 +152,10 @@ impl<D: Disk, W: LogObserver> MemberLog<D, W> {
             name.committed && name.seqno > found.base && name.evidence <= found.last
         };
         let later = found.snapshots.iter().rfind(is_later);
+        let folder = self.states.as_ref().map(|closer| &closer.0);
+        let kept = folder.map(|it| it.recover(|kept| self.fits(kept))).transpose()?.flatten();
         Ok(durable::Recovered {
+            kept: kept.and_then(|state| self.with_chunk(state)),
             view: found.view,
             voted_for: found.voted_for,
             commit_idx: found.commit_idx,
@@ -116,16 +166,29 @@ impl<D: Disk, W: LogObserver> MemberLog<D, W> {
         })
     }
 
+    /// Whether the log has the signature after which a state was kept. That has the root of all entries before it.
+    fn fits(&self, kept: &KeptState) -> bool {
+        let (seqno, leaf) = (kept.block.0.0, kept.block.1);
+        let entries = self.log.entries(seqno..=seqno, 0).unwrap_or_default();
+        seqno > self.log.base() && entries.first().is_some_and(|entry| leaf_of(entry) == Ok(leaf))
+    }
+
+    fn with_chunk(&self, state: KeptState) -> Option<Kept> {
+        let last = state.block.0.0;
+        let file = self.log.files.chunks().iter().rfind(|chunk| chunk.name.first <= last)?;
+        let first = file.name.last.filter(|end| *end < last).map_or(file.name.first, |end| end + 1);
+        let chunk = self.log.entries(first..=last, usize::MAX).ok()?;
+        (first + chunk.len() as u64 == last + 1).then_some(Kept { state, chunk })
+    }
+
     fn read(&self, name: Option<SnapshotName>) -> Result<Option<SnapshotFile>, StoreError> {
         let Some(name) = name else { return Ok(None) };
         let Some(len) = self.log.snapshot_len(name)? else { return Ok(None) };
-        let len = usize::try_from(len).unwrap_or(usize::MAX);
-        let bytes = self.log.read_snapshot(name, 0, len)?;
-        Ok(bytes.map(|bytes| SnapshotFile {
-            seqno: name.seqno,
-            evidence: name.evidence,
-            bytes: Arc::new(bytes),
-        }))
+        let bytes = match &self.handles {
+            Some(handles) => Some(Blob::of_file(handles.open(name), len)),
+            None => self.log.read_snapshot(name, 0, len as usize)?.map(|bytes| bytes[..].into()),
+        };
+        Ok(bytes.map(|bytes| SnapshotFile { seqno: name.seqno, evidence: name.evidence, bytes }))
     }
 
     /// The log itself.
@@ -162,6 +225,10 @@ impl<D: Disk, W: LogObserver> Log for MemberLog<D, W> {
         self.log.entries(from..=to, max_bytes)
     }
 
+    fn files(&self) -> Option<Arc<dyn StateFiles>> {
+        Some(self.states.as_ref()?.0.clone())
+    }
+
     fn is_damage(error: &StoreError) -> bool {
         matches!(error, StoreError::Corrupt(_))
     }
@@ -187,6 +254,7 @@ impl<D: Disk, W: LogObserver> Log for MemberLog<D, W> {
             return Ok(());
         }
         self.log.write_snapshot(name_of(snapshot), &snapshot.bytes)?;
+        Handles::release(self.handles.as_ref(), snapshot);
         self.watch.stored();
         self.log.prune_snapshots(self.kept_snapshots)?;
         Ok(())
@@ -198,6 +266,7 @@ impl<D: Disk, W: LogObserver> Log for MemberLog<D, W> {
 
     fn install(&mut self, snapshot: &SnapshotFile) -> Result<(), StoreError> {
         self.log.install(name_of(snapshot), &snapshot.bytes)?;
+        Handles::release(self.handles.as_ref(), snapshot);
         self.watch.installed(snapshot.seqno);
         Ok(())
     }

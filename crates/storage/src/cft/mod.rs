@@ -7,6 +7,7 @@
 //! | `raft_0`, `raft_1` | the journal: what was appended since the last checkpoint (`journal`) |
 //! | `raft_commit` | the commit index, which may be out of date (`mark`); every frame of the journal has it, too |
 //! | `snapshots/` | snapshots (`snapshots`) |
+//! | `state/` | a large state ([`crate::states`]) |
 //! | `vault/` | sealed secrets (`secrets`) |
 //!
 //! # An append
@@ -63,6 +64,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use quorate_consensus::core::Durable;
 use quorate_consensus::raft::{LogRecord, NodeId};
 use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::blob::Source;
 use quorate_ledger::ccf::files::ChunkName;
 use quorate_ledger::mutants::{Mutant, mutated};
 use rand_chacha::ChaCha20Rng;
@@ -493,7 +495,7 @@ impl<D: Disk> CftLog<D> {
     ///
     /// # Panics
     /// As [`CftLog::begin_after`].
-    pub fn install(&mut self, name: SnapshotName, bytes: &[u8]) -> Result<(), StoreError> {
+    pub fn install(&mut self, name: SnapshotName, bytes: &dyn Source) -> Result<(), StoreError> {
         let fresh = SnapshotName { committed: false, ..name };
         snapshots::write(&mut self.disk, fresh, bytes)?;
         self.begin_after(name.seqno)?;
@@ -621,7 +623,11 @@ impl<D: Disk> CftLog<D> {
     ///
     /// # Errors
     /// The disk's.
-    pub fn write_snapshot(&mut self, name: SnapshotName, bytes: &[u8]) -> Result<(), StoreError> {
+    pub fn write_snapshot(
+        &mut self,
+        name: SnapshotName,
+        bytes: &dyn Source,
+    ) -> Result<(), StoreError> {
         snapshots::write(&mut self.disk, name, bytes)
     }
 

@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
+use quorate_ledger::blob::{self, PIECE, Source};
 use quorate_ledger::ccf::files::SnapshotName;
 
 use super::names::FileName as _;
 use crate::background;
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskError};
 use crate::error::StoreError;
 
 /// The directory.
@@ -17,7 +18,7 @@ pub(crate) const DIR: &str = "snapshots";
 pub(crate) fn write(
     disk: &mut impl Disk,
     name: SnapshotName,
-    bytes: &[u8],
+    bytes: &dyn Source,
 ) -> Result<(), StoreError> {
     write_slowly(disk, name, bytes, |_| ())
 }
@@ -26,14 +27,19 @@ pub(crate) fn write(
 pub(crate) fn write_slowly(
     disk: &mut impl Disk,
     name: SnapshotName,
-    bytes: &[u8],
+    bytes: &dyn Source,
     rest: impl Fn(Duration),
 ) -> Result<(), StoreError> {
     Ok(background::replace(disk, (DIR, &name.path()), |disk, temp| {
-        background::write(disk, temp, 0, bytes, |time| {
+        let rest = |time| {
             rest(time);
             true
-        })
+        };
+        for (number, piece) in blob::pieces(bytes, 0..bytes.size()).enumerate() {
+            let piece = piece.map_err(|it| DiskError::Io { path: name.path(), message: it.0 })?;
+            background::write(disk, temp, number * PIECE, &piece, rest)?;
+        }
+        Ok(true)
     })?)
 }
 

@@ -453,7 +453,7 @@ fn only_what_there_is_can_be_committed() {
 fn a_log_may_begin_after_a_snapshot() {
     let (disk, mut log) = new_log();
     let name = SnapshotName { seqno: 500, evidence: 502, committed: true };
-    log.write_snapshot(name, b"state").expect("writes");
+    log.write_snapshot(name, &b"state".to_vec()).expect("writes");
     log.begin_after(500).expect("begins");
     let records = [framed(501, 7, 0, 30), framed(502, 7, 1, 30), framed(503, 7, 0, 30)];
     log.append(&records).expect("appends");
@@ -480,7 +480,7 @@ fn a_log_that_begins_again_after_a_snapshot_is_the_old_one_or_the_new_one() {
         log.append(&old).expect("appends");
         log.note_commit(4);
         disk.fault(call, Fault::Crash);
-        let done = log.install(name, b"state").is_ok();
+        let done = log.install(name, &b"state".to_vec()).is_ok();
         let crashed = !disk.no_fault();
         disk.crash(&mut rng(call));
         let (mut log, recovered) = open(&disk, 100 + call).expect("opens");
@@ -494,7 +494,7 @@ fn a_log_that_begins_again_after_a_snapshot_is_the_old_one_or_the_new_one() {
             assert_eq!(recovered.snapshots, [name]);
             replaced += 1;
         }
-        log.install(name, b"state").expect("installs");
+        log.install(name, &b"state".to_vec()).expect("installs");
         let records = [framed(7, 5, 0, 30), framed(8, 5, 1, 30)];
         log.append(&records).expect("appends");
         let model = fresh.clone().after(&records);
@@ -514,7 +514,7 @@ fn snapshots_are_whole_or_absent_and_pruned() {
     let (disk, mut log) = new_log();
     let name = |seqno| SnapshotName { seqno, evidence: seqno + 2, committed: false };
     for seqno in [10, 20, 9] {
-        log.write_snapshot(name(seqno), &[seqno as u8; 50]).expect("writes");
+        log.write_snapshot(name(seqno), &vec![seqno as u8; 50]).expect("writes");
     }
     assert_eq!(log.read_snapshot(name(20), 48, 10), Ok(Some(vec![20, 20])));
     assert_eq!(log.snapshot_len(name(20)), Ok(Some(50)));
@@ -522,13 +522,13 @@ fn snapshots_are_whole_or_absent_and_pruned() {
     assert_eq!(log.read_snapshot(name(20), 0, 10), Ok(None));
     for call in 0..4 {
         disk.fault(call, Fault::Crash);
-        log.write_snapshot(name(30), &[30; 50]).expect_err("a crash");
+        log.write_snapshot(name(30), &vec![30; 50]).expect_err("a crash");
         disk.crash(&mut rng(call));
         (log, _) = open(&disk, 2).expect("opens");
         let whole = log.read_snapshot(name(30), 0, 99).expect("reads");
         assert!(whole.is_none_or(|bytes| bytes == [30; 50]));
     }
-    log.write_snapshot(name(30), &[31; 50]).expect("writes");
+    log.write_snapshot(name(30), &vec![31; 50]).expect("writes");
     log.prune_snapshots(1).expect("prunes");
     assert_eq!(log.snapshots(), Ok(vec![name(30)]));
     assert_eq!("snapshot_30_32.tmp".parse::<SnapshotName>().ok(), None);
@@ -541,11 +541,8 @@ fn a_member_finds_the_first_snapshot_of_its_log_and_the_latest() {
     impl LogObserver for Nobody {}
     let disk = MemDisk::default();
     let open = |seed| MemberLog::open(disk.clone(), Vec::new(), 1, options(seed), Nobody);
-    let snapshot = |seqno| SnapshotFile {
-        seqno,
-        evidence: seqno + 1,
-        bytes: Arc::new(seqno.to_be_bytes().to_vec()),
-    };
+    let snapshot =
+        |seqno| SnapshotFile { seqno, evidence: seqno + 1, bytes: seqno.to_be_bytes()[..].into() };
     let (mut log, _) = open(1).expect("opens");
     log.install(&snapshot(6)).expect("installs");
     let entries: Vec<_> = (7..=12).map(|seqno| framed(seqno, 2, 1, 40)).collect();

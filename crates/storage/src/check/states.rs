@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::Topic;
 use quorate_ledger::state::State;
+use quorate_ledger::state::file::StateFiles;
 
 use super::{Problem, Repaired, quarantine, read_notes};
 use crate::chunk::{self, list_chunks};
@@ -39,12 +40,16 @@ impl<'a, D: Disk> StoredStates<'a, D> {
         Ok(Self { disk, blocks, range: certified.start.max(1)..certified.end, notes: live.notes() })
     }
 
-    /// The state after a block; `None` if the file has the right checksum and is no state.
+    /// The state after a block; `None` if the file has the right checksum and is no state. A large one goes to `files`.
     ///
     /// # Errors
     /// The disk's, or corruption.
-    pub fn state(&self, block: u64) -> Result<Option<State>, StoreError> {
-        snapshot::read(self.disk, block)
+    pub fn state(
+        &self,
+        block: u64,
+        files: Option<Arc<dyn StateFiles>>,
+    ) -> Result<Option<State>, StoreError> {
+        snapshot::read(self.disk, block, files)
     }
 
     /// The encodings of a block and of its certificate; `None` if one cannot be read.

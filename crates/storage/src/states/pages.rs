@@ -1,32 +1,66 @@
 //! redb's storage on a [`Disk`], with two things that redb lacks.
 //!
-//! * redb does not check the pages that it reads. So a second file has the CRC-32 of each page.
+//! * redb neither encrypts nor checks its pages, and a `cft` group has private maps in them. So each page is sealed with
+//!   AES-256-GCM, and a second file has its nonce and tag.
 //! * After a failed write redb refuses all reads. So what a full disk refuses waits here, in its order.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::{fmt, io};
 
 use parking_lot::Mutex;
+use quorate_crypto::cipher::{GcmKey, NONCE, SymmetricKey, TAG};
+use quorate_crypto::mac::MacKey;
+use rand_core::CryptoRng;
 
 use super::{DIR, SharedDisk};
 use crate::disk::{Disk, DiskError};
 
-/// redb's unit. The first page is its header, which has checksums of its own.
+/// redb's unit. The first page is its header, which has checksums of its own and stays in the clear.
 const PAGE: u64 = 4096;
 
-pub(super) fn sums_of(path: &str) -> String {
-    format!("{path}.sums")
+/// Bytes of a page's nonce and tag, with padding so that they lie in one sector.
+const SEAL: usize = 32;
+
+pub(super) fn seals_of(path: &str) -> String {
+    format!("{path}.seals")
 }
 
-/// The offset counts, so that a page in the wrong place is noticed.
-fn sum(offset: u64, page: &[u8]) -> [u8; 4] {
-    let mut sum = crc32fast::Hasher::new();
-    sum.update(&offset.to_le_bytes());
-    sum.update(page);
-    sum.finalize().to_le_bytes()
+const fn seal_offset(page: u64) -> u64 {
+    page / PAGE * SEAL as u64
+}
+
+/// Seals the pages of one folder. The offset of a page counts, so that one in the wrong place is noticed.
+pub(super) struct Sealer {
+    key: GcmKey,
+    /// Nonces count up from a random one, so those of two starts do not meet.
+    first_nonce: u128,
+    sealed: AtomicU64,
+}
+
+impl Sealer {
+    pub(super) fn new(key: &SymmetricKey, rng: &mut impl CryptoRng) -> Self {
+        let key = SymmetricKey(MacKey::new(key.as_bytes()).tag(b"quorate.state-file.v1"));
+        let mut random = [0; 16];
+        rng.fill_bytes(&mut random[..NONCE]);
+        Self { key: GcmKey::new(&key), first_nonce: u128::from_le_bytes(random), sealed: 0.into() }
+    }
+
+    fn seal(&self, offset: u64, page: &mut [u8]) -> [u8; SEAL] {
+        let number = self.first_nonce + u128::from(self.sealed.fetch_add(1, Relaxed));
+        let nonce = std::array::from_fn(|at| number.to_le_bytes()[at]);
+        let tag = self.key.seal_in_place(nonce, &offset.to_le_bytes(), page);
+        let mut seal = [0; SEAL];
+        seal[..NONCE].copy_from_slice(&nonce);
+        seal[SEAL - TAG..].copy_from_slice(&tag);
+        seal
+    }
+
+    fn open(&self, offset: u64, page: &[u8], seal: &[u8]) -> Option<Vec<u8>> {
+        self.key.open(*seal.first_chunk()?, &offset.to_le_bytes(), page, seal.last_chunk()?).ok()
+    }
 }
 
 enum Call {
@@ -47,7 +81,8 @@ struct Refused {
 pub(super) struct Pages {
     disk: SharedDisk,
     reader: SharedDisk,
-    /// The pages, and their sums.
+    sealer: Arc<Sealer>,
+    /// The pages, and their seals.
     paths: [String; 2],
     refused: Mutex<Refused>,
     /// Whether calls wait in `refused`. A sync holds that lock for long.
@@ -73,8 +108,12 @@ fn with_disk<T>(
 
 impl Pages {
     /// Creates the files if they are not there.
-    pub(super) fn open([disk, reader]: [SharedDisk; 2], path: String) -> io::Result<Self> {
-        let paths = [path.clone(), sums_of(&path)];
+    pub(super) fn open(
+        [disk, reader]: [SharedDisk; 2],
+        sealer: Arc<Sealer>,
+        path: String,
+    ) -> io::Result<Self> {
+        let paths = [path.clone(), seals_of(&path)];
         let length = with_disk(&disk, |disk| {
             for path in &paths {
                 if !disk.exists(path)? {
@@ -86,14 +125,24 @@ impl Pages {
         let length = length?.map_err(io::Error::other)?;
         let refused = Mutex::new(Refused { length, ..Refused::default() });
         let [has_refused, has_names, is_damaged, has_ended] = [false; 4].map(AtomicBool::new);
-        Ok(Self { disk, reader, paths, refused, has_refused, has_names, is_damaged, has_ended })
+        Ok(Self {
+            disk,
+            reader,
+            sealer,
+            paths,
+            refused,
+            has_refused,
+            has_names,
+            is_damaged,
+            has_ended,
+        })
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.refused.lock().length == 0
     }
 
-    /// Whether a page had another sum.
+    /// Whether a page did not open.
     pub(super) fn is_damaged(&self) -> bool {
         self.is_damaged.load(Relaxed)
     }
@@ -104,11 +153,14 @@ impl Pages {
     }
 
     fn perform(&self, call: &Call, disk: &mut dyn Disk) -> Result<(), DiskError> {
-        let [pages, sums] = &self.paths;
+        let [pages, seals] = &self.paths;
         match call {
+            Call::Write(0, header) => disk.write(pages, 0, header),
             Call::Write(offset, page) => {
-                disk.write(pages, *offset, page)?;
-                disk.write(sums, offset / PAGE * 4, &sum(*offset, page))
+                let mut page = page.to_vec();
+                let seal = self.sealer.seal(*offset, &mut page);
+                disk.write(pages, *offset, &page)?;
+                disk.write(seals, seal_offset(*offset), &seal)
             }
             Call::SetLength(length) => disk.truncate(pages, *length),
             Call::Sync => {
@@ -172,7 +224,8 @@ impl redb::StorageBackend for Backend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let Pages { reader, paths: [pages, sums], refused, has_refused, is_damaged, .. } = &*self.0;
+        let Pages { reader, paths: [pages, seals], refused, has_refused, is_damaged, .. } =
+            &*self.0;
         if has_refused.load(SeqCst)
             && let Some(page) = refused.lock().pages.get(&offset).and_then(|it| it.get(..out.len()))
         {
@@ -180,13 +233,14 @@ impl redb::StorageBackend for Backend {
             return Ok(());
         }
         let read = with_disk(reader, |disk| {
-            Ok((disk.read(pages, offset, out.len())?, disk.read(sums, offset / PAGE * 4, 4)?))
+            Ok((disk.read(pages, offset, out.len())?, disk.read(seals, seal_offset(offset), SEAL)?))
         });
-        let (page, stored) = read?.map_err(io::Error::other)?;
-        if page.len() != out.len() || (offset > 0 && stored != sum(offset, &page)) {
+        let (page, seal) = read?.map_err(io::Error::other)?;
+        let page = if offset == 0 { Some(page) } else { self.0.sealer.open(offset, &page, &seal) };
+        let Some(page) = page.filter(|page| page.len() == out.len()) else {
             is_damaged.store(true, Relaxed);
             return Err(io::Error::other(format!("the page at byte {offset} is damaged")));
-        }
+        };
         out.copy_from_slice(&page);
         Ok(())
     }

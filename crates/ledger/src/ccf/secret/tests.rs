@@ -24,11 +24,13 @@ fn a_snapshot_does_not_share_the_nonce_of_its_transaction() {
     let secret = LedgerSecret::new(SymmetricKey([7; 32]));
     let id = TxId::new(2, 18);
     let (mut one, mut other) = (*b"text", *b"text");
-    let tags = (secret.seal(id, b"", &mut one), secret.seal_snapshot(id, b"", &mut other));
+    let mut cipher = secret.snapshot_cipher(id);
+    cipher.seal(&mut other);
+    let tags = (secret.seal(id, b"", &mut one), cipher.tag());
     assert_ne!(one, other);
     assert_ne!(tags.0, tags.1);
     assert_eq!(secret.open(id, b"", &one, &tags.0).unwrap(), b"text");
-    assert_eq!(secret.open_snapshot(id, b"", &other, &tags.1).unwrap(), b"text");
+    assert_eq!(secret.cipher.open(snapshot_nonce(id), b"", &other, &tags.1).unwrap(), b"text");
     assert!(secret.open(id, b"", &other, &tags.1).is_err());
     assert!(secret.open(id, b"aad", &one, &tags.0).is_err());
 }

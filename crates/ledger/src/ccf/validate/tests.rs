@@ -110,7 +110,7 @@ fn evidence_and_claims_are_checked() {
     let mut validator = Validator::new(EcVerifier, Some(other.secret));
     let error = validator.add(&service.entries[0]).unwrap_err();
     assert_eq!(error.wrong, LedgerFault::Evidence);
-    let (writes, claims) = super::super::snapshot::evidence(b"a snapshot", 2).unwrap();
+    let (writes, claims) = super::super::snapshot::evidence(Digest([7; 32]), 2).unwrap();
     let before = (service.tree.clone(), service.entries.len());
     service.append_with(writes.clone(), claims, Flags::NONE);
     check(&service).unwrap();

@@ -161,8 +161,7 @@ fn the_first_block_converts_all_values_and_leaves_none_in_clear() {
     assert_eq!((ledger.count("m").count, ledger.count("public:m").count), (3, 1));
     assert!(contains(&ledger.state.to_bytes(), b"open"));
     assert!(
-        !contains(&ledger.state.to_bytes(), b"secret")
-            && !contains(&changes.to_record(), b"secret")
+        !contains(&ledger.state.to_bytes(), b"secret") && !contains(&changes.to_bytes(), b"secret")
     );
 }
 

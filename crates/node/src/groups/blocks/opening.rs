@@ -1,6 +1,5 @@
 //! Opens a `poa` or `bft` group from its directory, and starts its thread.
 
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -19,7 +18,6 @@ use quorate_replica::incident::Sink;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use quorate_storage::disk::{DiskError, RealDisk};
 use quorate_storage::error::OpenError as StoreError;
-use quorate_storage::states::{self, LOST, StateFolder};
 use quorate_storage::store::{GroupStore, Options};
 use tokio::sync::broadcast;
 
@@ -34,7 +32,7 @@ use crate::dropped::Drops;
 use crate::groups::parallel::Followers;
 use crate::groups::{Callers, Died, Timer, rng, waiting};
 use crate::keystore::{GroupKeys, Keystore, KeystoreError};
-use crate::memory::{MemoryBudget, Share};
+use crate::memory::{MemoryBudget, Share, catching_loss};
 
 /// Why a group cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -129,27 +127,10 @@ pub(crate) struct Opening {
 impl Group {
     /// Opens a group from its directory and starts its thread. This reads the ledger, so it may
     /// take a while.
-    pub(crate) fn open(mut opening: Opening) -> Result<Self, GroupError> {
-        let (group, died) = (opening.descriptor.id, opening.died);
-        // The folder has reported such an end.
-        opening.died = Box::new(move |why| {
-            if !why.contains(LOST) {
-                died(why)
-            }
-        });
-        catch_unwind(AssertUnwindSafe(|| Self::start(opening))).unwrap_or_else(|panic| match panic
-            .downcast_ref::<String>()
-            .filter(|why| why.starts_with(LOST))
-        {
-            Some(why) => Err(Self::lost_state(group, why)),
-            None => resume_unwind(panic),
-        })
-    }
-
-    /// The error of a group that has lost the file of its state. The node tries again after it.
-    pub(crate) fn lost_state(group: GroupId, why: &str) -> GroupError {
-        let source = DiskError::Io { path: states::DIR.to_owned(), message: why.to_owned() };
-        GroupError::Disk { group, source }
+    pub(crate) fn open(opening: Opening) -> Result<Self, GroupError> {
+        let group = opening.descriptor.id;
+        catching_loss(|| Self::start(opening))
+            .map_err(|source| GroupError::Disk { group, source })?
     }
 
     fn start(opening: Opening) -> Result<Self, GroupError> {
@@ -157,11 +138,7 @@ impl Group {
         let disk =
             RealDisk::open(&opening.dir).map_err(|source| GroupError::Disk { group, source })?;
         let options = || Options {
-            states: Some(StateFolder::new(
-                || RealDisk::existing(&opening.dir),
-                &opening.budget.cache,
-                true,
-            )),
+            states: Some(opening.budget.folder(&opening.dir, &opening.sealing_key)),
             ..Options::new(opening.sealing_key.clone(), rng(), trx_ids)
         };
         let damaged = |source| match source {
@@ -193,8 +170,7 @@ impl Group {
         let (mut driver, first) = GroupDriver::open(&mut timer.env, config, recovered, store)
             .map_err(|source| GroupError::Replica { group, source })?;
         if let Some(states) = driver.journal().states() {
-            let budget = Arc::clone(&opening.budget);
-            states.on_loss(move |why| drop(budget.lost.lock().insert(group, why)));
+            opening.budget.reopen_on_loss(states, group);
         }
         if let Some(sink) = opening.recording {
             driver.record(sink);

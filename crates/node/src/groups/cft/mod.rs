@@ -158,7 +158,9 @@ impl CftGroup {
         let (dir, network) = (opening.dir.clone(), opening.network.clone());
         let read_only = files::read_only(&opening.config.read_only_directories, descriptor.id);
         let config = opening.config.clone();
-        let started = open::start(opening)?;
+        let started = crate::memory::catching_loss(|| open::start(opening));
+        let started =
+            started.map_err(|source| CftError::Disk { group: descriptor.id, source })??;
         let cleanup = Cleanup {
             group: descriptor.id,
             dir: dir.clone(),

@@ -179,6 +179,8 @@ pub struct Opening {
     pub network: Network,
     /// Its share of the node's memory.
     pub memory: Arc<crate::memory::Share>,
+    /// The node's memory, with the cache for the states of all groups.
+    pub budget: Arc<crate::memory::MemoryBudget>,
     /// Called with the reason if the thread ends because of a mistake in the program.
     pub died: Died,
 }
@@ -208,6 +210,9 @@ pub(super) fn start(opening: Opening) -> Result<Started, CftError> {
     let kept = opening.config.files_cleanup.max_snapshots;
     let (mut log, found) = log::open(disk, &read_only, kept, options, CftMetrics::syncs(group))
         .map_err(|source| unreadable(group, source))?;
+    let (states, dir) =
+        (opening.budget.folder(&opening.dir, &opening.sealing_key), opening.dir.clone());
+    log.use_files(Arc::clone(&states), move || RealDisk::existing(&dir));
     log.write_snapshots_aside(RealDisk::existing(&opening.dir))
         .map_err(|source| CftError::Thread { group, source })?;
     let mut timer = Timer::start();
@@ -221,6 +226,7 @@ pub(super) fn start(opening: Opening) -> Result<Started, CftError> {
     };
     let (mut driver, first) = CftDriver::open(&mut timer.env, config, begin, keys, recovered, log)
         .map_err(|source| CftError::Member { group, source })?;
+    opening.budget.reopen_on_loss(&states, group);
     if let Some(sink) = opening.recording {
         driver.record(sink);
     }

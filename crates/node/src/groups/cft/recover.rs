@@ -184,6 +184,9 @@ impl Reopened {
         let syncs = CftMetrics::syncs(group);
         let opened = log::open(disk, &self.read_only, self.kept_snapshots, options, syncs);
         let (mut log, mut found) = opened.map_err(|source| open::unreadable(group, source))?;
+        let dir = self.dir.clone();
+        let states = crate::memory::MemoryBudget::new(None, None).folder(&dir, &self.sealing_key);
+        log.use_files(states, move || RealDisk::existing(&dir));
         let unread = |source| CftError::Read { group, source };
         match &begin {
             // This only reads to which service the log belongs, so an old copy is no error here.

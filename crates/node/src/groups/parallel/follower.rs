@@ -11,7 +11,7 @@ use quorate_ledger::proto::{ParallelAction, ParallelItem};
 use quorate_replica::api::QueryError;
 use quorate_replica::executor::parallel::Founded;
 use quorate_replica::incident::Sink;
-use quorate_replica::parallel::block::trx_ids;
+use quorate_replica::parallel::block::{fits, trx_ids};
 use quorate_replica::parallel::member::{OpenError, Reason, Status};
 use quorate_replica::parallel::{ChainDriver, ChainLedger, Config, Output};
 use quorate_storage::disk::RealDisk;
@@ -79,16 +79,22 @@ impl Follower {
         (title, founded): (Title, &Founded),
         sealing_key: SymmetricKey,
         recording: Option<Box<dyn Sink>>,
-        budget: &MemoryBudget,
+        budget: &Arc<MemoryBudget>,
         died: Died,
     ) -> Result<Self, String> {
         let dir = super::dir_of(&main.group).join(title.as_str());
         let memory = budget.admit(main.group.id(), Some(title.clone()), dir.clone());
         let memory = memory.map_err(|error| error.to_string())?;
         let disk = RealDisk::open(&dir).map_err(|error| error.to_string())?;
-        let options = Options::new(sealing_key, rng(), trx_ids);
+        let states = budget.folder(&dir, &sealing_key);
+        let options = Options {
+            states: Some(Arc::clone(&states)),
+            fits,
+            ..Options::new(sealing_key, rng(), trx_ids)
+        };
         let (mut store, recovered) =
             GroupStore::open(disk, options).map_err(|error| error.to_string())?;
+        budget.reopen_on_loss(&states, main.group.id());
         store.write_snapshots_aside(RealDisk::existing(&dir));
         let first = main.first_block();
         if recovered.last_block.0 == 0 && founded.start.0 < first {

@@ -3,9 +3,14 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
+use quorate_consensus::core::Core;
 use quorate_consensus::core::Journal;
+use quorate_ledger::block::Block;
+use quorate_ledger::changes::{BlockWrites, LostValues, SentValues};
+use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::BlockId;
 
+use super::BlockLedger;
 use super::storage;
 use crate::api::QueryError;
 use crate::limits::{MAX_STREAMED_BLOCKS, STREAMED_BYTES};
@@ -24,21 +29,45 @@ pub struct Stored {
     pub writes: Option<Arc<[u8]>>,
 }
 
-/// The blocks from `first` on, as many as fit in one answer. None if `head` is before `first`.
-pub(super) fn read<J: Journal<Error: Display>>(
-    journal: &J,
-    first: BlockId,
-    head: BlockId,
-) -> Result<Vec<Stored>, QueryError> {
-    let (mut blocks, mut size, mut id) = (Vec::new(), 0, first.max(BlockId(1)));
-    while id <= head && blocks.len() < MAX_STREAMED_BLOCKS && size < STREAMED_BYTES {
-        let missing = || QueryError::NotFound("block");
-        let block = journal.block(id).map_err(storage)?.ok_or_else(missing)?;
-        let certificate = journal.certificate(id).map_err(storage)?.ok_or_else(missing)?;
-        let writes = journal.writes(id).map_err(storage)?;
-        size += block.len() + writes.as_ref().map_or(0, |writes| writes.len());
-        blocks.push(Stored { id, block, certificate, writes });
-        id = id.next();
+impl From<LostValues> for QueryError {
+    fn from(error: LostValues) -> Self {
+        storage(error)
     }
-    Ok(blocks)
+}
+
+impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
+    /// The encoded [`BlockWrites`] of a block; `None` if this node lacks them.
+    pub(super) fn writes_of(&self, id: BlockId) -> Result<Option<Arc<[u8]>>, QueryError> {
+        let Some(record) = self.journal.writes(id).map_err(storage)? else { return Ok(None) };
+        let sent = || {
+            let block =
+                self.journal.block(id).map_err(storage)?.ok_or(QueryError::NotFound("block"))?;
+            Ok(SentValues::of(&Block::from_bytes(&block).map_err(storage)?, self.key_ring()?))
+        };
+        match BlockWrites::expand(record, sent) {
+            // Pruning removes whole files, so some records outlive their blocks.
+            Err(QueryError::NotFound(_)) => Ok(None),
+            expanded => expanded.map(Some),
+        }
+    }
+
+    /// The blocks from `first` on, as many as fit in one answer. None if `head` is before `first`.
+    pub(super) fn read_stored(
+        &self,
+        first: BlockId,
+        head: BlockId,
+    ) -> Result<Vec<Stored>, QueryError> {
+        let journal = self.journal;
+        let (mut blocks, mut size, mut id) = (Vec::new(), 0, first.max(BlockId(1)));
+        while id <= head && blocks.len() < MAX_STREAMED_BLOCKS && size < STREAMED_BYTES {
+            let missing = || QueryError::NotFound("block");
+            let block = journal.block(id).map_err(storage)?.ok_or_else(missing)?;
+            let certificate = journal.certificate(id).map_err(storage)?.ok_or_else(missing)?;
+            let writes = self.writes_of(id)?;
+            size += block.len() + writes.as_ref().map_or(0, |writes| writes.len());
+            blocks.push(Stored { id, block, certificate, writes });
+            id = id.next();
+        }
+        Ok(blocks)
+    }
 }

@@ -20,7 +20,7 @@ use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::{Block, BlockHeader};
 use quorate_ledger::certificate::{Certificate, Takeover};
-use quorate_ledger::changes::{BlockWrites, WriteLog};
+use quorate_ledger::changes::{BlockWrites, SentValues, WriteLog};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
@@ -178,7 +178,7 @@ impl Chain {
     }
 
     /// Keeps state and tree within their memory. The journal must have the head.
-    fn keep_state(&mut self) -> Result<(), NotWritten> {
+    pub(super) fn keep_state(&mut self) -> Result<(), NotWritten> {
         self.state.keep(self.tree.as_mut(), (self.head.id, self.head.hash), &self.backlog.to_note())
     }
 
@@ -210,6 +210,12 @@ impl Chain {
     /// What the next block changes by these writes.
     fn changes(&self, writes: WriteSet, log: WriteLog) -> BlockWrites {
         BlockWrites::new(writes, log, |map, key| self.state.get(map, key).as_ref().into())
+    }
+
+    /// The record of what the block after the head writes.
+    fn record_of(&self, pending: &Pending, log: WriteLog) -> Arc<[u8]> {
+        let changes = self.changes(pending.writes.clone(), log);
+        changes.to_record(|| SentValues::of(&pending.block, &self.keys))
     }
 
     /// The view that made a block.
@@ -453,7 +459,7 @@ impl Ledger {
     /// Records the block after the head in the ledger files.
     pub(super) fn record_block(&mut self, pending: &Pending, log: WriteLog, out: &mut Out) {
         let chain = self.chain.as_ref().expect("a block follows a chain");
-        self.file(pending, chain.changes(pending.writes.clone(), log).to_record(), out);
+        self.file(pending, chain.record_of(pending, log), out);
     }
 
     /// BLK-1, TKO-4: records the block after the head before this member votes for it.
@@ -461,7 +467,7 @@ impl Ledger {
         let Some(chain) = self.chain.as_ref().filter(|chain| chain.allows_takeover()) else {
             return self.record_block(pending, log, out);
         };
-        pending.unfiled = Some(chain.changes(pending.writes.clone(), log).to_record());
+        pending.unfiled = Some(chain.record_of(pending, log));
         out.record(pending_note(pending.bytes()));
     }
 

@@ -1,12 +1,14 @@
 //! Executes a member's own blocks again outside a replica, to learn what each has written.
 
 use std::marker::PhantomData;
+use std::sync::Arc;
 
 use quorate_consensus::core::Core;
 use quorate_ledger::block::Block;
-use quorate_ledger::changes::BlockWrites;
+use quorate_ledger::changes::{BlockWrites, SentValues};
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
 use quorate_ledger::keyring::KeyRing;
+use quorate_ledger::state::file::StateFiles;
 use quorate_ledger::view::View;
 
 use super::ledger::Chain;
@@ -35,10 +37,21 @@ impl<C: Core> Replay<C> {
         Ok(Self { descriptor, chain, core: PhantomData })
     }
 
+    /// Lets the state go to one of these files when it grows.
+    pub fn set_files(&mut self, files: Arc<dyn StateFiles>) {
+        self.chain.state.set_files(Some(files));
+    }
+
     /// The views that the blocks so far have made, from the genesis view on.
     #[must_use]
     pub fn views(&self) -> Vec<View> {
         self.chain.views.iter().map(|view| View::clone(view)).collect()
+    }
+
+    /// The bytes that a node stores for what a block has written.
+    #[must_use]
+    pub fn record(&self, block: &Block, writes: &BlockWrites) -> Arc<[u8]> {
+        writes.to_record(|| SentValues::of(block, &self.chain.keys))
     }
 
     /// Executes the next block, and returns what it writes.
@@ -47,6 +60,7 @@ impl<C: Core> Replay<C> {
     /// [`OpenError::Damaged`] if it is not the next one, or writes something else than its header says.
     /// [`OpenError::NoKey`] if the ring lacks a key.
     pub fn execute(&mut self, block: &Block) -> Result<BlockWrites, OpenError> {
+        self.chain.keep_state().map_err(|error| OpenError::Journal(error.to_string()))?;
         self.chain.replay::<C::Generation>(&self.descriptor, block)
     }
 }

@@ -7,6 +7,7 @@ use quorate_consensus::core::Durable;
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::durable::{Log, SnapshotFile};
 use quorate_consensus::raft::{LogRecord, Seqno};
+use quorate_ledger::state::file::StateFiles;
 
 use crate::incident::Question;
 use crate::incident::journal::EmptyDisk;
@@ -68,6 +69,10 @@ impl<L: Log<Error: Display>> Log for TapedLog<L> {
         max_bytes: usize,
     ) -> Result<Vec<Arc<[u8]>>, LogError> {
         ask::<L, _>(Question::Entries(from, to), || self.0.entries(from, to, max_bytes))
+    }
+
+    fn files(&self) -> Option<Arc<dyn StateFiles>> {
+        self.0.files()
     }
 
     fn is_damage(error: &LogError) -> bool {

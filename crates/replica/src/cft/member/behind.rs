@@ -11,6 +11,7 @@
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::{NodeId, View};
+use quorate_ledger::blob::Blob;
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::snapshot::Snapshot;
 
@@ -43,17 +44,19 @@ pub(in crate::cft) struct Remains<K> {
     pub outputs: Vec<Output>,
 }
 
+impl Behind {
+    /// The bytes of memory that the download takes.
+    pub(super) fn memory(&self) -> u64 {
+        self.download.as_ref().map_or(0, |(_, download)| download.memory())
+    }
+}
+
 impl<K: Keys> Member<K> {
     /// The snapshot to offer to a node that needs an entry from before this log.
     pub(in crate::cft) fn offer(&self) -> Option<Packet> {
         let seqno = self.latest_snapshot();
         let tx = TxId::new(self.raft.view_at(seqno), seqno);
-        (seqno > 0 && seqno >= self.raft.startup_seqno()).then_some(Packet::OfferSnapshot(tx))
-    }
-
-    /// How many bytes of a snapshot this member has fetched.
-    pub(in crate::cft) fn downloaded(&self) -> u64 {
-        self.behind.download.as_ref().map_or(0, |(_, download)| download.received())
+        (seqno > 0 && seqno >= self.knows_after()).then_some(Packet::OfferSnapshot(tx))
     }
 
     /// Whether this member is fetching a snapshot, or has fetched one and not begun again yet.
@@ -75,7 +78,8 @@ impl<K: Keys> Member<K> {
         }
         let known = self.behind.download.as_ref();
         if known.is_none_or(|(of, download)| (download.source(), *of) != (&peer, tx)) {
-            self.behind.download = Some((tx, SnapshotDownload::new(peer, tx.seqno)));
+            let bytes = Blob::new(self.log.store().committed().files());
+            self.behind.download = Some((tx, SnapshotDownload::new(peer, tx.seqno, bytes)));
         }
         self.fetch_on();
     }
@@ -109,9 +113,9 @@ impl<K: Keys> Member<K> {
     }
 
     fn check_offered(&self, file: &SnapshotFile, tx: TxId) -> Result<(), String> {
-        let bytes = self.keys.check_snapshot(&file.bytes, self.keys.service_certificate())?;
-        let snapshot =
-            Snapshot::decode(bytes, self.log.chain().secret()).map_err(|e| e.to_string())?;
+        let snapshot = (self.keys.check_snapshot(&file.bytes, self.keys.service_certificate()))
+            .and_then(|()| Snapshot::decode_builtin(&file.bytes, Some(self.log.chain().secret())))
+            .map_err(|e| e.to_string())?;
         snapshot.tree().map_err(|e| e.to_string())?;
         if snapshot.id == tx {
             Ok(())

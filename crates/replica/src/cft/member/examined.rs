@@ -49,7 +49,10 @@ impl<K: Keys> Member<K> {
 
     /// Handles the result of the thread that has examined the earlier entries.
     pub(super) fn examined(&mut self, examined: Examined) {
-        let Examined { base, result } = examined;
+        let Examined { base, result, damaged_snapshot } = examined;
+        if damaged_snapshot == Some(self.latest_snapshot()) {
+            self.set_latest_snapshot(None);
+        }
         match result {
             Ok(kinds) => {
                 self.log.add_earlier_kinds(kinds);

@@ -110,7 +110,9 @@ impl<K: Keys> Member<K> {
         startup_seqno: u64,
     ) -> Result<JoinAnswer, Error> {
         let internal = |what: String| Error::new(Code::InternalError, what);
-        let oldest = self.knows_after();
+        // A state from its file is later than any snapshot that a joiner could fetch.
+        let latest = if self.is_examining() { self.latest_snapshot() } else { u64::MAX };
+        let oldest = self.knows_after().min(latest);
         if startup_seqno < oldest {
             let message = format!("the ledger here begins after {oldest}");
             return Err(Error::new(Code::StartupSeqnoIsOld, message));

@@ -63,6 +63,7 @@ impl<K: Keys> Member<K> {
                     return Err(OpenError::OldCopy { last, copy });
                 }
                 let mut member = Self::empty(env, config, keys, secret);
+                member.log.set_files(log.files());
                 let writes = member.first_entry(env, &genesis).map_err(too_large)?;
                 member.start(env, writes, FIRST)?;
                 Ok(member.opened(env))
@@ -141,29 +142,34 @@ impl<K: Keys> Member<K> {
     where
         L::Error: Display,
     {
-        if let Some(later) = &recovered.later {
-            let from =
-                Recovered { snapshot: Some(later.clone()), later: None, ..recovered.clone() };
+        let latest = recovered.later.as_ref().or(recovered.snapshot.as_ref());
+        let from = |kept| Recovered { kept, snapshot: latest.cloned(), ..recovered.clone() };
+        let by_file = recovered.kept.clone().map(|kept| from(Some(kept)));
+        for from in by_file.into_iter().chain(recovered.later.as_ref().map(|_| from(None))) {
             let mut member = Self::empty(env, config.clone(), keys, secret.clone());
             match member.go_on(env, &from, log) {
                 // Only the entries themselves tell a retired node how far its retirement has come.
-                Ok(Start { is_member: false, .. }) => keys = member.keys,
+                Ok(Start { is_member: false, .. }) => {}
                 Ok(Start { root, .. }) => {
-                    let (before, last) = (recovered.snapshot.clone(), later.seqno);
-                    let history = History { before, last, root, secret };
+                    let (before, last) = (recovered.snapshot.clone(), member.raft.startup_seqno());
+                    let unread = member.take_as_latest(from.snapshot, from.kept.is_none());
+                    let tail = from.kept.map(|kept| kept.chunk).unwrap_or_default();
+                    let history = History { before, last, tail, root, unread };
                     member.begins_after_snapshot(Some(&history));
                     member.step.output(Output::Examine(Box::new(history)));
                     member.log.tell(told);
                     return Ok(member.opened(env));
                 }
-                Err(error @ OpenError::Log(_)) => return Err((error, member.keys)),
+                Err(error @ OpenError::Log(_)) if from.kept.is_none() => {
+                    return Err((error, member.keys));
+                }
                 Err(error) => {
-                    let seqno = later.seqno;
-                    tracing::warn!(seqno, %error, "a snapshot is of no use: executes the whole log");
-                    keys = member.keys;
+                    tracing::warn!(%error, "a stored state is of no use: executes more of the log");
                 }
             }
+            keys = member.keys;
         }
+        let recovered = &Recovered { kept: None, ..recovered.clone() };
         let mut member = Self::empty(env, config, keys, secret);
         if let Err(error) = member.go_on(env, recovered, log) {
             return Err((error, member.keys));
@@ -225,7 +231,7 @@ impl<K: Keys> Member<K> {
         L::Error: Display,
     {
         let mut member = Self::empty(env, config, keys, secret);
-        let (kept, _) = member.replay(recovered, log)?;
+        let (kept, _) = member.replay(&Recovered { kept: None, ..recovered.clone() }, log)?;
         let (raft, step) = Raft::recover(member.raft_config(), env, kept)?;
         let signed = raft.commit_idx();
         member.raft = raft;

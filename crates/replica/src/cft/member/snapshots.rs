@@ -24,6 +24,7 @@ use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 use quorate_consensus::raft::durable::SnapshotFile;
 use quorate_crypto::hash::Digest;
+use quorate_ledger::blob::{Blob, Source as _};
 use quorate_ledger::ccf::maps::{SINGLE, SNAPSHOT_EVIDENCE, SnapshotEvidence, read_row};
 use quorate_ledger::ccf::receipt::Covering;
 use quorate_ledger::ccf::signature::is_signature;
@@ -46,7 +47,7 @@ const ENCODING_MS: u64 = 600_000;
 struct PendingSnapshot {
     seqno: Seqno,
     /// Its digest and bytes, once it is encoded.
-    encoded: Option<(Digest, Vec<u8>)>,
+    encoded: Option<(Digest, Blob)>,
     /// The committed transaction with the leader's digest, and that digest.
     evidence: Option<(Seqno, Digest)>,
     /// The receipt of that transaction.
@@ -83,7 +84,14 @@ impl Snapshots {
         }
     }
 
-    /// Counts towards the next snapshot from the one at `seqno`, with which the member is opened.
+    /// The bytes of memory that the snapshots take.
+    pub(super) fn memory(&self) -> u64 {
+        let taken = self.taken.iter().flat_map(|taken| &taken.encoded).map(|(_, bytes)| bytes);
+        let files = self.complete.iter().chain(&self.latest).map(|file| &file.bytes);
+        taken.chain(files).map(Blob::memory).sum()
+    }
+
+    /// Counts towards the next snapshot from the one at `seqno`, which is the latest when the member is opened.
     pub(super) const fn begin_after(&mut self, seqno: Seqno) {
         self.last = seqno;
     }
@@ -91,7 +99,7 @@ impl Snapshots {
 
 impl<K: Keys> Member<K> {
     /// The transaction of the latest complete snapshot. 0 if there is none.
-    pub(super) fn latest_snapshot(&self) -> Seqno {
+    pub(in crate::cft) fn latest_snapshot(&self) -> Seqno {
         self.snapshots.latest.as_ref().map_or(0, |file| file.seqno)
     }
 
@@ -111,6 +119,20 @@ impl<K: Keys> Member<K> {
         self.set_latest_snapshot(good.map(Arc::new));
     }
 
+    /// Sets the latest snapshot at a start. If the member has not read it, that checks only its receipt, and returns it
+    /// with the digest that another thread has to compare.
+    pub(super) fn take_as_latest(
+        &mut self,
+        file: Option<SnapshotFile>,
+        is_read: bool,
+    ) -> Option<(SnapshotFile, Digest)> {
+        let file = file?;
+        let check = || self.keys.check_receipt(&file.bytes, self.keys.service_certificate());
+        let unread = if is_read { None } else { Some((file.clone(), check().ok()?)) };
+        self.set_latest_snapshot(Some(Arc::new(file)));
+        unread
+    }
+
     /// Whether there are complete snapshots to be stored.
     pub(in crate::cft) fn has_snapshots(&self) -> bool {
         !self.snapshots.complete.is_empty()
@@ -123,7 +145,10 @@ impl<K: Keys> Member<K> {
 
     /// Whether this leader has no snapshot for a node that needs what was before this log.
     fn lacks_snapshot(&self) -> bool {
-        self.leads() && self.raft.startup_seqno() > 0 && self.snapshots.latest.is_none()
+        self.leads()
+            && self.knows_after() > 0
+            && !self.is_examining()
+            && self.snapshots.latest.is_none()
     }
 
     /// How many transactions there must be between two snapshots. Each writes all keys of the state,
@@ -262,12 +287,8 @@ impl<K: Keys> Member<K> {
         else {
             return;
         };
-        bytes.extend_from_slice(&receipt);
-        self.snapshots.complete.push(Arc::new(SnapshotFile {
-            seqno,
-            evidence,
-            bytes: bytes.into(),
-        }));
+        bytes.extend(&receipt);
+        self.snapshots.complete.push(Arc::new(SnapshotFile { seqno, evidence, bytes }));
     }
 
     fn note_evidence(&mut self, at: Seqno, row: SnapshotEvidence) {
@@ -314,7 +335,7 @@ impl<K: Keys> Member<K> {
         if row.is_some_and(|row| row.version >= *seqno) {
             return;
         }
-        match snapshot::evidence_of(*digest, *seqno) {
+        match snapshot::evidence(*digest, *seqno) {
             Ok((writes, claims)) => self.internal_with(env, writes, claims),
             Err(error) => self.stop(format!("cannot write a snapshot's evidence: {error}")),
         }
@@ -328,14 +349,14 @@ impl<K: Keys> Member<K> {
         let file = self.snapshots.latest.as_ref();
         let file = file.filter(|file| seqno == 0 || file.seqno == seqno);
         let part = file.and_then(|file| {
-            let start = usize::try_from(offset).ok().filter(|start| *start < file.bytes.len())?;
-            let end = file.bytes.len().min(start + SNAPSHOT_PART);
+            let total = Some(file.bytes.size()).filter(|total| offset < *total)?;
+            let bytes = file.bytes.read(offset..total.min(offset + SNAPSHOT_PART as u64)).ok()?;
             Some(Packet::SnapshotPart {
                 seqno: file.seqno,
                 evidence: file.evidence,
                 offset,
-                total: file.bytes.len() as u64,
-                bytes: file.bytes[start..end].to_vec(),
+                total,
+                bytes,
             })
         });
         let none = Packet::SnapshotPart { seqno: 0, evidence: 0, offset, total: 0, bytes: vec![] };
@@ -345,7 +366,7 @@ impl<K: Keys> Member<K> {
 
 /// The first entries of all views from 1 on, up to `last`. A view without entries gets the first
 /// entry of the next one.
-fn views(starts: &[(u64, Seqno)], last: Seqno) -> Vec<Seqno> {
+pub(super) fn views(starts: &[(u64, Seqno)], last: Seqno) -> Vec<Seqno> {
     let mut views = Vec::new();
     for (view, first) in starts.iter().filter(|(_, first)| *first <= last) {
         while (views.len() as u64) < *view {

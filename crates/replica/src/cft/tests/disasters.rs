@@ -179,6 +179,7 @@ fn a_ledger_that_was_tampered_with_is_refused() {
         bytes[last] ^= 1;
         log.entries[at] = bytes.into();
         let recovered = quorate_consensus::raft::durable::Recovered {
+            kept: None,
             view: log.view,
             voted_for: log.voted_for,
             commit_idx: log.commit_idx,

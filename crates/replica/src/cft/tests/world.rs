@@ -11,7 +11,9 @@ use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::EncryptKey;
+use quorate_ledger::blob::Blob;
 use quorate_ledger::ccf::maps::GENESIS_BLOCK;
+use quorate_ledger::ccf::snapshot::SnapshotError;
 use quorate_ledger::ccf::{Head, LedgerSecret, Notary, TxId, snapshot};
 use quorate_ledger::cft::stamp::Caller;
 use quorate_ledger::codec::Canonical as _;
@@ -41,8 +43,8 @@ impl Keys for HashKeys {
         proves(public_key, statement, proof)
     }
 
-    fn check_snapshot<'a>(&self, file: &'a [u8], _: &str) -> Result<&'a [u8], String> {
-        snapshot::split(file).map(|(snapshot, _)| snapshot).map_err(|e| e.to_string())
+    fn check_receipt(&self, file: &Blob, _: &str) -> Result<Digest, SnapshotError> {
+        snapshot::digest(file)
     }
 }
 
@@ -80,6 +82,7 @@ impl MemoryLog {
         let is_later =
             |file: &&SnapshotFile| file.seqno > self.base && file.evidence <= self.last();
         Recovered {
+            kept: None,
             view: self.view,
             voted_for: self.voted_for,
             commit_idx: self.commit_idx.max(self.base),

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use quorate_consensus::core::Journal;
-use quorate_ledger::changes::BlockWrites;
+use quorate_ledger::changes::{BlockWrites, LostValues};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::state::State;
@@ -69,9 +69,12 @@ impl<'a, J: Journal<Error: Display>> ChainLedger<'a, J> {
     pub fn written(&self, height: u64) -> Result<(Block, BlockWrites), OpenError> {
         let bytes = self.journal.writes(BlockId(height));
         let bytes = bytes.map_err(|error| OpenError::Journal(error.to_string()))?;
+        let block = stored_block(self.journal, height)?;
+        let sent = || Ok::<_, LostValues>(block.sent_values());
+        let bytes = bytes.and_then(|record| BlockWrites::expand(record, sent).ok());
         let writes = bytes.and_then(|bytes| BlockWrites::from_bytes(&bytes).ok());
         let missing = || OpenError::Damaged(format!("the writes of block {height} are missing"));
-        Ok((stored_block(self.journal, height)?, writes.ok_or_else(missing)?))
+        Ok((block, writes.ok_or_else(missing)?))
     }
 
     /// Whether a trx is among the latest ones for this chain that have failed in a settled block of

@@ -48,7 +48,7 @@ impl CftWorld {
     fn recover_from(&self, node: usize, seed: u64) -> Result<(), (&'static str, String)> {
         let broken = |text: String| ("recovery", text);
         let disk = self.nodes[node].disk.copy().dir("g0");
-        let opened = watched::open(disk, members::options(seed));
+        let opened = watched::open(disk, members::options(seed), None);
         let (log, found) = opened.map_err(|error| broken(error.to_string()))?;
         let (base, view) = (log.inner().base(), found.view);
         // The part of the committed log that this disk has.

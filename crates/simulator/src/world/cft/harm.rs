@@ -140,7 +140,7 @@ impl CftWorld {
     pub(super) fn is_whole(&mut self, node: usize) -> bool {
         let copy = self.nodes[node].disk.copy().dir("g0");
         let shadow = self.play.checker.member(node).clone();
-        let Ok((log, found)) = watched::open(copy, members::options(0)) else {
+        let Ok((log, found)) = watched::open(copy, members::options(0), None) else {
             self.counts.add("damage_refused");
             return false;
         };

@@ -60,7 +60,8 @@ impl CftWorld {
         let now = self.clock(node);
         let machine = &mut self.nodes[node];
         let disk = machine.disk.dir("g0");
-        let (log, recovered) = match watched::open(disk.clone(), options(seed)) {
+        let states = crate::store::states(&disk, seed);
+        let (log, recovered) = match watched::open(disk.clone(), options(seed), states) {
             Ok(opened) => opened,
             Err(error) => return self.does_not_start(place, &error),
         };

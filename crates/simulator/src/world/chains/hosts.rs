@@ -7,7 +7,6 @@ use quorate_crypto::member::MemberKey;
 use quorate_ledger::parallel::derive::{MainBlock, Rules};
 use quorate_ledger::parallel::{Outcome, Title};
 use quorate_ledger::proto::{ParallelAction, ParallelItem};
-use quorate_replica::parallel::block::trx_ids;
 use quorate_replica::parallel::member::Status;
 use quorate_replica::parallel::{
     ChainDriver, ChainRecord, Config, MainGroup, MainHeights, Output, falsify,
@@ -156,7 +155,7 @@ impl<P: MainProtocol> ChainWorld<P> {
             settings: self.settings,
         };
         let now = self.main.clock(host.node);
-        let opened = store::open_with(&host.disk, self.rng.random(), false, trx_ids);
+        let opened = store::open_chain(&host.disk, self.rng.random());
         let member = opened.map_err(|error| error.to_string()).and_then(|opened| {
             ChainDriver::open(now, config, opened.recovered, opened.store)
                 .map_err(|e| e.to_string())

@@ -18,6 +18,7 @@ use quorate_node::archive::BlockReader;
 use quorate_node::archive::place::ArchiveStore;
 use quorate_node::data_dir::{StoredGroup, stored_groups};
 use quorate_node::keystore::Keystore;
+use quorate_node::memory::Scratch;
 use quorate_replica::blocks::HistoryCheck;
 use quorate_storage::check::StoredStates;
 use quorate_storage::disk::RealDisk;
@@ -49,6 +50,8 @@ pub struct Source {
     keystore: (PathBuf, Option<PathBuf>),
     /// The generations of the group's key, if the caller has given them.
     pub keys: Option<GroupKeys>,
+    /// Takes a large state while the blocks are executed.
+    scratch: Scratch,
 }
 
 impl Source {
@@ -83,7 +86,17 @@ impl Source {
         let certificate = certificate.map(certificate_of).transpose()?;
         let keystore = (dir.to_owned(), password.map(Path::to_owned));
         let anchored = !is_id;
-        Ok(Self { group, anchored, anchor, certificate, dir: own, archive, keystore, keys: None })
+        Ok(Self {
+            group,
+            anchored,
+            anchor,
+            certificate,
+            dir: own,
+            archive,
+            keystore,
+            keys: None,
+            scratch: Scratch::new(),
+        })
     }
 
     /// The keys that the caller has given, or else those of the keystore beside the ledger.
@@ -168,6 +181,7 @@ impl Source {
             let (mut reader, documents) = opened.map_err(|e| self.invalid(e))?;
             let mut check =
                 HistoryCheck::new(&self.group, documents).map_err(|e| self.invalid(e))?;
+            check.set_files(self.scratch.files());
             while let Some(part) = reader.next().await.map_err(|e| self.invalid(e))? {
                 part.into_iter().try_for_each(|bytes| add(&mut check, bytes.into()))?;
             }
@@ -177,12 +191,15 @@ impl Source {
         let stored = StoredStates::read(&disk).map_err(|e| self.invalid(e))?;
         let mut check =
             HistoryCheck::of_journal(&self.group, &stored.notes).map_err(|e| self.invalid(e))?;
+        check.set_files(self.scratch.files());
         if stored.range.start > 1 {
             let id = stored.blocks.iter().copied().max();
             let id =
                 id.ok_or_else(|| self.invalid("it has neither its first blocks nor a state"))?;
-            let (first, state) =
-                (BlockId(stored.range.start), stored.state(id).map_err(|e| self.invalid(e))?);
+            let (first, state) = (
+                BlockId(stored.range.start),
+                stored.state(id, Some(self.scratch.files())).map_err(|e| self.invalid(e))?,
+            );
             let state = state.ok_or_else(|| self.invalid(format!("state {id} cannot be read")))?;
             let skipped = check
                 .skip_to(first, &stored.notes, (BlockId(id), state), |id| stored.certified(id.0));

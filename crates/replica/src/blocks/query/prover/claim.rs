@@ -129,7 +129,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
                     return Err(ProveError::NoWrite(version));
                 }
                 let header = self.bare_header(id).map_err(lacking(id))?;
-                let writes = self.journal.writes(id).map_err(storage)?;
+                let writes = self.writes_of(id)?;
                 let writes = writes.ok_or(ProveError::NoWrite(version))?;
                 return Ok((header, Material::Write { map, key, version, writes }));
             }

@@ -184,7 +184,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         size: &mut usize,
     ) -> Result<Stored, ProveError> {
         let block = block_bytes(self.journal, head, id).map_err(lacking(id))?;
-        let writes = self.journal.writes(id).map_err(storage)?;
+        let writes = self.writes_of(id)?;
         *size += block.len() + writes.as_ref().map_or(0, |writes| writes.len());
         let path = if id == head { Some(Vec::new()) } else { tree.path(id.0, head.0) };
         let header = Block::peek(&block).map_err(storage)?;

@@ -15,6 +15,7 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::receipt::certified_for_node;
 use quorate_ledger::state::State;
+use quorate_ledger::state::file::StateFiles;
 use quorate_ledger::view::{GenesisLink, Link, View};
 
 use super::Chain;
@@ -96,6 +97,11 @@ impl<G: KeyGeneration> HistoryCheck<G> {
         Self::new(group, documents.ok_or_else(missing)?)
     }
 
+    /// Lets the state go to one of these files when it grows.
+    pub fn set_files(&mut self, files: Arc<dyn StateFiles>) {
+        self.chain.state.set_files(Some(files));
+    }
+
     /// Begins with block `first` instead, for a node that lacks earlier blocks. `state` is a stored state with its last
     /// block, and `read` returns the encodings of a block and its certificate. The state needs no trust, because it
     /// only says where the links between views are.
@@ -169,6 +175,7 @@ impl<G: KeyGeneration> HistoryCheck<G> {
                 .map_err(|error| wrong(id, error))?;
             self.chain.replay::<G>(&self.group, &block).map_err(|error| wrong(id, error))?;
             self.note_old_block();
+            self.chain.keep_state().map_err(|error| wrong(id, error))?;
         }
         if self.chain.views.len() > self.views.len() {
             let entry = executor::views(&self.chain.state).next_back();

@@ -253,7 +253,7 @@ impl Ledger {
         let (writes, log, next_view) = chain.redo::<G>(descriptor, &block)?;
         let tree = chain.checked_tree_after(&block.header, &writes)?;
         let mut pending = Pending::new(block, writes, next_view, tree);
-        pending.unfiled = Some(chain.changes(pending.writes.clone(), log).to_record());
+        pending.unfiled = Some(chain.record_of(&pending, log));
         Ok(Some(pending))
     }
 

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::core::Time;
-use quorate_consensus::raft::durable::{Log, Recovered, SnapshotFile};
+use quorate_consensus::raft::durable::{Kept, Log, Recovered, SnapshotFile};
 use quorate_consensus::raft::{
     Configuration, Entry, EntryKind, PersistedState, Seqno, Snapshot as RaftSnapshot, View,
 };
@@ -13,11 +13,12 @@ use quorate_ledger::ccf::maps::{
     SERVICE_ENDORSEMENTS, SERVICE_INFO, SINGLE, ServiceInfo, read_row,
 };
 use quorate_ledger::ccf::signature::{Identities, Signature, is_signature};
-use quorate_ledger::ccf::snapshot::{self, Snapshot};
+use quorate_ledger::ccf::snapshot::{Snapshot, SnapshotError};
 use quorate_ledger::ccf::{Head, Transaction};
 use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::state::State;
 
-use super::LogState;
+use super::{LogState, keeping};
 use crate::cft::api::Config;
 use crate::cft::chain::Chain;
 use crate::cft::driver::OpenError;
@@ -78,10 +79,20 @@ impl LogState {
     where
         L::Error: Display,
     {
-        let snapshot = match &recovered.snapshot {
-            Some(file) => Some(self.install_snapshot(config, keys, file)?),
-            None => None,
+        self.set_files(log.files());
+        let snapshot = match (&recovered.kept, &recovered.snapshot) {
+            (Some(Kept { state: kept, chunk }), _) => {
+                let unknown = || OpenError::Entry(kept.block.0.0, "its state has no note".into());
+                let (snapshot, backlog) = keeping::read(kept).ok_or_else(unknown)?;
+                self.backlog = backlog;
+                let begun = self.begin_after(config, snapshot)?;
+                chunk.iter().for_each(|entry| self.chain.count_in_chunk(entry));
+                Some(begun)
+            }
+            (None, Some(file)) => Some(self.begin_after(config, self.decode(keys, file)?)?),
+            (None, None) => None,
         };
+        let mut starts = snapshot.as_ref().map_or_else(Vec::new, |it| it.views.starts().to_vec());
         let root = self.chain.tree().root();
         let start = Start { root, is_member: self.nodes.trusted().contains(&me(keys)) };
         let mut kinds: Vec<(View, EntryKind)> = Vec::new();
@@ -94,7 +105,16 @@ impl LogState {
                 return Err(OpenError::Log(format!("entry {next} is missing")));
             }
             for bytes in read {
-                kinds.push(self.replay_entry(now, keys, next, bytes, &mut found)?);
+                let (view, kind) = self.replay_entry(now, keys, next, bytes, &mut found)?;
+                if starts.last().is_none_or(|(last, _)| *last < view) {
+                    starts.push((view, next));
+                }
+                // The check of the last signature needs the leaves from the one before it on.
+                let previous = found.last.as_ref().map_or(0, |last| last.previous);
+                if self.store.commit_idx() < previous && previous <= recovered.commit_idx {
+                    self.commit_replayed(previous, &starts)?;
+                }
+                kinds.push((view, kind));
                 next += 1;
             }
         }
@@ -112,6 +132,17 @@ impl LogState {
             recovered_at: found.recovered_at(),
         };
         Ok((kept, start))
+    }
+
+    /// Commits on the way, because entries stay in memory until then.
+    fn commit_replayed(&mut self, seqno: Seqno, starts: &[(View, Seqno)]) -> Result<(), OpenError> {
+        self.commit(seqno).map_err(|what| OpenError::Entry(seqno, what))?;
+        if !self.is_commit_due() {
+            return Ok(());
+        }
+        // Only the protocol knows whether a change of the members is settled.
+        let starts = Some(starts).filter(|_| self.kinds.is_empty());
+        self.keep_state(starts).map_err(|error| OpenError::Log(error.to_string()))
     }
 
     fn replay_entry(
@@ -170,28 +201,37 @@ impl LogState {
         Ok(())
     }
 
-    /// Begins the log after this snapshot. The node that fetched it has checked that it belongs
+    /// Reads a snapshot. The node that fetched it has checked that it belongs
     /// to the service. This only checks that it is complete, because a snapshot from before a
     /// recovery was certified by the service as it was then.
-    fn install_snapshot(
-        &mut self,
-        config: &Config,
-        keys: &impl Keys,
-        file: &SnapshotFile,
-    ) -> Result<RaftSnapshot, OpenError> {
+    fn decode(&self, keys: &impl Keys, file: &SnapshotFile) -> Result<Snapshot, OpenError> {
         let wrong = |what: String| OpenError::Entry(file.seqno, what);
-        let secret = self.chain.secret().clone();
-        let (bytes, _) = snapshot::split(&file.bytes).map_err(|e| wrong(e.to_string()))?;
-        let snapshot = Snapshot::decode(bytes, &secret).map_err(|e| wrong(e.to_string()))?;
-        let seqno = snapshot.id.seqno;
-        if seqno != file.seqno {
+        let unusable = |error| match error {
+            SnapshotError::Disk(_) => OpenError::Log(error.to_string()),
+            _ => wrong(error.to_string()),
+        };
+        let mut empty = State::new();
+        empty.set_files(self.store.committed().files());
+        let snapshot =
+            Snapshot::decode(&file.bytes, self.chain.secret(), empty).map_err(unusable)?;
+        if snapshot.id.seqno != file.seqno {
             return Err(wrong(format!("the snapshot is of transaction {}", snapshot.id)));
         }
         let service = snapshot.state.get(SERVICE_INFO, &SINGLE).ok_or("it names no service");
         let service = service.map_err(|what| wrong(what.to_owned()))?;
         let service: ServiceInfo =
             read_row(SERVICE_INFO, &service).map_err(|e| wrong(e.to_string()))?;
-        keys.check_snapshot(&file.bytes, &service.cert).map_err(wrong)?;
+        keys.check_snapshot(&file.bytes, &service.cert).map_err(unusable)?;
+        Ok(snapshot)
+    }
+
+    fn begin_after(
+        &mut self,
+        config: &Config,
+        snapshot: Snapshot,
+    ) -> Result<RaftSnapshot, OpenError> {
+        let (seqno, secret) = (snapshot.id.seqno, self.chain.secret().clone());
+        let wrong = |what: String| OpenError::Entry(seqno, what);
         let tree = snapshot.tree().map_err(|e| wrong(e.to_string()))?;
         self.chain = Chain::after_snapshot(secret, config.settings.chunk_size, tree, seqno);
         self.store = Store::from_snapshot(snapshot.state, seqno);

@@ -1,0 +1,97 @@
+//! The files that take states which outgrow their memory: those of groups, and those of commands.
+
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::ids::GroupId;
+use quorate_ledger::state::file::StateFiles;
+use quorate_storage::disk::{DiskError, RealDisk};
+use quorate_storage::states::{self, Cache, LOST, StateFolder};
+
+use super::MemoryBudget;
+use crate::groups::{Died, rng};
+
+/// The cache of a command, in bytes.
+const COMMAND_CACHE: u64 = 64 << 20;
+
+impl MemoryBudget {
+    /// The files for the state of the group or chain in `dir`.
+    pub(crate) fn folder(&self, dir: &Path, key: &SymmetricKey) -> Arc<StateFolder> {
+        StateFolder::new(|| RealDisk::existing(dir), &self.cache, (key, &mut rng()), true)
+    }
+
+    /// Has the node open a group again, with its chains, when this folder loses a file.
+    pub(crate) fn reopen_on_loss(self: &Arc<Self>, folder: &StateFolder, group: GroupId) {
+        let budget = Arc::clone(self);
+        folder.on_loss(move |why| drop(budget.lost.lock().insert(group, why)));
+    }
+}
+
+/// Does not pass on the end of a thread that has lost its file, which the folder has reported.
+pub(crate) fn unless_lost(died: Died) -> Died {
+    Box::new(move |why| {
+        if !why.contains(LOST) {
+            died(why);
+        }
+    })
+}
+
+/// The error of a group that has lost the file of its state. The node tries again after it.
+pub(crate) fn lost_state(why: &str) -> DiskError {
+    DiskError::Io { path: states::DIR.to_owned(), message: why.to_owned() }
+}
+
+/// Turns the loss of a file during `work` into an error.
+pub(crate) fn catching_loss<T>(work: impl FnOnce() -> T) -> Result<T, DiskError> {
+    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| {
+        let why = panic.downcast_ref::<String>().filter(|why| why.starts_with(LOST));
+        why.map(|why| lost_state(why)).unwrap_or_else(|| resume_unwind(panic))
+    })
+}
+
+/// Temporary files for the states that a command reads. A small state makes none. Their key is only in memory.
+#[derive(Debug)]
+pub struct Scratch {
+    dir: PathBuf,
+    folder: Arc<StateFolder>,
+}
+
+impl Scratch {
+    /// Files in `TMPDIR`, or in `/var/tmp`, because `/tmp` is often in memory.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::below(Path::new(&std::env::var_os("TMPDIR").unwrap_or("/var/tmp".into())))
+    }
+
+    /// Files in a new directory below this one.
+    #[must_use]
+    pub fn below(parent: &Path) -> Self {
+        let dir = parent.join(format!("quorate-state-{:032x}", rand::random::<u128>()));
+        let (key, cache) = (SymmetricKey::generate(&mut rng()), Cache::new(COMMAND_CACHE));
+        let folder =
+            StateFolder::new(|| RealDisk::existing(&dir), &cache, (&key, &mut rng()), false);
+        Self { dir, folder }
+    }
+
+    /// The files. A state that has one must not outlive the scratch.
+    #[must_use]
+    pub fn files(&self) -> Arc<dyn StateFiles> {
+        self.folder.clone()
+    }
+}
+
+impl Default for Scratch {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        self.folder.close();
+        // Mostly there is none.
+        let _ = std::fs::remove_dir_all(&self.dir);
+    }
+}

@@ -1,0 +1,222 @@
+//! A state that outgrows its cache goes to the disk, and everything that reads states takes it from there.
+
+use std::fs;
+
+use super::*;
+
+/// The cache has a quarter of 32 MiB.
+const LIMIT: [(&str, &str); 1] = [("memory.limit", "128MB")];
+
+fn dir_of(cluster: &Net, node: &str, group: &str) -> PathBuf {
+    cluster.node(node).dir().join("groups").join(group)
+}
+
+fn files_in(dir: &Path, prefix: &str) -> Vec<PathBuf> {
+    let files = fs::read_dir(dir).into_iter().flatten().flatten();
+    let files = files.filter(|file| file.file_name().to_string_lossy().starts_with(prefix));
+    files.map(|file| file.path()).collect()
+}
+
+/// The file of the state in the directory of a group or chain.
+fn state_file(dir: &Path) -> PathBuf {
+    let files = files_in(&dir.join("state"), "");
+    let file = files
+        .iter()
+        .find(|file| file.extension().is_none() && file.with_extension("seals").exists());
+    file.expect("the state has outgrown its cache").clone()
+}
+
+/// Under the running node, so that a read finds the damage.
+fn destroy(file: &Path) {
+    let length = fs::metadata(file).expect("it is there").len() as usize;
+    fs::write(file, vec![0x55; length]).expect("it can be written");
+}
+
+async fn fill(api: &Api, group: &str, keys: usize) {
+    for first in (0..keys).step_by(8) {
+        let puts = (first..first + 8).map(|key| put(api, group, key));
+        futures::future::try_join_all(puts).await.expect("the group goes on");
+    }
+}
+
+async fn has_all(api: &Api, group: &str, keys: usize) {
+    let kv = KvApi::new(api.clone(), Some(group));
+    for key in 0..keys {
+        let read = async || kv.read(MAP, &key.to_string(), None).await;
+        let body =
+            async || read().await.map(|found| found.map(|it| it.body == value_of(key).as_bytes()));
+        let found = wait_for("an answer", body, Result::is_ok).await;
+        assert!(matches!(found, Ok(Some(true))), "{key}: {found:?}");
+    }
+}
+
+async fn a_group_outgrows_its_cache(protocol: &str, format: Option<u8>) {
+    const KEYS: usize = 160;
+    let mut cluster = peers_with(1, &LIMIT).await;
+    let api = cluster.api("p1");
+    let group = match protocol {
+        "cft" => cluster.service("large").await.id,
+        _ => cluster.group_in(format, protocol, "large", &["p1"]).await.id,
+    };
+    fill(&api, &group, KEYS).await;
+    let room = gauge(&api, "quorate_memory_for_states_bytes").await.expect("a limit");
+    let share = gauge(&api, &format!("quorate_state_memory_bytes{{group=\"{group}\"}}")).await;
+    assert!(KEYS * VALUE > room as usize && share.is_some_and(|it| it < room / 2), "{share:?}");
+    has_all(&api, &group, KEYS).await;
+
+    let dir = dir_of(&cluster, "p1", &group);
+    let file = state_file(&dir);
+    let bytes = fs::read(&file).expect("it can be read");
+    assert!(!String::from_utf8_lossy(&bytes).contains(&value_of(7)[..64]), "the map is private");
+    cluster.restart("p1").await;
+    has_all(&api, &group, KEYS).await;
+    assert_eq!(state_file(&dir), file, "the start has used the file");
+
+    destroy(&file);
+    has_all(&api, &group, KEYS).await;
+    log_with(cluster.node("p1"), &["ERROR", "the file of the state is lost", "damaged"]).await;
+    wait_ok("a write", async || put(&api, &group, KEYS).await, |()| true).await;
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn a_poa_group_without_state_roots_outgrows_its_cache() {
+    a_group_outgrows_its_cache("poa", Some(3)).await;
+}
+
+#[tokio::test]
+async fn a_bft_group_outgrows_its_cache() {
+    a_group_outgrows_its_cache("bft", Some(5)).await;
+}
+
+#[tokio::test]
+async fn a_cft_group_outgrows_its_cache() {
+    a_group_outgrows_its_cache("cft", None).await;
+}
+
+#[tokio::test]
+async fn a_chain_outgrows_its_cache() {
+    const KEYS: usize = 24;
+    let mut cluster = peers_with(1, &[("memory.cache", "1MB")]).await;
+    let (api, group) = (cluster.api("p1"), cluster.group("bft", "main", &["p1"]).await.id);
+    cluster.at("p1", &["para", "create", &group, "store"]);
+    let share = format!("quorate_state_memory_bytes{{group=\"{group}\",chain=\"store\"}}");
+    wait_for("the chain", async || gauge(&api, &share).await, Option::is_some).await;
+    for key in 0..KEYS {
+        let entry = json!({ "map": MAP, "key": key.to_string(), "value": value_of(key) });
+        let path = format!("/api/v1/group/{group}/parallel/store/write");
+        api.post::<Value>(&path, &json!({ "entries": [entry] })).await.expect("accepted");
+    }
+    let has_all = async |cluster: &Net| {
+        for key in 0..KEYS {
+            let get = ["para", "get", &group, "store", MAP, &key.to_string()];
+            let has_it =
+                async || cluster.try_at("p1", &get).printed().contains(value_of(key).trim());
+            wait_for("the value", has_it, |has_it| *has_it).await;
+        }
+    };
+    has_all(&cluster).await;
+    let is_small = |share: &Option<u64>| share.is_some_and(|it| it < 1 << 20);
+    wait_for("the eviction", async || gauge(&api, &share).await, is_small).await;
+
+    let dir = dir_of(&cluster, "p1", &group).join("parallel/store");
+    let file = state_file(&dir);
+    cluster.restart("p1").await;
+    has_all(&cluster).await;
+    assert_eq!(state_file(&dir), file, "the start has used the file");
+    destroy(&file);
+    has_all(&cluster).await;
+    log_with(cluster.node("p1"), &["ERROR", "the file of the state is lost"]).await;
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn a_cft_node_joins_with_a_snapshot_above_its_cache_from_a_node_that_began_with_its_file() {
+    const KEYS: usize = 48;
+    let settings = [("memory.cache", "2MB"), ("service.snapshots.tx_count", "40")];
+    let mut cluster = peers_with(2, &settings).await;
+    let mut group = CftGroup::create(cluster.node("p1"), "large").await.expect("a service");
+    let (api, dir) = (cluster.api("p1"), dir_of(&cluster, "p1", &group.id));
+    fill(&api, &group.id, KEYS).await;
+    let is_large = |file: &PathBuf| {
+        file.extension().is_some_and(|it| it == "committed")
+            && file.metadata().is_ok_and(|it| it.len() > 4 << 20)
+    };
+    let stored = async || files_in(&dir.join("snapshots"), "snapshot_").iter().any(is_large);
+    wait_for("a snapshot", stored, |is_there| *is_there).await;
+    cluster.restart("p1").await;
+    has_all(&api, &group.id, KEYS).await;
+
+    group.join(cluster.node("p2")).await.expect("it asks");
+    group.change(&["p2"], &[]).await.expect("it is added");
+    has_all(&cluster.api("p2"), &group.id, KEYS).await;
+    let second = dir_of(&cluster, "p2", &group.id);
+    assert_eq!(files_in(&second.join("ledger"), "ledger_1-"), [] as [PathBuf; 0]);
+    let left = async || files_in(&second.join("state"), "").len();
+    wait_for("only the state's file and its seals", left, |count| *count == 2).await;
+    cluster.stop().await;
+    cluster.with_password(&["doctor", "--data-dir", &cluster.data_dir("p2")]).succeeded();
+}
+
+/// The state is also above the cache of a command.
+#[tokio::test]
+async fn a_state_in_a_file_is_upgraded_proved_verified_and_restored() {
+    const KEYS: usize = 272;
+    let mut cluster = peers_with(1, &LIMIT).await;
+    let group = cluster.group_in(Some(4), "bft", "large", &["p1"]).await;
+    let (api, id, dir) = (cluster.api("p1"), &group.id, dir_of(&cluster, "p1", &group.id));
+    fill(&api, id, 48).await;
+    cluster.at("p1", &["group", "upgrade", id]);
+    fill(&api, id, KEYS).await;
+    let bytes = |prefix| -> u64 {
+        files_in(&dir, prefix).iter().map(|file| file.metadata().map_or(0, |it| it.len())).sum()
+    };
+    // The records still have the 48 values that were replaced.
+    assert!(
+        bytes("writes_") < bytes("ledger_") / 4,
+        "{} of {}",
+        bytes("writes_"),
+        bytes("ledger_")
+    );
+
+    let proof = cluster.file("proof.json");
+    let proves = |cluster: &Net, node: &str| {
+        for command in ["get", "history"] {
+            let _ = fs::remove_file(&proof);
+            cluster.at(node, &["kv", command, MAP, "100", "--group", id, "--prove", &proof]);
+            let said = told(&["verify", "value", &proof, "--seed", &group.seed]).to_string();
+            assert!(said.contains(&value_of(100)[..64]), "{command}");
+        }
+    };
+    proves(&cluster, "p1");
+
+    let state = cluster.file("state");
+    wait_ok("a stored state", async || api.own(id, "checkpoint").await, |_| true).await;
+    cluster.at("p1", &["group", "checkpoint", id, "--out", &state]);
+    let verify = ["verify", "state", &state, "--seed", &group.seed];
+    let scratch = cluster.file("scratch");
+    quorate_with(&verify, &[("TMPDIR", &scratch)]).succeeded();
+    assert_eq!(fs::read_dir(&scratch).expect("the state has had a file").count(), 0);
+    let refused = quorate_with(&verify, &[("TMPDIR", &proof)]);
+    assert!(refused.errors().contains("TMPDIR"), "{refused:?}");
+
+    let (backup, data) = (cluster.file("backup"), cluster.data_dir("p1"));
+    cluster.stop_node("p1").await;
+    cluster.with_password(&["doctor", "--data-dir", &data]).succeeded();
+    cluster.with_password(&["backup", &backup, "--data-dir", &data]).succeeded();
+    fs::remove_dir_all(&data).expect("it can be removed");
+    cluster.with_password(&["restore", &backup, "--data-dir", &data]).succeeded();
+    cluster.restart("p1").await;
+    has_all(&api, id, 8).await;
+    proves(&cluster, "p1");
+    cluster.stop().await;
+}
+
+#[test]
+fn the_cost_of_the_file_is_measured() {
+    let against = utf8(binary());
+    let line = format!("bench memory speed --cache 1 --rounds 1 --seconds 1 --against {against}");
+    let said = told(&words(&line));
+    let last = said["rows"][4].as_array().expect("five rows");
+    assert!(last[2..].iter().all(|it| it.to_string().contains("of the row above")), "{said}");
+}
