@@ -7,7 +7,7 @@ mod limit;
 pub(crate) use self::budget::noted_in;
 pub use self::budget::{MemoryBudget, NoRoom, Share};
 pub use self::files::Scratch;
-pub(crate) use self::files::{catching_loss, lost_state, unless_lost};
+pub(crate) use self::files::{catching_loss, lost_state};
 pub use self::limit::Limit;
 
 /// A size in `/proc/self/status`, in bytes.

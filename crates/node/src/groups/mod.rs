@@ -53,10 +53,14 @@ use crate::stop::Stop;
 /// Called with the reason if a group's thread ends because of a mistake in the program.
 pub(crate) type Died = Box<dyn FnOnce(String) + Send>;
 
-/// Ends the node when a thread has panicked.
+/// Ends the node when a thread has panicked. A thread that has lost the file of its state only ends its group, which
+/// the node opens again.
 pub(crate) fn ends_node(stop: &Stop) -> Died {
     let stop = stop.clone();
     Box::new(move |why| {
+        if why.contains(quorate_storage::states::LOST) {
+            return;
+        }
         tracing::error!(why, "a mistake of the program: the node ends");
         stop.set(Err(why));
     })

@@ -9,9 +9,9 @@ use quorate_ledger::ids::GroupId;
 use quorate_ledger::state::file::StateFiles;
 use quorate_storage::disk::{DiskError, RealDisk};
 use quorate_storage::states::{self, Cache, LOST, StateFolder};
+use rand::rng;
 
 use super::MemoryBudget;
-use crate::groups::{Died, rng};
 
 /// The cache of a command, in bytes.
 const COMMAND_CACHE: u64 = 64 << 20;
@@ -27,15 +27,6 @@ impl MemoryBudget {
         let budget = Arc::clone(self);
         folder.on_loss(move |why| drop(budget.lost.lock().insert(group, why)));
     }
-}
-
-/// Does not pass on the end of a thread that has lost its file, which the folder has reported.
-pub(crate) fn unless_lost(died: Died) -> Died {
-    Box::new(move |why| {
-        if !why.contains(LOST) {
-            died(why);
-        }
-    })
 }
 
 /// The error of a group that has lost the file of its state. The node tries again after it.

@@ -80,7 +80,7 @@ impl Node {
         let memory = inner.memory.admit(id, None, dir.clone())?;
         let sealing_key = inner.keystore.storage_key(id);
         let network = inner.network.clone();
-        let died = crate::memory::unless_lost(ends_node(&inner.stop));
+        let died = ends_node(&inner.stop);
         match descriptor.consensus {
             Protocol::Cft => {
                 let keystore = Arc::clone(&inner.keystore);

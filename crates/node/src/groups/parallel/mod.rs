@@ -32,7 +32,7 @@ use crate::config::ParallelConfig;
 use crate::groups::blocks::Committed;
 use crate::groups::{AskError, Hosted, ends_node};
 use crate::limits::MAX_CHAINS;
-use crate::memory::{MemoryBudget, unless_lost};
+use crate::memory::MemoryBudget;
 use crate::stop::Stop;
 
 /// Reports when parallel chains may have something to do.
@@ -397,7 +397,7 @@ impl Followers {
             (group.clone(), title.clone(), founded.clone(), key.clone());
         let runtime = tokio::runtime::Handle::current();
         let main = Main { group: group_, runtime, config: self.config.clone() };
-        let died = unless_lost(ends_node(&self.stop));
+        let died = ends_node(&self.stop);
         let recording = (self.recorder)(group.id(), title.clone(), &key);
         let memory = Arc::clone(&self.memory);
         let open = move || Follower::open(main, (title_, &founded), key, recording, &memory, died);
