@@ -107,10 +107,15 @@ impl Saver {
         self.bytes.len()
     }
 
-    /// About how many of these bytes are kept by reference.
+    /// How many of these bytes are [shared](Self::shared_bytes) byte strings. States and snapshots do not count, because
+    /// no ledger file has them.
     #[must_use]
-    pub const fn shared(&self) -> u64 {
-        self.shared_bytes
+    pub fn shared(&self) -> u64 {
+        let length = |(_, shared): &(usize, Shared)| match shared {
+            Shared::Bytes(bytes) => bytes.len() as u64,
+            Shared::Blob(_) | Shared::State(_) => 0,
+        };
+        self.shared.iter().map(length).sum()
     }
 
     /// Appends the hash that identifies a struct or a variant.

@@ -249,6 +249,15 @@ fn the_ring_names_what_the_ledger_has_and_a_copy_has_it_again() {
 }
 
 #[test]
+fn a_snapshot_does_not_wait_for_a_block() {
+    let snapshot = quorate_ledger::blob::Blob::from(&random(1)[..]);
+    let snapshot = Entry { kind: Kind::Causes, image: Saver::of(&snapshot) };
+    let mut batch = Batch::default();
+    batch.extend(vec![snapshot, causes(&random(2))], Some(Vec::new()));
+    assert_eq!((batch.size() / 100_000, batch.take_late().0.len()), (1, 1));
+}
+
+#[test]
 fn causes_wait_for_their_block_in_their_order_and_for_a_limited_time() {
     let (began, mut held) = (Instant::now(), Held::default());
     let released = |held: &mut Held, now| {
