@@ -4,7 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_crypto::hash::Digest;
+use quorate_crypto::hash::{Digest, hashed_blocks};
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::state::{KeptState, State, StateTree, WriteSet};
 use quorate_simulator::disk::{DiskFaults, FaultyDisk};
@@ -18,8 +18,12 @@ const MAPS: [&str; 3] = ["", "m", "quorate.m"];
 const KEYS: u16 = 900;
 
 fn folder_on(disk: &FaultyDisk) -> Arc<StateFolder> {
+    folder_with(disk, CACHE)
+}
+
+fn folder_with(disk: &FaultyDisk, cache: u64) -> Arc<StateFolder> {
     let sealing = (&SymmetricKey([1; 32]), &mut ChaCha8Rng::seed_from_u64(disk.wear().bytes));
-    StateFolder::new(|| disk.clone(), &Cache::new(CACHE), sealing, false)
+    StateFolder::new(|| disk.clone(), &Cache::new(cache), sealing, false)
 }
 
 /// The writes of each block, and the state and tree after it.
@@ -217,4 +221,33 @@ fn the_first_tree_of_a_large_state_is_built_in_its_file() {
     let again = folder_on(&disk);
     assert!(again.recover(|_| true).expect("readable").is_none(), "it was never whole");
     assert_eq!(disk.used(), 0);
+}
+
+/// The bytes written and the blocks of SHA-256 for a random write to 10,000 keys of 1 KB.
+fn cost_of_a_write(cache: u64, writes: u64) -> (u64, u64) {
+    let (mut state, disk) = (State::new(), FaultyDisk::new(5));
+    let (mut tree, mut rng) = (StateTree::of(&state), ChaCha8Rng::seed_from_u64(5));
+    state.set_files(Some(folder_with(&disk, cache)));
+    let mut write = |keys: Vec<u32>| {
+        for block in keys.chunks(100) {
+            let mut writes = WriteSet::new();
+            for key in block {
+                writes.put("m", key.to_be_bytes(), [7; 1000]).expect("it is within the limits");
+            }
+            tree = tree.after(&writes);
+            state.apply(&writes);
+            state.keep(Some(&mut tree), Default::default(), &[]).expect("the disk is good");
+        }
+        (disk.wear().bytes, hashed_blocks())
+    };
+    let before = write((0..10_000).collect());
+    let after = write((0..writes).map(|_| rng.random_range(0..10_000)).collect());
+    ((after.0 - before.0) / writes, (after.1 - before.1) / writes)
+}
+
+#[test]
+fn the_file_costs_a_write_a_few_pages_and_hardly_a_hash() {
+    let [cached, above] = [cost_of_a_write(20 << 20, 100_000), cost_of_a_write(1 << 20, 3_000)];
+    println!("bytes and blocks of SHA-256: {cached:?} in the cache, {above:?} at ten times");
+    assert!((1..500).contains(&cached.0) && above.0 < 4 * 4096 && above.1 < cached.1 + 6);
 }

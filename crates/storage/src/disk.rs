@@ -328,8 +328,8 @@ impl RealDisk {
 impl Disk for RealDisk {
     fn read(&self, path: &str, offset: u64, len: usize) -> Result<Vec<u8>> {
         let file = self.handle(path, false)?;
-        // Allocates by the length of the file, not by a length that the caller has read from it.
-        let size = file.metadata().map_err(|e| DiskError::of(path, &e))?.len();
+        // A long read allocates by the length of the file, not by a length that the caller has read from it.
+        let size = if len <= BLOCK { i64::MAX as u64 } else { self.len(path)? };
         let there = usize::try_from(size.saturating_sub(offset)).unwrap_or(usize::MAX);
         let mut bytes = vec![0; len.min(there)];
         let mut done = 0;

@@ -6,17 +6,18 @@
 
 mod cache;
 mod pages;
+mod recent;
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 use std::ops::Range;
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::blob::{BlobError, BlobFile};
 use quorate_ledger::state::file::{Committed, Put, StateFile, StateFiles, StoredRange};
@@ -27,6 +28,7 @@ use redb::{Database, ReadOnlyTable, ReadableDatabase as _, TableDefinition};
 pub use self::cache::Cache;
 use self::cache::CacheShare;
 use self::pages::{Backend, Pages, Sealer, seals_of};
+use self::recent::RecentRows;
 use crate::disk::{Disk, DiskError};
 use crate::{background, blob};
 
@@ -45,7 +47,7 @@ fn path(number: u64) -> String {
 }
 
 /// The disk of a group. `None` once the group is closed, because another store may then own the files.
-type SharedDisk = Arc<Mutex<Option<Box<dyn Disk>>>>;
+type SharedDisk = Arc<RwLock<Option<Box<dyn Disk + Sync>>>>;
 
 type OnLoss = Box<dyn FnOnce(String) + Send>;
 
@@ -82,7 +84,7 @@ impl StateFolder {
     /// `disk` makes handles for the group's directory. `key` seals the pages, with nonces from `rng`. With
     /// `commits_aside`, another thread writes the commits, and time makes them due too.
     #[must_use]
-    pub fn new<D: Disk>(
+    pub fn new<D: Disk + Sync>(
         disk: impl Fn() -> D,
         cache: &Arc<Cache>,
         (key, rng): (&SymmetricKey, &mut impl CryptoRng),
@@ -90,8 +92,8 @@ impl StateFolder {
     ) -> Arc<Self> {
         Arc::new_cyclic(|this| Self {
             this: this.clone(),
-            disk: Arc::new(Mutex::new(Some(Box::new(disk())))),
-            reader: Arc::new(Mutex::new(Some(Box::new(disk())))),
+            disk: Arc::new(RwLock::new(Some(Box::new(disk())))),
+            reader: Arc::new(RwLock::new(Some(Box::new(disk())))),
             share: cache.share(),
             numbers: Mutex::default(),
             sealer: Arc::new(Sealer::new(key, rng)),
@@ -109,7 +111,7 @@ impl StateFolder {
         self: &Arc<Self>,
         fits: impl Fn(&KeptState) -> bool,
     ) -> Result<Option<KeptState>, DiskError> {
-        let names = match self.disk.lock().as_ref().map(|disk| disk.list(DIR)) {
+        let names = match self.disk.read().as_ref().map(|disk| disk.list(DIR)) {
             None | Some(Err(DiskError::NotFound { .. })) => Vec::new(),
             Some(names) => names?,
         };
@@ -145,7 +147,7 @@ impl StateFolder {
     }
 
     fn next_number(&self) -> Result<u64, DiskError> {
-        self.disk.lock().as_mut().ok_or_else(closed)?.create_dir_all(DIR)?;
+        self.disk.write().as_mut().ok_or_else(closed)?.create_dir_all(DIR)?;
         let mut numbers = self.numbers.lock();
         numbers.next += 1;
         Ok(numbers.next - 1)
@@ -154,7 +156,7 @@ impl StateFolder {
     fn remove(&self, number: u64) {
         // Each handle may have the files open, which would keep their space.
         for disk in [&self.disk, &self.reader] {
-            let mut disk = disk.lock();
+            let mut disk = disk.write();
             let Some(disk) = disk.as_mut() else { return };
             // The next start removes what stays.
             let _ = disk.remove(&path(number));
@@ -170,8 +172,8 @@ impl StateFolder {
 
     /// Ends all use of the disk. A commit that is being written is given up.
     pub fn close(&self) {
-        *self.disk.lock() = None;
-        *self.reader.lock() = None;
+        *self.disk.write() = None;
+        *self.reader.write() = None;
         let thread = self.thread.lock().take();
         // It ends at its next call of the disk.
         drop(thread.map(JoinHandle::join));
@@ -232,12 +234,12 @@ struct Spool {
 
 impl BlobFile for Spool {
     fn read(&self, range: Range<u64>) -> Result<Vec<u8>, BlobError> {
-        let disk = self.folder.reader.lock();
+        let disk = self.folder.reader.read();
         blob::read(disk.as_deref().ok_or_else(closed)?, &path(self.number), range)
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BlobError> {
-        let mut disk = self.folder.disk.lock();
+        let mut disk = self.folder.disk.write();
         let disk = disk.as_deref_mut().ok_or_else(closed)?;
         background::write(disk, &path(self.number), offset as usize, bytes, |_| true)?;
         Ok(())
@@ -267,6 +269,9 @@ struct File {
     pages: Arc<Pages>,
     database: Database,
     is_refuted: AtomicBool,
+    /// Counts the read transactions.
+    commits: AtomicU64,
+    recent: Mutex<RecentRows>,
 }
 
 impl File {
@@ -274,7 +279,7 @@ impl File {
         let disks = [&folder.disk, &folder.reader].map(Arc::clone);
         let pages = Arc::new(Pages::open(disks, Arc::clone(&folder.sealer), path(number))?);
         let database = Database::builder()
-            .set_cache_size(folder.share.page_cache())
+            .set_cache_size(folder.share.read_cache())
             // Each commit has all that a start needs. Anything else would be a read of the whole file.
             .set_repair_callback({
                 let is_new = pages.is_empty();
@@ -287,12 +292,13 @@ impl File {
             .create_with_backend(Backend(Arc::clone(&pages)))?;
         folder.numbers.lock().open.insert(number);
         let folder = Arc::clone(folder);
-        Ok(Arc::new(Self { folder, number, pages, database, is_refuted: false.into() }))
+        let (is_refuted, commits, recent) = Default::default();
+        Ok(Arc::new(Self { folder, number, pages, database, is_refuted, commits, recent }))
     }
 
     fn content(self: Arc<Self>) -> Result<Arc<dyn Committed>, redb::Error> {
         let table = self.database.begin_read()?.open_table(TABLE)?;
-        Ok(Arc::new(Content { table, file: self }))
+        Ok(Arc::new(Content { table, commit: self.commits.fetch_add(1, Relaxed), file: self }))
     }
 
     fn write(&self, fill: &mut dyn FnMut(Put<'_>)) -> Result<(), redb::Error> {
@@ -317,7 +323,7 @@ impl File {
             self.pages.end_writes();
             self.folder.remove(self.number);
         }
-        if self.folder.disk.lock().is_some() {
+        if self.folder.reader.read().is_some() {
             tracing::error!("{message}; the ledger has all its data");
             let report = self.folder.on_loss.lock().take();
             report.into_iter().for_each(|report| report(message.clone()));
@@ -360,6 +366,7 @@ impl StateFile for File {
 /// A read transaction. While it lives, redb reuses no page that a later commit frees.
 struct Content {
     table: ReadOnlyTable<&'static [u8], &'static [u8]>,
+    commit: u64,
     file: Arc<File>,
 }
 
@@ -371,6 +378,15 @@ impl fmt::Debug for Content {
 
 impl Committed for Content {
     fn get(&self, key: &[u8]) -> Option<Value> {
+        let known = self.file.recent.lock().get(self.commit, key);
+        known.unwrap_or_else(|| {
+            let (value, room) = (self.get_once(key), self.file.folder.share.read_cache());
+            self.file.recent.lock().insert(self.commit, key, value.clone(), room);
+            value
+        })
+    }
+
+    fn get_once(&self, key: &[u8]) -> Option<Value> {
         let found = self.table.get(key).unwrap_or_else(|error| self.file.lose(&error));
         found.map(|value| value.value().into())
     }

@@ -94,6 +94,83 @@ async fn a_cft_group_outgrows_its_cache() {
     a_group_outgrows_its_cache("cft", None).await;
 }
 
+async fn a_start_distrusts_the_file(protocol: &str) {
+    let mut cluster = peers_with(1, &[("memory.cache", "1MB")]).await;
+    let group = match protocol {
+        "cft" => cluster.service("large").await.id,
+        _ => cluster.group_in(Some(5), protocol, "large", &["p1"]).await.id,
+    };
+    let (api, dir) = (cluster.api("p1"), dir_of(&cluster, "p1", &group));
+    let (kv, state) = (KvApi::new(api.clone(), Some(&group)), dir.join("state"));
+    let copy = |from: &Path, to: &Path| {
+        let _ = fs::remove_dir_all(to);
+        let done = std::process::Command::new("cp").arg("-a").args([from, to]).status();
+        assert!(done.is_ok_and(|status| status.success()));
+    };
+    let [early, late] = ["early", "late"].map(|name| cluster.dir().join(name));
+    fill(&api, &group, 8).await;
+    cluster.stop_node("p1").await;
+    copy(&dir, &early);
+    cluster.restart("p1").await;
+    has_all(&api, &group, 8).await;
+    fill(&api, &group, 16).await;
+
+    // The file is older than the ledger.
+    cluster.stop_node("p1").await;
+    copy(&early.join("state"), &state);
+    cluster.restart("p1").await;
+    has_all(&api, &group, 16).await;
+
+    // It is missing, as after an update, and the start that makes it is interrupted.
+    cluster.stop_node("p1").await;
+    fs::rename(&state, &late).expect("it can be moved");
+    let begun = async {
+        while files_in(&state, "").is_empty() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! { () = cluster.restart("p1") => {}, () = begun => {} }
+    cluster.restart("p1").await;
+    has_all(&api, &group, 16).await;
+
+    // It is ahead of the ledger.
+    cluster.stop_node("p1").await;
+    copy(&early, &dir);
+    copy(&late, &state);
+    cluster.restart("p1").await;
+    has_all(&api, &group, 8).await;
+    for key in 8..16 {
+        assert!(kv.read(MAP, &key.to_string(), None).await.expect("an answer").is_none());
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn a_bft_group_starts_with_a_file_that_is_old_unfinished_or_ahead() {
+    a_start_distrusts_the_file("bft").await;
+}
+
+#[tokio::test]
+async fn a_cft_group_starts_with_a_file_that_is_old_unfinished_or_ahead() {
+    a_start_distrusts_the_file("cft").await;
+}
+
+#[tokio::test]
+async fn a_small_write_reaches_the_file_without_a_later_one() {
+    let mut cluster = peers_with(1, &[("memory.cache", "2MB")]).await;
+    let (api, group) = (cluster.api("p1"), cluster.group("bft", "idle", &["p1"]).await.id);
+    let (kv, dir) = (KvApi::new(api.clone(), Some(&group)), dir_of(&cluster, "p1", &group));
+    fill(&api, &group, 16).await;
+    let seals = async || fs::read(state_file(&dir).with_extension("seals")).expect("readable");
+    // The first change may be the end of an earlier commit.
+    for _ in 0..2 {
+        let before = seals().await;
+        kv.put(MAP, "small", "v".into(), &WriteOptions::default()).await.expect("it is written");
+        wait_for("a commit", async || seals().await != before, |is_new| *is_new).await;
+    }
+    cluster.stop().await;
+}
+
 #[tokio::test]
 async fn a_chain_outgrows_its_cache() {
     const KEYS: usize = 24;
@@ -132,6 +209,15 @@ async fn a_chain_outgrows_its_cache() {
 
 #[tokio::test]
 async fn a_cft_node_joins_with_a_snapshot_above_its_cache_from_a_node_that_began_with_its_file() {
+    a_cft_node_joins(false).await;
+}
+
+#[tokio::test]
+async fn a_cft_node_joins_though_the_snapshot_that_a_start_has_not_read_is_damaged() {
+    a_cft_node_joins(true).await;
+}
+
+async fn a_cft_node_joins(is_damaged: bool) {
     const KEYS: usize = 48;
     let settings = [("memory.cache", "2MB"), ("service.snapshots.tx_count", "40")];
     let mut cluster = peers_with(2, &settings).await;
@@ -144,6 +230,13 @@ async fn a_cft_node_joins_with_a_snapshot_above_its_cache_from_a_node_that_began
     };
     let stored = async || files_in(&dir.join("snapshots"), "snapshot_").iter().any(is_large);
     wait_for("a snapshot", stored, |is_there| *is_there).await;
+    cluster.kill("p1");
+    let snapshots = files_in(&dir.join("snapshots"), "snapshot_");
+    for file in snapshots.iter().filter(|file| is_damaged && is_large(file)) {
+        let mut bytes = fs::read(file).expect("it can be read");
+        bytes[2 << 20] ^= 1;
+        fs::write(file, bytes).expect("it can be written");
+    }
     cluster.restart("p1").await;
     has_all(&api, &group.id, KEYS).await;
 
@@ -151,7 +244,7 @@ async fn a_cft_node_joins_with_a_snapshot_above_its_cache_from_a_node_that_began
     group.change(&["p2"], &[]).await.expect("it is added");
     has_all(&cluster.api("p2"), &group.id, KEYS).await;
     let second = dir_of(&cluster, "p2", &group.id);
-    assert_eq!(files_in(&second.join("ledger"), "ledger_1-"), [] as [PathBuf; 0]);
+    assert!(is_damaged || files_in(&second.join("ledger"), "ledger_1-").is_empty());
     let left = async || files_in(&second.join("state"), "").len();
     wait_for("only the state's file and its seals", left, |count| *count == 2).await;
     cluster.stop().await;

@@ -27,8 +27,11 @@ pub type StoredRange = Box<dyn DoubleEndedIterator<Item = (Key, Value)> + Send>;
 
 /// The content of a file after one commit. Later commits do not change it.
 pub trait Committed: Debug + Send + Sync {
-    /// The value of a key.
+    /// The value of a key. The file remembers its latest answers, because a block reads each of its rows several times.
     fn get(&self, key: &[u8]) -> Option<Value>;
+
+    /// As [`Self::get`], for a caller that keeps the value itself.
+    fn get_once(&self, key: &[u8]) -> Option<Value>;
 
     /// The keys from `from` on that are below `to`.
     fn range(&self, from: &[u8], to: &[u8]) -> StoredRange;

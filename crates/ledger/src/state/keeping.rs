@@ -17,10 +17,13 @@ use crate::limits::MAX_STATE_NOTE;
 
 /// A state gets a file at this many bytes of memory at the latest. A start decodes a smaller one in about a second.
 const MOST_WITHOUT_FILE: u64 = 256 << 20;
-/// A commit follows this many bytes of changes and blocks at the latest, which a start executes again.
-const MOST_UNCOMMITTED: u64 = 64 << 20;
+/// A commit is due when the memory has grown by this many bytes, so that a group with a full cache never waits long.
+const MOST_GROWTH: u64 = 64 << 20;
+/// A commit is due after changes and blocks of so many times that growth, which a start executes again. It is rarer
+/// because rows that are overwritten in memory need no room, and go to the file once for all their writes.
+const BACKLOG_PER_GROWTH: u64 = 16;
 /// The first byte of a summary. A file with another one is made again.
-const LAYOUT: u8 = 1;
+const LAYOUT: u8 = 2;
 
 /// The state exceeds its memory, and the disk takes no more of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -58,6 +61,8 @@ pub(super) struct Keeping {
     memory_then: u64,
     /// Whether the memory may have rows that the file has too.
     can_evict: bool,
+    /// Whether the file may have rows that the memory lacks.
+    has_evicted: bool,
 }
 
 /// A state as its file has it.
@@ -85,7 +90,8 @@ impl KeptState {
         let mut kept = Self::read(&mut Reader::new(&summary), &content).ok()?;
         let own = Some(OwnFile { file, has_tree: Arc::new(kept.tree.is_some().into()) });
         let last = Some(Commit { content, rows: 0, tree: None });
-        *kept.state.keeping = Keeping { files: Some(files), own, last, ..Keeping::default() };
+        *kept.state.keeping =
+            Keeping { files: Some(files), own, last, has_evicted: true, ..Keeping::default() };
         Some(kept)
     }
 
@@ -117,9 +123,11 @@ impl Keeper<'_> {
         self.state.memory() + self.tree.as_ref().map_or(0, |tree| tree.memory())
     }
 
+    /// How urgent a commit is, in bytes by which the memory has grown.
     fn uncommitted(&self) -> u64 {
         let keeping = &self.state.keeping;
-        keeping.uncommitted.max(self.memory().saturating_sub(keeping.memory_then))
+        let grown = self.memory().saturating_sub(keeping.memory_then);
+        grown.max(keeping.uncommitted.div_ceil(BACKLOG_PER_GROWTH))
     }
 
     /// Reads from the newest commit, and drops what that has if the memory is short.
@@ -140,6 +148,7 @@ impl Keeper<'_> {
         if before <= self.allowance || !std::mem::take(&mut self.state.keeping.can_evict) {
             return;
         }
+        self.state.keeping.has_evicted = true;
         self.state.values.evict(rows, self.allowance / 8);
         self.state.entries.evict(rows, self.allowance / 8);
         self.state.tombstones.evict(rows, 0);
@@ -195,7 +204,7 @@ impl Keeper<'_> {
             // Only a commit frees changed pages, however few bytes have changed them.
             Some(_) if self.memory() > self.allowance => self.uncommitted() > 0,
             Some(_) => {
-                self.uncommitted() > (self.allowance / 3).min(MOST_UNCOMMITTED)
+                self.uncommitted() > (self.allowance / 3).min(MOST_GROWTH)
                     || self.uncommitted() > 0 && self.files.is_commit_overdue()
             }
             None => self.memory() > (self.allowance / 2).min(MOST_WITHOUT_FILE),
@@ -232,6 +241,13 @@ impl State {
     #[must_use]
     pub const fn has_file(&self) -> bool {
         self.keeping.own.is_some()
+    }
+
+    /// Whether a read, or keeping it without a tree, may have to wait for the disk.
+    #[must_use]
+    pub fn may_wait(&self) -> bool {
+        let Keeping { files, has_evicted, .. } = &*self.keeping;
+        *has_evicted || files.as_ref().is_some_and(|files| self.memory() > files.allowance())
     }
 
     /// Counts bytes that a start would have to execute again.
@@ -289,7 +305,7 @@ impl State {
     /// The file for the first tree of this state, and the bytes of memory that building it may take.
     pub(super) fn file_for_tree(&self) -> Option<(Arc<dyn StateFile>, u64)> {
         let own = self.keeping.own.as_ref().filter(|own| !own.has_tree.swap(true, Relaxed))?;
-        let room = (self.keeping.files.as_ref()?.allowance() / 2).min(MOST_UNCOMMITTED);
+        let room = (self.keeping.files.as_ref()?.allowance() / 2).min(MOST_GROWTH);
         Some((Arc::clone(&own.file), room))
     }
 

@@ -226,7 +226,7 @@ impl<K: Keys> Member<K> {
     /// committed, a snapshot is made or written, or the state may have to wait for its file.
     pub(in crate::cft) fn may_take_long(&self) -> bool {
         let store = self.log.store();
-        store.pending() > FEW || store.committed().has_file() || self.may_change_snapshot()
+        store.pending() > FEW || store.committed().may_wait() || self.may_change_snapshot()
     }
 
     /// Keeps the committed state within its memory. All entries must be durable.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// Most bytes of pages that redb keeps for one file. The operating system caches the others.
-const MOST_PAGE_CACHE: u64 = 64 << 20;
+/// Most bytes of [`CacheShare::read_cache`]. The operating system caches the rest of the file.
+const MOST_READ_CACHE: u64 = 64 << 20;
 
 /// The memory for the states of all groups.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ pub(super) struct CacheShare {
 }
 
 impl CacheShare {
-    /// Half of what rows and trees may take. An eighth of the cache is left for [`Self::page_cache`].
+    /// Half of what rows and trees may take. An eighth of the cache is left for [`Self::read_cache`].
     fn half(&self) -> u64 {
         self.cache.bytes / 16 * 7
     }
@@ -65,9 +65,9 @@ impl CacheShare {
         self.cache.excess.fetch_sub(self.excess.swap(excess, Relaxed), Relaxed);
     }
 
-    /// The bytes of pages that redb may keep for a file.
-    pub(super) fn page_cache(&self) -> usize {
-        (self.cache.bytes / 8 / self.cache.groups.load(Relaxed)).min(MOST_PAGE_CACHE) as usize
+    /// The bytes of pages that redb may keep for a file. Its recently read rows may take as many.
+    pub(super) fn read_cache(&self) -> usize {
+        (self.cache.bytes / 16 / self.cache.groups.load(Relaxed)).min(MOST_READ_CACHE) as usize
     }
 }
 

@@ -15,7 +15,7 @@ use quorate_crypto::cipher::{GcmKey, NONCE, SymmetricKey, TAG};
 use quorate_crypto::mac::MacKey;
 use rand_core::CryptoRng;
 
-use super::{DIR, SharedDisk};
+use super::{DIR, SharedDisk, closed};
 use crate::disk::{Disk, DiskError};
 
 /// redb's unit. The first page is its header, which has checksums of its own and stays in the clear.
@@ -102,8 +102,8 @@ fn with_disk<T>(
     disk: &SharedDisk,
     call: impl FnOnce(&mut dyn Disk) -> Result<T, DiskError>,
 ) -> io::Result<Result<T, DiskError>> {
-    let mut disk = disk.lock();
-    Ok(call(disk.as_deref_mut().ok_or_else(|| io::Error::other("the group is closed"))?))
+    let mut disk = disk.write();
+    Ok(call(disk.as_deref_mut().ok_or_else(|| io::Error::other(closed()))?))
 }
 
 impl Pages {
@@ -232,10 +232,10 @@ impl redb::StorageBackend for Backend {
             out.copy_from_slice(page);
             return Ok(());
         }
-        let read = with_disk(reader, |disk| {
+        let read = reader.read().as_deref().ok_or_else(closed).and_then(|disk| {
             Ok((disk.read(pages, offset, out.len())?, disk.read(seals, seal_offset(offset), SEAL)?))
         });
-        let (page, seal) = read?.map_err(io::Error::other)?;
+        let (page, seal) = read.map_err(io::Error::other)?;
         let page = if offset == 0 { Some(page) } else { self.0.sealer.open(offset, &page, &seal) };
         let Some(page) = page.filter(|page| page.len() == out.len()) else {
             is_damaged.store(true, Relaxed);

@@ -1,26 +1,29 @@
 //! The tree in a file, as pages.
 //!
-//! A *leaf page* is a largest subtree with at most [`PAGE_LEAVES`] leaves, and has only these. Above them, an *inner
-//! page* begins at each multiple of [`PAGE_LEVELS`], and has the hashes of the pages below it. A page is wholly in
-//! memory or not at all. Loading it computes its nodes again, and so checks it against the hash in the page above.
+//! A *leaf page* is a largest subtree with at most [`PAGE_LEAVES`] leaves. Above them, an *inner page* begins at each
+//! multiple of [`PAGE_LEVELS`]. A page is wholly in memory or not at all.
+//!
+//! A page has the hashes of all its nodes but the top, because computing them would cost ten times as much as a write's
+//! own path. Loading it computes the top and compares that with the page above, which finds a page of another commit.
+//! The file itself finds changed bytes.
 
 use std::sync::Arc;
 
 use quorate_crypto::hash::Digest;
 
-use super::{Change, Content, StateTree, Subtree};
+use super::{BUCKET, Change, Content, StateTree, Subtree, hash_of};
 use crate::codec::{Canonical as _, CodecError, Reader, Writer};
 use crate::state::file::{Committed, Put, Section, StateFile};
-use crate::state::path::Leaf;
+use crate::state::path::{Leaf, node_hash};
 
-/// Most leaves of a leaf page, which then has 2 KiB.
+/// Most leaves of a leaf page, which then has about 2.7 KiB.
 pub(super) const PAGE_LEAVES: u8 = 32;
-/// Levels of an inner page, which has at most 64 hashes.
-const PAGE_LEVELS: usize = 6;
+/// Levels of an inner page, which has at most 62 hashes. With one more it would exceed the 4 KiB that a disk reads at once.
+const PAGE_LEVELS: usize = 5;
 /// About the bytes of memory for each byte of a page.
-const MEMORY_PER_BYTE: u64 = 3;
+const MEMORY_PER_BYTE: u64 = 2;
 /// About the bytes of memory of a leaf with its share of the nodes.
-const LEAF_MEMORY: u64 = 64 * MEMORY_PER_BYTE;
+const LEAF_MEMORY: u64 = 192;
 /// Bytes of memory of an inner node.
 const NODE_MEMORY: u64 = size_of::<[Subtree; 2]>() as u64 + 16;
 
@@ -78,24 +81,39 @@ impl Subtree {
                 leaf.value.write(writer);
             }),
             Content::Halves(leaves, halves) => halves.iter().for_each(|half| {
-                let is_inner = *leaves > PAGE_LEAVES;
-                let ends = is_inner && half.begins_page(depth + 1);
-                if is_inner {
-                    writer.u8(ends.into());
+                half.write_top(writer);
+                if *leaves <= PAGE_LEAVES || !half.begins_page(depth + 1) {
+                    half.write_nodes(depth + 1, writer);
                 }
-                if ends { half.write_top(writer) } else { half.write_nodes(depth + 1, writer) }
             }),
             Content::Stored(_) => unreachable!("a page is wholly in memory"),
         }
     }
 
-    fn read_inner(reader: &mut Reader<'_>, levels: usize) -> Result<Self, CodecError> {
-        let levels = levels.checked_sub(1).ok_or(CodecError::Invalid("levels of a page"))?;
-        let mut half = || match reader.bool()? {
-            true => Self::read_top(reader),
-            false => Self::read_inner(reader, levels),
+    /// Reads what [`Self::write_nodes`] wrote below this top.
+    fn read_nodes(&self, depth: usize, reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        let leaves = self.leaves();
+        let content = if usize::from(leaves) <= BUCKET {
+            Content::Leaves(read_leaves(reader.raw(usize::from(leaves) * 64)?).collect())
+        } else {
+            let mut half = || match Self::read_top(reader)? {
+                top if leaves > PAGE_LEAVES && top.begins_page(depth + 1) => Ok(top),
+                top => top.read_nodes(depth + 1, reader),
+            };
+            Content::Halves(leaves, Arc::new([half()?, half()?]))
         };
-        Ok(Self::join([half()?, half()?], 0))
+        Ok(Self { content, ..*self })
+    }
+
+    /// Whether its hash is that of the nodes right below it.
+    fn has_its_hash(&self, depth: usize) -> bool {
+        match &self.content {
+            Content::Leaves(leaves) => {
+                leaves.is_sorted_by(|a, b| a.key < b.key) && self.hash == hash_of(leaves, depth)
+            }
+            Content::Halves(_, halves) => self.hash == node_hash(&halves[0].hash, &halves[1].hash),
+            Content::Stored(_) => false,
+        }
     }
 
     /// Gives `put` the pages that have changed after version `stored`.
@@ -104,7 +122,7 @@ impl Subtree {
             return;
         }
         if self.begins_page(depth) {
-            let mut writer = Writer::with_capacity(2304);
+            let mut writer = Writer::with_capacity(3072);
             self.write_nodes(depth, &mut writer);
             let page = writer.finish();
             put(&page_key(key, depth, self.leaves()), Some(&page[..]).filter(|it| !it.is_empty()));
@@ -141,14 +159,9 @@ impl StateTree {
     /// Reads the page that `top` stands for, on the path of `key`. Also returns the memory that it takes.
     pub(super) fn load(&self, top: &Subtree, key: &Digest, depth: usize) -> (Subtree, u64) {
         let file = self.file.as_ref().expect("only a tree with a file drops pages");
-        let bytes = file.get(&page_key(key, depth, top.leaves())).unwrap_or_default();
-        let page = if top.leaves() > PAGE_LEAVES {
-            Subtree::read_inner(&mut Reader::new(&bytes), PAGE_LEVELS).ok()
-        } else {
-            let leaves = Vec::from_iter(read_leaves(&bytes));
-            leaves.is_sorted_by(|a, b| a.key < b.key).then(|| Subtree::of(&leaves, depth, 0))
-        };
-        let page = page.filter(|page| page.hash == top.hash && page.leaves() == top.leaves());
+        let bytes = file.get_once(&page_key(key, depth, top.leaves())).unwrap_or_default();
+        let page = top.read_nodes(depth, &mut Reader::new(&bytes)).ok();
+        let page = page.filter(|page| page.has_its_hash(depth));
         let page = page.unwrap_or_else(|| file.refute("a page of the tree has another hash"));
         (page, bytes.len() as u64 * MEMORY_PER_BYTE)
     }
