@@ -308,6 +308,13 @@ impl<K: Keys> Joining<K> {
             return Ok(self.without_snapshot());
         }
         let seqno = part.seqno;
+        if self.admitted.is_none() {
+            // The leader has refused this node because its log begins too early. After this snapshot it no longer
+            // does. The node fetches it once it has the certificate with which to check it.
+            (self.startup_seqno, self.from_snapshot, self.wanted) = (seqno, true, None);
+            self.ask(outputs);
+            return Ok(Progress::Waits);
+        }
         let begin = || SnapshotDownload::new(peer.clone(), seqno, Blob::new(self.files.clone()));
         let (download, asked) = self.download.get_or_insert_with(|| (begin(), 0));
         let file = match download.receive(peer, part) {
@@ -321,22 +328,13 @@ impl<K: Keys> Joining<K> {
         };
         self.download = None;
         self.wanted = None;
-        if self.admitted.is_some() {
-            let checked = self.keys.check_snapshot(&file.bytes, self.keys.service_certificate());
-            if let Err(why) = checked {
-                self.wanted = Some(seqno);
-                let message = format!("the snapshot of {peer:?} is of no use: {why}");
-                outputs.push(Output::Notice(Notice::Inconsistent(message)));
-                return Ok(self.without_snapshot());
-            }
-            return Ok(self.ready(Some(file)));
+        if let Err(why) = self.keys.check_snapshot(&file.bytes, self.keys.service_certificate()) {
+            self.wanted = Some(seqno);
+            let message = format!("the snapshot of {peer:?} is of no use: {why}");
+            outputs.push(Output::Notice(Notice::Inconsistent(message)));
+            return Ok(self.without_snapshot());
         }
-        // The leader has refused this node because its log begins too early. With the snapshot it
-        // no longer does.
-        self.startup_seqno = seqno;
-        self.from_snapshot = true;
-        self.ask(outputs);
-        Ok(Progress::Waits)
+        Ok(self.ready(Some(file)))
     }
 
     /// Handles a missing or useless snapshot. The joiner asks other nodes for one. After some

@@ -136,6 +136,10 @@ pub const ANSWER_MS: u64 = 10_000;
 /// snapshot to its disk, which takes longer.
 pub const LEARNER_SILENT_MS: u64 = 60_000;
 
+/// A timeout for making or installing a snapshot grows by a second for so many bytes of the state. That is a tenth
+/// of the speed of a small machine.
+pub const SNAPSHOT_BYTES_PER_SECOND: u64 = 2_000_000;
+
 /// The leader removes a pending node when it has heard nothing of it for this long.
 pub const PENDING_SILENT_MS: u64 = 600_000;
 

@@ -8,7 +8,7 @@
 //! | node | silent for | what the leader does |
 //! |---|---|---|
 //! | learner that has not been heard since this leader began the change | [`ANSWER_MS`] | leaves it out |
-//! | other learner (it may be writing a snapshot to its disk) | [`LEARNER_SILENT_MS`] | leaves it out |
+//! | other learner (it may be writing a snapshot to its disk) | [`LEARNER_SILENT_MS`], and longer for a large state | leaves it out |
 //! | pending | [`PENDING_SILENT_MS`] | removes it; a node that comes back asks again |
 //!
 //! If members are to leave in the same change, the leader leaves no learner out, but cancels the
@@ -98,12 +98,13 @@ impl<K: Keys> Member<K> {
     /// The learners that this leader considers dead.
     pub(super) fn silent_learners(&self, learners: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
         let Applicants { heard, leads_since, change_since, .. } = &self.applicants;
+        let patience = LEARNER_SILENT_MS + self.snapshot_ms();
         let is_silent = |node: &&NodeId| {
             let began = change_since.unwrap_or(*leads_since);
             let deadline = match heard.get(node).filter(|at| **at >= began) {
-                Some(at) => at.after(LEARNER_SILENT_MS),
+                Some(at) => at.after(patience),
                 None if change_since.is_some() => began.after(ANSWER_MS),
-                None => began.after(LEARNER_SILENT_MS),
+                None => began.after(patience),
             };
             self.now >= deadline
         };

@@ -35,11 +35,11 @@ use quorate_ledger::state::WriteSet;
 use super::Member;
 use crate::cft::api::{Encoded, Encoding, Notice, Output, PeerRef};
 use crate::cft::keys::Keys;
-use crate::cft::limits::SNAPSHOT_PART;
+use crate::cft::limits::{SNAPSHOT_BYTES_PER_SECOND, SNAPSHOT_PART};
 use crate::cft::wire::Packet;
 
-/// If a snapshot is not encoded after this time, the member drops it. It has lost the result while
-/// its disk failed.
+/// If a snapshot is not encoded after this time and [`Member::snapshot_ms`], the member drops it. It has lost the
+/// result while its disk failed.
 const ENCODING_MS: u64 = 600_000;
 
 /// A snapshot that is not complete yet.
@@ -166,7 +166,12 @@ impl<K: Keys> Member<K> {
     }
 
     fn has_just_taken(&self) -> bool {
-        self.now < self.snapshots.taken_at.after(ENCODING_MS)
+        self.now < self.snapshots.taken_at.after(ENCODING_MS + self.snapshot_ms())
+    }
+
+    /// The time that a slow node needs to make or install a snapshot of this state.
+    pub(super) fn snapshot_ms(&self) -> u64 {
+        self.log.store().committed().size() / SNAPSHOT_BYTES_PER_SECOND * 1000
     }
 
     /// Whether the bytes of the committed entries call for a snapshot. They count until the digest of one is

@@ -2,7 +2,7 @@
 
 use super::world::World;
 use crate::cft::api::{Command, MemberChange, NodeStatus};
-use crate::cft::limits::{ANSWER_MS, PENDING_SILENT_MS};
+use crate::cft::limits::{ANSWER_MS, LEARNER_SILENT_MS, PENDING_SILENT_MS};
 use crate::kv::Code;
 
 fn change(world: &mut World, change: MemberChange) -> Result<(), Code> {
@@ -114,4 +114,46 @@ fn a_learner_whose_change_was_given_up_can_be_added_later() {
     assert_eq!(world.node_status("a", "b"), Some(NodeStatus::Pending));
     assert_eq!(change(&mut world, MemberChange::Add(b)), Ok(()));
     world.run_until(5_000, |world| world.node_status("a", "b") == Some(NodeStatus::Trusted));
+}
+
+/// A group of one node whose snapshot has 6 MB.
+fn with_large_snapshot(seed: u64) -> World {
+    let mut world = World::lone(seed, |config| config.settings.snapshot_tx_count = 60);
+    world.fill("a", 12, &"v".repeat(500_000));
+    while world.hosts["a"].log.snapshots.is_empty() {
+        world.put("a", "k", "v");
+    }
+    world
+}
+
+#[test]
+fn a_learner_gets_time_in_proportion_to_the_state() {
+    for (late_ms, status) in [(1_500, NodeStatus::Trusted), (5_000, NodeStatus::Pending)] {
+        let mut world = with_large_snapshot(66);
+        world.join("b", true);
+        world.run(1_500);
+        world.command("a", Command::Member(MemberChange::Add(world.id("b"))));
+        world.run_until(2_000, |world| world.downloaded > 0);
+        world.paused = Some("b".to_owned());
+        world.run(LEARNER_SILENT_MS + late_ms);
+        world.paused = None;
+        world.run(3_000);
+        assert_eq!(world.node_status("a", "b"), Some(status));
+    }
+}
+
+#[test]
+fn a_joiner_that_is_told_to_take_a_snapshot_fetches_it_once() {
+    let mut world = with_large_snapshot(67);
+    world.join("b", true);
+    world.add("b");
+    let first = world.id("a");
+    assert_eq!(change(&mut world, MemberChange::Remove(first)), Ok(()));
+    world.run_until(20_000, |world| world.hosts["a"].retired);
+    world.kill("a");
+    world.await_leader(20_000);
+    let once = std::mem::take(&mut world.downloaded);
+    world.join("c", false);
+    world.add("c");
+    assert!((once / 2..once * 3 / 2).contains(&world.downloaded), "{} {once}", world.downloaded);
 }

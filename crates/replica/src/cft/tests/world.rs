@@ -218,6 +218,8 @@ pub struct World {
     /// Every transaction that was reported as final, with its status.
     pub finals: BTreeMap<TxId, TxStatus>,
     pub settings: fn(&mut Config),
+    /// The bytes of snapshots that have arrived.
+    pub downloaded: usize,
 }
 
 pub const GROUP: [u8; 16] = [9; 16];
@@ -281,6 +283,7 @@ impl World {
             hosts: BTreeMap::new(),
             network: Network::new(seed, now, 1..=1),
             paused: None,
+            downloaded: 0,
             replies: BTreeMap::new(),
             next_ticket: 0,
             finals: BTreeMap::new(),
@@ -550,6 +553,9 @@ impl World {
             }
             let Some(host) = self.hosts.get_mut(&to) else { continue };
             let (_, packet) = Packet::decode(&packet).expect("what members send decodes");
+            if let Packet::SnapshotPart { bytes, .. } = &packet {
+                self.downloaded += bytes.len();
+            }
             host.inputs.push(Input::Packet(peer(&from), packet));
         }
         for name in self.hosts.keys().cloned().collect::<Vec<_>>() {
