@@ -206,8 +206,8 @@ pub struct MemoryArgs {
     /// For `large`: each node's memory in MB. As root it is the limit of a cgroup, else `memory.limit`.
     #[arg(long, default_value_t = 512, value_parser = clap::value_parser!(u64).range(128..=1_000_000))]
     pub cap: u64,
-    /// For `speed`: `memory.cache` in MB.
-    #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=3000))]
+    /// For `speed`: `memory.cache` in MB of the node whose state is ten times as large.
+    #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u64).range(1..=3000))]
     pub cache: u64,
     /// For `speed`: an earlier program to compare with, which keeps all states in memory.
     #[arg(long, value_name = "PROGRAM")]
@@ -215,8 +215,8 @@ pub struct MemoryArgs {
     /// For `speed`: how often each node takes each load.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=100))]
     pub rounds: u16,
-    /// Length of each load in seconds.
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    /// Length of each load of writes in seconds. The state's file has a commit every five.
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub seconds: u64,
     /// Write the result into a section of this Markdown file.
     #[arg(long, value_name = "FILE")]

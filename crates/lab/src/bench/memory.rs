@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use quorate_cli::args::{MemoryArgs, MemoryPart};
 use quorate_cli::error::Result;
-use quorate_cli::output::{Report, spinner};
+use quorate_cli::output::{Report, print_note, spinner};
 use serde_json::json;
 
-use self::subject::{Start, Subject};
+use self::subject::Subject;
 use super::document::write_section;
 use super::figures::{command_line, human_table, markdown_table, median};
 
@@ -41,47 +41,59 @@ fn report(args: &MemoryArgs, part: &str, head: [&str; 4], rows: &[[String; 4]]) 
     Ok(Report::new(json!({ "columns": head, "rows": rows }), human_table(head, rows)))
 }
 
-const LARGE_FIGURES: [&str; 10] = [
-    "keys",
-    "new keys per second",
-    "random writes per second",
-    "random reads per second",
-    "proof of a value, ms",
-    "peak memory under these loads, MB",
-    "start after a kill under load, ms",
-    "start after a kill at rest, ms",
-    "memory after that start, MB",
-    "disk / values: ledger; `writes_`; state file; stored states",
-];
+/// The name of a figure, and its value.
+type Figure = (&'static str, f64);
+
+fn shown(value: f64) -> String {
+    if value < 10.0 { format!("{value:.2}") } else { format!("{value:.0}") }
+}
+
+/// Lets the state grow to so many keys, and measures it. A run takes long, so each figure is printed at once.
+async fn measure(subject: &mut Subject, keys: u64, length: Duration) -> Result<Vec<Figure>> {
+    let mut figures = Vec::new();
+    let mut note = |name, value| {
+        print_note(&format!("{name}: {}", shown(value)));
+        figures.push((name, value));
+    };
+    note("keys", keys as f64);
+    note("new keys per second", subject.fill(keys).await?);
+    subject.rest().await?;
+    note("random writes per second", subject.write(length).await?);
+    note("random reads per second", subject.read("p1", length).await?);
+    if let Some(ms) = subject.prove().await? {
+        note("proof of a value, ms", ms);
+    }
+    note("peak memory under these loads, MB", subject.memory_mb("p1")?.1);
+    note("start after a kill under load, ms", subject.kill_under_load().await?.ms);
+    let [whole, bare] = subject.kill_at_rest().await?;
+    note("start after a kill at rest, ms", bare.ms);
+    note("the same with the default keystore, ms", whole.ms);
+    note("memory after a start, MB", bare.memory_mb);
+    let names = [
+        "ledger / written values",
+        "`writes_` files / written values",
+        "state's file / present values",
+        "stored states / present values",
+    ];
+    let sizes = names.into_iter().zip(subject.disk());
+    sizes.for_each(|(name, size)| note(name, size));
+    Ok(figures)
+}
 
 async fn large(program: &Path, args: &MemoryArgs) -> Result<Vec<[String; 4]>> {
     let length = Duration::from_secs(args.seconds);
     let mut subject = Subject::start(program, &args.protocol, Some(args.cap), &[]).await?;
-    let mut columns = Vec::new();
-    for keys in [args.keys / 10, args.keys] {
-        let _bar = spinner(&format!("{keys} keys"));
-        let filled = subject.fill(keys).await?;
-        let (writes, reads) = (subject.write(length).await?, subject.read(length).await?);
-        let (proof_ms, peak_mb) = (subject.prove().await?, subject.memory_mb("p1")?.1);
-        let killed = subject.kill_under_load().await?;
-        let Start { ms, memory_mb } = subject.kill_at_rest().await?;
-        let figures =
-            [keys as f64, filled, writes, reads, proof_ms, peak_mb, killed.ms, ms, memory_mb];
-        let shown = |it: f64| if it < 10.0 { format!("{it:.1}") } else { format!("{it:.0}") };
-        let disk = subject.disk().map(|it| format!("{it:.2}")).join("; ");
-        columns.push(Vec::from_iter(
-            figures.map(|it| (shown(it), it)).into_iter().chain([(disk, 0.0)]),
-        ));
-    }
-    let cells = LARGE_FIGURES.iter().zip(columns[0].iter().zip(&columns[1]));
-    let mut rows = Vec::from_iter(cells.map(|(name, (tenth, all))| {
-        let ratio = if tenth.1 > 0.0 { format!("{:.2}", all.1 / tenth.1) } else { String::new() };
-        [(*name).to_owned(), tenth.0.clone(), all.0.clone(), ratio]
+    let tenth = measure(&mut subject, args.keys / 10, length).await?;
+    let all = measure(&mut subject, args.keys, length).await?;
+    let pairs = tenth.into_iter().zip(all).filter(|((_, tenth), _)| *tenth > 0.0);
+    let mut rows = Vec::from_iter(pairs.map(|((name, tenth), (_, all))| {
+        [name.to_owned(), shown(tenth), shown(all), format!("{:.2}", all / tenth)]
     }));
     let _bar = spinner("joining a second node");
     let seconds = subject.join().await?;
     for (name, value) in [
-        ("a second node joins and answers reads, s", format!("{seconds:.0}")),
+        ("a second node joins and catches up, s", format!("{seconds:.0}")),
+        ("its random reads per second", shown(subject.read("p2", length).await?)),
         ("its peak memory, MB", format!("{:.0}", subject.memory_mb("p2")?.1)),
         ("cap of each node", subject.cap()),
     ] {
@@ -102,14 +114,17 @@ struct Run {
 }
 
 async fn speed(program: &Path, args: &MemoryArgs) -> Result<Vec<[String; 4]>> {
-    let (cache, length) = (format!("{}MB", args.cache), Duration::from_secs(args.seconds));
+    let length = Duration::from_secs(args.seconds);
     let mut runs: Vec<Run> = Vec::new();
     let bar = spinner("writing all keys");
     // A key takes about 1.5 KB of the cache, and a state gets its file at half of that.
-    for (state, keys_per_mb) in
-        [("without a file", 200), ("in the cache and a file", 500), ("ten times the cache", 10_000)]
-    {
-        let (keys, fits) = (args.cache * keys_per_mb, keys_per_mb < 1000);
+    for (state, keys_per_mb, caches) in [
+        ("without a file", 1000, 24),
+        ("in the cache and a file", 10_000, 24),
+        ("ten times the cache", 10_000, 1),
+    ] {
+        let (keys, fits) = (args.cache * keys_per_mb, caches > 1);
+        let cache = format!("{}MB", args.cache * caches);
         let earlier = args.against.as_deref().filter(|_| fits);
         let base = if fits { earlier.map(|_| runs.len()) } else { Some(runs.len() - 1) };
         let setting = [("memory.cache", cache.as_str())];
@@ -119,6 +134,7 @@ async fn speed(program: &Path, args: &MemoryArgs) -> Result<Vec<[String; 4]>> {
         {
             let mut subject = Subject::start(program, &args.protocol, None, settings).await?;
             subject.fill(keys).await?;
+            subject.rest().await?;
             runs.push(Run {
                 name: name.to_owned(),
                 keys,
@@ -134,8 +150,9 @@ async fn speed(program: &Path, args: &MemoryArgs) -> Result<Vec<[String; 4]>> {
         for place in &order {
             let Run { subject, rates: [writes, reads], .. } = &mut runs[*place];
             writes.push(subject.write(length).await?);
-            // The reads also give the node time to end its commit, which would slow the next one.
-            reads.push(subject.read(length).await?);
+            subject.rest().await?;
+            reads.push(subject.read("p1", length / 3).await?);
+            subject.rest().await?;
         }
         // The order alternates, so that a drift of the machine's speed affects all alike.
         order.reverse();

@@ -9,14 +9,17 @@ use quorate_cli::cluster::{CftGroup, Cluster, Group, Role};
 use quorate_cli::commands::verify;
 use quorate_cli::error::Result;
 use quorate_client::answers::kv::ProvedValue;
+use quorate_client::calls::kv::Consistency;
 use quorate_client::{Api, KvApi};
 use quorate_ledger::proofs::proof::{Facts, ProofFile};
 use quorate_ledger::proofs::{Content, Trust};
+use quorate_node::config::Secret;
+use quorate_node::keystore::Keystore;
 use tokio::time::{Instant, sleep};
 
 use super::cap::Cgroup;
 use crate::bench::figures::{failed, median};
-use crate::bench::process_usage::memory;
+use crate::bench::process_usage::{cpu_seconds, memory};
 use crate::bench::state::network::{MAP, connect, key, ops};
 use crate::bench::wire::{Prepared, WireError};
 
@@ -28,17 +31,22 @@ const AT_ONCE: u64 = 100;
 const CLIENTS: usize = 32;
 /// Timed proofs, and timed starts; odd, so that the median is a sample.
 const PROOFS: usize = 101;
-const STARTS: usize = 5;
-/// A group at rest has committed its state after this time.
-const REST: Duration = Duration::from_secs(12);
+const STARTS: usize = 7;
+/// A node is at rest when it takes less than [`IDLE`] of a core for this long.
+const REST: Duration = Duration::from_secs(1);
+const IDLE: f64 = 0.03;
+/// A group without writes has begun the last commit of its state after this time.
+const LAST_COMMIT: Duration = Duration::from_secs(12);
+/// The work factor with which a cluster makes its keystores. They open at once.
+const CHEAP_KEYSTORE: u8 = 4;
 /// Polling interval.
 const POLL: Duration = Duration::from_millis(2);
 /// Pause before a client repeats a refused request.
 const BACK_OFF: Duration = Duration::from_millis(100);
 /// Timeout for a refused request, and for a start.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// Timeout for a join.
-const JOIN_PATIENCE: Duration = Duration::from_secs(3600);
+/// Timeout for a join, and for storing a state.
+const LONG_PATIENCE: Duration = Duration::from_secs(3600);
 
 /// From the start of the process until the first read.
 pub struct Start {
@@ -159,14 +167,15 @@ impl Subject {
         self.send(|| (began.elapsed() < length).then(|| (0..AT_ONCE).map(random).collect())).await
     }
 
-    /// Reads random keys. Returns the reads per second.
-    pub async fn read(&self, length: Duration) -> Result<f64> {
-        let (api, began, done) = (self.api(), Instant::now(), Cell::new(0));
+    /// Reads random keys at a node. Returns the reads per second.
+    pub async fn read(&self, name: &str, length: Duration) -> Result<f64> {
+        let (api, began, done) = (self.cluster.node(name).api(), Instant::now(), Cell::new(0));
         let client = async |_| {
             let (authority, mut channel) = connect(&api).await?;
             while began.elapsed() < length {
                 let key = key(rand::random_range(0..self.keys));
                 let path = format!("/api/v1/group/{}/app/kv/{MAP}/{key}", self.id());
+                let path = path + "?consistency=committed";
                 let request = Prepared::new("GET", authority, &path, &[], Vec::new());
                 if !channel.call(&request).await.map_err(failed)?.starts_with(key.as_bytes()) {
                     return Err(failed(format!("{key} has a wrong value")));
@@ -179,9 +188,9 @@ impl Subject {
         Ok(f64::from(done.get()) / began.elapsed().as_secs_f64())
     }
 
-    /// The median time of a proof in milliseconds. Each is checked. 0 for a `cft` group, whose state has no tree.
-    pub async fn prove(&self) -> Result<f64> {
-        let Kind::Blocks(group) = &self.kind else { return Ok(0.0) };
+    /// The median time of a proof in milliseconds. Each is checked. `None` for a `cft` group, whose state has no tree.
+    pub async fn prove(&self) -> Result<Option<f64>> {
+        let Kind::Blocks(group) = &self.kind else { return Ok(None) };
         let (api, mut times) = (self.api(), Vec::new());
         let anchor = api.anchor(&group.id).await?.anchor;
         for _ in 0..PROOFS {
@@ -197,7 +206,7 @@ impl Subject {
                 return Err(failed(format!("{key} has no value in its proof")));
             }
         }
-        Ok(median(times).unwrap_or_default())
+        Ok(median(times))
     }
 
     /// The present and the highest resident memory of a node.
@@ -210,7 +219,10 @@ impl Subject {
     async fn answers(&mut self, name: &str, poll: Duration, patience: Duration) -> Result<()> {
         let (kv, began) =
             (KvApi::new(self.cluster.node(name).api(), Some(self.id())), Instant::now());
-        while !matches!(kv.read(MAP, &key(self.keys - 1), None).await, Ok(Some(_))) {
+        while !matches!(
+            kv.read(MAP, &key(self.keys - 1), Consistency::Committed).await,
+            Ok(Some(_))
+        ) {
             let node = self.cluster.node_mut(name);
             if began.elapsed() > patience || !node.is_running() {
                 return Err(failed(format!("{name} does not answer\n{}", node.log_tail())));
@@ -234,9 +246,32 @@ impl Subject {
         self.restart().await
     }
 
-    /// The median start of a group that has had no write for a while.
-    pub async fn kill_at_rest(&mut self) -> Result<Start> {
-        sleep(REST).await;
+    /// Waits until the node has ended its commits and snapshots, which would slow the next measurement.
+    pub async fn rest(&self) -> Result<()> {
+        let (pid, began) = (self.cluster.node("p1").pid().unwrap_or_default(), Instant::now());
+        while began.elapsed() < LONG_PATIENCE {
+            let before = cpu_seconds(pid)?;
+            sleep(REST).await;
+            if cpu_seconds(pid)? - before < REST.as_secs_f64() * IDLE {
+                return Ok(());
+            }
+        }
+        Err(failed("the node does not come to rest"))
+    }
+
+    /// The median start of a group that has had no write for a while: with the default keystore, and with one that
+    /// opens at once.
+    pub async fn kill_at_rest(&mut self) -> Result<[Start; 2]> {
+        sleep(LAST_COMMIT).await;
+        self.rest().await?;
+        Ok([self.median_start(None).await?, self.median_start(Some(CHEAP_KEYSTORE)).await?])
+    }
+
+    async fn median_start(&mut self, work_factor: Option<u8>) -> Result<Start> {
+        let password = Secret::new(self.cluster.password().to_owned());
+        Keystore::open(self.cluster.node("p1").dir().join("keystore"), &password, None)
+            .and_then(|keystore| keystore.set_password(&password, work_factor))
+            .map_err(failed)?;
         let mut starts = Vec::new();
         for _ in 0..STARTS {
             starts.push(self.restart().await?);
@@ -282,7 +317,9 @@ impl Subject {
                 group.node("p1").kv.change(&added, &[]).await?;
             }
         }
-        self.answers("p2", BACK_OFF, JOIN_PATIENCE).await?;
+        // Only a node that has caught up, and is still a member, gets a new key.
+        self.fill(self.keys + 1).await?;
+        self.answers("p2", BACK_OFF, LONG_PATIENCE).await?;
         Ok(began.elapsed().as_secs_f64())
     }
 
