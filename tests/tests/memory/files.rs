@@ -244,9 +244,12 @@ async fn a_cft_node_joins(is_damaged: bool) {
     group.change(&["p2"], &[]).await.expect("it is added");
     has_all(&cluster.api("p2"), &group.id, KEYS).await;
     let second = dir_of(&cluster, "p2", &group.id);
-    assert!(is_damaged || files_in(&second.join("ledger"), "ledger_1-").is_empty());
-    let left = async || files_in(&second.join("state"), "").len();
-    wait_for("only the state's file and its seals", left, |count| *count == 2).await;
+    // Without a good snapshot the joiner executes the whole log, and takes one of its own.
+    if !is_damaged {
+        assert_eq!(files_in(&second.join("ledger"), "ledger_1-"), [] as [PathBuf; 0]);
+        let left = async || files_in(&second.join("state"), "").len();
+        wait_for("only the state's file and its seals", left, |count| *count == 2).await;
+    }
     cluster.stop().await;
     cluster.with_password(&["doctor", "--data-dir", &cluster.data_dir("p2")]).succeeded();
 }

@@ -120,9 +120,10 @@ fn a_learner_whose_change_was_given_up_can_be_added_later() {
 fn with_large_snapshot(seed: u64) -> World {
     let mut world = World::lone(seed, |config| config.settings.snapshot_tx_count = 60);
     world.fill("a", 12, &"v".repeat(500_000));
-    while world.hosts["a"].log.snapshots.is_empty() {
+    for _ in 0..25 {
         world.put("a", "k", "v");
     }
+    assert!(world.member("a").is_some_and(|member| member.latest_snapshot() > 0));
     world
 }
 
