@@ -85,6 +85,9 @@ pub const MAX_SEEN: usize = 8192;
 /// Largest number of members that are being looked up at the same time.
 pub const MAX_LOOKUPS: usize = 1024;
 
+/// Most groups that look for peers in half a second. The others wait for their turn.
+pub const MAX_GROUP_LOOKUPS: usize = 8;
+
 /// Longest encoding of a presence item, in bytes.
 pub const MAX_ITEM: usize = 8 * 1024;
 

@@ -7,6 +7,7 @@
 mod connections;
 mod discovery;
 mod gossip;
+mod lookups;
 mod members;
 mod places;
 mod relays;
@@ -42,6 +43,7 @@ pub use connections::SETTLED;
 pub use connections::{PING, PING_TIMEOUT};
 use discovery::{group_key, member_key};
 pub use gossip::GOSSIP_OVERHEAD;
+use lookups::Lookups;
 use members::Members;
 
 /// First and longest pause before a bootstrap node that cannot be reached is dialed again. Each
@@ -105,8 +107,6 @@ struct SwarmGroup {
     topic: IdentTopic,
     /// This member's signed item.
     item: Arc<[u8]>,
-    lookups: u32,
-    next_lookup: Instant,
     /// Subscribed peers not reported as connected yet, since when.
     waiting: BTreeMap<PeerId, Instant>,
 }
@@ -138,6 +138,7 @@ pub struct Task {
     dials: HashMap<ConnectionId, (Multiaddr, Dialed)>,
     arrivals: Arc<Arrivals>,
     connections: Connections,
+    lookups: Lookups,
     members: Members,
     relays: Vec<relays::Relay>,
     /// Peers that the operator does not want.
@@ -269,6 +270,7 @@ impl Task {
             dials: HashMap::new(),
             arrivals,
             connections: Connections::default(),
+            lookups: Lookups::default(),
             members: Members::default(),
             relays: Vec::new(),
             refused: BTreeSet::new(),
@@ -323,7 +325,7 @@ impl Task {
     }
 
     fn next_due(&self) -> Instant {
-        let lookups = self.groups.values().map(|group| group.next_lookup);
+        let lookups = self.lookups.next_due().into_iter();
         let waits = self
             .groups
             .values()
@@ -346,9 +348,9 @@ impl Task {
         let groups: Vec<GroupId> = self.groups.keys().copied().collect();
         for id in groups {
             self.serve_door(id);
-            self.look_for_peers(id, now);
             self.report_waiting(id, now);
         }
+        self.look_for_peers(now);
         for peer in self.scores.pardoned(now) {
             if !self.refused.contains(&peer) {
                 self.swarm.behaviour_mut().blocked.unblock_peer(peer);
@@ -361,6 +363,7 @@ impl Task {
     }
 
     fn tick(&mut self, now: Instant) {
+        self.lookups.tick();
         self.close_silent(now);
         self.check_subscriptions(now);
         self.make_room(now);
@@ -483,16 +486,9 @@ impl Task {
         if let Some(member) = self.shared.groups.write().get_mut(&id) {
             member.item = Some(Arc::clone(&item));
         }
-        let group = SwarmGroup {
-            joined: now,
-            key,
-            topic,
-            item,
-            lookups: 0,
-            next_lookup: now,
-            waiting: BTreeMap::new(),
-        };
+        let group = SwarmGroup { joined: now, key, topic, item, waiting: BTreeMap::new() };
         self.groups.insert(id, group);
+        self.lookups.begin(id, now);
         self.remember_members(id);
         for peer in known {
             self.peer_joined(id, peer);
@@ -501,6 +497,7 @@ impl Task {
 
     fn leave(&mut self, id: GroupId) {
         let Some(group) = self.groups.remove(&id) else { return };
+        self.lookups.end(id);
         self.topics.remove(&group.topic.hash());
         let behaviour = self.swarm.behaviour_mut();
         behaviour.gossip.unsubscribe(&group.topic);

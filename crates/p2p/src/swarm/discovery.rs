@@ -1,6 +1,6 @@
 //! Finds peers by bootstrap nodes and provider records, and handles new connections.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use libp2p::kad::RecordKey;
 use libp2p::kad::store::RecordStore as _;
@@ -13,16 +13,8 @@ use quorate_ledger::ids::GroupId;
 
 use super::{REDIAL, Task, split_peer};
 use crate::book::PeerKind;
-use crate::{Unreachable, behaviour, is_loopback, now_ms};
+use crate::{Shared, Unreachable, behaviour, is_loopback, now_ms};
 
-/// Pause between the first lookups of a group that has no peers yet.
-const LOOKUP_FAST: Duration = Duration::from_millis(500);
-/// After so many fast lookups, each pause is longer than the one before.
-const LOOKUPS_FAST: u32 = 20;
-/// Longest pause between lookups of a group without peers.
-const LOOKUP_SLOW: Duration = Duration::from_secs(30);
-/// Pause between lookups of a group that has peers.
-const LOOKUP_KNOWN: Duration = Duration::from_secs(120);
 /// A node dials peers of a group until it has so many.
 pub(super) const ENOUGH_PEERS: usize = 16;
 
@@ -42,6 +34,10 @@ fn network_of(protocols: &[StreamProtocol]) -> String {
         (rest == "kad/1").then(|| name.chars().filter(|c| !c.is_control()).take(64).collect())
     };
     protocols.iter().find_map(name).unwrap_or_default()
+}
+
+fn is_lonely(shared: &Shared, group: &GroupId) -> bool {
+    shared.groups.read().get(group).is_none_or(|member| member.peers.is_empty())
 }
 
 impl Task {
@@ -82,31 +78,19 @@ impl Task {
         }
     }
 
-    /// Publishes that this node is in the group, and looks for other members.
-    pub(super) fn look_for_peers(&mut self, id: GroupId, now: Instant) {
-        let lonely = self.shared.groups.read().get(&id).is_none_or(|m| m.peers.is_empty());
-        let Some(group) = self.groups.get_mut(&id) else { return };
-        if group.next_lookup > now {
-            return;
+    /// Publishes that this node is in its groups, and looks for other members, as far as that is due.
+    pub(super) fn look_for_peers(&mut self, now: Instant) {
+        while let Some(lookup) = self.lookups.take(now, |id| is_lonely(&self.shared, id)) {
+            let id = lookup.group;
+            let Some(member) = self.groups.get(&id).map(|group| group.key.public()) else {
+                continue;
+            };
+            if lookup.announces {
+                self.provide(group_key(id));
+                self.provide(member_key(id, &member));
+            }
+            self.ask_for(group_key(id));
         }
-        let first = group.lookups == 0;
-        let again = first || group.lookups % 4 == 0;
-        let wait = if !lonely {
-            LOOKUP_KNOWN
-        } else if group.lookups < LOOKUPS_FAST {
-            LOOKUP_FAST
-        } else {
-            let doublings = (group.lookups - LOOKUPS_FAST).min(8);
-            (LOOKUP_FAST * 2_u32.pow(doublings)).min(LOOKUP_SLOW)
-        };
-        group.lookups = group.lookups.saturating_add(1);
-        group.next_lookup = now + wait;
-        let member = group.key.public();
-        if again || !lonely {
-            self.provide(group_key(id));
-            self.provide(member_key(id, &member));
-        }
-        self.ask_for(group_key(id));
     }
 
     pub(super) fn provide(&mut self, key: RecordKey) {
@@ -209,16 +193,8 @@ impl Task {
             self.swarm.behaviour_mut().kad.add_address(&peer, address);
         }
         if first {
-            // The new peer can store and find records, so groups without peers look for others at
-            // once.
-            let now = Instant::now();
-            let groups = self.shared.groups.read();
-            for (id, group) in &mut self.groups {
-                if groups.get(id).is_none_or(|member| member.peers.is_empty()) {
-                    group.lookups = group.lookups.min(LOOKUPS_FAST / 2) / 4 * 4;
-                    group.next_lookup = now;
-                }
-            }
+            // The new peer can store and find records.
+            self.lookups.hurry(Instant::now(), |id| is_lonely(&self.shared, id));
         }
     }
 
@@ -302,10 +278,7 @@ impl Task {
         // The group has lost its last peer. It looks for others as at the beginning.
         for id in alone {
             self.dial_members(id);
-            if let Some(group) = self.groups.get_mut(&id) {
-                group.lookups = 0;
-                group.next_lookup = Instant::now();
-            }
+            self.lookups.begin(id, Instant::now());
         }
     }
 }
