@@ -7,6 +7,8 @@
 mod cache;
 mod pages;
 mod recent;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
@@ -23,11 +25,11 @@ use quorate_ledger::blob::{BlobError, BlobFile};
 use quorate_ledger::state::file::{Committed, Put, StateFile, StateFiles, StoredRange};
 use quorate_ledger::state::{KeptState, Value};
 use rand_core::CryptoRng;
-use redb::{Database, ReadOnlyTable, ReadableDatabase as _, TableDefinition};
+use redb::{Database, Durability, ReadOnlyTable, ReadableDatabase as _, TableDefinition};
 
 pub use self::cache::Cache;
 use self::cache::CacheShare;
-use self::pages::{Backend, Pages, Sealer, seals_of};
+use self::pages::{Backend, PAGE, Pages, Sealer, seals_of};
 use self::recent::RecentRows;
 use crate::disk::{Disk, DiskError};
 use crate::{background, blob};
@@ -38,6 +40,9 @@ const TABLE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("state");
 
 /// Changes wait so long for a commit at most, if the group takes turns. So a start seldom has blocks to execute again.
 const COMMIT_EVERY: Duration = Duration::from_secs(5);
+
+/// In a smaller piece of a commit, redb's own pages would outweigh those of the rows.
+const LEAST_PIECE: usize = 128 << 10;
 
 /// The beginning of the message with which a read panics if its file is lost.
 pub const LOST: &str = "the file of the state is lost";
@@ -268,6 +273,8 @@ struct File {
     number: u64,
     pages: Arc<Pages>,
     database: Database,
+    /// Bytes of pages that one transaction of redb may change.
+    piece: usize,
     is_refuted: AtomicBool,
     /// Counts the read transactions.
     commits: AtomicU64,
@@ -278,8 +285,11 @@ impl File {
     fn open(folder: &Arc<StateFolder>, number: u64) -> Result<Arc<Self>, redb::Error> {
         let disks = [&folder.disk, &folder.reader].map(Arc::clone);
         let pages = Arc::new(Pages::open(disks, Arc::clone(&folder.sealer), path(number))?);
+        let cache = folder.share.read_cache();
+        // redb's buffer takes half of its cache, and also holds the branches above the rows.
+        let piece = (cache / 8 * 3).max(LEAST_PIECE);
         let database = Database::builder()
-            .set_cache_size(folder.share.read_cache())
+            .set_cache_size(cache)
             // Each commit has all that a start needs. Anything else would be a read of the whole file.
             .set_repair_callback({
                 let is_new = pages.is_empty();
@@ -293,7 +303,7 @@ impl File {
         folder.numbers.lock().open.insert(number);
         let folder = Arc::clone(folder);
         let (is_refuted, commits, recent) = Default::default();
-        Ok(Arc::new(Self { folder, number, pages, database, is_refuted, commits, recent }))
+        Ok(Arc::new(Self { folder, number, pages, database, piece, is_refuted, commits, recent }))
     }
 
     fn content(self: Arc<Self>) -> Result<Arc<dyn Committed>, redb::Error> {
@@ -301,18 +311,41 @@ impl File {
         Ok(Arc::new(Content { table, commit: self.commits.fetch_add(1, Relaxed), file: self }))
     }
 
+    /// Writes in pieces that fit redb's buffer, because redb writes the pages of a larger transaction twice. Only the
+    /// last piece is durable, so a start finds all of them or none.
     fn write(&self, fill: &mut dyn FnMut(Put<'_>)) -> Result<(), redb::Error> {
-        let mut transaction = self.database.begin_write()?;
-        // This also commits in two phases, so that a start never reads a torn page.
-        transaction.set_quick_repair(true);
-        let mut table = transaction.open_table(TABLE)?;
+        let (mut rows, mut bytes) = (Vec::new(), 0);
         fill(&mut |key, value| {
-            let done = match value {
-                Some(value) => table.insert(key, value).map(drop),
-                None => table.remove(key).map(drop),
-            };
-            done.unwrap_or_else(|error| self.lose(&error));
+            if bytes >= self.piece {
+                self.write_piece(&rows, false).unwrap_or_else(|error| self.lose(&error));
+                rows.clear();
+                bytes = 0;
+            }
+            bytes += PAGE as usize + value.map_or(0, <[u8]>::len);
+            rows.push((key.to_vec(), value.map(<[u8]>::to_vec)));
         });
+        self.write_piece(&rows, true)
+    }
+
+    fn write_piece(
+        &self,
+        rows: &[(Vec<u8>, Option<Vec<u8>>)],
+        is_last: bool,
+    ) -> Result<(), redb::Error> {
+        let mut transaction = self.database.begin_write()?;
+        if is_last {
+            // This also commits in two phases, so that a start never reads a torn page.
+            transaction.set_quick_repair(true);
+        } else {
+            transaction.set_durability(Durability::None)?;
+        }
+        let mut table = transaction.open_table(TABLE)?;
+        for (key, value) in rows {
+            match value {
+                Some(value) => table.insert(&key[..], &value[..])?,
+                None => table.remove(&key[..])?,
+            };
+        }
         drop(table);
         Ok(transaction.commit()?)
     }

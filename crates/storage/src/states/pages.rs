@@ -19,7 +19,7 @@ use super::{DIR, SharedDisk, closed};
 use crate::disk::{Disk, DiskError};
 
 /// redb's unit. The first page is its header, which has checksums of its own and stays in the clear.
-const PAGE: u64 = 4096;
+pub(super) const PAGE: u64 = 4096;
 
 /// Bytes of a page's nonce and tag, with padding so that they lie in one sector.
 const SEAL: usize = 32;
@@ -37,7 +37,8 @@ pub(super) struct Sealer {
     key: GcmKey,
     /// Nonces count up from a random one, so those of two starts do not meet.
     first_nonce: u128,
-    sealed: AtomicU64,
+    /// How many pages it has sealed.
+    pub(super) sealed: AtomicU64,
 }
 
 impl Sealer {

@@ -1,0 +1,56 @@
+use std::path::Path;
+
+use rand_chacha::ChaCha8Rng;
+use rand_core::SeedableRng as _;
+
+use super::*;
+use crate::disk::RealDisk;
+
+const ROWS: u32 = 8000;
+/// No two rows that are so far apart share a page.
+const APART: usize = 8;
+
+fn open(dir: &Path) -> Arc<File> {
+    let keys = (&SymmetricKey([1; 32]), &mut ChaCha8Rng::seed_from_u64(1));
+    let folder = StateFolder::new(|| RealDisk::existing(dir), &Cache::new(32 << 20), keys, false);
+    File::open(&folder, folder.next_number().expect("a directory")).expect("it opens")
+}
+
+fn fill(put: Put<'_>, step: usize, byte: u8) {
+    (0..ROWS).step_by(step).for_each(|row| put(&row.to_be_bytes(), Some(&[byte; 1000])));
+}
+
+#[test]
+fn a_commit_that_exceeds_the_buffer_writes_each_page_once() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = open(dir.path());
+    file.write(&mut |put| fill(put, 1, 1)).expect("written");
+    let before = file.folder.sealer.sealed.load(Relaxed);
+    file.write(&mut |put| fill(put, APART, 2)).expect("written");
+    let pages = file.folder.sealer.sealed.load(Relaxed) - before;
+    assert!(pages < u64::from(ROWS) / APART as u64 * 5 / 4, "{pages}");
+}
+
+#[test]
+fn a_kill_between_the_pieces_of_a_commit_leaves_the_commit_before() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let rows_after_a_kill = |byte: u8| {
+        let copy = tempfile::tempdir().expect("a directory");
+        std::fs::create_dir(copy.path().join(DIR)).expect("a directory");
+        for name in [path(0), seals_of(&path(0))] {
+            std::fs::copy(dir.path().join(&name), copy.path().join(&name)).expect("copied");
+        }
+        let rows = open(copy.path()).content().expect("a commit").range(&[], &[0xff]);
+        rows.filter(|(_, value)| value[0] == byte).count()
+    };
+    let file = open(dir.path());
+    file.write(&mut |put| fill(put, 1, 1)).expect("written");
+    // The first round grows the file, and later ones use freed pages.
+    for byte in 2..5 {
+        let mut interrupted = |put: Put<'_>| {
+            fill(put, 1, byte);
+            assert_eq!(rows_after_a_kill(byte - 1), ROWS as usize);
+        };
+        file.write(&mut interrupted).expect("written");
+    }
+}
