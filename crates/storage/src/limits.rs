@@ -31,6 +31,10 @@ pub const MAX_DIRECT_WRITE: usize = 1 << 20;
 /// Largest number of files that all disks keep open, if the process may open four times as many.
 pub const MAX_OPEN_FILES: u64 = 4096;
 
+/// Largest number of files that one disk keeps open. A start reads each file of a ledger once, and Linux holds a
+/// process up for some milliseconds whenever its table of open files doubles.
+pub const MAX_OPEN_FILES_OF_DISK: usize = 64;
+
 /// Longest entry of a chunk, in bytes. It is far above any block, so a longer entry is a mistake in
 /// the program, and a longer length field is damage.
 pub const MAX_PAYLOAD: usize = 64 << 20;

@@ -15,7 +15,7 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
 
 use rustix::process::{Resource, getrlimit};
 
-use crate::limits::MAX_OPEN_FILES;
+use crate::limits::{MAX_OPEN_FILES, MAX_OPEN_FILES_OF_DISK};
 
 /// The present value of [`MAX_OPEN_FILES`]. The other files of a process are connections, mostly.
 static MOST: LazyLock<usize> = LazyLock::new(|| {
@@ -73,6 +73,10 @@ struct Handle {
 struct HandleTable([BTreeMap<String, Handle>; 3]);
 
 impl HandleTable {
+    fn len(&self) -> usize {
+        self.0.iter().map(BTreeMap::len).sum()
+    }
+
     /// The file that has been unused for longest, with the time of its last use.
     fn oldest(&self) -> Option<(u64, usize, &String)> {
         let handles = self.0.iter().enumerate().flat_map(|(mode, handles)| {
@@ -118,7 +122,11 @@ impl Handles {
         let file = Arc::new(OpenFile(file));
         let used = OPENED.fetch_add(1, Relaxed) + 1;
         let handle = Handle { file: Arc::clone(&file), used };
-        lock(&self.0).0[mode as usize].insert(path.to_owned(), handle);
+        let mut table = lock(&self.0);
+        if table.len() >= MAX_OPEN_FILES_OF_DISK {
+            table.close_oldest();
+        }
+        table.0[mode as usize].insert(path.to_owned(), handle);
         file
     }
 
@@ -151,7 +159,7 @@ mod tests {
 
     /// How many files a disk has open.
     fn open(disk: &RealDisk) -> usize {
-        lock(&disk.handles.0).0.iter().map(BTreeMap::len).sum()
+        lock(&disk.handles.0).len()
     }
 
     /// Other tests of this process open files, too, so this one looks at its own only.
@@ -166,23 +174,21 @@ mod tests {
         }
         idle.write("a", 0, b"new").expect("written");
         assert!(open(&idle) >= 2);
-        for n in 0..*MOST + 10 {
+        for n in 0..2 * MAX_OPEN_FILES_OF_DISK {
             let path = n.to_string();
             std::fs::write(busy.root().join(&path), &path).expect("written");
             assert_eq!(busy.read(&path, 0, 9).expect("readable"), path.as_bytes());
-            assert!(open(&busy) <= *MOST, "{} files are open", open(&busy));
+            assert!(open(&busy) <= MAX_OPEN_FILES_OF_DISK, "{} files are open", open(&busy));
         }
-        assert_eq!(open(&idle), 0);
-        idle.sync("a").expect("it opens again");
-        assert_eq!(idle.read("a", 0, 4).expect("readable"), b"new\x07");
         assert_eq!(busy.read("0", 0, 9).expect("it opens again"), b"0");
 
         // Many groups write at the same time.
-        let disks: Vec<_> = (0..16).map(|n| disk(&n.to_string())).collect();
+        let disks: Vec<_> =
+            (0..=2 * *MOST / MAX_OPEN_FILES_OF_DISK).map(|n| disk(&n.to_string())).collect();
         std::thread::scope(|scope| {
             for disk in &disks {
                 scope.spawn(move || {
-                    for n in 0..*MOST / 4 {
+                    for n in 0..MAX_OPEN_FILES_OF_DISK {
                         let path = n.to_string();
                         std::fs::write(disk.root().join(&path), &path).expect("written");
                         assert_eq!(disk.read(&path, 0, 9).expect("readable"), path.as_bytes());
@@ -192,5 +198,8 @@ mod tests {
         });
         let all: usize = disks.iter().map(open).sum();
         assert!(all <= *MOST, "{all} files are open");
+        assert_eq!(open(&idle), 0);
+        idle.sync("a").expect("it opens again");
+        assert_eq!(idle.read("a", 0, 4).expect("readable"), b"new\x07");
     }
 }
