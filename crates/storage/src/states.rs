@@ -41,8 +41,8 @@ const TABLE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("state");
 /// Changes wait so long for a commit at most, if the group takes turns. So a start seldom has blocks to execute again.
 const COMMIT_EVERY: Duration = Duration::from_secs(5);
 
-/// In a smaller piece of a commit, redb's own pages would outweigh those of the rows.
-const LEAST_PIECE: usize = 128 << 10;
+/// Each piece of a commit also writes pages of redb itself. In a smaller one they cost more than the piece saves.
+const LEAST_PIECE: usize = 768 << 10;
 
 /// The beginning of the message with which a read panics if its file is lost.
 pub const LOST: &str = "the file of the state is lost";
