@@ -82,17 +82,17 @@ test-build:
 	    xargs -d '\n' -I {} ln -sf {} $(SUITE)
 
 # One test more than there are cores, because many tests wait for timers.
-test: test-build ## Every test, those with real processes included.
+test: test-build ## The Rust tests, those with real processes included, but for the slowest.
 	.ci/setup proxy age git deb:openssl
 	@if cargo nextest --version >/dev/null 2>&1; then \
-	    QUORATE_BIN=$(TESTED) $(TEST_CARGO) nextest run --locked --workspace --tests --test-threads $$(($$(nproc) + 1)); \
+	    QUORATE_BIN=$(TESTED) $(TEST_CARGO) nextest run --locked --workspace --tests \
+	        --profile $(QUORATE_TEST_FORM) --test-threads $$(($$(nproc) + 1)); \
 	else \
 	    QUORATE_BIN=$(TESTED) $(TEST_CARGO) test --locked --workspace --tests; \
 	fi
 
-check-long: test-build ## The long forms of simulator, services and torture, which CI leaves out. Needs root.
-	QUORATE_TEST_FORM=long $(TEST_CARGO) test --locked --workspace --test simulation
-	$(MAKE) --assume-old=test-build QUORATE_TEST_FORM=long test-services test-torture
+check-long: test-build ## The slow tests and the long forms, which CI leaves out. Needs root.
+	$(MAKE) --assume-old=test-build QUORATE_TEST_FORM=long test test-web test-services test-torture test-dist test-deploy lint
 
 test-clients: test-build $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python, JavaScript and Go against real nodes.
 	.ci/setup go
@@ -141,10 +141,11 @@ test-typescript: test-build npm-package ## The installed TypeScript client: lint
 	clients/typescript/scripts/install-tests $(CURDIR)/$(PACKAGES)/*.tgz $(TS_APP)
 	QUORATE_BIN=$(TESTED) python3 clients/testbed/run.py node --test --test-reporter spec $(TS_APP)/tests/*.test.js
 
-test-web: test-build ## The dashboard: lints, its checks of proofs, and a browser on real networks.
+# The short form opens the pages of maps and their proofs, and tries other origins.
+test-web: test-build $(WEB_MODULES) ## The dashboard: lints, its checks of proofs, and a browser on real networks.
 	.ci/setup build web postgres
-	cd web && npm ci && npm run lint && npm run check-build && \
-	    QUORATE_BIN=$(TESTED) npm run test-all
+	cd web && npm run lint && npm run check-build && \
+	    QUORATE_BIN=$(TESTED) npm run test-all -- $(call if_short,tests/unit browser/maps browser/origins)
 
 # The folder with other projects' test files. docs/develop/raft-scenarios.md has its layout.
 CONFORMANCE ?=
@@ -258,7 +259,9 @@ lint: $(LINTERS)/.installed ## Format and lints of Rust and Python, warnings are
 	$(LINTERS)/bin/mypy tests/compat
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
+ifeq ($(QUORATE_TEST_FORM),long)
 	cargo clippy --locked -- -D warnings
+endif
 
 fmt: $(LINTERS)/.installed ## Format the code.
 	$(LINTERS)/bin/ruff format

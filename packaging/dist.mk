@@ -6,7 +6,7 @@ DIST_PATH := PATH="$(CURDIR)/$(DIST_TOOLS)/bin:$$PATH"
 DIST_SETUP := .ci/setup build deb:binutils deb:ca-certificates deb:jq deb:pigz deb:umoci
 DIST_TEST := $(DIST_PATH) PYTHONPATH=tests python3 -m unittest --verbose
 
-.PHONY: dist dist-program test-dist check-dist
+.PHONY: dist dist-program lint-dist test-dist check-dist
 
 ifeq ($(origin PROGRAM),file)
 DIST_PROGRAM := target/$(shell uname -m)-unknown-linux-gnu/release/quorate
@@ -32,13 +32,16 @@ $(DIST_TOOLS)/.installed $(DIST_ZIG)/.installed:
 	$(@D)/bin/pip install --quiet --disable-pip-version-check --no-compile -r $<
 	touch $@
 
-# Compression takes most of the time. So the programs lose their symbols, and an empty program stands in
-# for quorate-lab, which the tests of `make install` and `make check-dist` run.
-test-dist: test-build $(DIST_TOOLS)/.installed $(WEB_MODULES) $(LINTERS)/.installed ## Pack the tested program; the README's steps, the image, the workflow. Needs root.
-	$(DIST_SETUP) network deb:procps deb:skopeo deb:shellcheck conda:actionlint=actionlint
+lint-dist: $(DIST_TOOLS)/.installed $(LINTERS)/.installed
+	.ci/setup deb:shellcheck conda:actionlint=actionlint
 	$(LINTERS)/bin/mypy --strict --python-executable $(DIST_TOOLS)/bin/python packaging/*.py tests/dist
 	shellcheck --external-sources $(addprefix packaging/,archive build deb dist image install wheel debian/p*)
 	target/actionlint/bin/actionlint .github/workflows/*.yml
+
+# Compression takes most of the time. So the programs lose their symbols, and an empty program stands in
+# for quorate-lab, which the tests of `make install` and `make check-dist` run.
+test-dist: test-build lint-dist $(WEB_MODULES) ## Pack the tested program; the README's steps, the image, the workflow. Needs root.
+	$(DIST_SETUP) network deb:procps deb:skopeo
 	rm -rf $(DIST)-test && mkdir -p $(DIST)-test
 	strip -o $(DIST)-test/quorate $(TESTED) && cp /bin/true $(DIST)-test/quorate-lab
 	$(DIST_PATH) DPKG_DEB_COMPRESSOR_TYPE=none PIGZ=-1 packaging/dist $(DIST)-test/quorate $(DIST)-test/files
