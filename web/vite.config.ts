@@ -11,6 +11,7 @@ const project = (name: string): TestProjectConfiguration => ({
   test: {
     name,
     include: [`tests/${name}/**/*.test.ts`],
+    setupFiles: ["tests/setup.ts"],
     testTimeout: LIMIT_MS,
     hookTimeout: LIMIT_MS,
   },

@@ -53,42 +53,49 @@ async fn on_a_full_disk_reads_go_on_and_each_write_learns_whether_it_may_take_ef
         let get = format!("GET {app}/kv/public:m/k?consistency=committed");
         comes(node, &put, "Committed").await;
         let mut file = File::create(&ballast).expect("a file on the small disk");
-        let (mut stored, mut number) = (String::new(), 0);
-        // Files have some room at their ends.
-        let (code, answer) = loop {
-            while file.write_all(&[0; 4096]).is_ok() {}
-            number += 1;
-            let value = format!("{number}{}", "x".repeat(250_000));
-            match ask(node, &put, value.clone()).await {
-                (200, _) => stored = value,
-                (code, answer) => break (code, parsed(&answer)),
-            }
+        let (mut stored, mut undecided) = (String::new(), Vec::new());
+        // Files have some room at their ends, and a failed write gives its room back.
+        for number in 1.. {
             assert!(number < 300, "{kind}: a full disk takes everything");
-        };
-        let id = match code {
-            202 => text(&answer, "transaction_id"),
-            503 => text(&answer["error"]["details"], "transaction_id"),
-            _ => panic!("{kind}: {code} {answer}"),
-        };
-        assert!(
-            code == 202 || answer["error"]["code"] == "TransactionReplicationFailed",
-            "{answer}"
-        );
+            while file.write_all(&[0; 4096]).is_ok() {}
+            let value = format!("{number}{}", "x".repeat(250_000));
+            let (code, answer) = ask(node, &put, value.clone()).await;
+            let answer = parsed(&answer);
+            let id = match (code, answer["error"]["code"].as_str()) {
+                (200, _) => {
+                    stored = value;
+                    undecided.clear();
+                    continue;
+                }
+                (202, _) => text(&answer, "transaction_id"),
+                (503, Some("TransactionReplicationFailed")) => {
+                    text(&answer["error"]["details"], "transaction_id")
+                }
+                (503, Some("NodeCannotHandleRequest")) => break,
+                _ => panic!("{kind}: {code} {answer}"),
+            };
+            undecided.push((format!("GET {app}/tx?transaction_id={id}"), value));
+        }
         let (code, value) = ask(node, &get, "").await;
-        assert!(code == 200 && value == stored, "{kind}: {code} {value:.200}");
+        let is_committed = match undecided.iter().find(|(_, written)| *written == value) {
+            Some((status, _)) => ask(node, status, "").await.1.contains("Committed"),
+            None => value == stored,
+        };
+        assert!(code == 200 && is_committed, "{kind}: {code} {value:.200}");
         let history = format!("kv history public:m k --limit 1 --group {group}");
         shown(&node.api(), &history);
-        let (code, refused) = ask(node, &put, "refused").await;
-        let refused = (code, parsed(&refused)["error"]["code"].clone());
-        assert_eq!(refused, (503, json!("NodeCannotHandleRequest")), "{kind}");
+        while file.write_all(&[0; 4096]).is_ok() {}
         let group = r#"{"group_name": "more", "consensus_type": "poa", "encryption_type": "public", "app_key": "test"}"#;
         let (code, refused) = ask(node, "POST group", group).await;
         assert_eq!((code, text(&parsed(&refused), "code")), (503, "stalled"), "{refused}");
 
         drop(file);
         fs::remove_file(&ballast).expect("space comes back");
-        comes(node, &format!("GET {app}/tx?transaction_id={id}"), "Committed").await;
-        comes(node, &get, &format!("{number}xxx")).await;
+        for (status, _) in &undecided {
+            comes(node, status, "Committed").await;
+        }
+        let (_, last) = undecided.last().expect("a write has met the full disk");
+        comes(node, &get, &last[..6]).await;
     }
     cluster.stop().await;
 }
