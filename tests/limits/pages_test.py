@@ -62,6 +62,7 @@ NOT_TRIED = [
     ("wire-format.md", "bits 30 to 16: audience; bits 15 to 0", NO_INPUT),
     ("wire-format.md", "as many as `cpu.cores`, at most 8", NO_INPUT),
     ("wire-format.md", "up to 16 peers for each group", NO_INPUT),
+    ("wire-format.md", "at most 16 groups a second", "it paces lookups; crates/p2p/src/swarm/lookups.rs tests it"),
     ("wire-format.md", "the titles of up to 64 parallel chains", NO_INPUT),
     ("wire-format.md", "every 1 to 30 s", NO_INPUT),
     ("wire-format.md", "Frames up to 64 KiB", OUTGOING),
