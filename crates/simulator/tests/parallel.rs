@@ -331,3 +331,11 @@ fn a_member_that_cannot_read_its_blocks_says_so_and_commits_them_later() {
     world.hosts[0].disk.set_faults(DiskFaults::default());
     all_agree(&mut world);
 }
+
+/// A member's node forwards its commit to two leaders in turn, and the first one reports late.
+#[test]
+fn a_commit_that_two_leaders_have_taken_is_answered() {
+    let options = Options { first: 540_295, ..options(Protocol::Cft, 1) };
+    let report = quorate_simulator::run(&options, |_, _| {});
+    assert!(report.failures.is_empty(), "{:#?}", report.failures);
+}

@@ -173,9 +173,14 @@ impl Forwards {
         self.early.insert(id, waiter);
     }
 
-    /// Notes that a write is decided. Returns its waiter, if there still is one.
-    pub fn decided(&mut self, id: u64) -> Option<WaiterId> {
-        self.early.remove(&id)
+    /// The waiter of a write that the leader has answered before the commit.
+    pub fn waiter(&self, id: u64) -> Option<WaiterId> {
+        self.early.get(&id).copied()
+    }
+
+    /// Notes that the caller of such a write has its answer.
+    pub fn decided(&mut self, id: u64) {
+        self.early.remove(&id);
     }
 
     /// When a command must be looked at next.

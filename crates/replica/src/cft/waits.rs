@@ -84,8 +84,13 @@ impl Waits {
         id
     }
 
-    /// Removes a waiter.
-    pub fn take(&mut self, id: WaiterId) -> Option<Waiter> {
+    /// Removes a waiter, if it waits for this transaction.
+    pub fn take_for(&mut self, id: WaiterId, tx: TxId) -> Option<Waiter> {
+        self.waiters.get(&id).filter(|waiter| waiter.tx == tx)?;
+        self.take(id)
+    }
+
+    fn take(&mut self, id: WaiterId) -> Option<Waiter> {
         let waiter = self.waiters.remove(&id)?;
         self.deadlines.remove(&(waiter.deadline, id));
         Some(waiter)

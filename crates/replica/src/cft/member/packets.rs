@@ -46,8 +46,10 @@ impl<K: Keys> Member<K> {
             }
             Packet::Decided(decided) if self.log.nodes().is_node(&peer) => {
                 for (id, tx, status) in decided {
-                    let waiter = self.forwards.decided(id).and_then(|id| self.waits.take(id));
-                    if let Some(waiter) = waiter.filter(|waiter| waiter.tx == tx) {
+                    // A former leader may report on another transaction for the same write.
+                    let waiter =
+                        self.forwards.waiter(id).and_then(|id| self.waits.take_for(id, tx));
+                    if let Some(waiter) = waiter {
                         self.answer_waiter(waiter, status);
                     }
                 }

@@ -5,10 +5,37 @@ use std::collections::BTreeMap;
 use rand_core::Rng as _;
 
 use super::world::{World, committed, compare, other_than, peer, put, quiet, write};
-use crate::cft::api::{Caller, Command, Input, MemberChange, Reply, Ticket, TxStatus};
+use crate::cft::api::{Caller, Command, Input, MemberChange, Reply, Ticket, TxId, TxStatus};
 use crate::cft::limits::READ_BACK_BYTES;
 use crate::cft::wire::Packet;
 use crate::kv::{Code, Op, OpResult, Wait};
+
+#[test]
+fn a_report_on_another_transaction_leaves_a_forwarded_write_waiting() {
+    let (mut world, leader) = World::led(60, quiet);
+    let (follower, lost) = (other_than(&leader), world.put(&leader, "k", "1"));
+    world.paused = Some(leader.clone());
+    let ticket = world.command(follower, write(vec![put("k", "2")], committed(60_000)));
+    let forwarded = |world: &World| {
+        world.hosts[&leader].inputs.iter().find_map(|input| match input {
+            Input::Packet(_, Packet::Forward(commands)) => Some(commands[0].0),
+            _ => None,
+        })
+    };
+    world.run_until(100, |world| forwarded(world).is_some());
+    let id = forwarded(&world).expect("it has arrived");
+    let (tx, status) = (TxId::new(lost.view, lost.seqno + 100), TxStatus::Pending);
+    let early = Reply::Written { tx, status, results: vec![OpResult::Done], repeated: false };
+    let packets = [
+        Packet::Forwarded(vec![(id, Ok(early))]),
+        Packet::Decided(vec![(id, lost, TxStatus::Invalid)]),
+        Packet::Decided(vec![(id, tx, TxStatus::Committed)]),
+    ];
+    let inputs = &mut world.hosts.get_mut(follower).expect("a host").inputs;
+    inputs.extend(packets.map(|packet| Input::Packet(peer(&leader), packet)));
+    world.run(1);
+    assert_eq!(world.written(ticket), (tx, TxStatus::Committed));
+}
 
 #[test]
 fn an_unsent_suffix_goes_from_pending_to_invalid() {
