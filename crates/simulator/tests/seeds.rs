@@ -161,6 +161,8 @@ fn seeds_of_bugs_hold() {
     hold(4, 1, 501, 1);
     hold(4, 1, 660, 1);
     hold(7, 2, 93, 1);
+    // Dozens of posts wait at once and get a block each. No search for their order would end.
+    hold_led(4, 1, 540_123, 1);
     // Two flooders must not amplify each other until memory runs out.
     hold(10, 3, 127, 1);
     hold(10, 3, 173, 1);

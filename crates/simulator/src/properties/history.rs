@@ -1,5 +1,5 @@
 //! Checks the posts and reads of a group's clients against the order of the ledger. That order is
-//! known, so most checks need no search. `docs/reference/consistency.md` says what clients may rely
+//! known, so no check needs a search. `docs/reference/consistency.md` says what clients may rely
 //! on.
 
 use std::collections::BTreeMap;
@@ -10,11 +10,7 @@ use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::TrxType;
 
 use super::Violation;
-use super::linearizability::{self, Call, LogCall, LogModel};
-
-/// Number of posts that one linearizability search covers; small because the search can take
-/// exponential time.
-const WINDOW: usize = 32;
+use super::linearizability::{Call, LogCall, check_log};
 
 /// What a client read at one node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -247,30 +243,13 @@ impl History {
     pub fn log(&self) -> Vec<Call<LogCall>> {
         let mut calls = Vec::new();
         let mut strangers = vec![true; self.log.len()];
-        let mut reads: BTreeMap<usize, (Call<LogCall>, Call<LogCall>)> = BTreeMap::new();
         for made in self.submissions.values() {
             let Some((place, block)) = made.place else { continue };
             strangers[place] = false;
             let call = |operation| Call { invoked: made.invoked, returned: made.seen, operation };
             calls.push(call(LogCall::Append(place)));
             let length = self.ends.get(&block).copied().unwrap_or_default();
-            let read = call(LogCall::Read(length));
-            // Of the reads of one length, the last to begin and the first to end constrain the
-            // order most.
-            let kept = reads.entry(length).or_insert_with(|| (read.clone(), read.clone()));
-            let end = |call: &Call<LogCall>| call.returned.unwrap_or(u64::MAX);
-            if read.invoked > kept.0.invoked {
-                kept.0 = read.clone();
-            }
-            if end(&read) < end(&kept.1) {
-                kept.1 = read;
-            }
-        }
-        for (first, second) in reads.into_values() {
-            if first != second {
-                calls.push(second);
-            }
-            calls.push(first);
+            calls.push(call(LogCall::Read(length)));
         }
         // Posts that no simulated client has submitted have unknown start times.
         let strange = (0..self.log.len()).filter(|place| strangers[*place]);
@@ -282,33 +261,13 @@ impl History {
         calls
     }
 
-    /// Checks that the submissions are linearizable, in windows of [`WINDOW`] posts.
+    /// Checks that the submissions are linearizable.
     ///
     /// # Errors
-    /// If a window has no linearization.
+    /// If they are not.
     pub fn linearizable(&self) -> Result<(), Violation> {
-        let calls = self.log();
-        for begin in (0..self.log.len()).step_by(WINDOW) {
-            let within = |call: &Call<LogCall>| {
-                let operation = match call.operation {
-                    LogCall::Append(place) => {
-                        let place = place.checked_sub(begin).filter(|place| *place < WINDOW);
-                        LogCall::Append(place?)
-                    }
-                    LogCall::Read(length) => {
-                        let length = length.checked_sub(begin).filter(|length| *length <= WINDOW);
-                        LogCall::Read(length?)
-                    }
-                };
-                Some(Call { operation, ..*call })
-            };
-            let part: Vec<_> = calls.iter().filter_map(within).collect();
-            linearizability::check::<LogModel>(&part).map_err(|error| {
-                let text = format!("posts from {begin} on, moments in us: {error}");
-                Violation::new("linearizable", text)
-            })?;
-        }
-        Ok(())
+        check_log(&self.log())
+            .map_err(|error| Violation::new("linearizable", format!("moments in us: {error}")))
     }
 }
 

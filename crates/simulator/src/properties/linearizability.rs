@@ -1,9 +1,8 @@
-//! Checks short histories for linearizability with `todc-utils`, which implements Wing and Gong's
-//! search with Lowe's memoisation.
+//! Checks histories for linearizability. An operation includes its answer.
 //!
-//! A model is a [`Specification`]: a state, and the effect of each operation. An operation includes
-//! its answer. [`LogModel`] models the ledger and [`Register`] one key of a map. [`check_map`] checks a
-//! map key by key, since a map is linearizable if and only if each key is (Herlihy and Wing:
+//! The answers of a log say in which order its operations have taken effect, so [`check_log`] only compares that order
+//! with the clock. A map needs a search: `todc-utils` implements Wing and Gong's, with Lowe's memoisation.
+//! [`check_map`] searches key by key, since a map is linearizable if and only if each key is (Herlihy and Wing:
 //! locality).
 
 use std::collections::BTreeMap;
@@ -38,6 +37,17 @@ pub struct NotLinearizable {
     pub timeline: Vec<String>,
 }
 
+impl NotLinearizable {
+    fn of<O: Debug>(mut calls: Vec<&Call<O>>) -> Self {
+        calls.sort_by_key(|call| call.invoked);
+        let line = |call: &Call<O>| {
+            let end = call.returned.map_or_else(|| "never".to_owned(), |end| end.to_string());
+            format!("{} .. {end}: {:?}", call.invoked, call.operation)
+        };
+        Self { timeline: calls.into_iter().map(line).collect() }
+    }
+}
+
 impl fmt::Display for NotLinearizable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "no order of these operations explains their answers:")?;
@@ -51,16 +61,7 @@ impl fmt::Display for NotLinearizable {
 /// # Errors
 /// If there is no linearization.
 pub fn check<M: Model>(calls: &[Call<M::Operation>]) -> Result<(), NotLinearizable> {
-    if explains::<M>(calls) {
-        return Ok(());
-    }
-    let mut calls: Vec<&Call<M::Operation>> = calls.iter().collect();
-    calls.sort_by_key(|call| call.invoked);
-    let line = |call: &&Call<M::Operation>| {
-        let end = call.returned.map_or_else(|| "never".to_owned(), |end| end.to_string());
-        format!("{} .. {end}: {:?}", call.invoked, call.operation)
-    };
-    Err(NotLinearizable { timeline: calls.iter().map(line).collect() })
+    if explains::<M>(calls) { Ok(()) } else { Err(NotLinearizable::of(calls.iter().collect())) }
 }
 
 fn explains<M: Model>(calls: &[Call<M::Operation>]) -> bool {
@@ -90,30 +91,32 @@ pub enum LogCall {
     Read(usize),
 }
 
-/// The length of an append-only log. Other checkers verify its contents.
-#[derive(Clone, Copy, Debug)]
-pub struct LogModel;
-
-impl Specification for LogModel {
-    type State = usize;
-    type Operation = LogCall;
-
-    fn init() -> usize {
-        0
-    }
-
-    fn apply(operation: &LogCall, length: &usize) -> (bool, usize) {
-        match operation {
-            LogCall::Append(place) => (place == length, length + 1),
-            LogCall::Read(found) => (found == length, *length),
+/// Checks the operations on the length of a log. Other checkers verify its contents.
+///
+/// # Errors
+/// An operation whose length the appends do not explain, or two whose order contradicts the clock.
+pub fn check_log(calls: &[Call<LogCall>]) -> Result<(), NotLinearizable> {
+    let place = |call: &Call<LogCall>| match call.operation {
+        LogCall::Read(length) => (length, false),
+        LogCall::Append(index) => (index, true),
+    };
+    let mut order = Vec::from_iter(calls.iter().filter(|it| it.returned.is_some() || place(it).1));
+    // Reads of one length may take any order, and that of their beginnings always fits the clock.
+    order.sort_by_key(|call| (place(call), call.invoked));
+    let Some(mut last_begun) = order.first().copied() else { return Ok(()) };
+    let mut length = 0;
+    for call in order {
+        let (found, appends) = place(call);
+        if found != length {
+            return Err(NotLinearizable::of(vec![call]));
         }
+        if call.returned.is_some_and(|end| end < last_begun.invoked) {
+            return Err(NotLinearizable::of(vec![last_begun, call]));
+        }
+        last_begun = std::cmp::max_by_key(last_begun, call, |it| it.invoked);
+        length += usize::from(appends);
     }
-}
-
-impl Model for LogModel {
-    fn is_void(operation: &LogCall) -> bool {
-        matches!(operation, LogCall::Read(_))
-    }
+    Ok(())
 }
 
 /// An operation on one key of a map. The value `None` means that the key is absent.
@@ -185,6 +188,8 @@ where
 
 #[cfg(test)]
 mod tests {
+    use rand::{RngExt as _, SeedableRng as _};
+
     use super::RegisterCall::{CompareAndSet, Read, Write};
     use super::*;
 
@@ -196,20 +201,65 @@ mod tests {
         Call { invoked, returned: None, operation }
     }
 
+    struct LogModel;
+
+    impl Specification for LogModel {
+        type State = usize;
+        type Operation = LogCall;
+
+        fn init() -> usize {
+            0
+        }
+
+        fn apply(operation: &LogCall, length: &usize) -> (bool, usize) {
+            match operation {
+                LogCall::Append(place) => (place == length, length + 1),
+                LogCall::Read(found) => (found == length, *length),
+            }
+        }
+    }
+
+    impl Model for LogModel {
+        fn is_void(operation: &LogCall) -> bool {
+            matches!(operation, LogCall::Read(_))
+        }
+    }
+
+    #[test]
+    fn the_check_of_a_log_agrees_with_the_search() {
+        let (mut rng, mut verdicts) = (rand_chacha::ChaCha8Rng::seed_from_u64(1), [0; 2]);
+        for _ in 0..5_000 {
+            let mut operations = Vec::from_iter((0..3).map(LogCall::Append));
+            operations.extend((0..3).map(|_| match rng.random_range(0..5) {
+                length if rng.random_bool(0.1) => LogCall::Append(length),
+                length => LogCall::Read(length),
+            }));
+            let calls = Vec::from_iter(operations.into_iter().map(|operation| {
+                let invoked = rng.random_range(0..6);
+                let returned = rng.random_bool(0.8).then(|| invoked + rng.random_range(0..6));
+                Call { invoked, returned, operation }
+            }));
+            let verdict = explains::<LogModel>(&calls);
+            assert_eq!(check_log(&calls).is_ok(), verdict, "{calls:?}");
+            verdicts[usize::from(verdict)] += 1;
+        }
+        assert!(verdicts.iter().all(|count| *count > 200), "{verdicts:?}");
+    }
+
     #[test]
     fn nothing_is_linearizable() {
-        assert_eq!(check::<LogModel>(&[]), Ok(()));
-        assert_eq!(check::<LogModel>(&[unanswered(1, LogCall::Read(7))]), Ok(()));
+        assert_eq!(check_log(&[]), Ok(()));
+        assert_eq!(check_log(&[unanswered(1, LogCall::Read(7))]), Ok(()));
     }
 
     #[test]
     fn appends_at_once_may_take_any_order_and_others_may_not() {
         let at_once = [call(1, 9, LogCall::Append(1)), call(2, 8, LogCall::Append(0))];
-        assert_eq!(check::<LogModel>(&at_once), Ok(()));
+        assert_eq!(check_log(&at_once), Ok(()));
         let touching = [call(1, 4, LogCall::Append(1)), call(4, 8, LogCall::Append(0))];
-        assert_eq!(check::<LogModel>(&touching), Ok(()), "one ends as the other begins");
+        assert_eq!(check_log(&touching), Ok(()), "one ends as the other begins");
         let apart = [call(1, 3, LogCall::Append(1)), call(4, 8, LogCall::Append(0))];
-        let error = check::<LogModel>(&apart).expect_err("the later one went before");
+        let error = check_log(&apart).expect_err("the later one went before");
         assert!(error.to_string().contains("4 .. 8: Append(0)"), "{error}");
     }
 
@@ -217,20 +267,19 @@ mod tests {
     fn a_read_after_an_append_must_show_it() {
         let append = call(1, 3, LogCall::Append(0));
         let reads = |at: u64, length| [append.clone(), call(at, at + 1, LogCall::Read(length))];
-        assert_eq!(check::<LogModel>(&reads(4, 1)), Ok(()));
-        assert_eq!(check::<LogModel>(&reads(2, 0)), Ok(()), "at once with it");
-        check::<LogModel>(&reads(4, 0)).expect_err("a stale read");
-        check::<LogModel>(&reads(4, 2)).expect_err("nobody appended a second");
+        assert_eq!(check_log(&reads(4, 1)), Ok(()));
+        assert_eq!(check_log(&reads(2, 0)), Ok(()), "at once with it");
+        check_log(&reads(4, 0)).expect_err("a stale read");
+        check_log(&reads(4, 2)).expect_err("nobody appended a second");
     }
 
     #[test]
     fn an_append_without_an_answer_may_have_happened_or_not() {
         let lost = unanswered(1, LogCall::Append(0));
         let read = |length| call(5, 6, LogCall::Read(length));
-        assert_eq!(check::<LogModel>(&[lost.clone(), read(0)]), Ok(()));
-        assert_eq!(check::<LogModel>(&[lost.clone(), read(1)]), Ok(()));
-        check::<LogModel>(&[lost, read(1), call(7, 8, LogCall::Read(0))])
-            .expect_err("it went away");
+        assert_eq!(check_log(&[lost.clone(), read(0)]), Ok(()));
+        assert_eq!(check_log(&[lost.clone(), read(1)]), Ok(()));
+        check_log(&[lost, read(1), call(7, 8, LogCall::Read(0))]).expect_err("it went away");
     }
 
     #[test]

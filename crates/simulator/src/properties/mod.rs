@@ -198,9 +198,9 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "linearizable",
-        source: "docs/reference/consistency.md, Submissions; Wing and Gong, 1993; Lowe, 2017",
+        source: "docs/reference/consistency.md, Submissions; Herlihy and Wing, 1990",
         text: "submissions that end when they are final at their node are appends to one log",
-        checker: "History::log, linearizability::check",
+        checker: "History::log, linearizability::check_log",
     },
     Property {
         name: "limits",

@@ -167,17 +167,17 @@ fn posts_of_strangers_fill_their_places() {
 }
 
 #[test]
-fn long_logs_are_searched_in_parts() {
+fn many_posts_may_be_under_way_at_once() {
     let mut story = Fixture::new();
-    for ticket in 0..3 * WINDOW as u64 {
+    for ticket in 0..96 {
         story.history.submit(ticket, 0, ticket * 10);
         let block = story.order(&[ticket]).expect("fine");
-        story.history.seen(0, &block, ticket * 10 + 15);
+        story.history.seen(0, &block, ticket * 10 + 1_000);
     }
     assert_eq!(story.history.linearizable(), Ok(()));
-    let late = story.history.submissions.get_mut(&(2 * WINDOW as u64)).expect("made");
+    let late = story.history.submissions.get_mut(&64).expect("made");
     late.invoked = 5_000;
     late.seen = Some(5_001);
-    let violation = story.history.linearizable().expect_err("in the last part");
+    let violation = story.history.linearizable().expect_err("later ones had ended");
     assert_eq!(violation.property, "linearizable");
 }
