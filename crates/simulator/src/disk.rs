@@ -70,6 +70,8 @@ struct DiskState {
     counts: BTreeMap<&'static str, u64>,
     /// The misdirected writes, each as the intended file and the file that it hit.
     strays: Vec<(String, String)>,
+    /// The files in which a bit was flipped.
+    flipped: Vec<String>,
     wear: IoCounters,
     /// See [`FaultyDisk::beside`].
     beside: Option<FaultyDisk>,
@@ -238,6 +240,7 @@ impl FaultyDisk {
             used: 0,
             counts: BTreeMap::new(),
             strays: Vec::new(),
+            flipped: Vec::new(),
             wear: IoCounters::default(),
             beside: None,
         };
@@ -379,6 +382,7 @@ impl FaultyDisk {
         let (name, id, len) = state.pick(allowed)?;
         let at = state.rng.random_range(0..len);
         state.flip(id, at);
+        state.flipped.push(name.clone());
         Some(name)
     }
 
@@ -401,6 +405,13 @@ impl FaultyDisk {
         self.state().strays.clone()
     }
 
+    /// Whether a flipped bit or a misdirected write has changed a file that `counts` accepts.
+    pub fn has_altered(&self, counts: impl Fn(&str) -> bool) -> bool {
+        let state = self.state();
+        let strays = state.strays.iter().flat_map(|(intended, hit)| [intended, hit]);
+        strays.chain(&state.flipped).any(|path| counts(path))
+    }
+
     /// An independent copy of the disk, without faults.
     #[must_use]
     pub fn copy(&self) -> Self {
@@ -417,6 +428,7 @@ impl FaultyDisk {
             used: state.used,
             counts: BTreeMap::new(),
             strays: Vec::new(),
+            flipped: Vec::new(),
             wear: IoCounters::default(),
             beside: None,
         };

@@ -17,7 +17,7 @@ fn hold(nodes: usize, first: u64, seeds: u64) -> Report {
 }
 
 /// Group size and seed of schedules that have found bugs, each with what makes it hard.
-const FOUND: [(usize, u64); 33] = [
+const FOUND: [(usize, u64); 34] = [
     // The disk of a joiner fails once while it installs its snapshot.
     (3, 37),
     (1, 234),
@@ -72,6 +72,7 @@ const FOUND: [(usize, u64); 33] = [
     (1, 1359),
     (3, 873),
     (5, 200_521),
+    (3, 540_994),
 ];
 
 #[test]

@@ -7,6 +7,7 @@ use quorate_testbed::keyed::KeyedGeneration;
 
 use super::{MemberId, SimulatedProtocol, World};
 use crate::cft::keys::NodeKeys;
+use crate::disk::FaultyDisk;
 use crate::traitor::BlockTraitor;
 
 /// The core for a recording without a `poa` or `bft` member. Other worlds have compiled it already.
@@ -24,6 +25,8 @@ pub(super) const OF_GROUP: [&str; 2] = ["turn_replayed", "memory_compared"];
 pub(super) struct Recording {
     pub(super) place: MemberId,
     bytes: Arc<Mutex<Vec<u8>>>,
+    /// The disk of a `cft` member.
+    disk: Option<FaultyDisk>,
 }
 
 impl Recording {
@@ -36,7 +39,13 @@ impl Recording {
 
     /// The recording of a node's member of the first group.
     pub(super) fn of(node: usize) -> Self {
-        Self { place: MemberId { node, group: 0 }, bytes: Arc::default() }
+        Self { place: MemberId { node, group: 0 }, bytes: Arc::default(), disk: None }
+    }
+
+    /// The same recording, up to the moment when this disk alters a snapshot. A `cft` member treats that file as a part
+    /// of its memory, so no replay can follow it further.
+    pub(super) fn until_damage_by(&self, disk: &FaultyDisk) -> Self {
+        Self { disk: Some(disk.clone()), ..self.clone() }
     }
 
     /// The sink for a member that opens, if it is the recorded one.
@@ -55,6 +64,10 @@ impl Sink for Recording {
     }
 
     fn append(&mut self, entries: Vec<Entry>) -> bool {
+        if self.disk.as_ref().is_some_and(|disk| disk.has_altered(|path| path.contains("snapshot")))
+        {
+            return false;
+        }
         let mut bytes = self.bytes.lock().expect("one thread uses it");
         entries.iter().all(|entry| entry.write(&mut *bytes).is_ok())
     }

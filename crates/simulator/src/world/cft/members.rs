@@ -84,6 +84,7 @@ impl CftWorld {
         if matches!(begin, Begin::Recover { .. }) {
             self.play.checker.recovers(node);
         }
+        let recording = self.play.recording.until_damage_by(&self.nodes[node].disk);
         let seat = &mut self.nodes[node].seats[0];
         seat.env = Env { now, rng: ChaCha20Rng::seed_from_u64(seed) };
         match CftDriver::open(&mut seat.env, config, begin, keys, recovered, log) {
@@ -92,7 +93,7 @@ impl CftWorld {
                 StartResult::Later
             }
             Ok((mut driver, turn)) => {
-                if let Some(sink) = self.play.recording.sink(place) {
+                if let Some(sink) = recording.sink(place) {
                     driver.record(sink);
                 }
                 seat.member = Some(driver);
