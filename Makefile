@@ -93,6 +93,7 @@ test: test-build ## The Rust tests, those with real processes included, but for 
 
 check-long: test-build ## The slow tests and the long forms, which CI leaves out. Needs root.
 	$(MAKE) --assume-old=test-build QUORATE_TEST_FORM=long test test-web test-services test-torture test-dist test-deploy lint
+	QUORATE_MEMORY_CACHE=4KB $(MAKE) --assume-old=test-build test-compat
 
 test-clients: test-build $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python, JavaScript and Go against real nodes.
 	.ci/setup go
