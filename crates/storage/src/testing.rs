@@ -190,6 +190,13 @@ impl MemDisk {
         self.lock().syncs
     }
 
+    /// Bytes that were written to a file since its last sync.
+    pub fn unsynced(&self, path: &str) -> usize {
+        let inner = self.lock();
+        let pending = inner.inodes[inner.names[path]].pending.iter();
+        pending.map(|it| if let Pending::Write(_, bytes) = it { bytes.len() } else { 0 }).sum()
+    }
+
     /// Lets all writes to paths that begin so fail as on a full disk, until the next call of this.
     pub fn full_for(&self, prefix: &str) {
         self.lock().full = Some(prefix.to_owned());

@@ -24,6 +24,9 @@ pub(super) const PAGE: u64 = 4096;
 /// Bytes of a page's nonce and tag, with padding so that they lie in one sector.
 const SEAL: usize = 32;
 
+/// The pages of a commit are synced after each so many bytes, because the journal's syncs queue behind them on the device.
+pub(super) const MOST_UNSYNCED: usize = 4 << 20;
+
 pub(super) fn seals_of(path: &str) -> String {
     format!("{path}.seals")
 }
@@ -68,6 +71,8 @@ enum Call {
     Write(u64, Arc<[u8]>),
     SetLength(u64),
     Sync,
+    /// Leaves out the seals, whose blocks later writes of the commit change again.
+    SyncPages,
 }
 
 /// The file as redb knows it, where that differs from the disk.
@@ -77,6 +82,8 @@ struct Refused {
     /// The last write at each offset.
     pages: BTreeMap<u64, Arc<[u8]>>,
     length: u64,
+    /// Bytes of pages since the last sync.
+    unsynced: usize,
 }
 
 pub(super) struct Pages {
@@ -164,6 +171,7 @@ impl Pages {
                 disk.write(seals, seal_offset(*offset), &seal)
             }
             Call::SetLength(length) => disk.truncate(pages, *length),
+            Call::SyncPages => disk.sync(pages),
             Call::Sync => {
                 disk.sync_all(&self.paths)?;
                 if self.has_names.swap(true, Relaxed) { Ok(()) } else { disk.sync_dir(DIR) }
@@ -179,7 +187,7 @@ impl Pages {
             }
             match with_disk(&self.disk, |disk| self.perform(call, disk))? {
                 Ok(()) => refused.calls.pop_front(),
-                Err(error) if matches!(call, Call::Sync) => {
+                Err(error) if matches!(call, Call::Sync | Call::SyncPages) => {
                     self.end_writes();
                     return Err(io::Error::other(error));
                 }
@@ -206,9 +214,12 @@ impl Pages {
         }
         let mut refused = self.refused.lock();
         match &call {
-            Call::Write(offset, page) => drop(refused.pages.insert(*offset, Arc::clone(page))),
+            Call::Write(offset, page) => {
+                refused.pages.insert(*offset, Arc::clone(page));
+                refused.unsynced += page.len();
+            }
             Call::SetLength(length) => refused.length = *length,
-            Call::Sync => {}
+            Call::Sync | Call::SyncPages => refused.unsynced = 0,
         }
         refused.calls.push_back(call);
         if refused.calls.len() == 1 { self.drain(&mut refused) } else { Ok(()) }
@@ -255,6 +266,9 @@ impl redb::StorageBackend for Backend {
     }
 
     fn write(&self, offset: u64, page: &[u8]) -> io::Result<()> {
+        if self.0.refused.lock().unsynced >= MOST_UNSYNCED {
+            self.0.call(Call::SyncPages)?;
+        }
         self.0.call(Call::Write(offset, page.into()))
     }
 }

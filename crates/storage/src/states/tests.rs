@@ -2,17 +2,24 @@ use std::path::Path;
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng as _;
+use redb::StorageBackend as _;
 
+use super::pages::MOST_UNSYNCED;
 use super::*;
 use crate::disk::RealDisk;
+use crate::testing::{Fault, MemDisk};
 
 const ROWS: u32 = 8000;
 /// No two rows that are so far apart share a page.
 const APART: usize = 8;
 
 fn open(dir: &Path) -> Arc<File> {
+    open_on(|| RealDisk::existing(dir))
+}
+
+fn open_on<D: Disk + Sync>(disk: impl Fn() -> D) -> Arc<File> {
     let keys = (&SymmetricKey([1; 32]), &mut ChaCha8Rng::seed_from_u64(1));
-    let folder = StateFolder::new(|| RealDisk::existing(dir), &Cache::new(32 << 20), keys, false);
+    let folder = StateFolder::new(disk, &Cache::new(32 << 20), keys, false);
     File::open(&folder, folder.next_number().expect("a directory")).expect("it opens")
 }
 
@@ -53,4 +60,30 @@ fn a_kill_between_the_pieces_of_a_commit_leaves_the_commit_before() {
         };
         file.write(&mut interrupted).expect("written");
     }
+}
+
+#[test]
+fn a_long_commit_leaves_the_device_little_to_write_at_once() {
+    let (disk, mut most) = (MemDisk::default(), 0);
+    let file = open_on(|| disk.clone());
+    let mut watched = |put: Put<'_>| {
+        for row in 0..ROWS {
+            put(&row.to_be_bytes(), Some(&[1; 1000]));
+            most = most.max(disk.unsynced(&path(0)));
+        }
+    };
+    file.write(&mut watched).expect("written");
+    assert!((MOST_UNSYNCED / 2..=MOST_UNSYNCED + PAGE as usize).contains(&most), "{most}");
+}
+
+/// Linux reports a lost write once, so a later sync would succeed without these pages.
+#[test]
+fn no_commit_ends_after_a_sync_within_it_has_failed() {
+    let disk = MemDisk::default();
+    let file = open_on(|| disk.clone());
+    let backend = Backend(Arc::clone(&file.pages));
+    backend.write(PAGE, &vec![1; MOST_UNSYNCED]).expect("written");
+    disk.fault(0, Fault::Error);
+    assert!(backend.write(PAGE, &[2; PAGE as usize]).is_err());
+    assert!(backend.sync_data().is_err());
 }
