@@ -140,13 +140,14 @@ impl BlockWrites {
     }
 }
 
-/// The first place of `text` from `from` on. It is nearly always near, and there a search for its beginning is faster.
+/// The first place of `text` from `from` on. It is nearly always near, and some comparisons cost less than the
+/// preparation of a search.
 fn find(whole: &[u8], from: usize, text: &[u8]) -> Option<usize> {
-    let near = from + memchr::memmem::find(&whole[from..], &text[..16])?;
-    match whole[near..].starts_with(text) {
-        true => Some(near),
-        false => Some(near + memchr::memmem::find(&whole[near..], text)?),
-    }
+    const COMPARISONS: usize = 64;
+    let rest = &whole[from..];
+    let mut near = memchr::memchr_iter(text[0], rest).take(COMPARISONS);
+    let found = near.find(|at| rest[*at..].starts_with(text));
+    Some(from + found.or_else(|| memchr::memmem::find(rest, text))?)
 }
 
 fn fill_in(bytes: &[u8], sent: &SentValues<'_>) -> Result<Vec<u8>, LostValues> {
@@ -190,6 +191,14 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn a_text_is_found_at_its_first_place_near_or_far(
+            whole in vec(0..2_u8, 400), from in 0..400_usize, text in vec(0..2_u8, 1..12),
+        ) {
+            let first = (from..whole.len()).find(|at| whole[*at..].starts_with(&text));
+            prop_assert_eq!(find(&whole, from, &text), first);
+        }
+
         /// The values are runs of one byte, so that they also match in the wrong places.
         #[test]
         fn a_record_expands_to_its_encoding_and_has_no_long_value(
