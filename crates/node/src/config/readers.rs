@@ -68,6 +68,14 @@ pub fn bytes(value: Value) -> Read<u64> {
         .ok_or_else(|| format!("must be a size like `5MB` (B, KB, MB, GB, TB), not `{text}`"))
 }
 
+/// A small number without a unit is refused, because its writer means megabytes.
+pub fn cache_size(value: Value) -> Read<u64> {
+    match number::<u64>(value.clone()) {
+        Ok(small @ ..1_000_000) => Err(format!("needs a unit, as in `{small}MB`")),
+        _ => bytes(value),
+    }
+}
+
 pub fn ring_size(value: Value) -> Read<u64> {
     match if value.as_integer() == Some(0) { 0 } else { bytes(value)? } {
         1..SMALLEST_RING => Err("must be at least `1MB`, or 0 to record nothing".to_owned()),

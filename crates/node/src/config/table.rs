@@ -9,8 +9,8 @@ use quorate_replica::cft::api::Settings as MemberSettings;
 use quorate_replica::parallel::commits::Settings as CommitSettings;
 
 use super::readers::{
-    addresses, bytes, flag, long_time, number, origins, parsed, path, paths, place, relays,
-    restart, ring_size, some, text, texts, time,
+    addresses, bytes, cache_size, flag, long_time, number, origins, parsed, path, paths, place,
+    relays, restart, ring_size, some, text, texts, time,
 };
 use super::rows::{Row, Writer, settings};
 use super::{Restart, Secret, password};
@@ -32,7 +32,7 @@ settings! {
         /// How much memory the node may use, in bytes. `None`: all that the machine or the cgroup gives it.
         memory_limit: Option<u64> = None => ("memory.limit", some(bytes), Bytes);
         /// The memory for the states of all groups and chains; `None`: a quarter of what states may take.
-        memory_cache: Option<u64> = None => ("memory.cache", some(bytes), Bytes);
+        memory_cache: Option<u64> = None => ("memory.cache", some(cache_size), Bytes);
         /// Free space of the data directory's disk, in bytes, below which the node warns. `None`: a tenth of the disk,
         /// at most 5 GiB.
         disk_warn_below: Option<u64> = None => ("disk.warn_below", some(bytes), Bytes);

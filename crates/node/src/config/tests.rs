@@ -71,6 +71,7 @@ fn wrong_types_and_values_are_named() {
         ("data_dir = 5\n", "data_dir"),
         ("[cpu]\ncores = 0\n", "cpu.cores"),
         ("[memory]\nlimit = \"512KB\"\n", "memory.limit"),
+        ("[memory]\ncache = \"512\"\n", "memory.cache"),
         ("[api]\nlisten = \"nowhere\"\n", "api.listen"),
         ("[api]\npublic_url = \"ftp://ledger.example\"\n", "api.public_url"),
         ("[api]\npublic_url = \"http://\"\n", "api.public_url"),
