@@ -113,6 +113,17 @@ struct Run {
     rates: [Vec<f64>; 2],
 }
 
+/// The median and the range of the rounds' ratios. The machine's speed differs less within a round than between two.
+fn compared(rates: &[f64], base: &[f64]) -> String {
+    let mut ratios = Vec::from_iter(rates.iter().zip(base).map(|(rate, base)| rate / base));
+    ratios.sort_by(f64::total_cmp);
+    let (least, most) = (ratios[0], ratios[ratios.len() - 1]);
+    format!(
+        " ({:.2} of the row above; {least:.2} to {most:.2})",
+        median(ratios).unwrap_or_default()
+    )
+}
+
 async fn speed(program: &Path, args: &MemoryArgs) -> Result<Vec<[String; 4]>> {
     let length = Duration::from_secs(args.seconds);
     let mut runs: Vec<Run> = Vec::new();
@@ -157,12 +168,11 @@ async fn speed(program: &Path, args: &MemoryArgs) -> Result<Vec<[String; 4]>> {
         // The order alternates, so that a drift of the machine's speed affects all alike.
         order.reverse();
     }
-    let rate = |run: &Run, kind: usize| median(run.rates[kind].clone()).unwrap_or_default();
     let rows = Vec::from_iter(runs.iter().map(|run| {
         let [writes, reads] = [0, 1].map(|kind| {
-            let ratio = run.base.map(|base| rate(run, kind) / rate(&runs[base], kind));
-            let ratio = ratio.map(|ratio| format!(" ({ratio:.2} of the row above)"));
-            format!("{:.0}{}", rate(run, kind), ratio.unwrap_or_default())
+            let rate = median(run.rates[kind].clone()).unwrap_or_default();
+            let ratio = run.base.map(|base| compared(&run.rates[kind], &runs[base].rates[kind]));
+            format!("{rate:.0}{}", ratio.unwrap_or_default())
         });
         [run.name.clone(), run.keys.to_string(), writes, reads]
     }));
