@@ -222,3 +222,9 @@ fn parallel_chains_hold_over_each_kind_of_group() {
 fn a_chain_and_a_rotating_committee_become_idle() {
     holds(&Options { faulty: 0, first: 67, ..crate::parallel::options(Protocol::Bft, 1) });
 }
+
+/// A reader misses the last block, and only the traitor claims a head afterwards.
+#[test]
+fn false_claims_do_not_keep_a_reader_behind() {
+    hold(4, 1, 560_219, 1);
+}

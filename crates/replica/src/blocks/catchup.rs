@@ -4,7 +4,7 @@
 //! |---|---|
 //! | CUP-1 | Peers claim heads: in hints, in statuses, and by sending blocks too far ahead. This node fetches the blocks above its own head from a peer that claims to have them, one fetch at a time. It chooses the peer with the fewest failures in a row, among those the one that it asked longest ago, and among those the one with the highest claim. So a peer that lies cannot keep this node from asking others, however high its claims are and however often it repeats them. |
 //! | CUP-2 | If a peer answers in time and its blocks advance the head, the node doubles the size of the next fetch. If the answer is late, useless or wrong, the node halves it and drops the peer's claim. Blocks that begin further ahead than the node has asked for are gossip and not an answer, whoever sends them. |
-//! | CUP-3 | Without claims the node asks any peer from time to time, so that a lost hint cannot hold it up for ever. If a peer claims a head or connects meanwhile, the node asks that peer at once instead of waiting for the answer. This helps a node that has just started, which asks before any peer is connected. |
+//! | CUP-3 | While its head stands still the node asks any peer from time to time, whatever peers claim, so that neither a lost hint nor a false claim can hold it up for ever. If a peer claims a head or connects meanwhile, the node asks that peer at once instead of waiting for the answer. This helps a node that has just started, which asks before any peer is connected. |
 //! | CUP-4 | The node checks every fetched block before it records it: the link to the head, the certificate against the view in force, the rules for trxs, the write set and the Merkle root. |
 //! | CUP-5 | The node never applies a certified block that differs from an uncertified one that it has recorded itself. Either more than `f` producers are faulty, or this node is. |
 //! | CUP-6 | The node skips epochs without blocks when `f + 1` producers report that no epoch before a certain one has made a block above this node's head. |
@@ -114,7 +114,7 @@ impl Catchup {
         self.asks_anybody() || self.owes(peer)
     }
 
-    /// Whether the fetch in progress went to any peer, because none had claimed a head.
+    /// Whether the fetch in progress went to any peer.
     fn asks_anybody(&self) -> bool {
         self.fetch.as_ref().is_some_and(|fetch| fetch.to == Address::Somebody)
     }
@@ -196,22 +196,25 @@ impl Catchup {
         };
         let best = self.claims.iter().min_by_key(rank).map(|(peer, _)| peer.clone());
         let to = match best {
+            // A liar may be the only peer with a claim.
+            _ if now >= self.poll_at => {
+                self.poll_at = now.after(POLL_MS);
+                Address::Somebody
+            }
             Some(peer) => {
                 self.asked += 1;
                 let asked = self.asked;
                 self.record(&peer).asked = asked;
                 Address::Peer(peer)
             }
-            None if now >= self.poll_at => Address::Somebody,
             None => return None,
         };
         let timeout = (FETCH_TIMEOUT_MS << self.failures.min(8)).min(FETCH_TIMEOUT_MAX_MS);
-        self.poll_at = now.after(POLL_MS);
         self.fetch = Some(Fetch { to: to.clone(), deadline: now.after(timeout) });
         Some(Question { to, from: head.next(), max: self.batch })
     }
 
-    /// CUP-3: whether a peer has claimed a head since the fetch went to any peer.
+    /// CUP-3: whether a peer claims a head while the fetch is with any peer.
     fn is_better_asked(&self) -> bool {
         self.asks_anybody() && !self.claims.is_empty()
     }

@@ -154,6 +154,25 @@ fn a_liar_does_not_keep_others_from_being_asked() {
     }
 }
 
+/// The honest peers of an idle group claim nothing.
+#[test]
+fn a_liar_that_claims_alone_does_not_put_off_the_question_to_somebody() {
+    for takes_it_back in [false, true] {
+        let (mut catchup, mut polls) = (quiet(), 0);
+        for step in 0..=30 {
+            catchup.claim(&peer(1), BlockId(u64::MAX), HEAD);
+            let question = catchup.tick(START.after(step * POLL_MS / 10), HEAD).expect("a claim");
+            polls += u32::from(question.to == Address::Somebody);
+            if takes_it_back {
+                catchup.claim(&peer(1), HEAD, HEAD);
+            } else {
+                catchup.answered(&peer(1), 0, true, HEAD);
+            }
+        }
+        assert_eq!(polls, 3);
+    }
+}
+
 /// A peer that answers with only one block at a time does not get all fetches.
 #[test]
 fn claimants_take_turns() {
