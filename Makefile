@@ -284,8 +284,8 @@ bench: program $(OLD) $(IN_MEMORY) ## The figures of docs/develop/benchmarks.md.
 	$(PROGRAM) bench rules block --write docs/develop/benchmarks.md
 	$(PROGRAM) bench rules history --write docs/develop/benchmarks.md
 	$(PROGRAM) bench source --write docs/develop/benchmarks.md
-	$(PROGRAM) bench memory speed --seconds 30 --against $(IN_MEMORY) --write docs/develop/benchmarks.md
-	$(PROGRAM) bench memory speed --protocol cft --seconds 30 --against $(IN_MEMORY) --write docs/develop/benchmarks.md
+	$(PROGRAM) bench memory speed --against $(IN_MEMORY) --write docs/develop/benchmarks.md
+	$(PROGRAM) bench memory speed --protocol cft --against $(IN_MEMORY) --write docs/develop/benchmarks.md
 	$(PROGRAM) bench memory large --write docs/develop/benchmarks.md
 	$(PROGRAM) bench memory large --protocol cft --write docs/develop/benchmarks.md
 	$(PROGRAM) bench state --proof target/proof.json

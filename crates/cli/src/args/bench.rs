@@ -215,8 +215,8 @@ pub struct MemoryArgs {
     /// For `speed`: how often each node takes each load.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=100))]
     pub rounds: u16,
-    /// Length of each load of writes in seconds. The state's file has a commit every five.
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    /// Length of each load of writes in seconds. A short one leaves out much of the work on the state's file.
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub seconds: u64,
     /// Write the result into a section of this Markdown file.
     #[arg(long, value_name = "FILE")]
