@@ -87,3 +87,34 @@ fn no_commit_ends_after_a_sync_within_it_has_failed() {
     assert!(backend.write(PAGE, &[2; PAGE as usize]).is_err());
     assert!(backend.sync_data().is_err());
 }
+
+#[test]
+fn a_long_commit_that_fills_the_disk_stays_readable_and_ends_once_there_is_room() {
+    let rows_of = |file: &Arc<File>, byte: u8| {
+        let rows = Arc::clone(file).content().expect("a commit").range(&[], &[0xff]);
+        rows.filter(|(_, value)| value[0] == byte).count()
+    };
+    // A page and its seal are two writes, and the disk can refuse either.
+    for refused in [path(0), seals_of(&path(0))] {
+        let disk = MemDisk::default();
+        let after_a_kill = || {
+            let copy = disk.copy();
+            open_on(|| copy.clone())
+        };
+        let file = open_on(|| disk.clone());
+        file.write(&mut |put| fill(put, 1, 1)).expect("written");
+        let mut filling = |put: Put<'_>| {
+            fill(put, 1, 2);
+            disk.full_for(&refused);
+            fill(put, 1, 3);
+        };
+        file.write(&mut filling).expect("it waits in memory");
+        assert!(!file.is_writable());
+        assert_eq!([rows_of(&file, 3), rows_of(&after_a_kill(), 1)], [ROWS as usize; 2]);
+
+        disk.full_for("another file");
+        assert!(file.is_writable());
+        assert_eq!(disk.unsynced(&path(0)), 0);
+        assert_eq!(rows_of(&after_a_kill(), 3), ROWS as usize);
+    }
+}
