@@ -37,6 +37,7 @@ class Refused(NotYet):
         self.code: str = error.get("code", "")
         self.message: str = error.get("message", "")
         self.hint: str = error.get("hint", "")
+        self.details: Any = error.get("details") or {}
 
 
 NO_ANSWER = (OSError, http.client.HTTPException)

@@ -4,8 +4,8 @@ import json
 import struct
 from itertools import islice
 
-from torture.api import Refused, until
-from torture.lab import build_clock
+from harness.api import Refused, until
+from harness.lab import build_clock
 from torture.light import Key
 
 from .capped import Case, at_once

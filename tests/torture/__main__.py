@@ -9,16 +9,18 @@ import tempfile
 import time
 import traceback
 from collections import Counter
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
 
-from . import audit, lab
-from .api import NO_ANSWER, Failure, NotYet
+from harness.api import NO_ANSWER, Failure, NotYet
+from harness.lab import Lab, isolate
+
+from . import audit
 from .clients import Clients
 from .cluster import Cluster
 from .faults import Faults
-from .lab import Machine
 from .plan import KINDS, NODES, Round, plan
 
 
@@ -41,10 +43,10 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, default=1, help="the first seed")
     parser.add_argument("--duration", type=duration, default=0, help="no seed begins after this time, such as 8h")
     parser.add_argument("--passes", type=int, default=4, help="how often a seed goes through all kinds of faults")
-    parser.add_argument("--rate", type=float, default=2, help="operations a second of each client, at most")
+    parser.add_argument("--rate", type=float, default=2, help="requests a second of the busiest clients")
     parser.add_argument("--out", type=Path, default="target/torture", help="where a failed seed leaves its files")
     parser.add_argument("--plan", action="store_true", help="print the faults of the seed, and run nothing")
-    parser.add_argument("--only", nargs="+", choices=KINDS, help="run only the rounds that begin with these faults")
+    parser.add_argument("--only", nargs="+", choices=(*KINDS, "upgrade"), help="the faults that rounds may begin with")
     options = parser.parse_args()
     if options.passes < 1 or options.rate <= 0:
         parser.error("--passes and --rate must be greater than 0")
@@ -66,18 +68,57 @@ def keep(cluster: Cluster, folder: Path) -> None:
         with (folder / f"{ledger.name}.stream").open("w") as file:
             for entry in list(ledger.history.streamed):
                 print(json.dumps(entry._asdict() | {"time": ledger.history.streamed_at.get(entry.token)}), file=file)
-        path = ledger.path + {"blocks": "/status", "cft": "/node/consensus", "chain": ""}[ledger.kind]
-        for machine in cluster.machines.values():
+        for machine in cluster.lab.machines.values():
             with suppress(NotYet, *NO_ANSWER):
-                status[f"{ledger.name} {ledger.group} on {machine.name}"] = machine.api.get(path, timeout=2)
+                status[f"{ledger.name} {ledger.group} on {machine.name}"] = machine.api.get(
+                    ledger.status_path, timeout=2
+                )
     (folder / "status.json").write_text(json.dumps(status, indent=1))
+
+
+def torture(
+    options: argparse.Namespace, seed: int, cluster: Cluster, say: Callable[[str], None]
+) -> dict[str, Counter[str]]:
+    """Plays a seed and checks the outcome. Returns what has happened."""
+    say("forming the groups")
+    # So the seeds take turns in which protocol goes from block format 4 to 5.
+    cluster.form((3, 4) if seed % 2 else (4, 3))
+    clients, folder = Clients(cluster, seed, options.rate), cluster.lab.folder
+    try:
+        clients.start()
+        clients.progress()
+        faults, rounds = Faults(cluster, clients, options.program), rounds_of(options, seed)
+        for number, step in enumerate(rounds):
+            # Rare enough that most backups are older than several consensus changes.
+            if number % 25 == 0:
+                for name in NODES[1:]:
+                    cluster.back_up(cluster.machines[name])
+            say(f"{number + 1}/{len(rounds)} {' + '.join(map(str, step.faults))}, {step.seconds} s")
+            faults.play(step)
+            audit.check_logs(folder)
+        say("checking histories and ledgers")
+        audit.await_main_path(cluster)
+        clients.stop(readers=False)
+        clients.progress()
+        audit.check_histories(cluster)
+    finally:
+        clients.stop(readers=True)
+        # A client that has failed is the better explanation of a wait in vain.
+        clients.check()
+    audit.verify_offline(cluster, folder)
+    audit.check_logs(folder)
+    operations: Counter[str] = Counter()
+    for ledger in cluster.ledgers:
+        operations.update(sent.kind for sent in ledger.history.submissions)
+        operations["read"] += len(ledger.history.reads)
+    entries = Counter({ledger.name: len(ledger.history.streamed) for ledger in cluster.ledgers})
+    return {"operations": operations, "entries": entries, "faults": faults.done, "answers": clients.answers}
 
 
 def run(options: argparse.Namespace, seed: int, totals: dict[str, Counter[str]]) -> bool:
     """Whether the seed has passed. If so, it adds to the totals and leaves no files."""
     folder = Path(tempfile.mkdtemp(prefix=f"seed-{seed}-", dir=options.out)).resolve()
-    machines: dict[str, Machine] = {}
-    cluster, clients, failed = None, None, False
+    failed = False
 
     def say(text: str) -> None:
         line = f"{time.strftime('%T', time.gmtime())} seed {seed}: {text}"
@@ -86,44 +127,18 @@ def run(options: argparse.Namespace, seed: int, totals: dict[str, Counter[str]])
             print(f"{time.monotonic():.3f} {line}", file=log)
 
     try:
-        lab.build_clock(folder)
-        for number, name in enumerate(NODES):
-            machines[name] = Machine(name, number + 1, folder, options.old if number % 4 else options.program)
-        cluster = Cluster(machines, folder)
-        say("forming the groups")
-        cluster.form()
-        clients = Clients(cluster, seed, options.rate)
-        clients.start()
-        clients.progress()
-        faults, rounds = Faults(cluster, clients, options.program), rounds_of(options, seed)
-        for number, step in enumerate(rounds):
-            # Rare enough that most backups are older than several consensus changes.
-            if number % 25 == 0:
-                for name in NODES[1:]:
-                    cluster.back_up(machines[name])
-            say(f"{number + 1}/{len(rounds)} {' + '.join(map(str, step.faults))}, {step.seconds} s")
-            faults.play(step)
-            audit.check_logs(cluster)
-        say("checking histories and ledgers")
-        clients.stop(readers=False)
-        clients.progress()
-        audit.check_histories(cluster)
-        clients.stop(readers=True)
-        clients.check()
-        audit.verify_offline(cluster, folder)
-        audit.check_logs(cluster)
-        totals["faults"] += faults.done
-        totals["answers"] += clients.answers
-        for ledger in cluster.ledgers:
-            totals["operations"].update(sent.kind for sent in ledger.history.submissions)
-            totals["operations"]["read"] += len(ledger.history.reads)
-            totals["entries"][ledger.name] += len(ledger.history.streamed)
+        with Lab(folder) as lab:
+            cluster = Cluster(lab, options.old)
+            try:
+                for name, counts in torture(options, seed, cluster, say).items():
+                    totals.setdefault(name, Counter()).update(counts)
+            except Exception:
+                keep(cluster, folder)
+                raise
         say("passed")
     except Exception as error:
         failed = True
         say(f"FAILED: {error if isinstance(error, Failure | NotYet) else traceback.format_exc()}")
-        if cluster:
-            keep(cluster, folder)
         print(
             f"Look in {folder}:\n"
             "  faults.log       when each fault began, on the clock of the histories and in UTC\n"
@@ -133,13 +148,6 @@ def run(options: argparse.Namespace, seed: int, totals: dict[str, Counter[str]])
             f"The same faults again: make torture SEED={seed} PASSES={options.passes} DURATION=0"
         )
     finally:
-        for machine in machines.values():
-            machine.remove(keep_data=failed)
-        lab.drop_nothing()
-        if clients:
-            clients.stop(readers=True)
-        for machine in machines.values():
-            machine.close()
         if not failed:
             shutil.rmtree(folder)
     return not failed
@@ -152,8 +160,8 @@ def main() -> int:
             print(f"{' + '.join(map(str, step.faults))}, {step.seconds} s")
         return 0
     options.out.mkdir(parents=True, exist_ok=True)
-    lab.isolate()
-    totals: dict[str, Counter[str]] = {name: Counter() for name in ("operations", "entries", "faults", "answers")}
+    isolate()
+    totals: dict[str, Counter[str]] = {}
     began, passed, seconds, code = time.monotonic(), 0, 0.0, 0
     try:
         while not code and (not passed or seconds < options.duration):

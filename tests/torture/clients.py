@@ -8,54 +8,90 @@ import time
 import traceback
 from base64 import urlsafe_b64encode
 from collections import Counter
-from collections.abc import Callable, Iterator
-from contextlib import suppress
+from collections.abc import Callable
 from functools import partial
+from typing import Any, NamedTuple
 
-from .api import NO_ANSWER, Failure, NotYet, Refused, need, until
-from .cluster import Cluster, Ledger
-from .history import Entry, Outcome, Read, Submission
-from .lab import Machine
+from harness.api import NO_ANSWER, Failure, NotYet, Refused, need, until
+from harness.lab import Machine
+
+from .application import Application
+from .cluster import Cluster
+from .history import Outcome, Read, Refuser, Submission
+from .ledger import MAP, Ledger
 from .light import LightClient
 
-MAP = "torture"
 _KEYS = ("a", "b", "c")
+"""The keys for which writers compete."""
 _TIMEOUT = 6.0
 """Seconds after which a client gives up on a node."""
+_WAIT = f"wait=committed&timeout_ms={int(_TIMEOUT * 800)}"
 _ON_THE_LEDGER = "trx is on the ledger already"
-_CLIENTS = {"blocks": ("post", "light", "write", "read"), "cft": ("write", "write", "read"), "chain": ("chain",)}
-_PROBE = {"blocks": "post", "cft": "write", "chain": "chain"}
+_CLIENTS = {
+    "consortium": {"post": 1, "write": 1, "read": 1, "posts": 0.25, "writes": 0.25, "application": 0.25},
+    "blocks": {"post": 0.25, "light": 0.25, "write": 0.5, "read": 0.5, "posts": 0.1, "writes": 0.1},
+    "cft": {"write": 1, "read": 0.5, "writes": 0.25},
+    "chain": {"chain": 0.5},
+}
+"""The clients of each kind of ledger, with their shares of the rate."""
+_PROBE = {"consortium": "post", "blocks": "post", "cft": "write", "chain": "chain"}
 
 
-def entries(ledger: Ledger, machine: Machine, query: str, timeout: float) -> Iterator[tuple[str, Entry | None, str]]:
-    """Name, entry and block hash of each event of a stream."""
-    kinds = "post,write" if ledger.kind == "blocks" else "write"
-    path = f"{ledger.path}/stream?type={kinds}&map={MAP}&overwritten=true&hashes=true&{query}"
-    for event in machine.api.events(path, timeout):
-        name, entry = event.get("event", ""), None
-        if name == "post":
-            entry = Entry(event["id"], json.loads(event["data"])["content"]["token"])
-        elif name == "write":
-            data = json.loads(event["data"])
-            entry = Entry(event["id"], data["value"], data["key"])
-        elif name == "error":
-            raise NotYet(event["data"])
-        yield name, entry, event.get("hash", "")
+class _Answer(NamedTuple):
+    """What a node has said of one submission."""
+
+    outcome: Outcome
+    summary: str
+    trx: str = ""
+    refused_by_rule: Refuser | None = None
 
 
-def _summary(error: Refused) -> str:
-    """The code of an internal error does not say what has happened."""
+def _refusal(error: Refused) -> _Answer:
+    if (error.status, error.message) == (400, _ON_THE_LEDGER):
+        return _Answer("accepted", "on the ledger already")
+    if error.code == "RefusedByRule":
+        by: Refuser = "block" if error.details.get("block") else "node"
+        return _Answer("refused", f"refused by the rule in a {by}", refused_by_rule=by)
+    # The code of an internal error does not say what has happened.
     why = f" ({error.message[:80]})" if error.code in ("InternalError", "internal") else ""
-    return f"{error.status} {error.code}{why}"
+    no_effect = error.status in (412, 429) or error.code == "stalled"
+    return _Answer("refused" if no_effect else "open", f"{error.status} {error.code}{why}")
+
+
+def _written(answer: Any) -> _Answer:
+    if error := answer.get("error"):
+        return _refusal(Refused(error["status"], json.dumps(answer).encode()))
+    # A pending write may still fail its condition, or be lost in an election.
+    return _Answer("final" if answer["status"] == "Committed" else "open", answer["status"], answer["transaction_id"])
+
+
+def _ask(machine: Machine, count: int, method: str, path: str, body: object, headers: dict[str, str]) -> list[_Answer]:
+    """The answers to a request with `count` submissions."""
+    try:
+        answer = json.loads(machine.api.raw(method, path, body, headers=headers, timeout=_TIMEOUT))
+    except ConnectionRefusedError:
+        return [_Answer("refused", "no node")] * count
+    except NO_ANSWER:
+        return [_Answer("open", "no answer")] * count
+    except Refused as error:
+        return [_refusal(error)] * count
+    if "trx_id" in answer or "trx_ids" in answer:
+        return [_Answer("accepted", "accepted", trx) for trx in answer.get("trx_ids") or [answer["trx_id"]]]
+    return [_written(line) for line in answer.get("writes", [answer])]
+
+
+def _lines(objects: list[Any]) -> bytes:
+    return "\n".join(map(json.dumps, objects)).encode()
 
 
 class Clients:
     def __init__(self, cluster: Cluster, seed: int, rate: float) -> None:
-        """`rate` is the mean number of operations a second of each client that does not have to wait."""
+        """`rate` is the mean number of requests a second of the busiest clients, if they do not have to wait."""
         self.answers: Counter[str] = Counter()
         self._cluster, self._seed, self._rate = cluster, seed, rate
         self._machines = list(cluster.machines.values())
         self._light = {ledger.name: LightClient(ledger.seed) for ledger in cluster.of_kind("blocks")}
+        self._application = Application(cluster.consortium.ledger, cluster.owner, _TIMEOUT)
         self._numbers = itertools.count(1)
         self._last: dict[tuple[str, str], str | None] = {}
         self._threads: dict[threading.Event, list[threading.Thread]] = {}
@@ -65,8 +101,8 @@ class Clients:
     def start(self) -> None:
         for ledger in self._cluster.ledgers:
             self._spawn(f"{ledger.name} stream", self._stop_readers, partial(self._follow, ledger))
-            for number, kind in enumerate(_CLIENTS[ledger.kind]):
-                self._spawn(f"{ledger.name} {kind} {number}", self._stop_writers, partial(self._use, ledger, kind))
+            for kind in _CLIENTS[ledger.kind]:
+                self._spawn(f"{ledger.name} {kind}", self._stop_writers, partial(self._use, ledger, kind))
 
     def _spawn(self, name: str, stop: threading.Event, work: Callable[[random.Random], None]) -> None:
         def run() -> None:
@@ -95,79 +131,126 @@ class Clients:
             raise Failure(self._failures[0])
 
     def _use(self, ledger: Ledger, kind: str, rng: random.Random) -> None:
-        while not self._stop_writers.wait(rng.expovariate(self._rate)):
+        for turn in itertools.count():
+            if self._stop_writers.wait(rng.expovariate(self._rate * _CLIENTS[ledger.kind][kind])):
+                return
+            machines, key = rng.sample(self._machines, 3), rng.choice(_KEYS)
+            conditional, repeat = rng.random() < 0.3, rng.random() < 0.2
             if kind == "read":
-                self._read(ledger, rng.choice(self._machines), rng.choice(_KEYS), rng.random() < 0.7)
-                continue
-            # Only these kinds can be repeated without the risk of a second effect.
-            machines = rng.sample(self._machines, 3 if kind in ("light", "write") else 1)
-            size = 20_000 if rng.random() < 0.02 else 0
-            self.submit(ledger, kind, machines, size, rng.choice(_KEYS), rng.random() < 0.3, rng.random() < 0.2)
+                # An old key is seldom in the node's cache, so the node reads it from the state's file.
+                old = rng.choice(ledger.history.submissions).key if ledger.history.submissions else None
+                self._read(ledger, machines[0], old if old and rng.random() < 0.4 else key, rng.random() < 0.7)
+            elif kind in ("posts", "writes"):
+                self._submit_many(ledger, kind, machines[0], rng.randint(2, 12), key, repeat)
+            elif kind == "application":
+                self._let_application_send(ledger, machines[0], rng.randint(3, 8), key if turn % 2 else None)
+            elif kind == "write":
+                self.write(ledger, machines, key, conditional, repeat, _breach(ledger, turn))
+            else:
+                size = 20_000 if rng.random() < 0.02 else 0
+                # Of these kinds only a signed post can be repeated without the risk of a second effect.
+                self.submit(ledger, kind, machines if kind == "light" else machines[:1], size, repeat)
+
+    def _new(self, ledger: Ledger, kind: str, key: str | None = None, prefix: str = "") -> Submission:
+        """Without a prefix each token sorts after all earlier ones, as the consortium's rule demands."""
+        sent = Submission(kind, f"{prefix}{next(self._numbers):07}-{kind}", time.monotonic(), key)
+        ledger.history.submissions.append(sent)
+        return sent
+
+    def _new_request(self, ledger: Ledger, kind: str, count: int, key: str | None) -> list[Submission]:
+        """Posts, or else one write to `key` and further ones to new keys, with which the state outgrows the cache."""
+        if key:
+            keys = [key, *(f"key-{next(self._numbers)}" for _ in range(count - 1))]
+            return [self._new(ledger, kind, each) for each in keys]
+        posts = [self._new(ledger, kind) for _ in range(count)]
+        if ledger.kind == "consortium":
+            for post in posts:
+                post.batch = posts[0].token
+        return posts
 
     def submit(
-        self,
-        ledger: Ledger,
-        kind: str,
-        machines: list[Machine],
-        size: int = 0,
-        key: str = _KEYS[0],
-        conditional: bool = False,
-        repeat: bool = False,
+        self, ledger: Ledger, kind: str, machines: list[Machine], size: int = 0, repeat: bool = False
     ) -> Submission:
-        """Tries the nodes in turn until one takes the submission. With `repeat` it sends it to the others, too."""
-        token = f"{kind}-{next(self._numbers)}"
-        sent = Submission(kind, token, time.monotonic())
-        post = {"token": token, "padding": "x" * size}
+        """Sends a post of at least `size` bytes, or a write to a chain."""
+        sent = self._new(ledger, kind)
+        post = {"token": sent.token, "padding": "x" * size}
         body: object = {"data": post}
-        method, path, headers = "POST", f"{ledger.path}/content", {}
+        path = f"{ledger.path}/content"
         if kind == "light":
             path, body = self._light[ledger.name].path, self._light[ledger.name].sign(json.dumps(post).encode())
         elif kind == "chain":
             # A chain's stream tells only the last write of a block to a key.
-            sent.key = token
-            path, body = f"{ledger.path}/write", {"entries": [{"map": MAP, "key": token, "value": token}]}
-        elif kind == "write":
-            sent.key, sent.is_conditional, sent.expected = key, conditional, self._last.get((ledger.name, key))
-            method, body, headers = "PUT", token.encode(), {"Idempotency-Key": token}
-            path = f"{ledger.path}/app/kv/{MAP}/{key}?wait=committed&timeout_ms={int(_TIMEOUT * 800)}"
-            if conditional:
-                expected = urlsafe_b64encode((sent.expected or "").encode()).decode()
-                path += f"&expected={expected}" if expected else "&absent=true"
-        ledger.history.submissions.append(sent)
-        outcomes: set[Outcome] = set()
-        for machine in machines:
-            outcome, said = self._attempt(machine, method, path, body, headers)
-            outcomes.add(outcome)
-            sent.answers.append(f"{machine.name}: {said}")
-            self.answers[f"{kind}: {said}"] += 1
-            if outcome in ("accepted", "final") and sent.outcome not in (outcome, "final"):
-                sent.returned, sent.node, sent.outcome = time.monotonic(), machine.name, outcome
-            if outcome == "final":
-                self._last[ledger.name, key] = token
-            if (outcome in ("accepted", "final") or said.startswith("412")) and not repeat:
-                break
-        if outcomes == {"refused"}:
-            sent.outcome = "refused"
+            sent.key = sent.token
+            path, body = f"{ledger.path}/write", {"entries": [{"map": MAP, "key": sent.key, "value": sent.token}]}
+        self._send([sent], machines, repeat, "POST", path, body, {})
         return sent
 
-    def _attempt(
-        self, machine: Machine, method: str, path: str, body: object, headers: dict[str, str]
-    ) -> tuple[Outcome, str]:
-        try:
-            answer = json.loads(machine.api.raw(method, path, body, headers=headers, timeout=_TIMEOUT))
-        except ConnectionRefusedError:
-            return "refused", "no node"
-        except NO_ANSWER:
-            return "open", "no answer"
-        except Refused as error:
-            if (error.status, error.message) == (400, _ON_THE_LEDGER):
-                return "accepted", "on the ledger already"
-            no_effect = error.status in (412, 429) or error.code == "stalled"
-            return "refused" if no_effect else "open", _summary(error)
-        if "trx_id" in answer:
-            return "accepted", "accepted"
-        # A pending write may still fail its condition, or be lost in an election.
-        return "final" if answer["status"] == "Committed" else "open", answer["status"]
+    def write(
+        self,
+        ledger: Ledger,
+        machines: list[Machine],
+        key: str = _KEYS[0],
+        conditional: bool = False,
+        repeat: bool = False,
+        prefix: str = "",
+    ) -> Submission:
+        sent = self._new(ledger, "write", key, prefix)
+        sent.is_conditional, sent.expected = conditional, self._last.get((ledger.name, key))
+        path = f"{ledger.path}/app/kv/{MAP}/{key}?{_WAIT}"
+        if conditional:
+            expected = urlsafe_b64encode((sent.expected or "").encode()).decode()
+            path += f"&expected={expected}" if expected else "&absent=true"
+        self._send([sent], machines, repeat, "PUT", path, sent.token.encode(), {"Idempotency-Key": sent.token})
+        if sent.outcome == "final":
+            self._last[ledger.name, key] = sent.token
+        return sent
+
+    def _submit_many(self, ledger: Ledger, kind: str, machine: Machine, count: int, key: str, repeat: bool) -> None:
+        """The id of a batch depends on its sender, so only the same node may get the repetition."""
+        request = self._new_request(ledger, kind, count, key if kind == "writes" else None)
+        if kind == "posts":
+            path, body = "posts", _lines([{"token": sent.token} for sent in request])
+        else:
+            puts = [{"op": "put", "map": MAP, "key": sent.key, "value": sent.token} for sent in request]
+            path, body = f"app/writes?{_WAIT}", _lines([{"ops": [put]} for put in puts])
+        headers = {"Idempotency-Key": request[0].token}
+        self._send(request, [machine, machine], repeat, "POST", f"{ledger.path}/{path}", body, headers)
+
+    def _let_application_send(self, ledger: Ledger, machine: Machine, count: int, key: str | None) -> None:
+        kind = "signed writes" if key else "signed posts"
+        request = self._new_request(ledger, kind, count, key)
+        summary = self._application.send(machine, request)
+        self.answers[f"{kind}: {summary}"] += count
+        for sent in request:
+            sent.answers.append(f"{machine.name}: {summary}")
+
+    def _send(
+        self,
+        request: list[Submission],
+        machines: list[Machine],
+        repeat: bool,
+        method: str,
+        path: str,
+        body: object,
+        headers: dict[str, str],
+    ) -> None:
+        """Tries the nodes in turn until one decides all submissions. With `repeat` the others get them, too."""
+        attempts: list[list[_Answer]] = []
+        for machine in machines:
+            attempts.append(answers := _ask(machine, len(request), method, path, body, headers))
+            for sent, answer in zip(request, answers, strict=True):
+                sent.answers.append(f"{machine.name}: {answer.summary}")
+                self.answers[f"{sent.kind}: {answer.summary}"] += 1
+                if answer.outcome in ("accepted", "final") and sent.outcome not in (answer.outcome, "final"):
+                    sent.returned, sent.node, sent.trx = time.monotonic(), machine.name, answer.trx
+                    sent.outcome = answer.outcome
+                elif answer.refused_by_rule and not sent.refused_by_rule:
+                    sent.returned, sent.refused_by_rule = time.monotonic(), answer.refused_by_rule
+            if not repeat and all(map(_is_decided, answers)):
+                break
+        for sent, answers_to_it in zip(request, zip(*attempts, strict=True), strict=True):
+            if all(answer.outcome == "refused" for answer in answers_to_it):
+                sent.outcome = "refused"
 
     def _read(self, ledger: Ledger, machine: Machine, key: str, linearizable: bool) -> None:
         path = f"{ledger.path}/app/kv/{MAP}/{key}?consistency={'linearizable' if linearizable else 'committed'}"
@@ -178,7 +261,7 @@ class Clients:
             return
         except Refused as error:
             if error.code != "ResourceNotFound":
-                self.answers[f"read: {_summary(error)}"] += 1
+                self.answers[f"read: {_refusal(error).summary}"] += 1
                 return
         ledger.history.reads.append(Read(key, token, invoked, time.monotonic(), linearizable, machine.name))
         self._last[ledger.name, key] = token
@@ -188,11 +271,8 @@ class Clients:
         history, start = ledger.history, "from=genesis"
         while not self._stop_readers.wait(0.1):
             machine, leave = rng.choice(self._machines), time.monotonic() + 3
-            # The last release does not tell overwritten values.
-            if machine.program != self._cluster.owner.program and not tells_all_writes(machine):
-                continue
             try:
-                for name, entry, digest in entries(ledger, machine, start, timeout=2):
+                for name, entry, digest in ledger.events(machine, start, timeout=2):
                     if entry:
                         history.streamed.append(entry)
                         history.streamed_at.setdefault(entry.token, time.monotonic())
@@ -212,7 +292,8 @@ class Clients:
 
                 def probe() -> None:
                     self.check()
-                    sent = self.submit(ledger, _PROBE[ledger.kind], [machine])
+                    kind = _PROBE[ledger.kind]
+                    sent = self.write(ledger, [machine]) if kind == "write" else self.submit(ledger, kind, [machine])
                     need(sent.outcome in ("accepted", "final"), sent.answers)
 
                 until(f"{machine.name} to take a submission for {ledger.name}", probe)
@@ -235,12 +316,10 @@ class Clients:
                     sent.disk_lost = ledger.group != self._cluster.of_kind("cft")[0].group
 
 
-_TELLS_ALL_WRITES: dict[str, bool] = {}
+def _is_decided(answer: _Answer) -> bool:
+    return answer.outcome in ("accepted", "final") or bool(answer.refused_by_rule) or answer.summary.startswith("412")
 
 
-def tells_all_writes(machine: Machine) -> bool:
-    program = machine.program
-    if program not in _TELLS_ALL_WRITES:
-        with suppress(NotYet, *NO_ANSWER):
-            _TELLS_ALL_WRITES[program] = b'"overwritten"' in machine.api.raw("GET", "/openapi.json", timeout=2)
-    return _TELLS_ALL_WRITES.get(program, False)
+def _breach(ledger: Ledger, turn: int) -> str:
+    """A prefix for every third token. `!` breaks the rule in any state, and `0-` unless the key has no value yet."""
+    return {1: "!", 4: "0-"}.get(turn % 6, "") if ledger.history.rule else ""

@@ -1,87 +1,82 @@
 """The groups of a run, and what their operator does with them."""
 
 import shutil
-from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from .api import need, until
-from .history import History
-from .lab import Machine
+from harness.api import need, until
+from harness.lab import Lab, Machine
+from harness.node import Program
+
+from .consortium import Consortium
+from .ledger import CHAIN, Ledger
 from .plan import NODES, OWNER
 
-CHAIN = "side"
-OLD_FORMAT = 3
-"""The block format with which the groups begin, so that the fault `upgrade` has one to raise."""
-
-
-@dataclass
-class Ledger:
-    """A group, or the parallel chain over it."""
-
-    name: str
-    kind: str
-    """`blocks`, `cft` or `chain`."""
-    group: str
-    seed: str
-    history: History = field(default_factory=History)
-    protocol: str = ""
-    """Of `blocks`: the protocol that the operator wants."""
-
-    @property
-    def path(self) -> str:
-        return f"/api/v1/group/{self.group}" + (f"/parallel/{CHAIN}" if self.kind == "chain" else "")
-
-    def head(self, machine: Machine) -> int:
-        """The last final block or transaction on a node."""
-        if self.kind == "cft":
-            return int(machine.api.get(f"{self.path}/node/commit")["transaction_id"].partition(".")[2])
-        if self.kind == "blocks":
-            status = machine.api.get(f"{self.path}/status")
-            need(status["ready"] and not status["stalled"] and not status["silent"], status)
-            return int(status["head"])
-        here = machine.api.get(self.path)["here"]
-        need(here and here["state"] in ("up_to_date", "committing"), here)
-        return min(int(here["final"] or 0), int(here["height"]))
+CACHE = 32 << 10
+"""Bytes of `memory.cache`: less than the states have, so that they lie in files."""
+_DISK = 512 << 20
+_SETTINGS = {
+    "QUORATE_KEYSTORE_PASSWORD": "torture",
+    # Small enough that a run of minutes closes ledger files and writes snapshots.
+    "QUORATE_SERVICE_LEDGER_CHUNK_SIZE": "200KB",
+    "QUORATE_SERVICE_SNAPSHOTS_TX_COUNT": "200",
+    "QUORATE_PARALLEL_SEND_INTERVAL": "500ms",
+    "QUORATE_MEMORY_CACHE": f"{CACHE}B",
+}
 
 
 class Cluster:
-    """Five nodes in a `poa` and a `bft` group with four producers each, a `cft` group, and two parallel chains."""
+    """Five nodes in a consortium, a `poa`, a `bft` and a `cft` group, and two parallel chains."""
 
-    def __init__(self, machines: dict[str, Machine], folder: Path) -> None:
-        self.machines, self.owner, self._folder = machines, machines[OWNER], folder
+    consortium: Consortium
+
+    def __init__(self, lab: Lab, program: str) -> None:
+        self.lab = lab
+        self.machines = {name: self.add_machine(name, program) for name in NODES}
+        self.owner = self.machines[OWNER]
         self.ledgers: list[Ledger] = []
         self.producers = list(NODES[:4])
-        self.block_format: int | None = OLD_FORMAT
         self._keys: dict[tuple[str, str], str] = {}
 
-    def of_kind(self, kind: str) -> list[Ledger]:
-        return [ledger for ledger in self.ledgers if ledger.kind == kind]
+    def add_machine(self, name: str, program: str) -> Machine:
+        return self.lab.add(name, Program(program, _SETTINGS), disk=_DISK)
 
-    def form(self) -> None:
-        for machine in self.machines.values():
+    def of_kind(self, *kinds: str) -> list[Ledger]:
+        return [ledger for ledger in self.ledgers if ledger.kind in kinds]
+
+    def form(self, formats: tuple[int, int]) -> None:
+        """`formats` are the block formats with which the `poa` and the `bft` group begin."""
+        self.owner.start().ready()
+        others = [machine for machine in self.machines.values() if machine is not self.owner]
+        for machine in others:
+            machine.flags = ["--peer", self.owner.address]
             machine.start()
-            if machine is self.owner:
-                first = machine.ready()
-                for other in NODES[1:]:
-                    self.machines[other].peers = [first]
-        for machine in self.machines.values():
-            machine.ready()
-        self.ledgers = [self._create(protocol) for protocol in ("poa", "bft", "cft")]
-        for ledger in self.of_kind("blocks"):
-            for name in NODES[1:]:
+        self.consortium = Consortium(self.owner)
+        self.ledgers = [self.consortium.ledger]
+        for machine in others:
+            self.consortium.admit(machine.ready(), "partner" if machine.name in self.producers else "writer")()
+        self.consortium.set_rule()
+        # So the state is larger than the cache from the first fault on.
+        stock = [{"op": "put", "map": "stock", "key": str(key), "value": "x" * 1024} for key in range(CACHE >> 10)]
+        until(
+            "the first values", lambda: self.owner.api.post(f"{self.consortium.ledger.path}/app/batch", {"ops": stock})
+        )
+        poa, bft, cft = self._create("poa", formats[0]), self._create("bft", formats[1]), self._create("cft")
+        self.ledgers += [poa, bft, cft]
+        for ledger in (poa, bft):
+            for machine in others:
                 announcement = {"group_id": ledger.group, "action": "add", "type": "producer"}
-                until("an announcement", lambda: self.machines[name].api.post("/api/v1/group/announce", announcement))
+                until("an announcement", lambda: machine.api.post("/api/v1/group/announce", announcement))
         self.change_consensus()
         self.admit()
-        self.ledgers += [self._found_chain(main) for main in self.ledgers[1:]]
+        self.ledgers += [self._found_chain(bft), self._found_chain(cft)]
 
-    def _create(self, protocol: str) -> Ledger:
+    def _create(self, protocol: str, block_format: int = 0) -> Ledger:
         request = {"group_name": protocol, "consensus_type": protocol, "encryption_type": "public", "app_key": "test"}
-        blocks = {} if protocol == "cft" else {"block_format": OLD_FORMAT}
+        blocks = {"block_format": block_format} if block_format else {}
         made = self.owner.api.post("/api/v1/group", {**request, **blocks, "include_chain_url": False})
         ledger = Ledger(protocol, "cft" if protocol == "cft" else "blocks", made["group_id"], made["seed"])
-        ledger.protocol = protocol
+        ledger.protocol, ledger.block_format = protocol, block_format
         for name, machine in self.machines.items():
             if machine is not self.owner:
                 machine.api.post("/api/v2/group/join", {"seed": ledger.seed})
@@ -107,7 +102,7 @@ class Cluster:
             "group_id": ledger.group,
             "producer_pubkey": [self._keys[ledger.group, name] for name in self.producers],
             "protocol": ledger.protocol,
-            "block_format": self.block_format,
+            "block_format": ledger.block_format,
             "start_from_epoch": 1,
             "trx_epoch_tick": 1000,
             "agreement_tick_length": 3000,
@@ -129,7 +124,7 @@ class Cluster:
                     trxs[ledger.group] = self.request_change(ledger)
                 self.owner.api.get(f"/api/v1/trx/{ledger.group}/{trxs[ledger.group]}")
                 status = self.owner.api.get(f"{ledger.path}/status")
-                need(status["protocol"] == ledger.protocol, status)
+                need((status["protocol"], status["block_format"]) == (ledger.protocol, ledger.block_format), status)
 
             until(f"the consensus change of {ledger.name}", look)
 
@@ -149,7 +144,7 @@ class Cluster:
         until("the members of the cft group", look)
 
     def _backup(self, machine: Machine) -> Path:
-        return self._folder / f"{machine.name}.backup"
+        return self.lab.folder / f"{machine.name}.backup"
 
     def back_up(self, machine: Machine) -> None:
         self._backup(machine).unlink(missing_ok=True)
@@ -158,7 +153,7 @@ class Cluster:
     def restore(self, machine: Machine) -> None:
         """Replaces the data of a stopped node by its last backup."""
         shutil.rmtree(machine.data)
-        machine.run("restore", self._backup(machine), "--data-dir", machine.data)
+        machine.program.run("restore", self._backup(machine), "--data-dir", machine.data)
 
     def caught_up(self) -> None:
         """Waits until every node has what the owner has now."""

@@ -1,16 +1,17 @@
 """How each fault of a plan begins and ends."""
 
-import signal
 import time
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
-from . import lab
-from .api import until
+from harness.api import until
+from harness.lab import Machine
+
 from .clients import Clients
-from .cluster import Cluster, Ledger
-from .lab import Machine
+from .cluster import Cluster
+from .ledger import Ledger
 from .plan import NODES, Fault, Round
 
 
@@ -18,6 +19,7 @@ class Faults:
     def __init__(self, cluster: Cluster, clients: Clients, new: str) -> None:
         self.done: Counter[str] = Counter()
         self._cluster, self._clients, self._new = cluster, clients, new
+        self._lab, self._consortium, self._guests = cluster.lab, cluster.consortium, 0
         self._repairs: list[Callable[[], None]] = []
 
     def play(self, step: Round) -> None:
@@ -30,20 +32,18 @@ class Faults:
             self._repairs.pop(0)()
         self._clients.progress()
         self._cluster.caught_up()
+        self._consortium.await_health()
         self.done.update(fault.kind for fault in step.faults)
 
     def _begin(self, fault: Fault, machines: list[Machine]) -> None:
-        others = [name for name in NODES if name not in fault.nodes]
         match fault.kind:
-            case "cut":
-                lab.drop(fault.nodes, others)
-                lab.drop(others, fault.nodes)
-            case "cut_one_way":
-                lab.drop(fault.nodes, others)
+            case "cut" | "cut_one_way":
+                self._lab.cut(*fault.nodes, one_way=fault.kind == "cut_one_way")
             case "full_disk":
                 self._fill(machines)
             case "producers":
-                self._cluster.producers = others
+                self._cluster.producers = [name for name in NODES if name not in fault.nodes]
+                self._repairs.append(self._consortium.leave_out(*fault.nodes))
                 self._change()
             case "protocol":
                 for ledger in self._cluster.of_kind("blocks"):
@@ -51,10 +51,13 @@ class Faults:
                 self._change()
             case "upgrade":
                 for machine in self._cluster.machines.values():
-                    if machine.program != self._new:
-                        self._restart(machine, self._new)
-                self._cluster.block_format = None
+                    if machine.program.path != self._new:
+                        machine.restart(self._new)
+                for ledger in self._cluster.of_kind("blocks"):
+                    ledger.block_format += 1
                 self._change()
+            case "join" | "removal":
+                self._host_guest(fault.kind)
             case _:
                 for machine in machines:
                     self._strike(fault, machine)
@@ -62,38 +65,41 @@ class Faults:
     def _strike(self, fault: Fault, machine: Machine) -> None:
         match fault.kind:
             case "kill" | "kill_all":
+                machine.check_alive()
                 machine.kill()
             case "freeze":
-                machine.send(signal.SIGSTOP)
+                machine.freeze()
             case "slow":
                 machine.throttle(fault.amount)
             case "clock":
                 machine.set_clock(fault.amount)
             case "restart":
-                self._restart(machine, machine.program)
+                machine.restart()
             case "update":
-                self._restart(machine, self._new)
+                machine.restart(self._new)
             case "restore":
                 self._restore(machine)
             case _:
                 raise ValueError(fault)
 
     def _heal(self) -> None:
-        lab.drop_nothing()
+        self._lab.heal()
         for machine in self._cluster.machines.values():
-            machine.unthrottle()
-            machine.free_disk()
-            machine.set_clock(0)
-            machine.send(signal.SIGCONT)
             machine.start()
         for machine in self._cluster.machines.values():
             machine.ready()
 
-    def _restart(self, machine: Machine, program: str) -> None:
-        machine.stop()
-        machine.program = program
-        machine.start()
-        machine.ready()
+    def _host_guest(self, struck: str) -> None:
+        """A further firm joins the consortium and is removed. A second fault strikes during the named step."""
+        self._guests += 1
+        guest = self._cluster.add_machine(f"guest{self._guests}", self._new).start().ready()
+        joined = self._consortium.admit(guest, "partner" if self._guests % 3 else "writer")
+        if struck == "join":
+            self._repairs += [joined, lambda: self._consortium.remove(guest)()]
+        else:
+            joined()
+            self._repairs.append(self._consortium.remove(guest))
+        self._repairs += [guest.stop, lambda: self._lab.remove(guest.name)]
 
     def _fill(self, machines: list[Machine]) -> None:
         """A node allocates its files ahead, so only large posts make it notice a full disk soon."""
@@ -105,20 +111,21 @@ class Faults:
 
         for machine in machines:
             machine.fill_disk()
-        with ThreadPoolExecutor(2 * len(machines)) as pool:
-            ledgers = self._cluster.of_kind("blocks")
+        ledgers = self._cluster.of_kind("consortium", "blocks")
+        with ThreadPoolExecutor(len(ledgers) * len(machines)) as pool:
             for posted in [pool.submit(post, ledger, machine) for ledger in ledgers for machine in machines]:
                 posted.result()
 
     def _restore(self, machine: Machine) -> None:
+        machine.check_alive()
         machine.kill()
         self._clients.forgive(machine)
         # Only the new program is sure to read a backup of either.
-        machine.program = self._new
+        machine.program = replace(machine.program, path=self._new)
         self._cluster.restore(machine)
-        machine.start()
-        machine.ready()
+        machine.start().ready()
         self._repairs += [self._cluster.admit, self._cluster.change_consensus]
+        self._repairs += [self._cluster.caught_up, self._consortium.renew]
 
     def _change(self) -> None:
         """Asks for a change now, so that a second fault strikes while it is under way."""

@@ -2,7 +2,7 @@
 
 import unittest
 
-from .history import Entry, History, Read, Submission, check
+from .history import Entry, History, Read, Submission, check, check_state
 
 A, B, C = Entry("1:1", "a", "k"), Entry("2:1", "b", "k"), Entry("3:1", "c")
 
@@ -76,6 +76,55 @@ class Checker(unittest.TestCase):
         self.assertEqual(rules(history, A, B, C), ["condition"])
         history.submissions[1].expected = "a"
         self.assertEqual(rules(history, A, B, C), [])
+
+    def test_a_value_that_breaks_the_rule(self):
+        history = sequence()
+        for rule, broken in [
+            (lambda old, new: old is None or new > old, []),
+            (lambda old, new: old is None, ["rule"]),
+            (lambda old, new: new != "a", ["rule"]),
+            (lambda old, new: new != "c", []),
+        ]:
+            history.rule = rule
+            self.assertEqual(rules(history, A, B, C), broken)
+
+    def test_a_refusal_by_the_rule_needs_a_value_that_causes_it(self):
+        for token, key, returned, broken in [
+            ("ab", "k", 3.5, []),
+            ("ab", "k", 2.5, ["rule"]),
+            ("ab", "other", 3.5, ["rule"]),
+            ("d", "k", 3.5, ["rule"]),
+            ("!", "other", 3.5, []),
+        ]:
+            with self.subTest(token=token, key=key, returned=returned):
+                history = sequence()
+                history.rule = lambda old, new: new > (old or "0")
+                history.submissions.append(
+                    Submission("write", token, 0, key, returned=returned, refused_by_rule="block")
+                )
+                self.assertEqual(rules(history, A, B, C), broken)
+
+    def test_a_group_without_a_rule_refuses_nothing_by_one(self):
+        history = sequence()
+        history.submissions.append(Submission("write", "d", 0, "k", returned=9, refused_by_rule="node"))
+        self.assertEqual(rules(history, A, B, C), ["rule"])
+
+    def test_a_refusal_by_the_rule_is_final_although_another_attempt_is_open(self):
+        history = sequence()
+        history.submissions[0].outcome, history.submissions[0].refused_by_rule = "open", "block"
+        self.assertIn("refused", rules(history, A, B, C))
+
+    def test_a_batch_is_there_whole_and_in_order_or_not_at_all(self):
+        history = History([Submission("posts", token, 1, batch="x") for token in "xyz"])
+        for tokens, broken in [("xyz", []), ("", []), ("xy", ["batch"]), ("yz", ["batch"]), ("xzy", ["batch"])]:
+            with self.subTest(tokens):
+                self.assertEqual(rules(history, *(Entry("1:1", token) for token in tokens)), broken)
+
+    def test_a_state_has_exactly_the_last_writes(self):
+        self.assertEqual(check_state([A, B, C], {"k": "b"}), [])
+        for state in ({"k": "a"}, {}, {"k": "b", "other": "c"}):
+            with self.subTest(state):
+                self.assertEqual(len(check_state([A, B, C], state)), 1)
 
     def test_reads(self):
         for read, broken in [

@@ -5,11 +5,12 @@ from dataclasses import dataclass
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
 OWNER = NODES[0]
-"""It always runs the new program and never loses its disk, so one node can tell each ledger from the beginning."""
+"""It founds all groups and never loses its disk, so one node can tell each ledger from the beginning."""
 
 DISTURBANCES = ("kill", "kill_all", "freeze", "full_disk", "cut", "cut_one_way", "slow", "clock")
-PROCEDURES = ("restore", "update", "producers", "protocol")
+PROCEDURES = ("restore", "update", "producers", "protocol", "join", "removal")
 KINDS = DISTURBANCES + PROCEDURES
+"""What each pass has. A plan also has one `upgrade`, after which `restart` stands for `update`."""
 
 
 @dataclass(frozen=True)
@@ -33,11 +34,13 @@ class Round:
 
 
 def _fault(kind: str, rng: random.Random) -> Fault:
-    if kind in ("protocol", "upgrade"):
+    if kind in ("protocol", "upgrade", "join", "removal"):
         return Fault(kind)
     if kind == "kill_all":
         return Fault(kind, NODES)
-    if kind in (*PROCEDURES, "restart"):
+    if kind in ("update", "restart"):
+        return Fault(kind, (rng.choice(NODES),))
+    if kind in PROCEDURES:
         return Fault(kind, (rng.choice([name for name in NODES if name != OWNER]),))
     # Two nodes are more than a `poa` or `bft` group tolerates, and three more than a `cft` group does.
     count = 1 if kind == "clock" else rng.choice((1, 1, 2, 3))
@@ -48,7 +51,7 @@ def _fault(kind: str, rng: random.Random) -> Fault:
 def plan(seed: int, passes: int) -> list[Round]:
     """Each pass has every kind of fault once. From the second on, rounds are longer and have a second fault.
 
-    In the middle, `upgrade` updates all nodes and raises the block format.
+    In the middle, `upgrade` updates all nodes and raises the block formats.
     """
     rng = random.Random(seed)
     kinds = [(n, kind) for n in range(passes) for kind in rng.sample(KINDS, len(KINDS))]

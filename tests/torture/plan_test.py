@@ -16,4 +16,4 @@ class Plans(unittest.TestCase):
             kinds = [fault.kind for fault in faults]
             self.assertLessEqual(set(KINDS), set(kinds))
             self.assertNotIn("update", kinds[kinds.index("upgrade") :])
-            self.assertFalse([f for f in faults if f.kind in ("update", "restore") and OWNER in f.nodes])
+            self.assertFalse([f for f in faults if f.kind in ("producers", "restore") and OWNER in f.nodes])
