@@ -19,7 +19,6 @@
 //! | `items` | the items of batches: every reader sees each, and none is lost when all producers are killed |
 //! | `members` | `cft` groups: members that die while they join, and data directories that are old copies |
 //! | `memory` | a state that outgrows its node stops only its own group or chain |
-//! | `network` | nodes find each other again: real processes in network namespaces (`make test-network`) |
 //! | `operations` | logs that cannot be written, passwords and settings as people write them |
 //! | `peers` | `quorate peer`, and joining by nothing but a seed |
 //! | `private` | private groups: who reads which posts, also after restarts and restores |
@@ -36,6 +35,8 @@
 //! | `conformance` | other projects' Raft scenarios and age files (`make test-conformance`) |
 //! | `consortium` | groups that several firms own: invitations, proposals, removals, quotas, and a partner that tries more |
 //! | `database` | the key-value API in groups of all kinds: conditions, encryption, writers, and its tutorial |
+//! | `defaults` | the group that the obvious command makes, and that older groups keep their format |
+//! | `selection` | the tests that `.config/nextest.toml` names exist, and each promise keeps one in every run |
 //! | `disk` | the data directory: full, limited in size, and searched for secrets |
 //! | `documents` | the commands and files that documents name |
 //! | `examples`, `verifying_client` | the Rust libraries: their examples, and a client behind a proxy that lies |

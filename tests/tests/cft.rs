@@ -18,13 +18,13 @@ const MAP: &str = "public:test";
 
 /// A write that was acknowledged as committed.
 #[derive(Clone, Debug)]
-pub struct Acknowledged {
+struct Acknowledged {
     key: String,
     transaction: String,
 }
 
 /// Writes a new key again and again, each until it is committed, through whichever node answers.
-pub struct Writer {
+struct Writer {
     done: watch::Receiver<Vec<Acknowledged>>,
     through: watch::Sender<Arc<[KvApi]>>,
     stop: watch::Sender<bool>,
@@ -32,7 +32,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    pub fn start(group: &CftGroup) -> Self {
+    fn start(group: &CftGroup) -> Self {
         let (sender, done) = watch::channel(Vec::new());
         let (through, nodes) = watch::channel(services(group));
         let (stop, stopped) = watch::channel(false);
@@ -54,7 +54,7 @@ impl Writer {
     }
 
     /// Waits until so many more writes are acknowledged.
-    pub async fn writes_more(&mut self, count: usize) {
+    async fn writes_more(&mut self, count: usize) {
         let wanted = self.done.borrow().len() + count;
         let more = self.done.wait_for(|done| done.len() >= wanted);
         tokio::time::timeout(LIMIT, more)
@@ -63,7 +63,7 @@ impl Writer {
             .expect("the writer goes on");
     }
 
-    pub async fn finish(self) -> Vec<Acknowledged> {
+    async fn finish(self) -> Vec<Acknowledged> {
         self.stop.send_replace(true);
         tokio::time::timeout(LIMIT, self.task).await.expect("it ends").expect("no panic");
         self.done.borrow().clone()
@@ -97,7 +97,7 @@ async fn write(nodes: &watch::Receiver<Arc<[KvApi]>>, key: &str, n: usize) -> St
 }
 
 /// Nothing acknowledged is lost, and nothing is there that was not written.
-pub async fn has_all(group: &CftGroup, done: &[Acknowledged]) {
+async fn has_all(group: &CftGroup, done: &[Acknowledged]) {
     let transactions: BTreeSet<&String> = done.iter().map(|a| &a.transaction).collect();
     assert_eq!(transactions.len(), done.len(), "two writes have one transaction");
     for node in &group.nodes {
