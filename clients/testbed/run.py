@@ -8,7 +8,6 @@ TEST_CERTIFICATES            a folder with authority.pem, and node.pem and node.
 TEST_REPOSITORY              the URL of this repository
 """
 
-import json
 import os
 import shutil
 import signal
@@ -16,33 +15,26 @@ import subprocess
 import sys
 import tempfile
 import threading
-import urllib.request
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from liar import Liar
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests" / "clients"))
-from node import BINARY, ROOT, Network, wait_for  # noqa: E402
-
-
-def call(node, method, path, body):
-    with urllib.request.urlopen(urllib.request.Request(node.ready["api"] + path, body, method=method)) as answer:
-        return json.load(answer)
+TESTS = str(Path(__file__).resolve().parents[2] / "tests")
+sys.path.insert(0, TESTS)
+from harness.api import wait_for  # noqa: E402
+from harness.network import Network  # noqa: E402
+from harness.node import ROOT, TESTED  # noqa: E402
 
 
 def recovered(network):
     node = network.start("other")
-    group = {"group_name": "recovered", "consensus_type": "cft", "encryption_type": "public", "app_key": "test"}
-    seed = call(node, "POST", "/api/v1/group", json.dumps(group).encode())["seed"]
+    seed = node.run("group", "create", "--name", "recovered", "--consensus", "cft")["seed"]
     for value in (b"first", b"second"):
-        wait_for("a write", lambda: call(node, "PUT", "/app/kv/public:m/k?wait=committed", value))
+        wait_for("a write", lambda: node.api.raw("PUT", "/app/kv/public:m/k?wait=committed", value))
         node.stop()
-        command = [BINARY, "recover", "--yes", "--data-dir", node.dir]
-        subprocess.run(
-            command, env={"QUORATE_KEYSTORE_PASSWORD": network.password}, check=True, stdout=subprocess.DEVNULL
-        )
-        node = network.start("other")
+        node.program.run("recover", "--yes", "--data-dir", node.data)
+        node.restart()
     return node, seed
 
 
@@ -93,12 +85,13 @@ def main():
         stack.callback(network.stop)
         other, seed = recovered(network)
         node = network.start("node")
-        liar = Liar(node.port)
+        liar = Liar(node.api.port)
         threading.Thread(target=liar.serve_forever, daemon=True).start()
         servers = {
-            "QUORATE_BIN": BINARY,
-            "TEST_NODE": node.ready["api"],
-            "TEST_OTHER_NODE": other.ready["api"],
+            "PYTHONPATH": TESTS,
+            "QUORATE_BIN": TESTED,
+            "TEST_NODE": node.url,
+            "TEST_OTHER_NODE": other.url,
             "TEST_LIAR": f"http://127.0.0.1:{liar.server_port}",
             "TEST_RECOVERED_SEED": seed,
             "TEST_DATABASE": stack.enter_context(postgres()),

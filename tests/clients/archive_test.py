@@ -1,14 +1,11 @@
 """A node that keeps its archive in an S3-compatible store."""
 
-import json
-import os
-import subprocess
 import unittest
 import urllib.request
 
 from moto.server import ThreadedMotoServer
 
-from node import BINARY, Network
+from harness.network import Network
 
 TO = "s3://ledgers/quorate"
 
@@ -31,12 +28,7 @@ class Archive(unittest.TestCase):
         self.addCleanup(self.network.stop)
 
     def quorate(self, *arguments):
-        env = {k: v for k, v in os.environ.items() if not k.startswith("QUORATE_")}
-        env |= {"QUORATE_KEYSTORE_PASSWORD": self.network.password, **self.variables}
-        command = [BINARY, *arguments, "--output", "json"]
-        done = subprocess.run(command, env=env, capture_output=True, text=True)
-        self.assertEqual(done.returncode, 0, done.stderr)
-        return json.loads(done.stdout)
+        return self.network.program.run(*arguments)
 
     def files(self):
         with urllib.request.urlopen(f"{self.store}/ledgers?list-type=2") as answer:
@@ -44,7 +36,7 @@ class Archive(unittest.TestCase):
         return [part.split("</Key>")[0] for part in listed.split("<Key>")[1:]]
 
     def test_a_node_is_saved_and_restored(self):
-        api = ["--api", f"http://127.0.0.1:{self.network.start('node').port}"]
+        api = ["--api", self.network.start("node").url]
         group = self.quorate("group", "create", "--name", "in a bucket", *api)["group_id"]
         for _ in range(2):
             self.quorate("trx", "post", group, '{"type": "Note"}', "--wait", *api)

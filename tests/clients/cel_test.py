@@ -13,7 +13,7 @@ from collections.abc import Iterator
 
 from cel_expr_python import cel
 
-from node import BINARY
+from harness.node import TESTED
 
 LEAVES = {
     "int": ["0", "1", "-1", "2", "7", "-12", "0x10", "9223372036854775807", "-9223372036854775808", "4294967296"],
@@ -135,7 +135,7 @@ def batches(cases: list[tuple[str, object]]) -> Iterator[list[tuple[str, object]
 
 
 def evaluate(source: str) -> subprocess.CompletedProcess[str]:
-    command = [BINARY, "kv", "rules", "eval", "--output", "json", "--", source]
+    command = [TESTED, "kv", "rules", "eval", "--output", "json", "--", source]
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
 

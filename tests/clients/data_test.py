@@ -9,7 +9,8 @@ from quorum_data_py import converter, feed, get_trx_type, util
 from quorum_fullnode_py import FullNode
 from quorum_mininode_py import MiniNode
 
-from node import Network, wait_for
+from harness.api import wait_for
+from harness.network import Network
 
 ADDRESS = "0x95222290DD7278Aa3Ddd389Cc1E1d165CC4BAfe5"
 PUBLISHED = "2023-04-04T10:31:45Z"
@@ -51,7 +52,7 @@ class Data(unittest.TestCase):
     def setUp(self):
         network = Network()
         self.addCleanup(network.stop)
-        self.full = FullNode(port=network.start("owner").port)
+        self.full = FullNode(port=network.start("owner").api.port)
 
     def group(self, name):
         created = self.full.api.create_group(name, include_chain_url=True)

@@ -5,7 +5,7 @@ import unittest
 from quorum_fullnode_py import FullNode
 from quorum_fullnode_py.exceptions import RumChainException
 
-from node import wait_for
+from harness.api import wait_for
 from pair import Pair
 
 POST = {"type": "Create", "object": {"type": "Note", "content": "a post"}}
@@ -100,7 +100,7 @@ class Settings(Pair):
         self.assertNotIn(made["id"], listed("revoke"))
 
     def test_peers(self):
-        peer = self.network.nodes[-1].ready["listen"][0]
+        peer = self.network.nodes[-1].address
         wrong = ["/ip4/127.0.0.1/tcp/1", "nonsense"]
         answer = self.owner.api.connect_peers([peer, *wrong])
         self.assertEqual((answer["succ_count"], answer["err_count"]), (1, 2), answer)
@@ -109,10 +109,10 @@ class Settings(Pair):
         wait_for("the group's peers", lambda: other in self.owner.api.group_network())
 
     def test_relays(self):
-        no_relay = self.network.nodes[-1].ready["listen"][0]
+        no_relay = self.network.nodes[-1].address
         self.assertEqual(self.owner.api.ask_for_relay([no_relay])["code"], "invalid_request")
         self.network.variables["QUORATE_NETWORK_RELAY"] = "true"
-        relay = self.network.start("relay").ready["listen"][0]
+        relay = self.network.start("relay").address
         self.assertEqual(self.owner.api.ask_for_relay([relay]), {"ok": True})
 
     def test_what_the_node_has_sent_is_listed_until_acknowledged(self):

@@ -4,7 +4,7 @@ import base64
 import json
 import unittest
 
-from node import wait_for
+from harness.api import wait_for
 from pair import Pair
 
 

@@ -6,7 +6,8 @@ from quorum_fullnode_py import FullNode
 from quorum_mininode_py import MiniNode, create_pvtkey, decode_seed_url, update_seed_url
 from quorum_mininode_py.crypto import account
 
-from node import Network, wait_for
+from harness.api import wait_for
+from harness.network import Network
 
 
 class MiniNodeClient(unittest.TestCase):
@@ -16,7 +17,7 @@ class MiniNodeClient(unittest.TestCase):
     def setUpClass(cls):
         cls.network = Network()
         cls.addClassCleanup(cls.network.stop)
-        cls.full = FullNode(port=cls.network.start("owner").port)
+        cls.full = FullNode(port=cls.network.start("owner").api.port)
         created = cls.full.api.create_group("mini", include_chain_url=True)
         cls.full.group_id = created["group_id"]
         cls.seed = created["seed"]
@@ -39,7 +40,7 @@ class MiniNodeClient(unittest.TestCase):
             self.assertEqual(genesis["BlockHash"], block["BlockHash"])
             self.assertEqual(genesis["ProducerSign"], block["ProducerSign"])
             self.assertEqual(genesis["TimeStamp"], block["TimeStamp"])
-            port = self.network.nodes[-1].port
+            port = self.network.nodes[-1].api.port
             self.assertEqual(decoded["chain_urls"][0]["baseurl"], f"http://127.0.0.1:{port}")
 
     def test_what_it_signs_is_ordered_and_read_back(self):

@@ -10,7 +10,8 @@ import unittest
 import httpx
 import jsonschema
 
-from node import Network, wait_for
+from harness.api import wait_for
+from harness.network import Network
 
 GROUP = "/api/v1/group/{gid}"
 MAX_MODELS = 360
@@ -27,7 +28,7 @@ class Document(unittest.TestCase):
     def setUpClass(cls):
         cls.network = Network()
         cls.addClassCleanup(cls.network.stop)
-        cls.api = cls.network.start("node").ready["api"]
+        cls.api = cls.network.start("node").url
         cls.http = cls.enterClassContext(httpx.Client(base_url=cls.api, timeout=40))
         cls.document = cls.http.get("/openapi.json").json()
         cls.schemas = {name: closed(schema) for name, schema in cls.document["components"]["schemas"].items()}
@@ -83,7 +84,9 @@ class Document(unittest.TestCase):
         for kind, block_format in (("bft", 4), ("cft", None)):
             self.create(kind, block_format=block_format)
             key = {"map": "public:m", "key": "k"}
-            wait_for("a write", lambda: self.call(f"{GROUP}/app/kv", "v", "put", wait="committed", **key))
+            path = f"{GROUP}/app/kv"
+            wait_for("an open group", lambda: self.http.put(path.format(**self.names), params=key).is_success)
+            self.call(path, "v", "put", wait="committed", **key)
             operations = [key | {"op": "get"}, key | {"op": "put", "value": "w"}]
             batch = self.call(f"{GROUP}/app/batch", {"ops": operations}, wait="committed")
             for operation in (operations[1], operations[1] | {"absent": True}):
@@ -148,7 +151,8 @@ class Document(unittest.TestCase):
 
         self.create("bft")
         posted = call("posts.post_group_content", body=models.PostGroupContentBody.from_dict({"data": {"n": 1}}))
-        receipt = wait_for("a receipt", lambda: call("ledger.get_group_receipt_by_trx_id", posted.trx_id).receipt)
+        self.wait(f"{GROUP}/receipt/{posted.trx_id}")
+        receipt = call("ledger.get_group_receipt_by_trx_id", posted.trx_id).receipt
         block = call("ledger.get_block_by_block_id", receipt.header.id)
         self.assertIsInstance(receipt.trx, models.Trx)
         self.assertEqual((block.trxs, block.quorate.header), ([receipt.trx], receipt.header))

@@ -4,7 +4,8 @@ import unittest
 
 from quorum_fullnode_py import FullNode
 
-from node import Network, wait_for
+from harness.api import wait_for
+from harness.network import Network
 
 
 class Pair(unittest.TestCase):
@@ -18,8 +19,8 @@ class Pair(unittest.TestCase):
     def setUpClass(cls):
         cls.network = Network()
         cls.addClassCleanup(cls.network.stop)
-        cls.owner = FullNode(port=cls.network.start("owner").port)
-        cls.other = FullNode(port=cls.network.start("other").port)
+        cls.owner = FullNode(port=cls.network.start("owner").api.port)
+        cls.other = FullNode(port=cls.network.start("other").api.port)
 
     def create(self, name="py client", **options):
         created = self.owner.api.create_group(name, app_key="group_timeline", **options)

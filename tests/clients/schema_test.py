@@ -7,7 +7,8 @@ import unittest
 import urllib.request
 from pathlib import Path
 
-from node import BINARY, Network, wait_for
+from harness.api import wait_for
+from harness.network import Network
 
 SEED = 1
 EXAMPLES = 5
@@ -61,15 +62,12 @@ class Schema(unittest.TestCase):
         cls.network = Network(QUORATE_API_REQUIRE_TOKEN="true")
         cls.addClassCleanup(cls.network.stop)
         cls.node = cls.network.start("node")
-        command = [BINARY, "--output", "json", "token", "create", "--name", "schema", "--data-dir", cls.node.dir]
-        made = subprocess.run(
-            command, env={"QUORATE_KEYSTORE_PASSWORD": cls.network.password}, capture_output=True, check=True
-        )
-        cls.token = "Bearer " + json.loads(made.stdout)["token"]
+        made = cls.network.program.run("token", "create", "--name", "schema", "--data-dir", cls.node.data)
+        cls.token = "Bearer " + made["token"]
 
     def call(self, path, body=None):
         data = body and json.dumps(body).encode()
-        request = urllib.request.Request(self.node.ready["api"] + path, data, {"Authorization": self.token})
+        request = urllib.request.Request(self.node.url + path, data, {"Authorization": self.token})
         with urllib.request.urlopen(request, timeout=40) as answer:
             return json.load(answer)
 
@@ -93,7 +91,7 @@ class Schema(unittest.TestCase):
             "--config-file",
             settings,
             "run",
-            f"{self.node.ready['api']}/openapi.json",
+            f"{self.node.url}/openapi.json",
             "--no-color",
             "--phases",
             "coverage,fuzzing",

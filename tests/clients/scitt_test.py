@@ -12,7 +12,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from cryptography.x509 import load_pem_x509_certificate
 from scitt_cose import verify_receipt
 
-from node import Network, wait_for
+from harness.api import wait_for
+from harness.network import Network
 
 
 def call(url: str, body: bytes | None = None, method: str | None = None) -> bytes:
@@ -39,7 +40,7 @@ class Scitt(unittest.TestCase):
     def test_a_receipt_holds_for_its_claims_digest_and_its_service_only(self) -> None:
         network = Network()
         self.addCleanup(network.stop)
-        api = network.start("node").ready["api"]
+        api = network.start("node").url
         group, began = new_group(api), time.time_ns() // 10**6
         written = wait_for("a write", lambda: call(f"{group}/app/kv/public:m/k?wait=committed", b"the value", "PUT"))
         receipt = call(f"{group}/node/receipt/cose?transaction_id={json.loads(written)['transaction_id']}")

@@ -5,7 +5,8 @@ import os
 import subprocess
 import unittest
 
-from node import BINARY, ROOT, Network
+from harness.network import Network
+from harness.node import ROOT
 
 # Debian's package has the library, so Go fetches nothing.
 GO = {
@@ -21,13 +22,14 @@ class Sumdb(unittest.TestCase):
     def test_notes_proofs_and_cosignatures_hold_across_an_upgrade(self) -> None:
         network = Network()
         self.addCleanup(network.stop)
-        url = network.start("log").ready["api"]
+        node = network.start("log")
+        url = node.url
 
         def quorate(*arguments: str) -> str:
-            command = [BINARY, *arguments, "--api", url, "--output", "json"]
-            return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
+            return node.client.text(*arguments, "--output", "json")
 
-        group = json.loads(quorate("group", "create", "--name", "books", "--consensus", "bft"))["group_id"]
+        made = node.run("group", "create", "--name", "books", "--consensus", "bft", "--block-format", "4")
+        group = made["group_id"]
         for number in range(8):
             if number == 3:
                 quorate("group", "upgrade", group)

@@ -9,7 +9,7 @@ import quorum_data_py
 import quorum_fullnode_py.api
 import quorum_mininode_py.api
 
-from node import ROOT
+from harness.node import ROOT
 
 TESTS = ROOT / "tests" / "clients"
 

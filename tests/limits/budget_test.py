@@ -3,7 +3,7 @@
 import socket
 from contextlib import suppress
 
-from torture.api import PATIENCE, Refused, need, until
+from harness.api import PATIENCE, Refused, need, until
 
 from .capped import answer_of, post_of
 from .documented import KIB, MIB, slow, tries

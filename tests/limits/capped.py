@@ -16,17 +16,16 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
 
-from torture.api import PATIENCE, Api, Refused, need, until
+import harness.node
+from harness.api import PATIENCE, Api, Refused, need, until
+from harness.node import Program
 
 T = TypeVar("T")
 
-PROGRAM = os.environ.get("QUORATE_BIN", str(Path(__file__).parents[2] / "target" / "debug" / "quorate"))
 CAP = 256_000_000
 RESERVED = 128_000_000
 """A node's address space beyond the cap. Stacks and the allocator's pages reserve what they never use."""
-ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("QUORATE_")} | {
-    "QUORATE_KEYSTORE_PASSWORD": "limits",
-    "QUORATE_KEYSTORE_WORK_FACTOR": "4",
+SETTINGS = {
     # By default the allocator reserves a gigabyte, and the runtime a stack for each core.
     # This is the smallest arena. Without arenas the allocator does not reuse the freed parts of large pages.
     "MIMALLOC_ARENA_RESERVE": "32MiB",
@@ -37,40 +36,32 @@ ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.sta
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 
 
-def capped(size: int) -> list[str]:
-    return ["prlimit", f"--data={size}:", "--core=0", PROGRAM]
+def capped(size: int) -> Program:
+    return Program(variables=SETTINGS, wrapper=("prlimit", f"--data={size}:", "--core=0"))
 
 
-class Node:
-    """It ends when its standard input closes, so also with this process."""
+class Node(harness.node.Node):
+    """It runs once it is made."""
 
     def __init__(self, data: Path, **settings: str) -> None:
-        self.data, self._log = data, data.with_suffix(".log")
-        command = [*capped(CAP + RESERVED), "node", "run", "--output", "json", "--exit-with-parent"]
-        command += ["--data-dir", str(data), "--api-listen", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0"]
-        with self._log.open("ab") as log:
-            self.process = subprocess.Popen(
-                command, env=ENVIRONMENT | settings, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log
-            )
-        assert self.process.stdout
-        ready = json.loads(self.process.stdout.readline() or "null")
-        assert ready and "api" in ready, f"the node does not start: {ready} {self.log()}"
-        self.url, self.address = ready["api"], ready["listen"][0]
-        self.api = Api(int(self.url.rpartition(":")[2]))
+        super().__init__(data, program=capped(CAP + RESERVED).having(**settings))
+        self.start().ready()
 
-    def log(self) -> str:
-        return self._log.read_text(errors="replace")[-1500:]
+    @property
+    def pid(self) -> int:
+        self.check_alive()
+        assert self.process
+        return self.process.pid
 
     def peak(self) -> int:
         """The most bytes that it has had in memory, with the pages of the program itself."""
-        assert self.process.poll() is None, f"the node has ended with code {self.process.returncode}: {self.log()}"
-        found = re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())
-        assert found, f"the node has ended: {self.log()}"
+        found = re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.pid}/status").read_text())
+        assert found, f"the node has ended: {self.log_tail()}"
         return int(found[1]) * 1024
 
     def processor_seconds(self) -> float:
         # The id that clock_getcpuclockid(3) gives on Linux.
-        return time.clock_gettime(~self.process.pid << 3 | 2)
+        return time.clock_gettime(~self.pid << 3 | 2)
 
     def metric(self, name: str) -> float:
         """The sum over all labels."""
@@ -79,10 +70,6 @@ class Node:
 
     def group(self, kind: str = "bft") -> "Group":
         return Group(self, kind)
-
-    def kill(self) -> None:
-        self.process.kill()
-        self.process.communicate()
 
 
 class Group:
@@ -219,8 +206,8 @@ class Case(unittest.TestCase):
 
     def command(self, *words: object, feed: Iterable[bytes] = ()) -> tuple[int, Any, bool]:
         """Runs a capped command. Returns its exit code, its output, and whether it has read all of `feed`."""
-        command = [*capped(CAP), "--output", "json", "--api", self.node.url, *map(str, words)]
-        with subprocess.Popen(command, 0, env=ENVIRONMENT, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        command = ("--output", "json", "--api", self.node.url, *words)
+        with capped(CAP).popen(*command, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
             assert process.stdin
             has_read_all = True
             try:

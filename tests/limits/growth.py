@@ -12,7 +12,7 @@ from contextlib import closing, suppress
 from itertools import islice
 from pathlib import Path
 
-from torture.api import Refused
+from harness.api import Refused
 from torture.light import Key
 
 from .capped import Group, Node, Websocket, post_of

@@ -2,7 +2,6 @@
 
 import os
 import shutil
-import subprocess
 import sys
 import tempfile
 import time
@@ -10,9 +9,9 @@ from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from torture.api import Failure, need, until
+from harness.api import Failure, need, until
 
-from .capped import CAP, ENVIRONMENT, RESERVED, Group, Node, at_once, capped
+from .capped import CAP, RESERVED, Group, Node, at_once, capped
 
 SIZE = 4 << 30
 NOISE = os.urandom(125_000).hex().encode()
@@ -81,14 +80,14 @@ def run(kind: str, folder: Path, stack: ExitStack) -> None:
 
     def start(name: str) -> Node:
         node = Node(folder / name, QUORATE_MEMORY_CACHE="16MB")
-        stack.callback(node.process.kill)
+        stack.callback(node.kill)
         return node
 
     def report(what: str, node: Node) -> None:
         print(f"{kind}: {what} after {time.monotonic() - began:.0f} s, peak {node.peak() / 1e6:.0f} MB", flush=True)
 
     def command(*words: str | Path) -> None:
-        subprocess.run([*capped(CAP + RESERVED), *words], env=ENVIRONMENT | {"TMPDIR": str(folder)}, check=True)
+        assert capped(CAP + RESERVED).having(TMPDIR=str(folder)).popen(*words).wait() == 0
 
     first = start("first")
     group = first.group(kind)

@@ -6,8 +6,8 @@ import struct
 from base64 import b64decode, b64encode
 from itertools import islice
 
+from harness.api import PATIENCE, Refused, until
 from quorate.verify.hashes import hash_fields, path_root
-from torture.api import PATIENCE, Refused, until
 from torture.light import LightClient
 
 from .capped import Case, at_once, post_of

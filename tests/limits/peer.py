@@ -11,8 +11,8 @@ from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
 from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 
+from harness.api import PATIENCE
 from quorate.verify.proto import field
-from torture.api import PATIENCE
 from torture.light import Key
 
 _DATA, _WINDOW, _PING, _GO_AWAY = range(4)

@@ -4,9 +4,9 @@ import struct
 import time
 import uuid
 
+from harness.api import need, until
 from quorate.verify.hashes import hash_fields
 from quorate.verify.proto import field
-from torture.api import need, until
 from torture.light import Key
 
 from .capped import Case, at_once

@@ -7,8 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
+from harness.api import need, until
 from quorate.verify.proto import field
-from torture.api import need, until
 from torture.light import LightClient
 
 from .capped import post_of

@@ -9,7 +9,7 @@ from collections import deque
 from contextlib import suppress
 from itertools import cycle, islice, permutations
 
-from torture.api import PATIENCE, Refused, need, until
+from harness.api import PATIENCE, Refused, need, until
 
 from .capped import Case, answer_of, at_once, post_of
 from .documented import KIB, MIB, slow, tries

@@ -10,7 +10,7 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from torture.api import PATIENCE
+from harness.api import PATIENCE
 
 from .capped import Group, Node
 from .maps_test import puts

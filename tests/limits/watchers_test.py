@@ -3,7 +3,7 @@
 import json
 from contextlib import closing
 
-from torture.api import PATIENCE, need, until
+from harness.api import PATIENCE, need, until
 
 from .capped import Case
 from .documented import slow

@@ -6,7 +6,7 @@ from hashlib import sha256
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from torture.api import until
+from harness.api import until
 
 from .capped import Case
 from .documented import slow, tries

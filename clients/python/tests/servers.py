@@ -4,14 +4,14 @@ import json
 import os
 import re
 import shutil
-import socket
-import subprocess
 import tempfile
 import unittest
 
 import httpx
 
 import quorate
+from harness.api import free_port as free_port
+from harness.node import Node, Program
 from stand_in import StandIn
 
 NODE, OTHER_NODE, LIAR = (os.environ[f"TEST_{name}"] for name in ("NODE", "OTHER_NODE", "LIAR"))
@@ -20,17 +20,19 @@ M = "public:m"
 
 def command(*arguments, node=NODE):
     """Runs the program against a node, and returns its JSON."""
-    done = subprocess.run(
-        [os.environ["QUORATE_BIN"], "--output", "json", *arguments], env={"QUORATE_API": node}, capture_output=True
-    )
-    assert done.returncode == 0, done
-    return json.loads(done.stdout)
+    return Program().having(QUORATE_API=node).run(*arguments)
 
 
 def api(group, path, body=None, node=NODE):
     """The JSON of a path of a group."""
     answer = httpx.request("POST" if body else "GET", f"{node}/api/v1/group/{group.id}{path}", json=body, timeout=60)
     return answer.raise_for_status().json()
+
+
+def facts(*results):
+    """Results without what depends on the client's anchor, which moves with each answer in block format 5."""
+    moving = {"proof": None, "basis": None, "idempotency_key": None}
+    return [vars(one) | moving | {"position": one.position.split("~")[0]} for one in results]
 
 
 def without_anchor(seed):
@@ -45,49 +47,21 @@ def verify_offline(kind, proof, seed):
         return command("verify", kind, file.name, "--seed", seed)
 
 
-def free_port():
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        return free.getsockname()[1]
-
-
 class OwnNode:
     """A node that a test may stop, copy and start again at the same address."""
 
     def __init__(self, case, peer=None, copy_of=None, variables=()):
-        self.variables = dict(variables)
         self.folder = case.enterContext(tempfile.TemporaryDirectory())
         self.data = f"{self.folder}/data"
-        self.peers = ("--peer", peer.address) if peer else ()
         if copy_of:
             shutil.copytree(copy_of, self.data)
-        self.url = f"http://127.0.0.1:{free_port()}"
-        self.start()
-        case.addCleanup(self.stop)
-
-    def _run(self, *arguments):
-        return subprocess.Popen(
-            [os.environ["QUORATE_BIN"], *arguments, "--data-dir", self.data, "--output", "json"],
-            env={"QUORATE_KEYSTORE_PASSWORD": "a password for tests", "QUORATE_KEYSTORE_WORK_FACTOR": "4"}
-            | self.variables,
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
-        )
-
-    def start(self):
-        addresses = "--api-listen", self.url.removeprefix("http://"), "--listen", "/ip4/127.0.0.1/tcp/0"
-        self.process = self._run("node", "run", "--exit-with-parent", *addresses, *self.peers)
-        self.address = json.loads(self.process.stdout.readline())["listen"][0]
-
-    def stop(self):
-        if self.process.returncode is None:
-            self.process.communicate(timeout=60)
+        peers = ("--peer", peer.address) if peer else ()
+        self._node = case.enterContext(Node(self.data, *peers, program=Program(variables=dict(variables))))
+        self.url, self.address = self._node.url, self._node.address
+        self.start, self.stop = self._node.restart, self._node.stop
 
     def recover(self):
-        self.process = self._run("recover", "--yes")
-        self.stop()
-        assert self.process.returncode == 0
+        self._node.program.run("recover", "--yes", "--data-dir", self.data)
 
 
 class Case(unittest.TestCase):
