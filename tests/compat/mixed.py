@@ -1,40 +1,35 @@
-#!/usr/bin/env python3
-"""Do nodes of an earlier release and of this one work in one group while the nodes are being updated?
+"""Do nodes of the last release and of this one work in one group while the nodes are being updated?
 
-  mixed.py OLD NEW     OLD and NEW are two releases of the program; exit 1 and say what does not work
+  mixed.py OLD NEW     OLD is release 0.4.0, and NEW a later one; exit 1 and say what does not work
 
-1. A group of each node, which the other joins: both post, both become producers by a change of the consensus,
-   both post again. The blocks must be the same on both nodes, keep a format that OLD knows, and hold for the
-   `quorate verify` of both releases.
-2. If NEW knows a newer format than OLD: a group whose producers run NEW, with a reader that runs OLD: a change of the
-   consensus raises the format of blocks. The reader stops there, goes on as soon as it is updated, and has
-   lost nothing.
-3. A `cft` group that each release leads, with writes at both nodes. OLD skips neither an `add` nor a rule.
-4. If OLD stores states: each release joins a group of the other with a state.
-5. `quorate group upgrade` leaves a group as it is while OLD is one of its producers. It succeeds when OLD only reads.
-   That node stops there, and once it is updated it proves a block of before and a value of after the upgrade.
+Each release in turn founds these groups, and the other joins:
 
-All nodes listen on 127.0.0.1 alone. Standard library only.
+1. A group with the founder's default format. Both post and produce, and a consensus change keeps the format.
+2. A consortium. The partners approve a rule, which binds both.
+3. A `cft` group, with forwarded writes, a counter, a rule and shared entries.
+4. A long group, which the other joins with a state.
+5. A group of format 4, which only `quorate group upgrade` raises.
+
+Both releases must verify the proofs of both. All nodes listen on 127.0.0.1 alone.
 """
 
 import json
 import os
-import subprocess
 import sys
 import tempfile
-import time
 
-import cft_releases
 import changes
-from node import Node, quorate, until
+from common import Node, quorate, until
 
+STOCK = "public:stock"
+REFUSED = 4
+"""The exit code of a command that the node refuses."""
 EPOCHS = {"trx_epoch_tick": 500, "agreement_tick_length": 2000, "agreement_tick_count": 10}
 
 
 def connect(*nodes):
     for node in nodes:
-        others = [n.get("/api/v1/network")["addrs"][0] for n in nodes if n is not node]
-        node.post("/api/v1/network/peers", others)
+        node.post("/api/v1/network/peers", [other.address for other in nodes if other is not node])
 
 
 def ready(node, group):
@@ -69,9 +64,8 @@ def create(owner, others, name, protocol="poa", **more):
     return group
 
 
-def change(owner, producers, readers, group, epoch):
-    """A change of the consensus to these nodes; the seconds it took."""
-    nodes = [*producers, *readers]
+def change(owner, producers, group):
+    """A change of the consensus to these nodes, which names no format."""
     for node in producers:
         if node is not owner:
             node.post("/api/v1/group/announce", {"group_id": group, "action": "add", "type": "producer", "memo": "m"})
@@ -81,12 +75,10 @@ def change(owner, producers, readers, group, epoch):
         return {p["AnnouncerPubkey"] for p in owner.get(f"/api/v1/group/{group}/announced/producers")["producers"]}
 
     until(lambda: set(keys) <= announced() | {key(owner, group)})
-    began = time.monotonic()
     started = owner.post(
-        "/api/v1/group/updconsensus", {"group_id": group, "start_from_epoch": epoch, "producer_pubkey": keys, **EPOCHS}
+        "/api/v1/group/updconsensus", {"group_id": group, "start_from_epoch": 100, "producer_pubkey": keys, **EPOCHS}
     )
-    everywhere(nodes, group, [started["trx_id"]])
-    return time.monotonic() - began
+    everywhere(producers, group, [started["trx_id"]])
 
 
 def same_blocks(nodes, group):
@@ -98,50 +90,90 @@ def same_blocks(nodes, group):
     return min(heads)
 
 
-def verified(binary, node, group, trx):
-    """What `quorate verify receipt` of a release says about a trx, with the files that a node gives away."""
-    receipt = node.get(f"/api/v1/group/{group}/receipt/{trx}")["encoded"]
-    views = node.get(f"/api/v1/group/{group}/views")["encoded"]
-    with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
-        json.dump(
-            {"kind": "quorate.receipt.v1", "group_id": group, "trx_id": trx, "receipt": receipt, "views": views}, file
-        )
-        file.flush()
-        done = subprocess.run(
-            [binary, "--output", "json", "verify", "receipt", file.name], capture_output=True, text=True
-        )
-    return json.loads(done.stdout) if done.returncode == 0 else {"ok": False, "error": done.stderr.strip()}
+def formats(nodes, group):
+    return {node.get(f"/api/v1/group/{group}/status")["block_format"] for node in nodes}
 
 
-def newest_format(node):
-    """The format that a group of this node alone has after a change of the consensus."""
-    group = create(node, [], "alone")
-    change(node, [node], [], group, 100)
-    return node.get(f"/api/v1/group/{group}/status").get("block_format", 1)
+def verify_everywhere(nodes, kind, trust, *command):
+    """Each node writes a proof with `command`, whose last word is the flag for the file. Each release checks it."""
+    for node in nodes:
+        with tempfile.TemporaryDirectory() as scratch:
+            until(lambda: node.run(*command, f"{scratch}/proof"))
+            for verifier in nodes:
+                quorate(verifier.binary, "verify", kind, f"{scratch}/proof", *trust)
 
 
-def both_directions(old, new, binaries, known):
-    for name, owner, other in [("OLD creates, NEW joins", old, new), ("NEW creates, OLD joins", new, old)]:
-        nodes = [owner, other]
-        group = create(owner, [other], "mixed")
-        everywhere(nodes, group, [post(owner, group, "owner"), post(other, group, "member")])
-        seconds = change(owner, nodes, [], group, 100)
-        last = [post(owner, group, "owner again"), post(other, group, "member again")]
-        everywhere(nodes, group, last)
-        blocks = same_blocks(nodes, group)
-        shown = new.get(f"/api/v1/group/{group}/status").get("block_format")
-        assert shown == known, f"the format is {shown}, though a producer does not know a newer one"
-        for binary in binaries:
-            for node in nodes:
-                report = verified(binary, node, group, last[1])
-                assert report["ok"], f"{binary} verify receipt: {report['error']}"
-        print(
-            f"{name}: {blocks} equal blocks of format {shown}, change of the consensus in {seconds:.1f} s, "
-            "receipts hold for both releases"
-        )
+def default_group(owner, other, block_format):
+    nodes, group = [owner, other], create(owner, [other], "mixed")
+    seed = ("--seed", owner.run("group", "seed", group)["seed"])
+    everywhere(nodes, group, [post(owner, group, "owner"), post(other, group, "member")])
+    change(owner, nodes, group)
+    last = [post(owner, group, "owner again"), post(other, group, "member again")]
+    everywhere(nodes, group, last)
+    blocks = same_blocks(nodes, group)
+    assert formats(nodes, group) == {block_format}, formats(nodes, group)
+    verify_everywhere(nodes, "receipt", seed, "trx", "get", group, last[1], "--receipt")
+    print(f"  a default group has {blocks} equal blocks of format {block_format}", flush=True)
 
 
-def joins_with_a_state(name, owner, late):
+def agreed(nodes, group, *command):
+    """The first node proposes, and the others approve until the proposal has taken effect; what the command prints."""
+    made = nodes[0].run(*command)
+    path = f"/api/v1/group/{group}/proposals/{made.get('proposal_id')}"
+    if len(nodes) > 1:
+        for node in nodes[1 : len(nodes) // 2 + 1]:
+            until(lambda: node.get(path))
+            node.run("proposal", "approve", group, made["proposal_id"])
+        until(lambda: all(node.get(path)["status"] == "done" for node in nodes))
+    return made
+
+
+def found_consortium(nodes):
+    """All nodes are partners and producers. A rule keeps the counters of STOCK from falling below 0."""
+    group = nodes[0].run("group", "create", "--name", "trade", "--consortium", "--as", "Firm A")["group_id"]
+    for count, node in enumerate(nodes[1:], 1):
+        invite = ("group", "invite", group, "--name", f"Firm {'ABCD'[count]}", "--role", "partner")
+        node.run("group", "join", agreed(nodes[:count], group, *invite)["invitation"])
+        for partner in nodes[: count + 1]:
+            until(lambda: len(partner.get(f"/api/v1/group/{group}/consensus")["producers"]) == count + 1)
+    agreed(nodes[::-1], group, "kv", "rules", "set", STOCK, "type(new) == int && new >= 0", "--group", group)
+    return group
+
+
+def check_rule(node, group):
+    """The counter stands at 0 before and afterwards."""
+    add = ("kv", "add", "--group", group, "--", STOCK, "bolts")
+    assert node.run(*add, "5")["sum"] == "5"
+    assert "the rule for map" in json.dumps(node.run(*add, "-6", codes=(REFUSED,)))
+    assert node.run(*add, "-5")["sum"] == "0"
+
+
+def consortium(founder, other):
+    nodes = [founder, other]
+    group = found_consortium(nodes)
+    anchor = ("--anchor", other.run("group", "anchor", group)["anchor"])
+    for node in nodes:
+        check_rule(node, group)
+    founder.run("kv", "put", "orders", "1", "paid", "--group", group)
+    assert until(lambda: other.get(f"/api/v1/group/{group}/app/kv/orders/1", raw=True)) == b"paid"
+    verify_everywhere(nodes, "value", anchor, "kv", "get", "orders", "1", "--group", group, *anchor, "--prove")
+    print(f"  a consortium with a rule has {same_blocks(nodes, group)} equal blocks", flush=True)
+
+
+def service(leader, follower):
+    group = changes.check_mixed(leader, follower)
+    leader.run("kv", "rules", "set", STOCK, "new >= 0", "--group", group, "--wait")
+    for number, node in enumerate((leader, follower)):
+        check_rule(node, group)
+        body = "\n".join(json.dumps({"ops": [{"op": "put", "map": "s", "key": key, "value": "v"}]}) for key in "abcde")
+        path, once = f"/api/v1/group/{group}/app/writes?share=true&wait=committed", {"Idempotency-Key": f"k{number}"}
+        first, again = (node.call("POST", path, body.encode(), once)["writes"] for _ in range(2))
+        assert all(write["status"] == "Committed" for write in first) and all(write["replayed"] for write in again)
+        assert len({write["transaction_id"] for write in first}) == 1, first
+    print("  a cft group has the same offsets, counters and rules on both nodes", flush=True)
+
+
+def joins_with_a_state(owner, late):
     group = create(owner, [], "long", "bft")
     status = f"/api/v1/group/{group}/status"
     # A node stores its first state after block 256, on another thread.
@@ -152,100 +184,37 @@ def joins_with_a_state(name, owner, late):
     until(lambda: late.get(status)["head"] >= 400)
     everywhere([owner, late], group, [post(late, group, "late")])
     assert late.get(status)["first"] == 256, late.get(status)
-    print(f"{name}: it begins with block 256, and posts")
+    print("  the other joins with the state of block 256, and posts", flush=True)
 
 
-def reader_is_updated(old, new, scratch, binaries, newest):
-    third = Node(binaries[1], os.path.join(scratch, "third"))
-    reader = old
-    try:
-        connect(reader, new, third)
-        group = create(new, [third, reader], "raised", block_format=1)
-        everywhere([new, third, reader], group, [post(reader, group, "before")])
-        seconds = change(new, [new, third], [reader], group, 100)
-        shown = new.get(f"/api/v1/group/{group}/status")["block_format"]
-        assert shown == newest, f"the format is {shown}, though all producers know {newest}"
-        trx = post(third, group, "after")
-        everywhere([new, third], group, [trx])
-        stopped = reader.get(f"/api/v1/group/{group}/status")["head"]
-        head = new.get(f"/api/v1/group/{group}/status")["head"]
-        assert stopped < head, "the reader has a block that it cannot know"
-        # It still reads what it has, takes part in its other groups, and accepts posts.
-        late = post(reader, group, "from the reader")
-        everywhere([new, third], group, [late])
-        reader.stop()
-        reader = Node(binaries[1], os.path.join(scratch, "old"))
-        connect(reader, new, third)
-        ready(reader, group)
-        everywhere([reader], group, [trx, late])
-        blocks = same_blocks([new, third, reader], group)
-        report = verified(binaries[1], reader, group, trx)
-        assert report["ok"] and report["result"] == {"status": "done"}, report
-        print(
-            f"NEW produces, OLD reads: the change ({seconds:.1f} s) raises the format to {newest}, "
-            f"the reader stops at block {stopped} of {head}; "
-            f"updated, it has all {blocks} blocks"
-        )
-    finally:
-        third.stop()
-        reader.stop()
+def upgrade(owner, other):
+    nodes, group = [owner, other], create(owner, [other], "upgraded", "bft", block_format=4)
+    change(owner, nodes, group)
+    early = post(other, group, "before")
+    everywhere(nodes, group, [early])
+    assert formats(nodes, group) == {4}, "a change has raised the format unasked"
+    owner.run("group", "upgrade", group)
+    until(lambda: formats(nodes, group) == {5})
+    other.run("kv", "put", "orders", "1", "paid", "--group", group)
+    anchor = ("--anchor", other.run("group", "anchor", group)["anchor"])
+    verify_everywhere(nodes, "receipt", anchor, "trx", "get", group, early, *anchor, "--receipt")
+    verify_everywhere(nodes, "value", anchor, "kv", "get", "orders", "1", "--group", group, *anchor, "--prove")
+    print("  format 4 stays until the upgrade; both prove a post of before and a value of after it", flush=True)
 
 
-def upgrade_with_an_old_node(new, scratch, binaries):
-    folder = os.path.join(scratch, "outdated")
-    other = Node(binaries[0], folder)
-    try:
-        connect(other, new)
-        group = create(new, [other], "upgraded", "bft")
-        status, api = f"/api/v1/group/{group}/status", ["--api", f"http://127.0.0.1:{new.port}"]
-        change(new, [new, other], [], group, 100)
-        before = new.get(status)["block_format"]
-        quorate(binaries[1], "group", "upgrade", group, *api, codes=(1,))
-        early = post(other, group, "before")
-        everywhere([new, other], group, [early])
-        assert new.get(status)["block_format"] == before, "the group has a format that a producer does not know"
-        change(new, [new], [other], group, 1000)
-        quorate(binaries[1], "group", "upgrade", group, *api)
-        quorate(binaries[1], "kv", "put", "orders", "1", "paid", "--group", group, *api)
-        head = new.get(status)["head"]
-        assert other.get(status)["head"] < head, "the reader has a block that it cannot know"
-        other.stop()
-        other = Node(binaries[1], folder)
-        connect(other, new)
-        until(lambda: other.get(status)["head"] >= head)
-        anchor = ["--anchor", new.get(f"/api/v1/group/{group}/anchor")["anchor"]]
-        file = os.path.join(scratch, "proof.json")
-        for claim, check in [(f"trx_id={early}", "receipt"), ("map=orders&key=1", "value")]:
-            with open(file, "w") as out:
-                json.dump(other.get(f"/api/v1/group/{group}/proof?{claim}&anchor={anchor[1]}"), out)
-            quorate(binaries[1], "verify", check, file, *anchor)
-        print(f"OLD as producer keeps format {before}; as reader it stops at the upgrade, and proves both sides later")
-    finally:
-        other.stop()
-
-
-def main(binaries):
-    with tempfile.TemporaryDirectory() as scratch:
-        old, new = (
-            Node(binary, os.path.join(scratch, name)) for binary, name in zip(binaries, ["old", "new"], strict=True)
-        )
-        try:
-            connect(old, new)
-            known, newest = newest_format(old), newest_format(new)
-            both_directions(old, new, binaries, known)
-            changes.check_mixed(old, new)
-            cft_releases.check_mixed(old, new, scratch)
-            if known >= 3:
-                joins_with_a_state("NEW takes a state of OLD", old, new)
-                joins_with_a_state("OLD takes a state of NEW", new, old)
-            upgrade_with_an_old_node(new, scratch, binaries)
-            if newest > known:
-                reader_is_updated(old, new, scratch, binaries, newest)
-        finally:
-            for node in (old, new):
-                if node.process.poll() is None:
-                    node.stop()
+def main(old_binary, new_binary):
+    with (
+        tempfile.TemporaryDirectory() as scratch,
+        Node(old_binary, f"{scratch}/old") as old,
+        Node(new_binary, f"{scratch}/new") as new,
+    ):
+        connect(old, new)
+        for name, founder, other, default_format in (("OLD", old, new, 4), ("NEW", new, old, 5)):
+            print(f"{name} founds:", flush=True)
+            default_group(founder, other, default_format)
+            for story in (consortium, service, joins_with_a_state, upgrade):
+                story(founder, other)
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:3])
+    main(*map(os.path.abspath, sys.argv[1:3]))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Do the clients go on from what applications have stored with an earlier release (since 38c8407)?
 
   positions.py make BINARY DIR [MODULE]     note in DIR/positions.json what the clients give to applications
@@ -18,14 +17,18 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import batches
 import maps
 import quorate
-from node import Node, difference, until
+from common import Node, difference, until
+from harness.api import PATIENCE, NotYet
 
 Question = dict[str, Any]
 """`url`, `seed`, `map`, `key`, and what an earlier run has given: `seen` and `after`."""
 
 KEYS = {"maps-bft": ("orders", "1001"), "maps-poa": ("public:stock", "twice"), "cft": ("public:stamps", "k")}
+FIVE = {"five-bft": ("public:stock", "bolts"), "upgraded": ("orders", "1001"), "solo": ("orders", "1001")}
+"""Since 118f7181. The clients open the first and the last with only an anchor, which takes the place of the seed."""
 TYPESCRIPT = """
 const { Client } = await import(process.argv[1]);
 const { url, seed, map, key, seen, after } = JSON.parse(process.argv[2]);
@@ -54,7 +57,7 @@ def ask_python(question: Question) -> Any:
 
 def ask_typescript(module: str, question: Question) -> Any:
     command = ["node", "--input-type=module", "-e", TYPESCRIPT, Path(module).resolve().as_uri(), json.dumps(question)]
-    run = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    run = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE)
     if run.returncode:
         raise quorate.QuorateError(" ".join(line for line in run.stderr.splitlines() if "hint:" in line) or run.stderr)
     return json.loads(run.stdout)
@@ -74,7 +77,8 @@ def differs(node: Node, ask: Callable[[Question], Any], question: Question, want
             return "the value has changed"
     Path(folder, "client.value").write_text(json.dumps(want["proof"]))
     is_cft = want["proof"]["kind"] == "quorate.write.v1"
-    anchor = ("--service-cert", "proofs/service.pem") if is_cft else ("--seed", question["seed"])
+    flag = "--anchor" if question["seed"].startswith("qa1_") else "--seed"
+    anchor = ("--service-cert", "proofs/service.pem") if is_cft else (flag, question["seed"])
     maps.verdict(node.binary, folder, "verify", "value", "client.value", *anchor)
     return None
 
@@ -88,22 +92,25 @@ def main(verb: str, binary: str, source: str, module: str = "") -> bool:
     with tempfile.TemporaryDirectory() as scratch:
         copy = shutil.copytree(source, os.path.join(scratch, "copy"))
         ids = json.loads(Path(copy, "expected.json").read_text())
-        groups = {**ids, **ids["maps"]}
+        groups = {**ids, **ids["maps"], **ids.get("five", {})}
         with Node(binary, os.path.join(copy, "data")) as node:
             maps.wait_ready(node, ids)
             until(lambda: node.get(f"/api/v1/group/{ids['cft']}/app/kv/public:stamps/k", raw=True))
-            for name, (map, key) in KEYS.items():
-                seed = stored.setdefault(name, {}).setdefault("seed", seed_of(node, groups[name]))
-                question = {"url": f"http://127.0.0.1:{node.port}", "seed": seed, "map": map, "key": key}
+            if "five" in ids:
+                batches.wait_ready(node, ids)
+            for name, (map, key) in (KEYS | (FIVE if "five" in ids else {})).items():
+                trust = groups["about"][name]["anchor"] if name in ("five-bft", "solo") else seed_of(node, groups[name])
+                seed = stored.setdefault(name, {}).setdefault("seed", ids["seeds"].get(name, trust))
+                question = {"url": node.url, "seed": seed, "map": map, "key": key}
                 for language, ask in askers.items():
                     try:
                         if verb == "make":
                             stored[name][language] = ask(question)
                         elif found := differs(node, ask, question, stored[name][language], copy):
                             faults.append(f"{language}, {name}: {found}")
-                    except (quorate.QuorateError, SystemExit) as error:
+                    except (quorate.QuorateError, NotYet) as error:
                         faults.append(f"{language}, {name}: {error}")
-            with quorate.Client(f"http://127.0.0.1:{node.port}") as client:
+            with quorate.Client(node.url) as client:
                 group = client.group(stored["maps-bft"]["seed"])
                 again = group.put(
                     "orders", "1001", "ordered", expected=None, idempotency_key=maps.ONCE["Idempotency-Key"]

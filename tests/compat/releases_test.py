@@ -1,41 +1,61 @@
 """What earlier releases stored opens whole, and what they offered is still there."""
 
-import os
 import subprocess
 import sys
 import tarfile
 import tempfile
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from harness.node import ROOT, TESTED
+
 HERE = Path(__file__).resolve().parent
-BINARY = os.environ["QUORATE_BIN"]
-TYPESCRIPT = HERE.parents[1] / "clients/typescript/dist/index.js"
+TYPESCRIPT = ROOT / "clients/typescript/dist/index.js"
+RELEASES = ("118f7181", "38c8407", "d69be59", "36f3996")
+"""The longest check comes first."""
+WITH_POSITIONS = RELEASES[:2]
+
+
+def check(script, *arguments):
+    command = [sys.executable, "-B", HERE / script, "check", TESTED, *arguments]
+    return subprocess.run(command, capture_output=True, text=True)
 
 
 class Releases(unittest.TestCase):
-    def check(self, script, *arguments):
-        command = [sys.executable, "-B", HERE / script, "check", BINARY, *arguments]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=300)
-        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+    @classmethod
+    def setUpClass(cls):
+        """The checks mostly wait for timers, so they run side by side, and each test takes its results."""
+        stored = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
+        for release in RELEASES:
+            with tarfile.open(HERE / f"data-{release}.tar.xz") as packed:
+                packed.extractall(stored)
+        start = cls.enterClassContext(ThreadPoolExecutor(4)).submit
+        cls.manuals = {"118f7181": start(check, "manuals.py", HERE / "manuals-118f7181.json")}
+        cls.surface = {"all": start(check, "surface.py", *(HERE / f"surface-{name}.json" for name in RELEASES))}
+        cls.data = {name: start(check, "fixture.py", stored / name) for name in RELEASES}
+        cls.positions = {name: start(check, "positions.py", stored / name, TYPESCRIPT) for name in WITH_POSITIONS}
 
-    def test_what_nodes_and_applications_stored_opens_whole(self):
-        archives, with_positions = sorted(HERE.glob("data-*.tar.xz")), 0
-        for archive in archives:
-            release = archive.name.removeprefix("data-").removesuffix(".tar.xz")
-            with self.subTest(release), tempfile.TemporaryDirectory() as scratch:
-                with tarfile.open(archive) as packed:
-                    packed.extractall(scratch)
-                stored = Path(scratch, release)
-                self.check("fixture.py", stored)
-                if (stored / "positions.json").exists():
-                    with_positions += 1
-                    self.check("positions.py", stored, TYPESCRIPT)
-        self.assertGreater(with_positions, 0)
+    def assert_pass(self, checks):
+        for release, running in checks.items():
+            with self.subTest(release):
+                done = running.result()
+                self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+
+    def test_every_release_in_this_folder_is_checked(self):
+        for pattern in ("data-*.tar.xz", "surface-*.json"):
+            self.assertCountEqual(
+                [file.name for file in HERE.glob(pattern)], [pattern.replace("*", r) for r in RELEASES]
+            )
+
+    def test_what_nodes_stored_opens_whole(self):
+        self.assert_pass(self.data)
+
+    def test_the_clients_go_on_from_what_applications_stored(self):
+        self.assert_pass(self.positions)
 
     def test_what_earlier_releases_offered_is_still_there(self):
-        lists = sorted(HERE.glob("surface-*.json"))
-        self.assertTrue(lists)
-        for surface in lists:
-            with self.subTest(surface.name):
-                self.check("surface.py", surface)
+        self.assert_pass(self.surface)
+
+    def test_the_commands_of_earlier_manuals_work_on_a_default_group(self):
+        self.assert_pass(self.manuals)

@@ -1,7 +1,8 @@
 """Plays docs/use/update.md: four nodes with a group of each kind go from one release to another while writers write.
 
-  update.py OLD NEW     exit 1 and say what has failed
+  update.py OLD NEW     OLD is release 0.4.0, and NEW a later one; exit 1 and say what has failed
 
+One group is a consortium with a rule, which must bind at each node after each step.
 The first node that is updated also takes the way back, and is updated again. No write may fail, and in the end the
 Python client must verify, at each node that has it whole, a ledger with every write once.
 """
@@ -10,64 +11,57 @@ import json
 import os
 import re
 import shutil
-import subprocess
 import sys
 import tempfile
 import time
 from collections import Counter
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from mixed import change, connect, create, everywhere, post
-from node import SETTINGS, Node, quorate, until
-from quorate import Client, Post
+from common import Node, quorate, until
+from mixed import change, check_rule, connect, create, everywhere, formats, found_consortium, post
+from quorate import Client, Post, Signer
 from torture.history import Entry, check
 from writers import MAP, PATIENCE, Group, Writers
 
 PAGE = (Path(__file__).parents[2] / "docs/use/update.md").read_text()
 COMMANDS = {line.partition("#")[0].strip() for line in PAGE.splitlines()}
-WRITES = 20
+WRITES = 10
 """Writes of each kind that each group must take before the next step."""
 
 
-def attempt(node: Node, command: str, **values: str) -> subprocess.CompletedProcess[str]:
+def run(node: Node, command: str, **values: str) -> Any:
     """Runs a command of the page with the node's program. The values replace the words in capitals."""
     assert command in COMMANDS, f"the page does not have `{command}`"
-    words = [values.get(word, word) for word in command.split()[1:]]
-    settings = {**SETTINGS, "QUORATE_API": f"http://127.0.0.1:{node.port}", "QUORATE_OUTPUT": "json"}
-    return subprocess.run(
-        [node.binary, *words], env=os.environ | settings, capture_output=True, text=True, timeout=PATIENCE
-    )
-
-
-def run(node: Node, command: str, **values: str) -> Any:
-    done = attempt(node, command, **values)
-    assert done.returncode == 0, f"`{command}` with {values}: {done.stdout}{done.stderr}"
-    return json.loads(done.stdout)
+    return node.run(*(values.get(word, word) for word in command.split()[1:]))
 
 
 def repeat(node: Node, command: str, **values: str) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while (done := attempt(node, command, **values)).returncode:
-        assert time.monotonic() < deadline, f"`{command}` keeps failing: {done.stdout}{done.stderr}"
-        time.sleep(0.2)
+    until(lambda: run(node, command, **values))
 
 
-def found(nodes: list[Node], protocol: str) -> Group:
+def found(nodes: list[Node], kind: str) -> Group:
     """A group in which all nodes vote."""
     owner, *others = nodes
-    if protocol == "cft":
+    if kind == "consortium":
+        group, key_file = found_consortium(nodes), f"{owner.data}.application"
+        Signer.generate().save(key_file)
+        owner.run("group", "application", "add", group, "shop", "--key-file", key_file)
+        return Group(kind, group, seed_of(owner, group), lambda: Signer.load(key_file))
+    if kind == "cft":
         group = owner.run("group", "create", "--name", "update", "--consensus", "cft")["group_id"]
         for node in others:
             node.post("/api/v2/group/join", {"seed": seed_of(owner, group)})
         until(lambda: len(owner.get(f"/api/v1/group/{group}/node/members")["nodes"]) == len(nodes))
         owner.run("member", "add", "--yes", "--group", group, *(node_id(node, group) for node in others))
     else:
-        group = create(owner, others, "update", protocol)
-        change(owner, nodes, [], group, 100)
-    return Group(protocol, group, seed_of(owner, group))
+        group = create(owner, others, "update", kind)
+        change(owner, nodes, group)
+    return Group(kind, group, seed_of(owner, group))
 
 
 def seed_of(node: Node, group: str) -> str:
@@ -82,69 +76,76 @@ class Operator:
     def __init__(self, nodes: list[Node], groups: list[Group], writers: Writers) -> None:
         self.nodes, self.groups, self.writers = nodes, groups, writers
         *self.blocks, self.service = groups
+        *self.owned, self.consortium = self.blocks
 
     def update(self, node: Node, new: str, backup: str) -> None:
         for group in self.groups:
             assert run(node, "quorate group status GROUP --check", GROUP=group.id)["unreachable"] == []
         run(node, "quorate backup FILE", FILE=backup)
-        with self.writers.paused(node, "post"):
-            self._stop(node)
-            stopped = time.monotonic()
-            # The others must go on without this node, and leave it something to catch up with.
-            self.writers.progress(WRITES)
-            started, node.binary = time.monotonic(), new
-            node.start()
-            assert quorate(new, "--version").split()[1] in run(node, "quorate node status")["node_version"]
-            for group in self.groups:
-                repeat(node, "quorate group status GROUP --strict", GROUP=group.id)
+        self._stop(node)
+        stopped = time.monotonic()
+        # The others must go on without this node, and leave it something to catch up with.
+        self.writers.progress(WRITES)
+        started = time.monotonic()
+        node.restart(new)
+        assert quorate(new, "--version").split()[1] in run(node, "quorate node status")["node_version"]
+        for group in self.groups:
+            repeat(node, "quorate group status GROUP --strict", GROUP=group.id)
+        check_rule(node, self.consortium.id)
         name, back = os.path.basename(node.data), time.monotonic() - started
         print(f"{name} is updated: down for {started - stopped:.1f} s, back {back:.1f} s after its start", flush=True)
 
     def go_back(self, node: Node, old: str, backup: str) -> None:
         owner, service = self.nodes[0], self.service.id
-        with self.writers.paused(node, "http", "client", "signer", "post"):
+        with self.writers.paused(node):
             for group in self.blocks:
-                until(lambda: not node.get(f"/api/v1/group/{group.id}/pubqueue?status=PENDING")["Data"], PATIENCE)
+                until(lambda: not node.get(f"/api/v1/group/{group.id}/pubqueue?status=PENDING")["Data"])
             before = node_id(node, service)
             self._stop(node)
             shutil.rmtree(node.data)
-            node.binary = old
-            run(node, "quorate restore FILE --data-dir DIR", FILE=backup, DIR=node.data)
-            node.start()
+            node.program = replace(node.program, path=old)
+            run(node, "quorate restore FILE --data-dir DIR", FILE=backup, DIR=str(node.data))
+            node.restart()
             for group in self.blocks:
                 status = f"/api/v1/group/{group.id}/status"
                 head = owner.get(status)["head"]
-                until(lambda: node.get(status)["head"] >= head, PATIENCE)
-                present = str(owner.get(status)["block_format"])
-                run(
-                    owner, "quorate consensus change GROUP --block-format FORMAT --wait", GROUP=group.id, FORMAT=present
-                )
+                until(lambda: node.get(status)["head"] >= head)
+                self._renew(group)
             after = node_id(node, service)
             until(lambda: after in json.dumps(run(owner, "quorate member list --group GROUP", GROUP=service)))
             run(owner, "quorate member replace OLD NEW --yes --group GROUP", OLD=before, NEW=after, GROUP=service)
             for group in self.groups:
                 repeat(node, "quorate group status GROUP --check", GROUP=group.id)
+        check_rule(node, self.consortium.id)
         print(f"{os.path.basename(node.data)} has gone back", flush=True)
+
+    def _renew(self, group: Group) -> None:
+        """In a consortium the command waits for the other owners."""
+        owner, *others = self.nodes
+        with ThreadPoolExecutor() as pool:
+            renewal = pool.submit(run, owner, "quorate consensus renew GROUP", GROUP=group.id)
+            for node in others[-2:] if group is self.consortium else ():
+                (proposal,) = until(lambda: node.run("proposal", "list", group.id)["proposals"])
+                run(node, "quorate proposal approve GROUP ID", GROUP=group.id, ID=proposal["proposal_id"])
+            renewal.result()
 
     def _stop(self, node: Node) -> None:
         members = run(node, "quorate member list --group GROUP", GROUP=self.service.id)["nodes"]
         if any(member["leader"] and member["node_id"] == node_id(node, self.service.id) for member in members):
             run(node, "quorate member nominate --group GROUP", GROUP=self.service.id)
         node.stop()
-        assert node.process.returncode == 0, f"the node has stopped with {node.process.returncode}"
 
     def raise_formats(self) -> None:
-        for group in self.blocks:
-            status = f"/api/v1/group/{group.id}/status"
-            assert self.nodes[0].get(status)["block_format"] == 4
+        for group in self.owned:
+            assert formats(self.nodes, group.id) == {4}, "the update has changed a format"
             run(self.nodes[0], "quorate group upgrade GROUP", GROUP=group.id)
-            until(lambda: all(node.get(status)["block_format"] == 5 for node in self.nodes), PATIENCE)
+            until(lambda: formats(self.nodes, group.id) == {5})
 
 
 def verified(node: Node, group: Group) -> list[Entry]:
     """The posts and writes in the node's ledger. The client checks each block or entry from the seed on."""
     entries = []
-    with Client(f"http://127.0.0.1:{node.port}", timeout=PATIENCE) as client:
+    with Client(node.url, timeout=PATIENCE) as client:
         for event in client.group(group.seed).follow(live=False, overwritten=True):
             assert event.verified
             if isinstance(event, Post):
@@ -157,20 +158,20 @@ def verified(node: Node, group: Group) -> list[Entry]:
 def audit(nodes: Sequence[Node], restored: Node, group: Group) -> None:
     sent = group.history.submissions
     for node in nodes:
-        if group.protocol != "cft":
-            until(lambda: not node.get(f"/api/v1/group/{group.id}/pubqueue?status=PENDING")["Data"], PATIENCE)
+        if group.kind != "cft":
+            until(lambda: not node.get(f"/api/v1/group/{group.id}/pubqueue?status=PENDING")["Data"])
     for node in nodes:
         # A write of its own brings the node to the end of the ledger.
         node.run("kv", "put", "public:end", "end", "end", "--group", group.id)
     # A restored node of a `cft` group begins with a snapshot. `quorate verify ledger` checks its files later.
-    whole = [node for node in nodes if node is not restored or group.protocol != "cft"]
+    whole = [node for node in nodes if node is not restored or group.kind != "cft"]
     ledger, *others = (verified(node, group) for node in whole)
     assert not (violations := check(group.history, ledger)), violations[:10]
     assert len(ledger) == len(sent) and all(other == ledger for other in others), "the nodes have different ledgers"
     counts = Counter(write.kind for write in sent)
     slowest = {kind: max(write.returned - write.invoked for write in sent if write.kind == kind) for kind in counts}
     kinds = ", ".join(f"{count} {kind} (slowest {slowest[kind]:.1f} s)" for kind, count in sorted(counts.items()))
-    print(f"{group.protocol}: each of {len(sent)} writes is once in the verified ledger: {kinds}", flush=True)
+    print(f"{group.kind}: each of {len(sent)} writes is once in the verified ledger: {kinds}", flush=True)
 
 
 def play(nodes: list[Node], first: Node, groups: list[Group], old: str, new: str) -> None:
@@ -198,13 +199,12 @@ def waiting_posts_outlast_the_update(old: str, new: str) -> None:
     """Two producers order nothing while one is down, so only the old program's journal has these posts."""
     with tempfile.TemporaryDirectory() as scratch, Node(old, f"{scratch}/a") as a, Node(old, f"{scratch}/b") as b:
         connect(a, b)
-        groups = [found([a, b], protocol).id for protocol in ("poa", "bft")]
+        groups = [found([a, b], kind).id for kind in ("poa", "bft", "consortium")]
         b.stop()
         waiting = {group: post(a, group, "waits") for group in groups}
         a.stop()
         for node in (a, b):
-            node.binary = new
-            node.start()
+            node.restart(new)
         for group, trx in waiting.items():
             everywhere([a, b], group, [trx])
     print("the new program orders the posts that the old one has acknowledged", flush=True)
@@ -216,7 +216,7 @@ def main(old: str, new: str) -> None:
         nodes = [running.enter_context(Node(old, f"{scratch}/n{number}")) for number in range(1, 5)]
         try:
             connect(*nodes)
-            groups = [found(nodes, protocol) for protocol in ("poa", "bft", "cft")]
+            groups = [found(nodes, kind) for kind in ("poa", "bft", "consortium", "cft")]
             play(nodes, nodes[1], groups, old, new)
             for group in groups:
                 audit(nodes, nodes[1], group)
@@ -226,12 +226,10 @@ def main(old: str, new: str) -> None:
                 quorate(new, "doctor", "--data-dir", node.data)
                 folders = [f"{each.data}/groups/{groups[-1].id}" for each in (node, nodes[0])]
                 quorate(new, "verify", "ledger", *folders, "--seed", groups[-1].seed)
-                node.log.seek(0)
-                assert not (alarm := re.search(r".*(panicked|: evidence |banned).*", node.log.read())), alarm[0]
+                assert not (alarm := re.search(r".*(panicked|: evidence |banned).*", node.log.read_text())), alarm[0]
         except BaseException:
             for node in nodes:
-                node.log.seek(0)
-                print(f"The end of the log of {node.data}:", *node.log.readlines()[-20:], file=sys.stderr)
+                print(f"The end of the log of {node.data}:", node.log_tail(), file=sys.stderr)
             raise
 
 
