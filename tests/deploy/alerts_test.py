@@ -26,6 +26,14 @@ class Alerts(unittest.TestCase):
             for label in re.findall(r"{{ \$labels\.(\w+)", " ".join(rule["annotations"].values())):
                 self.assertIn(f"{label}=", labels, "the alert's text names a label that it lacks")
 
+    def test_each_counter_is_tried_with_a_series_that_begins_at_1(self) -> None:
+        """`increase` and `rate` do not count the first sample of a series."""
+        inputs = {test["name"]: test["input_series"] for test in yaml.safe_load(CASES.read_text())["tests"]}
+        for rule in RULES:
+            for counter in re.findall(r"\w+_total\b", rule["expr"]):
+                values = [one["values"] for one in inputs[rule["alert"]] if one["series"].startswith(counter)]
+                self.assertTrue(any(re.match(r"_x\d+ 1x", one) for one in values), rule["alert"])
+
     def test_each_names_a_remedy_with_real_commands_and_a_real_section(self) -> None:
         for rule in RULES:
             with self.subTest(rule["alert"]):

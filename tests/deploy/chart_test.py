@@ -61,6 +61,20 @@ class Chart(unittest.TestCase):
         for values, expected in cases.items():
             self.assertEqual(render("--set", values)["PodDisruptionBudget"]["spec"]["maxUnavailable"], int(expected))
 
+    def test_a_pod_without_a_quorum_lets_neither_a_drain_nor_an_update_go_on(self) -> None:
+        page = (ROOT / "docs/use/kubernetes.md").read_text()
+        [unaware] = map(int, re.findall(r"notices that only after (\d+) s", page))
+        spec = render()["StatefulSet"]["spec"]
+        probe = spec["template"]["spec"]["containers"][0]["readinessProbe"]
+        self.assertGreater(probe["initialDelaySeconds"], unaware)
+        self.assertGreater(spec["minReadySeconds"], unaware + probe["failureThreshold"] * probe["periodSeconds"])
+
+    def test_temporary_files_go_to_an_empty_directory_on_disk(self) -> None:
+        pod = render()["StatefulSet"]["spec"]["template"]["spec"]
+        [folder] = (one["value"] for one in pod["containers"][0]["env"] if one["name"] == "TMPDIR")
+        [name] = (one["name"] for one in pod["containers"][0]["volumeMounts"] if one["mountPath"] == folder)
+        self.assertIn({"name": name, "emptyDir": {}}, pod["volumes"])
+
     def test_settings_keep_their_types_and_texts(self) -> None:
         settings = {
             "network": {"bootstrap": ["/dns/a.example/tcp/7002"], "mdns": False},

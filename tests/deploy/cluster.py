@@ -70,7 +70,8 @@ class Pod:
         self.container = Container(cluster.network, quorate_image(), self.spec["args"], variables, mounts, user)
         self.ready = self.was_ready = False
         self.reported: bool | None = None
-        self._next, self._last, self._streak = 0.0, False, 0
+        self._next = time.monotonic() + self.spec["readinessProbe"].get("initialDelaySeconds", 0)
+        self._last, self._streak = False, 0
 
     def probe(self, kind: str) -> int:
         """The status of the answer to this probe; 0 without an answer."""
@@ -88,7 +89,8 @@ class Pod:
         if time.monotonic() < self._next:
             return
         good = self.probe("readiness") == 200
-        self._next = time.monotonic() + rule["periodSeconds"]
+        # A kubelet may probe an unready pod at any time, and this one does so as often as it can.
+        self._next = time.monotonic() + (rule["periodSeconds"] if self.ready else 0)
         self._last, self._streak = good, self._streak + 1 if good == self._last else 1
         if self._streak >= rule["successThreshold" if good else "failureThreshold"]:
             self.ready = good

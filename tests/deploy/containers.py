@@ -31,6 +31,7 @@ class Image:
 def quorate_image() -> Image:
     """What docs/use/container.md promises of the image."""
     environment = {
+        "TMPDIR": DATA,
         "QUORATE_DATA_DIR": f"{DATA}/data",
         "QUORATE_API_LISTEN": "0.0.0.0:8002",
         "QUORATE_NETWORK_LISTEN": "/ip4/0.0.0.0/tcp/7002,/ip4/0.0.0.0/udp/7002/quic-v1",

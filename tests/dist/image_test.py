@@ -88,6 +88,20 @@ class Image(Trial):
             self.assertRegex(printed, socket)
         self.assertIsInstance(json.loads((self.here / "log").read_text().splitlines()[-1]), dict)
 
+    def test_temporary_files_have_a_place(self) -> None:
+        self.assertEqual([(self.rootfs / path).stat().st_mode & 0o7777 for path in ("tmp", "var/tmp")], [0o1777] * 2)
+        # Both commands keep their input in a temporary file.
+        self.engine(r"""
+            IMAGE_ENV+=(QUORATE_KEYSTORE_PASSWORD=correct-horse QUORATE_KEYSTORE_WORK_FACTOR=4)
+            start
+            inside group create --name trade --consortium --as Alice
+            printf 'key,value\n1001,shipped\n' | inside kv import orders - --group trade
+            inside backup - >backup
+            stop
+            inside restore - --data-dir /var/lib/quorate/restored <backup
+        """)
+        self.assertCountEqual([path.name for path in (self.here / "volume").iterdir()], ["data", "restored"])
+
     def test_callers_from_outside_need_a_token(self) -> None:
         printed = self.engine("""
             start QUORATE_KEYSTORE_PASSWORD=correct-horse QUORATE_KEYSTORE_WORK_FACTOR=4

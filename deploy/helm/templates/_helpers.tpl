@@ -58,6 +58,7 @@ the failures that the group tolerates, rounded down. The shares of all firms the
   {{- $addresses = prepend $addresses (printf "/dns/%s/tcp/7002" $outside) }}
 {{- end }}
 {{- $env := dict
+    "TMPDIR" "/tmp"
     "QUORATE_KEYSTORE_PASSWORD_FILE" "/etc/quorate/secret/password"
     "QUORATE_NETWORK_EXTERNAL" (join "," $addresses)
     "QUORATE_API_PUBLIC_URL" (printf "%s://%s:8002" (include "quorate.scheme" .) (ternary $outside $inside .Values.external.api)) }}

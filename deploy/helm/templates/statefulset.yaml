@@ -12,6 +12,9 @@ spec:
   serviceName: {{ .Release.Name | quote }}
   # No node is ready without a quorum, so starting one after the other would never get past the first.
   podManagementPolicy: Parallel
+  # An update goes on only after a pod has been ready for longer than one without a quorum can be, however slow its
+  # start: for the 17 s that the readiness probe explains, and for the two probes that must then fail.
+  minReadySeconds: 30
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
   template:
@@ -55,10 +58,12 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # A node that reaches no other voter answers 200 for its first 17 s. Six answers span 25 s, so such a pod
-          # never lets an update or a drain go on to the next one.
+          # A node that reaches no other voter answers 200 for 17 s after it has opened its groups, and such a pod must
+          # not let a drain go on. A kubelet may probe an unready pod at any time, so only the delay is a guaranteed
+          # wait. The six answers usually take 25 s more, which covers a node that opens its ledgers slowly.
           readinessProbe:
             httpGet: {path: /readyz, port: api, scheme: {{ $scheme }}}
+            initialDelaySeconds: 25
             periodSeconds: 5
             timeoutSeconds: 5
             successThreshold: 6
@@ -79,6 +84,7 @@ spec:
             {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
+        # TMPDIR. Temporary files can be as large as a ledger, so they get neither memory nor the ledger's volume.
         - name: tmp
           emptyDir: {}
         - name: settings
