@@ -134,6 +134,8 @@ pub struct Group {
     seen: Option<Position>,
     /// A position of an earlier run, or from before a recovery, that the client has yet to find on this node.
     unmatched: Option<Position>,
+    /// What the node has said of the last [`Self::batch`], if a rule has refused that.
+    objection: Option<String>,
     blocks: blocks::Known,
     cft: cft::Known,
 }
@@ -149,7 +151,7 @@ impl Group {
     }
 
     /// A client of the group with this seed URL or anchor. It sends no request. With an anchor it reads without any secret, and
-    /// writes if the node gives its token the group's keys.
+    /// from block format 5 on it also writes.
     pub fn open(api: Api, seed_or_anchor: &str, options: Options) -> Result<Self, Error> {
         let Options { anchor, seen, signer, max_age, allow_takeover, witnesses } = options;
         let text = seed_or_anchor.trim();
@@ -172,7 +174,7 @@ impl Group {
         // Every ledger of the group has block 0.
         let seen = seen.filter(|seen| seen.block > 0);
         let (blocks, cft) = (blocks::Known::default(), cft::Known::after(seen));
-        let (keys, roll) = (Keys::of(trail.trust()), Roll::default());
+        let (keys, roll) = (Keys::of(trail.trust()).with_signer(signer.clone()), Roll::default());
         Ok(Self {
             api,
             id,
@@ -184,6 +186,7 @@ impl Group {
             max_age,
             seen,
             unmatched: seen,
+            objection: None,
             blocks,
             cft,
         })
@@ -245,6 +248,10 @@ impl Group {
         writes: &[Write],
         idempotency_key: Option<&str>,
     ) -> Result<Committed, Error> {
+        self.objection = None;
+        if writes.is_empty() {
+            return Err(Error::Invalid("the list of writes is empty"));
+        }
         writes.iter().try_for_each(|write| write.check(!self.is_service))?;
         // The key tells the receipt of this request from that of an earlier one with the same writes.
         let key = key_or_random(idempotency_key);
@@ -255,7 +262,7 @@ impl Group {
         } else {
             self.write_trx(writes, &key).await
         };
-        written.map_err(|error| rules::typed(error, writes))
+        written.map_err(|error| self.explained(error, writes))
     }
 
     /// Refuses a map that nodes encrypt with a key that the seed lacks.

@@ -184,6 +184,10 @@ impl Api {
         &self.base
     }
 
+    pub(crate) fn token(&self) -> Option<&str> {
+        self.token.as_deref()
+    }
+
     /// Sends a GET request and parses the JSON response.
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ApiError> {
         self.run(path, self.http.get(format!("{}{path}", self.base))).await

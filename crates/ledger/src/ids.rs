@@ -111,11 +111,27 @@ impl TrxId {
         Self(uuid::Builder::from_random_bytes(bytes).into_uuid())
     }
 
+    /// How an open idempotency key begins. 64 lowercase hexadecimal digits follow, which makes it longer than any other
+    /// key. So a node that would derive another id from it refuses it.
+    pub const OPEN_KEY_PREFIX: &'static str = "open:";
+
     /// The id of the trx with an idempotency key, in the group with this cipher key.
     #[must_use]
     pub fn of_key(cipher: &SymmetricKey, key: &[u8]) -> Self {
-        let hasher = Hasher::new("quorate.idempotency.v1").field(cipher.as_bytes());
-        let digest = hasher.field(key).finish();
+        Self::of_open_key(key).unwrap_or_else(|| Self::derived(cipher.as_bytes(), key))
+    }
+
+    /// The id of the trx with an open idempotency key; `None` for any other key. It depends on no secret, so a client
+    /// that lacks the group's keys can tell the receipt of its own request from that of an equal one.
+    #[must_use]
+    pub fn of_open_key(key: &[u8]) -> Option<Self> {
+        let digits = key.strip_prefix(Self::OPEN_KEY_PREFIX.as_bytes())?;
+        let is_digit = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+        (digits.len() == 64 && digits.iter().all(is_digit)).then(|| Self::derived(&[], key))
+    }
+
+    fn derived(secret: &[u8], key: &[u8]) -> Self {
+        let digest = Hasher::new("quorate.idempotency.v1").field(secret).field(key).finish();
         Self::from_random(std::array::from_fn(|place| digest.0[place]))
     }
 

@@ -1,10 +1,15 @@
 //! Calls for anchors, and for the proofs of a `poa` or `bft` group's ledger. They verify nothing.
 
 use std::fmt::{self, Write as _};
+use std::num::NonZeroUsize;
+use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_crypto::hash::{Digest, Hasher};
+use quorate_crypto::member::MemberKey;
 use quorate_ledger::anchor::Anchor;
+use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::state::entry::Version;
 use serde_json::json;
@@ -38,6 +43,40 @@ pub enum Claimed<'a> {
     History(&'a str, &'a [u8], Option<Version>, usize),
 }
 
+/// How many of the witnesses that a node asks must have cosigned a proof. Its text is `all` or the number.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Cosignatures {
+    /// Each of them.
+    All,
+    /// So many at least.
+    AtLeast(NonZeroUsize),
+}
+
+impl Cosignatures {
+    /// For a caller that checks the cosignatures of its own witnesses, which need not be all that the node asks.
+    pub const ANY: Self = Self::AtLeast(NonZeroUsize::MIN);
+}
+
+impl fmt::Display for Cosignatures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::All => f.write_str("all"),
+            Self::AtLeast(count) => count.fmt(f),
+        }
+    }
+}
+
+impl FromStr for Cosignatures {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "all" => Ok(Self::All),
+            _ => text.parse().map(Self::AtLeast).map_err(|_| "give `all`, or a number from 1"),
+        }
+    }
+}
+
 /// The parameters of [`Api::prove`].
 #[derive(Clone, Copy, Debug)]
 pub struct ProofRequest<'a> {
@@ -51,13 +90,16 @@ pub struct ProofRequest<'a> {
     pub nonce: Option<[u8; 32]>,
     /// Whether the proof must lead to a checkpoint that witnesses have cosigned.
     pub checkpoint: bool,
+    /// With `checkpoint`, the node refuses the request if it has fewer cosignatures.
+    pub min_cosignatures: Cosignatures,
 }
 
 impl<'a> ProofRequest<'a> {
     /// Asks for a claim and nothing else.
     #[must_use]
     pub const fn of(claim: Claimed<'a>) -> Self {
-        Self { claim, anchor: None, links: None, nonce: None, checkpoint: false }
+        let min_cosignatures = Cosignatures::ANY;
+        Self { claim, anchor: None, links: None, nonce: None, checkpoint: false, min_cosignatures }
     }
 }
 
@@ -82,7 +124,12 @@ impl fmt::Display for ProofRequest<'_> {
         self.anchor.iter().try_for_each(|anchor| write!(f, "&anchor={anchor}"))?;
         self.links.iter().try_for_each(|links| write!(f, "&links={links}"))?;
         self.nonce.iter().try_for_each(|nonce| write!(f, "&nonce={}", digits(nonce)))?;
-        f.write_str(if self.checkpoint { "&checkpoint=true" } else { "" })
+        match (self.checkpoint, self.min_cosignatures) {
+            (false, _) => Ok(()),
+            // Nodes of release 0.4.0 refuse the second parameter.
+            (true, Cosignatures::ANY) => f.write_str("&checkpoint=true"),
+            (true, count) => write!(f, "&checkpoint=true&min_cosignatures={count}"),
+        }
     }
 }
 
@@ -147,4 +194,23 @@ impl Api {
     pub async fn group_keys(&self, group: &str) -> Result<GroupKeys, ApiError> {
         self.get(&format!("/api/v1/group/{group}/keys")).await
     }
+
+    /// As [`Self::group_keys`], by the signature of a member or a registered application. A token needs the role `post`.
+    pub async fn group_keys_of(
+        &self,
+        group: GroupId,
+        member: &MemberKey,
+    ) -> Result<GroupKeys, ApiError> {
+        let signature = member.sign(&keys_request(group, self.token().unwrap_or_default().trim()));
+        let body =
+            json!({ "member": member.public().to_string(), "signature": hex::encode(signature.0) });
+        self.post(&format!("/api/v1/group/{group}/keys"), &body).await
+    }
+}
+
+/// What a member signs to get a group's keys. It covers the request's token, so the signature serves no other token.
+#[must_use]
+pub fn keys_request(group: GroupId, token: &str) -> Digest {
+    let hasher = Hasher::new("quorate.keys-request.v1").field(group.to_string().as_bytes());
+    hasher.field(token.as_bytes()).finish()
 }

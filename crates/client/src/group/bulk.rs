@@ -142,8 +142,12 @@ impl Group {
         if self.is_service || lines == 1 {
             return Ok(None);
         }
-        self.keys.unlock(&self.api, &mut self.trail).await?;
-        if self.keys.is_private() || (self.signer.is_some() && !self.has_history().await) {
+        self.keys.before_write(&self.api, &mut self.trail).await?;
+        // The tag of a batch follows from the group's key.
+        if self.keys.is_keyless()
+            || self.keys.is_private()
+            || (self.signer.is_some() && !self.has_history().await)
+        {
             return Ok(None);
         }
         self.match_seen().await?;
@@ -213,7 +217,7 @@ impl Group {
         let items = if let Some(signer) = self.signer.clone() {
             let payload = |writes: &Vec<Write>| {
                 let entries = writes.iter().flat_map(Write::entries);
-                let entries = entries.map(|entry| encrypted(entry, &request.cipher, None));
+                let entries = entries.map(|entry| encrypted(entry, &request.cipher, None, true));
                 Ok(MapWriteBatch { entries: entries.collect::<Result<_, Error>>()? }
                     .encode_to_vec())
             };
@@ -231,7 +235,7 @@ impl Group {
         for (line, (found, writes)) in items.into_iter().zip(batches).enumerate() {
             outcomes.push(found.and_then(|(item, committed)| {
                 request.require(line, &item)?;
-                check_writes(&item, writes, &request.cipher, false)?;
+                check_writes(&item, writes, Some(&request.cipher), false)?;
                 match item.refusal() {
                     Some(refusal) => Err(RefusedByRule::proved(refusal, committed)),
                     None => outcome(item.result, has_condition(writes), committed),

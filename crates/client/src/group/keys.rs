@@ -1,22 +1,24 @@
 //! Gets the generations of a group's key from the node, and takes only those to which the ledger commits.
 
 use quorate_crypto::cipher::{SymmetricKey, commit};
+use quorate_crypto::hash::Hasher;
 use quorate_ledger::block::{Block, BlockSecret};
 use quorate_ledger::codec::{Canonical as _, Reader};
 use quorate_ledger::group::Encryption;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::keyring::{Generation, Generations as _, KEYS, KeyRing};
 use quorate_ledger::proofs::Trust;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::state::entry::{CHARTER, GROUP};
 use quorate_ledger::summary::Charter;
 
-use super::{Error, Trail, require};
+use super::{Error, Signer, Trail, require};
 use crate::answers::ledger::GroupKeys;
 use crate::{Api, ApiError};
 
 const UNCOMMITTED: &str = "the ledger does not commit to a key that the node gives";
 const WITHHELD: &str = "the node withholds a key of the group";
+const ONLY_READS: &str = "this anchor and token allow only reads: use block format 5 and a token of the role post, and register a signer; or open the group with its seed";
 
 /// The keys that a client has of its group.
 #[derive(Debug, Default)]
@@ -26,6 +28,10 @@ pub(crate) struct Keys {
     /// As the node has last said; `None` until it has been asked. A trx under another one has no effect.
     in_force: Option<Generation>,
     is_private: bool,
+    /// The application's key, whose signature gets the keys where the token alone does not.
+    signer: Option<Signer>,
+    /// Whether the client writes without any key, because the node gives its token none.
+    is_keyless: bool,
 }
 
 impl Keys {
@@ -33,9 +39,26 @@ impl Keys {
     pub(crate) fn of(trust: &Trust) -> Self {
         trust.group.as_ref().map_or_else(Self::default, |group| Self {
             ring: group.cipher_key.clone().into(),
-            in_force: None,
             is_private: group.encryption == Encryption::Private,
+            ..Self::default()
         })
+    }
+
+    pub(super) fn with_signer(self, signer: Option<Signer>) -> Self {
+        Self { signer, ..self }
+    }
+
+    pub(super) const fn is_keyless(&self) -> bool {
+        self.is_keyless
+    }
+
+    /// The idempotency key as the node gets it. Without the group's keys the client knows only the id of an open key.
+    pub(super) fn sent_key(&self, key: &str) -> String {
+        if !self.is_keyless || TrxId::of_open_key(key.as_bytes()).is_some() {
+            return key.to_owned();
+        }
+        let digest = Hasher::new("quorate.open-key.v1").field(key.as_bytes()).finish();
+        format!("{}{}", TrxId::OPEN_KEY_PREFIX, hex::encode(digest.0))
     }
 
     pub(crate) const fn ring(&self) -> &KeyRing {
@@ -63,8 +86,28 @@ impl Keys {
         }
         self.look(api, trail, false).await?;
         self.first().map(drop).or(Err(Error::Unverifiable(
-            "with an anchor alone the client only reads values, unless the anchor has block format 5 and the token is a member's",
+            "with an anchor alone the client follows no stream, unless the anchor has block format 5 and the token is a member's",
         )))
+    }
+
+    /// As [`Self::unlock`], but a client whose writes the node seals and signs can do without the keys.
+    pub(super) async fn before_write(&mut self, api: &Api, trail: &mut Trail) -> Result<(), Error> {
+        if self.is_keyless || self.first().is_ok() {
+            return Ok(());
+        }
+        if !trail.has_history() {
+            return Err(Error::Unverifiable(ONLY_READS));
+        }
+        match self.refresh(api, trail).await {
+            Err(Error::Node(error)) if offers_open_keys(&error) && self.signer.is_none() => {
+                // The charter also says whether the group is private.
+                self.commitment(api, trail, Generation::SEED).await?;
+                self.is_keyless = true;
+                Ok(())
+            }
+            Err(Error::Node(error)) if is_final(&error) => Err(Error::Unverifiable(ONLY_READS)),
+            refreshed => refreshed.and_then(|()| self.first().map(drop)),
+        }
     }
 
     /// As [`Self::refresh`], but a node that gives no keys leaves the client with its own. With `once` it asks only
@@ -89,7 +132,7 @@ impl Keys {
 
     /// Asks the node for its keys.
     pub(crate) async fn refresh(&mut self, api: &Api, trail: &mut Trail) -> Result<(), Error> {
-        let answer: GroupKeys = api.get(&format!("/api/v1/group/{}/keys", trail.group())).await?;
+        let answer = self.ask(api, trail).await?;
         for given in answer.keys {
             let generation = Generation(given.generation);
             if self.ring.key(generation).is_none() {
@@ -106,6 +149,18 @@ impl Keys {
         }
         self.in_force = self.in_force.max(Some(Generation(answer.generation)));
         Ok(())
+    }
+
+    async fn ask(&self, api: &Api, trail: &Trail) -> Result<GroupKeys, ApiError> {
+        match (api.group_keys(&trail.group().to_string()).await, &self.signer) {
+            (Err(refusal), Some(Signer(key))) if refusal.status() == Some(403) => {
+                // Nodes before release 0.5 take no signed request.
+                let lacks_path = |error: &ApiError| matches!(error.status(), Some(404 | 405));
+                let signed = api.group_keys_of(trail.group(), key).await;
+                signed.map_err(|error| if lacks_path(&error) { refusal } else { error })
+            }
+            (answer, _) => answer,
+        }
     }
 
     async fn commitment(
@@ -151,6 +206,11 @@ impl Keys {
         self.refresh(api, trail).await?;
         require(fits(&self.ring), "the node does not give the key that has sealed a block")
     }
+}
+
+/// Whether the node says that the token, which gets no keys, can write with open idempotency keys.
+fn offers_open_keys(error: &ApiError) -> bool {
+    matches!(error, ApiError::Refused { details: Some(details), .. } if details["open_keys"] == true)
 }
 
 /// Whether the node has refused for good: the token may not have the keys, or the node or the group has no such path.

@@ -49,6 +49,16 @@ pub(super) const fn is_claimed(error: &Error) -> bool {
     matches!(error, Error::Node(ApiError::Refused { cause: Some(Cause::RefusedByRule), .. }))
 }
 
+/// The node's sentence about a write that a rule refuses.
+pub(super) fn said(error: &Error) -> Option<String> {
+    match error {
+        Error::Node(ApiError::Refused { message, .. }) if is_claimed(error) => {
+            Some(message.clone())
+        }
+        _ => None,
+    }
+}
+
 /// Gives its type to a node's word that a rule refuses one of these writes.
 pub(super) fn typed(error: Error, writes: &[Write]) -> Error {
     let details = match &error {
@@ -80,6 +90,24 @@ pub struct ProposedRule {
 }
 
 impl Group {
+    /// After [`Self::batch`], `put`, `delete` or `add` has failed with [`Error::RefusedByRule`]: the part of the
+    /// expression that has decided, by the node's word. A node says nothing of a write that the application has signed.
+    #[must_use]
+    pub fn objection(&self) -> Option<&str> {
+        self.objection.as_deref()
+    }
+
+    /// As [`typed`]. It keeps what the node's sentence adds to the refusal.
+    pub(super) fn explained(&mut self, error: Error, writes: &[Write]) -> Error {
+        let sentence = self.objection.take().or_else(|| said(&error));
+        let error = typed(error, writes);
+        if let (Error::RefusedByRule(refused), Some(sentence)) = (&error, sentence) {
+            let part = sentence.strip_prefix(&refused.refusal.to_string()).map(str::trim);
+            self.objection = part.filter(|part| !part.is_empty()).map(str::to_owned);
+        }
+        error
+    }
+
     /// The rules in force after one block, by map and prefix. Proofs show each, and that none is missing.
     pub async fn rules(&mut self) -> Result<Vec<ValueRule>, Error> {
         if self.is_service {

@@ -47,9 +47,9 @@ impl Group {
         if self.is_service {
             return Err(Error::Unverifiable("only poa and bft groups have posts"));
         }
-        self.keys.unlock(&self.api, &mut self.trail).await?;
+        self.keys.before_write(&self.api, &mut self.trail).await?;
         let readers = self.readers().await?;
-        let key = key_or_random(idempotency_key);
+        let key = self.keys.sent_key(&key_or_random(idempotency_key));
         let id = self.prepare(&key, false).await?;
         let signed = if let Some(signer) = self.signer.clone() {
             let text = content.to_string().into_bytes();
@@ -83,7 +83,8 @@ impl Group {
         writes: &[Write],
         key: &str,
     ) -> Result<Committed, Error> {
-        self.keys.unlock(&self.api, &mut self.trail).await?;
+        self.keys.before_write(&self.api, &mut self.trail).await?;
+        let key = &self.keys.sent_key(key);
         let has_condition = writes.iter().any(|write| write.condition != Condition::None);
         let hidden = || writes.iter().filter(|write| sealed::is_encrypted(&write.map));
         let readers = if hidden().next().is_some() { self.readers().await? } else { None };
@@ -94,11 +95,26 @@ impl Group {
                 "only a node can compare a value of an encrypted map in a private group",
             ));
         }
-        let (id, cipher) = (self.prepare(key, has_condition).await?, self.keys.first()?.clone());
+        let needs_key = |entry: MapWrite| {
+            let parts = [Some(&entry.value), entry.expected.as_ref()];
+            parts.into_iter().flatten().any(|part| sealed::looks_encrypted(part))
+        };
+        if self.keys.is_keyless()
+            && readers.is_none()
+            && hidden().flat_map(Write::entries).any(needs_key)
+        {
+            return Err(Error::Unverifiable(
+                "a value that begins like an encrypted one needs the group's keys: use a member's token",
+            ));
+        }
+        let (id, cipher) =
+            (self.prepare(key, has_condition).await?, self.keys.first().ok().cloned());
         let mut refused = None;
         let (patience, signed) = if let Some(signer) = self.signer.clone() {
+            let (nodes_seal, cipher) = (self.nodes_seal().await, self.keys.first()?);
             let entries = writes.iter().flat_map(Write::entries);
-            let entries = entries.map(|entry| encrypted(entry, &cipher, readers.as_deref()));
+            let entries =
+                entries.map(|entry| encrypted(entry, cipher, readers.as_deref(), nodes_seal));
             let payload =
                 MapWriteBatch { entries: entries.collect::<Result<_, _>>()? }.encode_to_vec();
             (PATIENCE, Some(Signed::new(signer, TrxType::MapWrite, id, payload, false)))
@@ -113,15 +129,24 @@ impl Group {
             }
             (Duration::ZERO, None)
         };
+        let said = refused.as_ref().and_then(rules::said);
         let (item, committed) = match (self.final_item(id, patience, signed).await, refused) {
             (Err(Error::NotFinal), Some(early)) => return Err(early),
             (found, _) => found?,
         };
-        check_writes(&item, writes, &cipher, readers.is_some())?;
+        check_writes(&item, writes, cipher.as_ref(), readers.is_some())?;
         if let Some(refusal) = item.refusal() {
+            self.objection = said;
             return Err(RefusedByRule::proved(refusal, committed));
         }
         outcome(item.result, has_condition, committed)
+    }
+
+    /// Whether the producers seal the values, as from block format 5 on. [`Self::has_history`] only presumes that format
+    /// if the caller demands witnesses.
+    async fn nodes_seal(&mut self) -> bool {
+        self.trail.has_history()
+            || (self.trail.trust().witnesses.is_none() && self.has_history().await)
     }
 
     /// The keys of a private group's readers, as the node names them; `None` in other groups. Only a signer needs them.
@@ -147,7 +172,6 @@ impl Group {
 
     /// Checks that a receipt will prove the trx with this idempotency key, and returns its id.
     pub(super) async fn prepare(&mut self, key: &str, has_condition: bool) -> Result<TrxId, Error> {
-        let cipher = self.keys.first()?.clone();
         let shows_result = |views: &VerifiedViews| {
             !has_condition || views.all.last().is_some_and(|view| view.format > Format::FIRST)
         };
@@ -157,8 +181,12 @@ impl Group {
             ));
         }
         self.match_seen().await?;
+        if let (None, Some(id)) = (&self.signer, TrxId::of_open_key(key.as_bytes())) {
+            return Ok(id);
+        }
+        let cipher = self.keys.first()?;
         let Some(Signer(signer)) = &self.signer else {
-            return Ok(TrxId::of_key(&cipher, key.as_bytes()));
+            return Ok(TrxId::of_key(cipher, key.as_bytes()));
         };
         // Two applications may choose the same idempotency key.
         let hasher = Hasher::new("quorate.idempotency.v1").field(cipher.as_bytes());
@@ -246,11 +274,13 @@ pub(super) fn outcome(
     }
 }
 
-/// Encrypts the values of an entry with the group's key, or to the `readers` of a private group.
+/// Encrypts the values of an entry with the group's key, or to the `readers` of a private group. If `nodes_seal`, it
+/// leaves them plain inside the trx, so that a receipt can disclose them without the group's key.
 pub(super) fn encrypted(
     entry: MapWrite,
     cipher: &SymmetricKey,
     readers: Option<&[EncryptPublicKey]>,
+    nodes_seal: bool,
 ) -> Result<MapWrite, Error> {
     if !sealed::is_encrypted(&entry.map) {
         return Ok(entry);
@@ -259,6 +289,7 @@ pub(super) fn encrypted(
         Some(readers) => {
             sealed::seal_to(readers, map, key, plain).map_err(|_| Error::False(NO_READERS))
         }
+        None if nodes_seal && !sealed::looks_encrypted(plain) => Ok(plain.to_vec()),
         None => Ok(sealed::seal(cipher, map, key, plain)),
     })
 }
@@ -267,7 +298,7 @@ pub(super) fn encrypted(
 pub(super) fn check_writes(
     item: &ProvedItem,
     writes: &[Write],
-    cipher: &SymmetricKey,
+    cipher: Option<&SymmetricKey>,
     is_private: bool,
 ) -> Result<(), Error> {
     let payload =
@@ -275,8 +306,8 @@ pub(super) fn check_writes(
     let batch = payload.and_then(|payload| read_map_writes(payload).ok());
     let open = |map: &str, key: &[u8], sent: &[u8]| {
         // A client without a seed has checked the receipt without the group's key.
-        let own = sealed::open_for_group(cipher, map, key, sent).map(Content::Plain);
-        match own.unwrap_or_else(|| item.value(map, key, sent)) {
+        let own = cipher.and_then(|cipher| sealed::open_for_group(cipher, map, key, sent));
+        match own.map_or_else(|| item.value(map, key, sent), Content::Plain) {
             Content::Plain(plain) => Ok(plain),
             _ if is_private => Err(Error::Unverifiable(STAYS_CLOSED)),
             _ => Err(Error::False(OTHER_REQUEST)),

@@ -15,9 +15,11 @@ use crate::limits::MAX_IDEMPOTENCY_KEY;
 pub struct IdempotencyKey(pub(super) Vec<u8>);
 
 impl IdempotencyKey {
-    /// `None` unless the key has 1 to [`MAX_IDEMPOTENCY_KEY`] visible ASCII characters.
+    /// `None` unless the key has 1 to [`MAX_IDEMPOTENCY_KEY`] visible ASCII characters, or is an
+    /// [open key](TrxId::of_open_key).
     pub fn new(key: &[u8]) -> Option<Self> {
-        let fits = (1..=MAX_IDEMPOTENCY_KEY).contains(&key.len());
+        let fits =
+            (1..=MAX_IDEMPOTENCY_KEY).contains(&key.len()) || TrxId::of_open_key(key).is_some();
         (fits && key.iter().all(u8::is_ascii_graphic)).then(|| Self(key.to_vec()))
     }
 }

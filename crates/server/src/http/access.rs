@@ -61,6 +61,11 @@ impl Authorization {
         self.token.as_deref().map(|(_, grant)| grant)
     }
 
+    /// The caller's token; `None` if it needed none.
+    pub fn token(&self) -> Option<&str> {
+        self.token.as_deref().map(|(token, _)| token.as_str())
+    }
+
     /// Whether the caller runs on the node's machine.
     pub const fn is_here(&self) -> bool {
         self.source.is_here()
@@ -313,7 +318,13 @@ fn authorize(
         && grant.claims.role == Role::Node
         && context.group(&group).is_ok();
     let access = if has_posts { Access::Read } else { access };
-    if permits(&grant, access, &group) { Ok(grant) } else { Err(ApiError::not_allowed(&grant)) }
+    if permits(&grant, access, &group) {
+        Ok(grant)
+    } else if access == Access::Generations && grant.claims.role == Role::Post {
+        Err(ApiError::needs_no_keys())
+    } else {
+        Err(ApiError::not_allowed(&grant))
+    }
 }
 
 fn permits(grant: &Grant, access: Access, group: &str) -> bool {

@@ -242,6 +242,14 @@ impl ApiError {
         })
     }
 
+    /// A token of the role `post` that belongs to no member asks for a group's keys. Clients read `open_keys`.
+    pub fn needs_no_keys() -> Self {
+        let error = Self::forbidden("only a token of a member gets the group's keys").hint(
+            "this token writes without them, with an open idempotency key; a registered application signs a POST to this path",
+        );
+        Self { details: Some(Box::new(json!({ "open_keys": true }))), ..error }
+    }
+
     /// A request of another machine has come without TLS.
     pub fn tls_required() -> Self {
         Self::new(StatusCode::BAD_REQUEST, "tls_required", "this node serves other machines only over TLS")

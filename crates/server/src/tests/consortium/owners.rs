@@ -41,7 +41,8 @@ const OF_ANY_MEMBER: &[&str] = &[
     "/app/api/v1/token",
     "/app/api/v1/token/create",
     "/app/api/v1/token/revoke",
-    // They only try a draft.
+    // They only read, or try a draft.
+    "/api/v1/group/{gid}/keys",
     "/api/v1/group/{gid}/rules/check",
     "/api/v1/group/{gid}/rules/test",
     // They refuse every request.
