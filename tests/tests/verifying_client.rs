@@ -3,6 +3,7 @@
 mod anchors;
 mod blocks;
 mod bulk;
+mod cases;
 mod consortium;
 mod counters;
 mod past;
@@ -125,11 +126,12 @@ fn changed(mut answer: Value) -> Value {
 #[test]
 fn values_absences_and_conditions_are_proved() {
     for (protocol, format, map, signer) in [
+        ("poa", Some(4), MAP, None),
         ("poa", None, MAP, None),
+        ("bft", Some(4), "encrypted", None),
+        ("bft", Some(4), "encrypted", Some(Signer::generate())),
         ("bft", None, "encrypted", None),
         ("bft", None, "encrypted", Some(Signer::generate())),
-        ("bft", Some(5), "encrypted", None),
-        ("bft", Some(5), "encrypted", Some(Signer::generate())),
         ("cft", None, MAP, None),
     ] {
         run(async {
@@ -161,9 +163,9 @@ fn values_absences_and_conditions_are_proved() {
 
 #[test]
 fn no_lie_of_a_proxy_is_believed() {
-    for protocol in ["bft", "cft"] {
+    for (protocol, format) in [("bft", Some(4)), ("cft", None)] {
         run(async {
-            let mut world = World::new(protocol).await;
+            let mut world = World::of(peers(1).await, protocol, format).await;
             let mut group = world.client(0, None);
             world.client(1, None).put(MAP, "1001", "lost").await.expect("a write");
             group.put(MAP, "1001", "open").await.expect("a write");

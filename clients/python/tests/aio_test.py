@@ -48,7 +48,7 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self):
         asyncio.get_running_loop().set_debug(False)
         self.node = await self.enterAsyncContext(aio.Client(NODE))
-        self.group = await self.node.create_group("a test", block_format=5)
+        self.group = await self.node.create_group("a test")
 
     async def through(self, interfere, **options):
         self.server = self.stand_in(interfere)
@@ -121,10 +121,10 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
     async def test_a_write_that_ends_as_it_is_cancelled_names_itself(self):
         is_final, is_cancelled, check = threading.Event(), threading.Event(), quorate._writes.require_effect
 
-        def last_step(receipt):
+        def last_step(*outcome):
             is_final.set()
             is_cancelled.wait(20)
-            check(receipt)
+            check(*outcome)
 
         with mock.patch("quorate._writes.require_effect", last_step):
             putting = asyncio.create_task(self.group.put(M, "k", "v"))

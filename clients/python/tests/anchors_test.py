@@ -13,7 +13,7 @@ from quorate import Signer, Write
 from quorate.verify.basis import FORMER_COMMITTEE, ONE_OF_SEVERAL, OWNER
 from servers import NODE, Case, M, OwnNode, api, command, for_each, without_anchor
 
-KINDS = ("bft", "bft/5", "cft")
+KINDS = ("bft/4", "bft", "cft")
 
 
 def values(changes):
@@ -116,7 +116,7 @@ class Anchors(Case):
                 with self.refuses("another history"):
                     quorate.check_proof(file, trusted)
 
-    @for_each("bft")
+    @for_each("bft/4")
     def test_a_repeated_read_does_not_fetch_the_view_chain(self, group):
         old = group.put(M, "k", "old")
         renew_view(group)
@@ -139,7 +139,7 @@ class Anchors(Case):
         with self.refuses("before the anchor's"):
             quorate.check_proof(group.wait(old.trx_id).proof, group.seen)
 
-    @for_each("bft")
+    @for_each("bft/4")
     def test_wrong_options_are_refused_before_any_request(self, group):
         other, client = self.create("cft"), self.client("http://127.0.0.1:1")
         anchor = api(group, "/anchor")["anchor"]
@@ -173,7 +173,7 @@ class Signers(Case):
         self.assertRaises(FileExistsError, Signer.generate().save, path)
         self.assertNotIn(signer.secret, repr(signer))
 
-    @for_each("poa", "bft/5")
+    @for_each("poa/4", "bft")
     def test_an_application_signs_its_posts_and_writes(self, group):
         signer = Signer.generate()
         own, other = (self.client().group(group.seed, signer=key) for key in (signer, Signer.generate()))
@@ -195,7 +195,7 @@ class Signers(Case):
         self.assertEqual(written, [(b"1", signer.key), (b"2", signer.key), (b"3", node), (None, signer.key)])
 
     def test_in_a_private_group_an_application_encrypts_to_the_readers(self):
-        group, signer = self.client().create_group("a test", private=True, block_format=5), Signer.generate()
+        group, signer = self.client().create_group("a test", private=True), Signer.generate()
         own = self.client().group(group.seed, signer=signer)
         # Age files have chunks of 64 KiB, and the place of a value takes 32 bytes.
         values = {"empty": b"", "one chunk": b"1" * (2**16 - 32), "two": b"2" * 2**16}
@@ -207,7 +207,7 @@ class Signers(Case):
         self.assertRaises(quorate.ConditionFailed, own.put, "secret", "two", "3", expected=None)
         self.assertRaises(quorate.InvalidInput, own.put, "secret", "empty", "3", expected="")
 
-    @for_each("bft", "bft/5")
+    @for_each("bft/4", "bft")
     def test_a_node_cannot_write_in_the_name_of_an_application(self, group):
         """The node orders the same write under the same id with another key, or changes what was signed."""
         signer, stranger = Signer.generate(), Signer.generate()

@@ -55,7 +55,7 @@ class BatchCase(Case):
     def behind(self, interfere: Interference = honest) -> Iterator[tuple[Group, Group]]:
         """A new group of format 5, behind `self.server` and without it. First the node signs, then a signer."""
         for signer in (None, Signer.generate()):
-            self.signer, direct = signer, self.create(block_format=5, signer=signer)
+            self.signer, direct = signer, self.create(signer=signer)
             yield self.through(interfere, direct, signer=signer), direct
 
     def sent(self) -> list[str]:
@@ -115,11 +115,11 @@ class Many(BatchCase):
                 self.assertCountEqual(posted(direct), numbered(3))
 
     def test_a_request_of_which_the_node_makes_two_batches(self) -> None:
-        group, large = self.create(block_format=5), [{"n": n, "text": "x" * 90_000} for n in range(4)]
+        group, large = self.create(), [{"n": n, "text": "x" * 90_000} for n in range(4)]
         self.assertEqual([batch_and_index(one.trx_id)[1] for one in group.post_many(large)], [0, 1, 0, 1])
 
     def test_an_older_node_gets_single_posts_and_its_successor_no_second_ones(self) -> None:
-        direct = self.create()
+        direct = self.create(block_format=4)
         older = self.through(lambda request: last_part(request) == "posts" and request.answer(404, b""), direct)
         first = older.post_many(numbered(2))
         self.assertEqual(self.sent(), ["posts", "content", "content"])
@@ -128,7 +128,7 @@ class Many(BatchCase):
         self.assertCountEqual(posted(direct), numbered(2))
 
     def test_mistakes_are_found_before_anything_is_sent(self) -> None:
-        group = self.through(honest, self.create(block_format=5))
+        group = self.through(honest, self.create())
         for contents, why in [
             ({"n": 1}, "of type dict"),
             ([{}, [1]], "post 1 is not a JSON object"),
@@ -138,7 +138,7 @@ class Many(BatchCase):
         self.assertEqual((group.post_many([]), self.sent()), ([], []))
 
     def test_a_refusal_names_the_post_and_the_mended_call_goes_on(self) -> None:
-        group, deep = self.create(block_format=5), json.loads('{"a":' * 200 + "0" + "}" * 200)
+        group, deep = self.create(), json.loads('{"a":' * 200 + "0" + "}" * 200)
         with mock.patch("quorate._many.MAX_ITEMS", 2):
             with self.assertRaisesRegex(quorate.NodeError, "that is post 3, .* the first 2 posts are final") as raised:
                 group.post_many([*numbered(3), deep])
@@ -148,7 +148,7 @@ class Many(BatchCase):
         self.assertEqual((first.status, refused.status, last.status), ("done", 400, "done"))
 
     def test_a_receipt_for_members_is_checked_across_views(self) -> None:
-        group = self.create(block_format=5)
+        group = self.create()
         receipts = group.post_many(numbered(2))
         renew_view(group)
         receipts += [*group.post_many(numbered(2, 2)), group.post({"n": 4})]
@@ -169,7 +169,7 @@ class Collected(BatchCase):
                 may_answer.wait(60)
             self.counts_proofs(request)
 
-        direct = self.create(block_format=5)
+        direct = self.create()
         group = self.through(holds_back, direct)
         with patient(), ThreadPoolExecutor(10) as pool:
             running = [pool.submit(group.post, {"n": 0})]
@@ -213,7 +213,7 @@ class Collected(BatchCase):
             self.assertRaises(quorate.ConditionFailed, calls[2], idempotency_key=failed.idempotency_key)
 
     def test_equal_calls_are_all_done(self) -> None:
-        group = self.create(block_format=5)
+        group = self.create()
         calls = [partial(group.add, M, "n", amount) for amount in (1, 2, 1)]
         self.assertEqual(max(one.sum for one in together(group, MAP_WRITE, calls)), 4)
 
@@ -234,7 +234,7 @@ class Collected(BatchCase):
             self.assertEqual(len(list(direct.watch(M, live=False, overwritten=True))), 8)
 
     def test_a_lost_refusal_in_a_group_with_rules_fails_no_call(self) -> None:
-        direct = self.create(block_format=5)
+        direct = self.create()
         direct.rules.set(M, "new >= 0")
         group = self.through(
             lambda request: len(self.server.writes()) == 1 and request.body and lose_answer(request), direct
@@ -278,7 +278,7 @@ class Collected(BatchCase):
                 self.assertCountEqual(posted(direct), numbered(3))
 
     def test_another_node_behind_the_address_makes_no_second_batch(self) -> None:
-        direct = self.create(block_format=5)
+        direct = self.create()
         other = self.client(OTHER_NODE).join_group(direct.seed)
 
         def elsewhere(request: Request) -> None:
@@ -294,7 +294,7 @@ class Collected(BatchCase):
         self.assertEqual(posted(other), numbered(5))
 
     def test_older_groups_get_single_calls(self) -> None:
-        group = self.through(honest, self.create())
+        group = self.through(honest, self.create(block_format=4))
         self.assertTrue(all(one.verified for one in posts(group, numbered(2))))
         self.assertEqual(self.sent(), ["content"] * 2)
 
@@ -307,7 +307,7 @@ class Lies(BatchCase):
                 first = json.loads(request.ask()[1])["trx_ids"][0]
                 request.answer(200, {"trx_ids": [item_id(first, index) for index in range(3)]})
 
-        direct = self.create(block_format=5)
+        direct = self.create()
         swaps = self.through(partial(changes, lambda lines: [lines[0], lines[2], lines[1]]), direct)
         outcomes = [type(one) for one in posts(swaps, numbered(3))]
         self.assertEqual(outcomes, [quorate.Receipt, quorate.VerificationFailed, quorate.VerificationFailed])
@@ -343,7 +343,7 @@ class Lies(BatchCase):
                 direct.wait(asked)
                 lie(request, asked, place[0])
 
-        direct = self.create(block_format=5)
+        direct = self.create()
         for lie, why in ((with_run, "result is not that of the block"), (with_proof, "another transaction")):
             group = self.through(partial(interfere, lie), direct)
             calls = [partial(group.put, M, "a", "v"), partial(group.put, M, "b", "v", expected="other")]
@@ -356,14 +356,14 @@ class Lies(BatchCase):
             if request.command == "POST" and len(self.server.writes()) == 1:
                 request.refuse(400, "invalid_body")
 
-        signer, direct = Signer.generate(), self.create(block_format=5)
+        signer, direct = Signer.generate(), self.create()
         receipts = posts(self.through(refuses_the_first, direct, signer=signer), numbered(3))
         self.assertEqual(json.loads(self.server.writes()[0].ask()[1])["cause"], "trx_id_taken")
         self.assertEqual([direct.get_post(one.trx_id).json() for one in receipts], numbered(3))
         self.assertCountEqual(posted(direct), numbered(3))
 
     def test_a_stream_with_items_swapped_or_left_out(self) -> None:
-        direct = self.create(block_format=5)
+        direct = self.create()
         receipts = direct.post_many(numbered(2))
         one, two = (item_of(direct, receipt.trx_id).trx.data for receipt in receipts)
         count, length = (2).to_bytes(4), len(one).to_bytes(4)

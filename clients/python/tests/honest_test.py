@@ -11,18 +11,18 @@ import httpx
 
 import quorate
 from quorate import Write
-from servers import LIAR, NODE, OTHER_NODE, Case, M, command, for_each, verify_offline, without_anchor
+from servers import LIAR, NODE, OTHER_NODE, Case, M, command, facts, for_each, verify_offline, without_anchor
 
 
 class Honest(Case):
     def test_the_package_is_the_installed_one(self):
         self.assertIn("site-packages", quorate.__file__)
 
-    @for_each("poa", "bft", "cft")
+    @for_each("poa/4", "poa", "bft", "cft")
     def test_writes_are_read_listed_and_watched(self, group):
         rows = [(b"", b"empty key"), (b"..", b""), (b"a/\xff +&", b"\0\xff")]
         receipt = group.write([Write(M, key, value) for key, value in rows])
-        self.assertEqual(group.wait(receipt.trx_id), receipt)
+        self.assertEqual(facts(group.wait(receipt.trx_id)), facts(receipt))
         self.assertEqual([(one.key, one.value) for one in self.lying("pages", group).entries(M) if one.verified], rows)
         self.assertEqual([one.key for one in group.entries(M, "a/")], [rows[2][0]])
         group.delete(M, "..", expected="")
@@ -33,20 +33,20 @@ class Honest(Case):
         self.assertGreater(changes[0].time_ns, 10**18)
         for done, change in enumerate(changes, 1):
             restarted = self.client().group(group.seed)
-            self.assertEqual(list(restarted.watch(M, after=change.position, live=False)), changes[done:])
-        self.assertEqual(list(group.watch(M, "a/", live=False)), [changes[2]])
+            self.assertEqual(facts(*restarted.watch(M, after=change.position, live=False)), facts(*changes[done:]))
+        self.assertEqual(facts(*group.watch(M, "a/", live=False)), facts(changes[2]))
 
-    @for_each("bft", "cft")
+    @for_each("bft/4", "bft", "cft")
     def test_conditions_and_idempotency_keys(self, group):
         first = group.put(M, "k", "1", expected=None, idempotency_key="once")
         group.put(M, "k", "2", expected="1")
-        self.assertEqual(group.put(M, "k", "1", expected=None, idempotency_key="once"), first)
+        self.assertEqual(facts(group.put(M, "k", "1", expected=None, idempotency_key="once")), facts(first))
         with self.assertRaises(quorate.ConditionFailed) as failed:
             group.write([Write(M, "other", "x"), Write(M, "k", "3", expected="1")])
         self.assertEqual(failed.exception.verified, self.protocol == "bft")
         self.assertEqual([one.value for one in group.watch(M, live=False)], [b"1", b"2"])
 
-    @for_each("bft", "bft/5", "cft")
+    @for_each("bft/4", "bft", "cft")
     def test_a_live_stream_goes_on_after_lost_connections_while_threads_write(self, group):
         group.put(M, "old", "v")
         with (
@@ -56,7 +56,7 @@ class Honest(Case):
             written = [pool.submit(group.put, M, str(n), "v") for n in range(9)]
             self.assertCountEqual([next(stream).trx_id for _ in written], [one.result().trx_id for one in written])
 
-    @for_each("poa", "bft")
+    @for_each("poa/4", "bft")
     def test_a_second_node_joins_and_posts(self, group):
         other = self.client(OTHER_NODE)
         other.join_group(group.seed)
@@ -67,7 +67,7 @@ class Honest(Case):
         self.assertEqual([one.data for one in group.posts(live=False)], [post.data])
         self.assertTrue(verify_offline("receipt", receipt.proof, group.seed)["ok"])
 
-    @for_each("bft")
+    @for_each("bft/4")
     def test_encrypted_values_and_absence_have_proofs(self, group):
         empty = group.get("secret", "k")
         self.assertEqual((empty.value, empty.verified), (None, True))
@@ -81,7 +81,7 @@ class Honest(Case):
             self.assertEqual((found.value, found.verified), (value, True))
             self.assertEqual(verify_offline("value", found.proof, group.seed)["present"], value is not None)
 
-    @for_each("bft")
+    @for_each("bft/4")
     def test_an_older_node_proves_values_of_a_new_group_after_a_linearizable_read(self, group):
         def as_older_node(request):
             if "prove" in request.path and "linearizable" not in request.path:
@@ -108,7 +108,7 @@ class Honest(Case):
         self.assertEqual([one.value for one in group.watch(M, live=False)], [b"1", b"2"])
 
     def test_what_only_nodes_can_decrypt_is_refused_or_marked(self):
-        for strict in (self.create("cft"), self.create(private=True)):
+        for strict in (self.create("cft"), self.create(private=True, block_format=4)):
             lenient = self.client().group(strict.seed, allow_unverified=True)
             self.assertRaises(quorate.Unverifiable, strict.put, "secret", "k", "refused")
             self.assertFalse(lenient.put("secret", "k", "v").verified)
@@ -167,7 +167,7 @@ class Honest(Case):
             found = self.client(OTHER_NODE).group(trusted).get(M, "k")
             self.assertEqual(quorate.check_proof(found.proof, trusted).values[0].value, b"third")
 
-    @for_each("bft")
+    @for_each("bft/4")
     def test_a_remote_application_needs_the_token_of_a_member(self, group):
         member = group.post({}).sender
 

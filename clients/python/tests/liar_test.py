@@ -9,9 +9,9 @@ from servers import Case, M, for_each
 
 
 class Lies(Case):
-    @for_each("bft", "cft")
+    @for_each("bft/4", "cft")
     def test_about_a_value(self, group):
-        twin = self.create(self.protocol)
+        twin = self.create(self.protocol, block_format=self.format)
         twin.put(M, "k", "forged")
         group.write([Write(M, "decoy", "forged"), Write("public:decoy", "k", "forged")])
         group.put(M, "k", "honest")
@@ -31,14 +31,14 @@ class Lies(Case):
         with self.refuses("out of place"):
             list(self.lying("prefix", group).entries(M, "k"))
 
-    @for_each("bft", "cft")
+    @for_each("bft/4", "cft")
     def test_that_there_is_no_proof(self, group):
         victim = self.lying("refuse=409" if self.protocol == "bft" else "refuse=404", group, allow_unverified=True)
         victim.put(M, "k", "v")
         with self.refuses("withholds a proof|knows no write"):
             victim.get(M, "k")
 
-    @for_each("bft", "cft")
+    @for_each("bft/4", "bft", "cft")
     def test_an_old_value(self, group):
         victim = self.lying("replay", group)
         group.put(M, "k", "old")
@@ -48,7 +48,7 @@ class Lies(Case):
         for seen in (victim.seen, group.put(M, "other", "v").position):
             self.assertRaises(quorate.StaleAnswer, self.lying("replay", group, seen=seen).get, M, "k")
 
-    @for_each("bft", "cft")
+    @for_each("bft/4", "bft", "cft")
     def test_about_a_write(self, group):
         with self.refuses("other writes"):
             self.lying("alter", group).put(M, "k", "honest")
@@ -88,7 +88,7 @@ class Lies(Case):
                 self.through(refuses, group).put(M, "passed", "v", expected=None)
             self.assertFalse(failed.exception.verified)
 
-    @for_each("bft")
+    @for_each("bft/4")
     def test_that_a_group_has_no_blocks(self, group):
         group.put(M, "k", "v")
         self.assertRaises(quorate.Unverifiable, self.lying("refuse=409", group).get, M, "k")
@@ -102,7 +102,7 @@ class Lies(Case):
             quorate.Unverifiable, "write something", self.through(as_for_a_reader, group).get, M, "k"
         )
 
-    @for_each("bft", "cft")
+    @for_each("bft/4", "bft", "cft")
     def test_that_it_has_the_history_of_an_earlier_run(self, group):
         first, second = group.put(M, "a", "1"), group.put(M, "b", "2")
         for value in "345":
@@ -113,7 +113,7 @@ class Lies(Case):
                 call(self.client().group(group.seed, seen=elsewhere))
         self.assertEqual(self.client().group(group.seed, seen=second.position).get(M, "c").value, b"5")
 
-    @for_each("bft", "cft")
+    @for_each("bft/4", "cft")
     def test_in_a_history(self, group):
         first, other, last = (group.put(M, key, "v").block for key in ("k", "other", "k"))
         for blocks, why in (([first, other], "has not written the key"), ([last, first], "out of place")):
@@ -125,7 +125,7 @@ class Lies(Case):
         with self.refuses("not those of its header|written something else|of another entry"):
             list(self.lying("forge", group).history(M, "k"))
 
-    @for_each("bft")
+    @for_each("bft/4", "bft")
     def test_about_a_post(self, group):
         with self.refuses("other content"):
             self.lying("alter", group).post({"text": "honest"})
@@ -136,7 +136,7 @@ class Lies(Case):
         with self.refuses("of another transaction"):
             self.lying(f"receipt={second.trx_id}", group).get_post(first.trx_id)
 
-    @for_each("bft", "cft")
+    @for_each("bft/4", "cft")
     def test_in_a_stream(self, group):
         values = [b"first", b"honest", b"last"]
         position, *_ = [group.put(M, "k", value).position for value in values]

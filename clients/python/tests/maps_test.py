@@ -11,7 +11,7 @@ from servers import NODE, Case, M, for_each
 
 
 class Maps(Case):
-    @for_each("bft/5", "cft")
+    @for_each("bft", "cft")
     def test_maps_and_ranges_of_keys(self, group):
         group.write([*(Write(M, key, "v") for key in "abcd"), Write("public:other", "a", "v")])
         paged = self.through(lambda one: "/app/maps" in one.path and setattr(one, "path", add_limit(one.path)), group)
@@ -24,7 +24,7 @@ class Maps(Case):
         with self.refuses("out of place"):
             list(unbounded.entries(M, end="b", complete=False))
 
-    @for_each("bft/5")
+    @for_each("bft")
     def test_writers_bind_all_others(self, group):
         signer = quorate.Signer.generate()
         self.assertIsNone(group.writers.set(M, [signer.key]))
@@ -39,7 +39,7 @@ class Maps(Case):
         self.assertRaises(quorate.InvalidInput, group.writers.set, M, signer.key)
         self.assertRaises(quorate.InvalidInput, self.create("cft").writers.list)
 
-    @for_each("bft/5")
+    @for_each("bft")
     def test_a_rule_is_tried_with_an_add(self, group):
         group.add(M, "n", 5, share=True)
         said = [group.rules.test(M, "n", add=amount, expression="new >= 0").accepted for amount in (-5, -6)]

@@ -21,7 +21,7 @@ class Numbers(Case):
             call(*arguments, **options)
         self.assertEqual(caught.exception.verified, self.protocol != "cft")
 
-    @for_each("bft/5", "cft")
+    @for_each("bft", "cft")
     def test_each_add_has_the_sum_at_its_place(self, group):
         for writer, map in self.writers(group):
             with ThreadPoolExecutor(6) as pool:
@@ -39,14 +39,14 @@ class Numbers(Case):
             last = next(group.history(map, "n", newest_first=True))
             self.assertEqual((last.value, last.sender), (b"-4", receipts[0].sender))
 
-    @for_each("bft/5", "cft")
+    @for_each("bft", "cft")
     def test_a_rule_keeps_a_counter_above_zero(self, group):
         group.rules.set(M, "new >= 0")
         self.assertEqual(group.rules.list(), [quorate.Rule(M, "", "new >= 0", self.protocol != "cft")])
         self.assertEqual(group.add(M, "n", 1).sum, 1)
         self.rejected(quorate.RefusedByRule, group.add, M, "n", -2)
 
-    @for_each("bft/5", "cft")
+    @for_each("bft", "cft")
     def test_a_version_guards_a_write(self, group):
         for writer, map in self.writers(group):
             receipt, first = writer.put(map, "k", "1", expected_version=None), writer.get(map, "k").version
@@ -59,7 +59,7 @@ class Numbers(Case):
             writer.delete(map, "k", expected_version=writer.get(map, "k").version)
             self.assertEqual(writer.get(map, "k").version, None)
 
-    @for_each("bft/5", "cft")
+    @for_each("bft", "cft")
     def test_a_node_cannot_change_the_amount_the_version_or_the_sum(self, group):
         group.put(M, "k", "old")
         old, first = group.get(M, "k").version, group.add(M, "n", 1)
@@ -93,7 +93,7 @@ class Numbers(Case):
         group.put("secret", "n", "0", expected_version=group.get("secret", "n").version)
 
     def test_mistakes_send_nothing(self):
-        old, new, private = self.create(), self.create(block_format=5), self.create(private=True, block_format=5)
+        old, new, private = self.create(block_format=4), self.create(), self.create(private=True)
         for group, write, why in [
             (old, Write(M, "n", add=1), "format 5"),
             (old, Write(M, "k", "v", expected_version=None), "format 5"),

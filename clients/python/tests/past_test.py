@@ -51,7 +51,7 @@ class Honest(Case):
                     self.assertEqual({one.key: one.value for one in listed}, state)
             self.assertEqual(reader.get(map, "a", at=receipt.block).block, receipt.block)
 
-    @for_each("bft/5")
+    @for_each("bft")
     def test_each_state_is_proved_by_block_and_by_time(self, group):
         anchor, receipts = group.seen, fill(group, "secret")
         self.assert_states(self.client().group(anchor), "secret", receipts, True)
@@ -89,7 +89,7 @@ class Honest(Case):
             self.assertRaisesRegex(quorate.NodeError, "ignores `at`", read)
 
     def test_a_value_from_before_an_upgrade_has_no_proof_once_it_is_replaced(self):
-        group = self.create()
+        group = self.create(block_format=4)
         before = group.write([Write(M, "kept", "1"), Write(M, "replaced", "1")])
         command("group", "upgrade", group.id)
         after = group.put("public:other", "k", "v")
@@ -101,7 +101,7 @@ class Honest(Case):
             found = trusting.get(M, key, at=at)
             self.assertEqual((found.value, found.verified), (b"1", False))
 
-    @for_each("bft/5")
+    @for_each("bft")
     def test_a_history_costs_what_the_key_has_had(self, group):
         receipts, reader = fill(group, M), self.through(lambda request: None, group)
         with mock.patch("quorate._history._PROVED_PAGE", 3):
@@ -115,7 +115,7 @@ class Honest(Case):
 
 class Lies(Case):
     def setUp(self):
-        self.group = self.create(block_format=5)
+        self.group = self.create()
         self.receipts = fill(self.group, M)
 
     def asking(self, pattern, instead):

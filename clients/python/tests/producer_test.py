@@ -61,7 +61,7 @@ class Producer(unittest.TestCase):
     def test_a_block_that_follows_the_last_one_but_has_another_past_moves_no_anchor(self):
         first, http = Block([GENESIS]), mock.Mock()
         true, forged = Block([GENESIS, first.hash]), Block([bytes(32), first.hash])
-        prover = Prover(http, Trust(GROUP), GroupKeys(http, "", Keyring(), mock.Mock()), VIEW.anchor())
+        prover = Prover(http, Trust(GROUP), GroupKeys(http, "", Keyring(), mock.Mock(), None), VIEW.anchor())
         stream = BlockStream(prover, needs_cosignatures=False)
         http.get.return_value = first.proof(0, bytes(32))
         stream.place(first.header, first.frame())
@@ -83,7 +83,8 @@ class Producer(unittest.TestCase):
             http.get.return_value = proof
             batch += [replace(block.frame(), batch=batch) for block in (forged, second, third)]
             return BlockStream(
-                Prover(http, Trust(GROUP), GroupKeys(http, "", Keyring(), mock.Mock()), anchor), needs_cosignatures
+                Prover(http, Trust(GROUP), GroupKeys(http, "", Keyring(), mock.Mock(), None), anchor),
+                needs_cosignatures,
             ).place(forged.header, batch[0])
 
         from_genesis = VIEW.anchor(), third.proof(0, bytes(32), leaves[1], leaves[2])
@@ -94,7 +95,8 @@ class Producer(unittest.TestCase):
 
     def test_a_write_has_a_sender_only_if_that_has_signed_it(self):
         writes = [MapWrite("m", b"k", b"v"), MapWrite("m", b"gone", None)]
-        sent = signed_request(Signer.generate(), GROUP, CIPHER, GROUP, MAP_WRITE, payload_of(writes, CIPHER, None))
+        payload = payload_of(writes, CIPHER, None, nodes_seal=False)
+        sent = signed_request(Signer.generate(), GROUP, CIPHER, GROUP, MAP_WRITE, payload)
         trx = Trx(field(2, MAP_WRITE) + field(4, binary(sent, "data")))
         rows = [(b"k", b"v"), (b"gone", None), (b"k", b"forged"), (b"k", None), (b"gone", b""), (b"other", b"v")]
         for status, signed in (("done", 2), ("condition_failed", 0)):

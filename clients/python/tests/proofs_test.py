@@ -28,7 +28,7 @@ class Honest(Case):
         self.server.requests.clear()
         return asked
 
-    @for_each("poa/5", "bft/5")
+    @for_each("poa", "bft")
     def test_values_posts_and_receipts(self, group):
         self.assertEqual((group.get("secret", "k").value, list(group.entries(M))), (None, []))
         post, write = group.post({"n": 1}), group.write([Write("secret", b"\xff +", "v"), Write(M, "", "")])
@@ -44,7 +44,7 @@ class Honest(Case):
         self.assertEqual(group.head().partition("~")[2], api(group, "/anchor")["anchor"])
         self.assertRaises(quorate.NotFinal, group.wait, "0" * 8 + post.trx_id[8:], timeout=0)
 
-    @for_each("bft/5")
+    @for_each("bft")
     def test_a_whole_map_takes_one_request(self, group):
         rows = [(b"%04d" % number, b"value %d" % number) for number in range(1000)]
         for start in range(0, 1000, 250):
@@ -67,7 +67,7 @@ class Honest(Case):
         self.assertRaisesRegex(quorate.Unverifiable, "complete=False", list, large.entries("secret2"))
         self.assertEqual(values(large.entries("secret2", complete=False)), [b"v"])
 
-    @for_each("poa/5")
+    @for_each("poa")
     def test_streams_and_histories_have_each_write_of_a_block(self, group):
         failing = {"op": "cas", "map": M, "key": "a", "expected": "never", "value": "failed"}
         delete = {"op": "delete", "map": M, "key": "a"}
@@ -83,7 +83,7 @@ class Honest(Case):
             rest = self.client().group(group.seed).follow(event.position, live=False, overwritten=True)
             self.assertEqual(facts(rest), facts(every[done:]))
 
-    @for_each("bft/5")
+    @for_each("bft")
     def test_a_stream_asks_for_few_proofs(self, group):
         for number in range(12):
             group.put(M, "k", str(number))
@@ -101,7 +101,7 @@ class Honest(Case):
             self.assertEqual((group.put(M, "k", "v").trx_id, reader.seen == group.seen), (next(stream).trx_id, False))
             self.assertEqual(reader.seen, group.seen)
 
-    @for_each("bft/5")
+    @for_each("bft")
     def test_threads_share_one_anchor(self, group):
         def work(number):
             receipt = group.put(M, str(number), "v")
@@ -111,7 +111,7 @@ class Honest(Case):
             self.assertTrue(all(pool.map(work, range(24))))
         self.assertEqual(group.seen, api(group, "/anchor")["anchor"])
 
-    @for_each("bft/5")
+    @for_each("bft")
     def test_a_long_way_from_the_anchor_is_gone_in_steps(self, group):
         for _ in range(3):
             renew_view(group)
@@ -122,7 +122,7 @@ class Honest(Case):
         self.assertEqual((len(self.proofs_asked()), reader.seen), (3, group.seen))
         self.assertLess(len(json.dumps(reader.get(M, "k").proof)), 2000)
 
-    @for_each("bft/5")
+    @for_each("bft")
     def test_an_idle_group_proves_that_its_answer_is_fresh(self, group):
         group.put(M, "k", "v")
         self.assertIsNone(self.client().group(group.seed, max_age=3600).get(M, "k").basis.fresh_at_ns)
@@ -131,7 +131,7 @@ class Honest(Case):
         self.assertEqual((found.value, found.block), (b"v", head))
         self.assertGreater(found.basis.fresh_at_ns, began - 10**6)
 
-    @for_each("bft/5")
+    @for_each("bft")
     def test_an_auditor_reads_with_an_anchor_and_a_token(self, group):
         post, write = group.post({"n": 1}), group.write([Write("secret", "k", "v"), Write("secret", "other", "hidden")])
         token = command("token", "create", "--name", "auditor", "--role", "read", "--for-group", group.id)["token"]
@@ -155,7 +155,7 @@ class Honest(Case):
         self.assertEqual((proved.post.json(), proved.basis.level), ({"n": 1}, "fixed"))
 
     def test_a_private_group_has_proofs(self):
-        group = self.create(private=True, block_format=5)
+        group = self.create(private=True)
         large = bytes(70_000)
         receipts = [group.post({"n": 1}), group.put("secret", "k", large, expected=None)]
         self.assertRaises(quorate.Unverifiable, group.put, "secret", "k", "w", expected=large)
@@ -192,7 +192,7 @@ class Honest(Case):
             if block_format == 4:
                 self.assertEqual(self.client().group(seen).get("secret", "k").value, b"2")
 
-    @for_each("bft/5")
+    @for_each("bft")
     def test_cosignatures_are_demanded(self, group):
         def post(path, body):
             httpx.post(f"{NODE}/api/v1/witnesses{path}", json=body, timeout=60).raise_for_status()
@@ -213,13 +213,13 @@ class Honest(Case):
         with self.refuses("has none"):
             quorate.check_proof(group.export_proof(map=M, key="k"), group.seed, witnesses=[witness])
         with self.refuses("only groups of block format 5"):
-            self.client().group(self.create().seed, witnesses=[witness]).put(M, "k", "v")
+            self.client().group(self.create(block_format=4).seed, witnesses=[witness]).put(M, "k", "v")
 
 
 class Lies(Case):
-    @for_each("bft/5")
+    @for_each("bft")
     def test_about_values_maps_and_receipts(self, group):
-        twin = self.create(block_format=5)
+        twin = self.create()
         twin.put(M, "k", "forged")
         decoy = group.write([Write(M, "decoy", "forged"), Write("public:decoy", "k", "forged")])
         anchor, write = group.seen, group.put(M, "k", "honest")
@@ -250,7 +250,7 @@ class Lies(Case):
         with self.refuses("another content"):
             self.client(f"{LIAR}/forge").group(anchor).get_post(post.trx_id)
 
-    @for_each("bft/5")
+    @for_each("bft")
     def test_an_old_answer(self, group):
         group.put(M, "k", "old")
         victim = self.lying("replay", group)
@@ -273,7 +273,7 @@ class Lies(Case):
         with mock.patch("quorate._http.Http.attempts", lambda _: iter([None])):
             self.assertRaisesRegex(quorate.StaleAnswer, "has voted for", stale.get, M, "k")
 
-    @for_each("bft/5")
+    @for_each("bft")
     def test_in_a_history_or_stream(self, group):
         written = [b"first", b"honest", b"last"]
         for value in written:

@@ -8,7 +8,7 @@ from unittest import mock
 import httpx
 
 import quorate
-from servers import NODE, Case, M, OwnNode, command, for_each
+from servers import NODE, Case, M, OwnNode, command, facts, for_each
 
 
 def in_one_block(group, *transactions):
@@ -46,7 +46,7 @@ def shown(changes):
 
 
 class Streams(Case):
-    @for_each("poa")
+    @for_each("poa/4")
     def test_each_write_of_a_block_is_seen_and_each_position_resumes(self, group):
         failing = {"op": "cas", "map": M, "key": "a", "expected": "never", "value": "failed"}
         before = in_one_block(
@@ -71,7 +71,7 @@ class Streams(Case):
         self.assertEqual(shown(followed), shown_by_node(group, "secret", before))
         self.assertEqual(len(followed), 2)
 
-    @for_each("poa")
+    @for_each("poa/4")
     def test_the_own_part_of_a_write_to_a_chain_counts_unless_it_waits(self, group):
         command("para", "create", group.id, "store")
         entry = {"map": "stock", "key": "k", "value": "v"}
@@ -86,7 +86,7 @@ class Streams(Case):
         self.assertCountEqual([one.value for one in every], [b"at once", b"last"])
 
     def test_overwritten_values_of_a_private_group_are_the_nodes_word(self):
-        group = self.create("poa", private=True, allow_unverified=True)
+        group = self.create("poa", private=True, block_format=4, allow_unverified=True)
         before = in_one_block(group, [put("k", "1", "secret")], [put("k", "2", "secret")])
         every = list(group.watch("secret", after=before, live=False, overwritten=True))
         self.assertEqual(shown(every), shown_by_node(group, "secret", before))
@@ -103,7 +103,7 @@ class Streams(Case):
         every = lenient.watch(M, after=before, live=False, overwritten=True)
         self.assertEqual(shown(every), shown_by_node(group, M, before))
 
-    @for_each("bft", "cft")
+    @for_each("bft/4", "bft", "cft")
     def test_a_history_has_the_writes_of_its_key(self, group):
         self.assertEqual(list(group.history(M, "k")), [])
         for value in "123":
@@ -111,11 +111,11 @@ class Streams(Case):
         group.delete(M, "k")
         expected = [one for one in group.watch(M, live=False) if one.key == b"k"]
         with mock.patch("quorate._history._PAGE", 3):
-            self.assertEqual(list(group.history(M, "k")), expected)
-            self.assertEqual(list(group.history(M, "k", newest_first=True)), expected[::-1])
+            self.assertEqual(facts(*group.history(M, "k")), facts(*expected))
+            self.assertEqual(facts(*group.history(M, "k", newest_first=True)), facts(*expected[::-1]))
         self.assertEqual([one.value for one in expected], [b"1", b"2", b"3", None])
 
-    @for_each("bft", "cft")
+    @for_each("bft/4", "cft")
     def test_a_quiet_watch_moves_its_position(self, group):
         with closing(group.watch(M, after=group.put(M, "k", "1").position, progress=True)) as stream:
             other = group.put("public:other", "k", "v")
@@ -128,7 +128,7 @@ class Streams(Case):
 
     def test_what_a_node_has_pruned_is_missing_and_not_pending(self):
         node = OwnNode(self)
-        group = self.client(node.url).create_group("pruned")
+        group = self.client(node.url).create_group("pruned", block_format=4)
         post, write = group.post({}), group.put(M, "k", "old")
         with httpx.Client(base_url=f"{node.url}/api/v1/group/{group.id}", timeout=60) as api:
             for _ in range(530):

@@ -114,7 +114,7 @@ class Transport(Case):
         threading.Event().wait(2.1)
         self.assertEqual([one.value for one in stream], [b"2"])
 
-    @for_each("bft")
+    @for_each("bft/4")
     def test_closing_ends_watches_and_calls(self, group):
         arrived = threading.Semaphore(0)
 

@@ -98,7 +98,7 @@ class Writes(Case):
 
         failed = named(quorate.ConditionFailed, lambda **key: group.put(M, "k", "v", expected="other", **key))
         self.assertEqual(group.wait(failed).status, "condition_failed")
-        slow = self.through(lambda request: "/receipt" in request.path and request.refuse(400, "not_found"), group)
+        slow = self.through(lambda request: "trx_id=" in request.path and request.refuse(400, "not_found"), group)
         pending = named(quorate.NotFinal, lambda **key: slow.submit({}, **key).wait(0))
         self.assertEqual(group.wait(pending).status, "done")
         away = self.client(f"http://127.0.0.1:{free_port()}", timeout=0.1).group(group.seed)

@@ -1,6 +1,6 @@
 /** What an application trusts, and what its results then rest on. */
 import type { Anchor } from "#verify/anchor";
-import { timeOf, type Header } from "#verify/block";
+import type { Header } from "#verify/block";
 import { readPolicy } from "#verify/note";
 import { readTrust, warningsOf, type Standing, type Trust } from "#verify/trust";
 
@@ -16,7 +16,20 @@ export interface Verified {
   basis: Basis;
 }
 
-export const dateOf = (nanoseconds: bigint): Date => new Date(Number(nanoseconds / 1_000_000n));
+/** The times of results in nanoseconds. A `Date` has only milliseconds, which two blocks can share. */
+const exactTimes = new WeakMap<Date, bigint>();
+
+export function dateOf(nanoseconds: bigint): Date {
+  const date = new Date(Number(nanoseconds / 1_000_000n));
+  exactTimes.set(date, nanoseconds);
+  return date;
+}
+
+/** The exact time of a result. Any other `Date` stands for the end of its millisecond, so a copy includes the block. */
+export function nanosecondsOf(date: Date): bigint {
+  const [exact, ms] = [exactTimes.get(date), BigInt(date.getTime())];
+  return exact !== undefined && exact / 1_000_000n === ms ? exact : (ms + 1n) * 1_000_000n - 1n;
+}
 
 /** `anchor` is the one from which the check has begun. */
 export const basisOf = (standing: Standing, anchor: Anchor | undefined): Basis => ({
@@ -33,7 +46,7 @@ export const basisOf = (standing: Standing, anchor: Anchor | undefined): Basis =
 export const verified = (header: Header, at: Position, basis: Basis): Verified => ({
   at,
   basis,
-  time: new Date(timeOf(header)),
+  time: dateOf(header.timestamp),
 });
 
 /** The earliest time that an answer may have now, in nanoseconds since 1970. */

@@ -41,6 +41,7 @@ import {
   type Verifier,
 } from "./ledger.js";
 import { Members, systemValue } from "./members.js";
+import { asOpen, isOpen } from "./open-keys.js";
 import { placed, positionAt, textOf, type Position } from "./position.js";
 import { Prover, type Proved } from "./prover.js";
 import { changesIn, factIn, itemOf as provedItem, keyValueOf } from "./records.js";
@@ -48,7 +49,7 @@ import { NodeMember } from "./sender.js";
 import { spelledOut } from "./signed.js";
 import type { Change, GroupOptions, KeyValue, Post, Receipt, Value } from "./types.js";
 
-export const FORMAT_WITH_ROOT = 4;
+const FORMAT_WITH_ROOT = 4;
 export const UPGRADE_TO_HISTORY = "let the owner run `quorate group upgrade GROUP`, which gives block format 5";
 
 /** A final transaction. */
@@ -117,7 +118,7 @@ export class BlockLedger extends Ledger {
     super(http, given, options);
     const pins = [...this.anchors.map(positionAt), this.seen].filter(({ block }) => block > 0);
     const read: SystemReader = async (...place) => (await systemValue(this.prover, ...place)).value;
-    this.keys = new GroupKeys(new Keyring(this.seed?.cipher, true), this.path, read);
+    this.keys = new GroupKeys(new Keyring(this.seed?.cipher, true), this.id, read, options.signer);
     this.prover = new Prover(this.path, { ...this.trust, keys: this.keys.ring }, pins, options.maxAge, this.keys);
     this.members = new Members(this.prover);
     this.#chain = new ViewChain(this.path, this.trust, this.anchors);
@@ -208,12 +209,21 @@ export class BlockLedger extends Ledger {
   }
 
   override async requireKeys(call: Call, what: string): Promise<void> {
-    if (!this.keys.ring.first && namesSummary(this.prover.anchor)) await this.keys.refresh(call);
-    if (this.keys.ring.first) return;
+    const { keys } = this;
+    if (!keys.ring.first && !keys.isKeyless && namesSummary(this.prover.anchor)) {
+      await keys.refresh(call);
+      // A client whose writes the node seals and signs can do without them.
+      if (keys.refusal?.offersOpenKeys && !this.options.signer) await keys.doWithout(call);
+    }
+    if (keys.ring.first || keys.isKeyless) return;
     throw new InvalidInput(
-      `an anchor allows ${what} only if the node gives the group's keys: ${this.keys.refusal?.message ?? "the client has none"}`,
-      "use the token of a member in a group of block format 5, or open the group with its seed",
+      `this anchor and token allow no ${what}: ${keys.refusal?.message ?? "the client lacks the group's keys"}`,
+      "use block format 5 and a token of the role post, and register a signer; or open the group with its seed",
     );
+  }
+
+  override sentKey(idempotencyKey: string): string {
+    return this.keys.isKeyless ? asOpen(idempotencyKey) : idempotencyKey;
   }
 
   /** Without the keys each post needs a request of its own. */
@@ -259,7 +269,8 @@ export class BlockLedger extends Ledger {
   /** A digest as a UUID of version 4. Applications with keys of their own cannot take each other's ids. */
   idOf(idempotencyKey: string): string {
     const sender = this.options.signer ? [fromBase64Url(this.options.signer.key, "the key")] : [];
-    const digest = hashFields("quorate.idempotency.v1", [this.cipher, utf8ToBytes(idempotencyKey), ...sender]);
+    const secret = isOpen(idempotencyKey) && !this.options.signer ? new Uint8Array() : this.cipher;
+    const digest = hashFields("quorate.idempotency.v1", [secret, utf8ToBytes(idempotencyKey), ...sender]);
     const marked = digest.map((byte, at) => (at === 6 ? (byte & 0x0f) | 0x40 : at === 8 ? (byte & 0x3f) | 0x80 : byte));
     return toUuid(marked.subarray(0, 16));
   }

@@ -1,16 +1,19 @@
 /** The connection to one node. */
 import { KIND } from "#verify/anchor";
+import { FORMAT_WITH_HISTORY } from "#verify/block";
 import { readSeed } from "#verify/seed";
 
 import { ensure, verifying } from "./answer.js";
 import { givenTrust } from "./basis.js";
-import { BlockLedger, FORMAT_WITH_ROOT } from "./blocks.js";
+import { BlockLedger } from "./blocks.js";
 import { Call, except } from "./call.js";
+import { checkArguments, checkCalls } from "./checked.js";
 import { InvalidInput, NotAdmitted } from "./errors.js";
 import { Group } from "./group.js";
 import { Http } from "./http.js";
 import type { Ledger } from "./ledger.js";
 import { ServiceLedger } from "./service.js";
+import { CLIENT, NEW_CLIENT } from "./signatures.js";
 import type { ClientOptions, ConsortiumOptions, CreateOptions, GroupOptions } from "./types.js";
 
 function requireNoSigner({ signer }: GroupOptions): void {
@@ -33,9 +36,14 @@ async function admitted(ledger: Ledger, call: Call): Promise<void> {
 
 /** Talks to the API of one node. */
 export class Client {
+  static {
+    checkCalls(this.prototype, CLIENT);
+  }
+
   readonly #http: Http;
 
   constructor(url = "http://127.0.0.1:8002", options: ClientOptions = {}) {
+    checkArguments(NEW_CLIENT, [url, options]);
     this.#http = new Http(url, options);
   }
 
@@ -44,11 +52,12 @@ export class Client {
     return new Group(this.#ledger(seedOrAnchor, options), seedOrAnchor);
   }
 
-  /** Creates a group that the node owns, with a block format that proves values. Store its `seed`. */
+  /** Creates a group that the node owns, by default with block format 5. Store its `seed`. */
   async createGroup(name: string, options: CreateOptions = {}): Promise<Group> {
     const { protocol = "bft" } = options;
     if (protocol === "cft") requireNoSigner(options);
-    const format = protocol === "cft" ? options.blockFormat : (options.blockFormat ?? FORMAT_WITH_ROOT);
+    // A node of 0.4.0 would take format 4 if the request named none.
+    const format = protocol === "cft" ? options.blockFormat : (options.blockFormat ?? FORMAT_WITH_HISTORY);
     return this.#create(name, options, { block_format: format });
   }
 

@@ -48,6 +48,8 @@ export class Unreachable extends QuorateError {
 export class NodeError extends QuorateError {
   /** @internal */
   retryAfterMs = 0;
+  /** @internal Whether the node says that a token without the group's keys can write with open idempotency keys. */
+  offersOpenKeys = false;
 
   constructor(
     message: string,

@@ -5,11 +5,12 @@ import { hashIn } from "#verify/hash";
 import { ensure } from "./answer.js";
 import { BlockLedger } from "./blocks.js";
 import { Call, waiting } from "./call.js";
+import { checkCalls } from "./checked.js";
 import { InvalidInput, NotFinal, VerificationFailed } from "./errors.js";
-import { namesOf } from "./input.js";
 import type { Ledger } from "./ledger.js";
 import { addressBytes, LISTINGS } from "./members.js";
 import { act, fieldsOf, named, proposalIn, proposalOf, PROPOSALS, statusIn } from "./proposals.js";
+import { GOVERNANCE } from "./signatures.js";
 import type { Signer } from "./signer.js";
 import type {
   Change,
@@ -31,6 +32,10 @@ function givenId(id: string): string {
 
 /** `Group.governance`. The node's member proposes and votes, so these calls need the rights of the node's operator. */
 export class Governance {
+  static {
+    checkCalls(this.prototype, GOVERNANCE);
+  }
+
   readonly #ledger: Ledger;
   readonly #watch: (map: string, options: FollowOptions) => AsyncIterable<Change>;
 
@@ -135,8 +140,6 @@ export class Governance {
     bytes: number | null,
     options: ProposalOptions & { member?: string | undefined } = {},
   ): Promise<Proposal> {
-    // A name in place of the options would change the quota of all.
-    if (typeof options !== "object") throw new InvalidInput("the options are no object", "pass { member }");
     const change = bytes === null ? { action: "remove" } : { action: "set", bytes };
     return this.#propose("quotas", { ...change, member: options.member }, options);
   }
@@ -146,8 +149,7 @@ export class Governance {
     owners: readonly string[],
     options: ProposalOptions & { threshold?: number | undefined } = {},
   ): Promise<Proposal> {
-    if (typeof options !== "object") throw new InvalidInput("the options are no object", "pass { threshold }");
-    return this.#propose("owners", { owners: namesOf(owners, "the owners"), threshold: options.threshold }, options);
+    return this.#propose("owners", { owners, threshold: options.threshold }, options);
   }
 
   /** Lets a signer write in a closed group, on the quota of the node's member. Returns its name, `SPONSOR/NAME`. */

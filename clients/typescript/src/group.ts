@@ -4,10 +4,11 @@ import { POST } from "#verify/content";
 import { ensure } from "./answer.js";
 import { BlockLedger } from "./blocks.js";
 import { Call, waiting } from "./call.js";
+import { checkArguments, checkCalls, jsonOf } from "./checked.js";
 import { InvalidInput, MissingHistory, StaleAnswer } from "./errors.js";
 import { requireWrites, steps } from "./follow.js";
 import { Governance } from "./governance.js";
-import { askedWrite, bytesOf, conditionIn, keyIn, shareIn } from "./input.js";
+import { askedWrite, bytesOf, shareIn } from "./input.js";
 import { SYSTEM_MAP, type Ledger, type Step } from "./ledger.js";
 import { postMany } from "./many.js";
 import { momentIn, valueAt } from "./past.js";
@@ -15,6 +16,7 @@ import { placed, textOf } from "./position.js";
 import { entriesOf, exportedProof, historyOf, mapsOf, startsWith } from "./reads.js";
 import { recorded } from "./rows.js";
 import { Rules } from "./rules.js";
+import { GROUP, PENDING_WAIT } from "./signatures.js";
 import { Together } from "./together.js";
 import type {
   Add,
@@ -42,22 +44,15 @@ import type {
 import { Writers } from "./writers.js";
 import { naming, write, type Submitted } from "./writes.js";
 
-function jsonOf(content: object, name = "the post"): string {
-  let cause: unknown;
-  try {
-    const json = JSON.stringify(content);
-    if (json.startsWith("{")) return json;
-  } catch (error) {
-    cause = error;
-  }
-  throw new InvalidInput(`${name} is not a JSON object`, "pass an object of JSON values", { cause });
-}
-
 /**
  * One group on one node; `Client` makes it. Every method can throw `VerificationFailed`, `Unverifiable`, `NodeError`,
  * `Unreachable` and `ClientClosed`.
  */
 export class Group {
+  static {
+    checkCalls(this.prototype, GROUP);
+  }
+
   readonly id: string;
   /** Empty if an anchor alone has opened the group. */
   readonly name: string;
@@ -114,14 +109,18 @@ export class Group {
       throw new InvalidInput("the posts are not a list", "pass an array of objects");
     const posts = Array.from(contents, (content, at) => jsonOf(content, `the post at index ${at}`));
     const call = this.#persistent();
-    return postMany(await this.#forPosts(call), call, posts, keyIn(options));
+    return postMany(await this.#forPosts(call), call, posts, options.idempotencyKey);
   }
 
   /** Posts a JSON object without waiting for its block. */
   async submit(content: object, options: WriteOptions = {}): Promise<PendingPost> {
     const call = this.#persistent();
     const { confirm, ...identity } = await this.#submit(call, content, options);
-    return { ...identity, wait: async (timeoutMs) => confirm(waiting(this.#ledger.http, timeoutMs)) };
+    const wait = async (...given: [timeoutMs?: number]): Promise<Receipt> => {
+      checkArguments(PENDING_WAIT, given);
+      return confirm(waiting(this.#ledger.http, ...given));
+    };
+    return { ...identity, wait };
   }
 
   /** Reads a final post. Its position is the end of its block. Throws `NotFinal` if no block of the node has it yet. */
@@ -173,20 +172,22 @@ export class Group {
    * anchor up to its own view. It needs block format 5, and contains no secret but the subject.
    */
   async exportProof(subject: Subject, options: { anchor?: string | undefined } = {}): Promise<Record<string, unknown>> {
+    if ("trxId" in subject ? Object.keys(subject).length > 1 : !("map" in subject))
+      throw new InvalidInput("the subject names no single claim", "pass map and key, map alone, or trxId");
     if ("trxId" in subject) this.#givenId(subject.trxId);
     return exportedProof(this.#ledger, subject, options.anchor);
   }
 
   /** Writes one key, as `write` does. */
   async put(map: string, key: Bytes, value: Bytes, options: Condition & WriteOptions = {}): Promise<Receipt> {
-    const [condition, rest] = conditionIn(options);
-    return this.write([{ map, key, value: bytesOf(value), ...condition }], rest);
+    const { idempotencyKey, share, ...condition } = options;
+    return this.write([{ map, key, value: bytesOf(value), ...condition }], { idempotencyKey, share });
   }
 
   /** Deletes one key, as `write` does. */
   async delete(map: string, key: Bytes, options: Condition & WriteOptions = {}): Promise<Receipt> {
-    const [condition, rest] = conditionIn(options);
-    return this.write([{ map, key, value: null, ...condition }], rest);
+    const { idempotencyKey, share, ...condition } = options;
+    return this.write([{ map, key, value: null, ...condition }], { idempotencyKey, share });
   }
 
   /** Adds to the number that a key has, or to 0, as `write` does. `sum` is what the key has after it. */
@@ -213,8 +214,8 @@ export class Group {
    */
   async write(writes: readonly Write[] | readonly (Write | Add)[], options: WriteOptions = {}): Promise<Receipt> {
     if (writes.length === 0) throw new InvalidInput("the list of writes is empty", "pass at least one write");
-    const [ledger, call, asked, key] = [this.#ledger, this.#persistent(), writes.map(askedWrite), keyIn(options)];
-    const shares = shareIn(options);
+    const [ledger, call, asked] = [this.#ledger, this.#persistent(), writes.map(askedWrite)];
+    const [key, shares] = [options.idempotencyKey, shareIn(options)];
     return ledger instanceof BlockLedger
       ? this.#sender(ledger).write(call, asked, key)
       : write(ledger, call, asked, key, shares);
@@ -288,7 +289,7 @@ export class Group {
   }
 
   async #submit(call: Call, content: object, options: WriteOptions): Promise<Submitted> {
-    return this.#sender(await this.#forPosts(call)).submit(call, jsonOf(content), keyIn(options));
+    return this.#sender(await this.#forPosts(call)).submit(call, jsonOf(content), options.idempotencyKey);
   }
 
   #persistent(): Call {

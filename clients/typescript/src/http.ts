@@ -116,7 +116,9 @@ export function errorIn(error: Answer, status: number): QuorateError {
   if (cause === "over_quota") return new QuotaExceeded(message, false);
   const hint = status === 401 ? TOKEN_HINT : error.text("hint");
   if (cause === "refused_by_rule") return refusedByRule(message, error.object("details"));
-  return new NodeError(message, hint, status, error.text("code"), cause ? { cause } : {});
+  const refused = new NodeError(message, hint, status, error.text("code"), cause ? { cause } : {});
+  refused.offersOpenKeys = status === 403 && error.has("details") && error.object("details").has("open_keys");
+  return refused;
 }
 
 function refusal({ status, headers, type }: Response, body: Uint8Array): QuorateError {
@@ -138,6 +140,7 @@ export class Http {
   readonly timeoutMs: number;
   readonly url: string;
   readonly host: string;
+  readonly #token: string;
   /** What `close` must run. An `AbortSignal` would warn of a leak from eleven listeners on. */
   readonly closers = new Set<() => void>();
   isClosed = false;
@@ -152,8 +155,14 @@ export class Http {
     if (token && !/^[ -~]*$/.test(token.trim())) {
       throw new InvalidInput("the token is not valid", "pass the one line that `quorate token create` prints");
     }
-    if (token) this.#headers["Authorization"] = `Bearer ${token.trim()}`;
+    this.#token = token?.trim() ?? "";
+    if (token) this.#headers["Authorization"] = `Bearer ${this.#token}`;
     [this.url, this.host, this.timeoutMs] = [url.replace(/\/$/, ""), new URL(url).host, timeoutMs];
+  }
+
+  /** A getter keeps the token out of what `console.log` shows. */
+  get token(): string {
+    return this.#token;
   }
 
   close(): void {

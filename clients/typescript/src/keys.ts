@@ -1,12 +1,14 @@
 /** Gets the generations of a group's key from the node, and takes only those to which the ledger commits. */
-import { fromHex, same, utf8ToBytes } from "#verify/bytes";
+import { fromHex, same, toHex, utf8ToBytes } from "#verify/bytes";
 import { u32 } from "#verify/codec";
+import { hashFields } from "#verify/hash";
 import { KeyMissing, type Keyring } from "#verify/keyring";
 import { commitmentOf } from "#verify/sealed";
 
-import { ensure, verifying } from "./answer.js";
-import { mayPass, Shared, type Call } from "./call.js";
+import { ensure, verifying, type Answer } from "./answer.js";
+import { except, mayPass, Shared, type Call } from "./call.js";
 import { NodeError } from "./errors.js";
+import type { Signer } from "./signer.js";
 
 /** Where the charter says whether the group is private. The commitment to generation 0 follows. */
 const PRIVATE_AT = 123;
@@ -21,14 +23,40 @@ export class GroupKeys {
   isPrivate = false;
   /** Why the node has not given the keys at the last request. */
   refusal: NodeError | undefined;
+  /** Whether the client writes without any key, because the node gives its token none. */
+  isKeyless = false;
   #askedAt = -Infinity;
   readonly #asking = new Shared();
 
   constructor(
     readonly ring: Keyring,
-    private readonly path: string,
+    private readonly group: string,
     private readonly read: SystemReader,
+    private readonly signer: Signer | undefined,
   ) {}
+
+  /** Takes from the charter what a writer must know without the keys. */
+  async doWithout(call: Call): Promise<void> {
+    const charter = await this.read(call, "quorate.group", utf8ToBytes("charter"));
+    ensure(charter, "the state has no charter");
+    [this.isPrivate, this.isKeyless] = [charter[PRIVATE_AT] === 1, true];
+  }
+
+  /** Where the token alone does not get the keys, the signature of a registered application does. */
+  async #ask(call: Call): Promise<Answer> {
+    const [{ signer }, path] = [this, `/api/v1/group/${this.group}/keys`];
+    try {
+      return await call.get(path);
+    } catch (refusal) {
+      if (!signer || !(refusal instanceof NodeError) || refusal.status !== 403) throw refusal;
+      const digest = hashFields("quorate.keys-request.v1", [utf8ToBytes(this.group), utf8ToBytes(call.http.token)]);
+      const body = { member: signer.key, signature: toHex(signer.sign(digest)) };
+      // Nodes before 0.5.0 take no signed request.
+      const answer = await call.read(() => call.post(path, body)).catch(except(404, 405));
+      if (!answer) throw refusal;
+      return answer;
+    }
+  }
 
   /** Asks the node, unless the client has done so after `since`. */
   async refresh(call: Call, since = performance.now()): Promise<void> {
@@ -44,7 +72,7 @@ export class GroupKeys {
   }
 
   async #fetch(call: Call): Promise<void> {
-    const answer = await call.get(`${this.path}/keys`).catch((error: unknown) => {
+    const answer = await this.#ask(call).catch((error: unknown) => {
       if (!(error instanceof NodeError) || mayPass(error) || error.status === 401) throw error;
       this.refusal = error;
     });

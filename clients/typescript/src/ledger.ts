@@ -141,7 +141,12 @@ export abstract class Ledger {
     return this.seed?.isPrivate === true;
   }
 
-  /** Returns only if the client has the group's key. */
+  /** An idempotency key as the node gets it, and as results and errors show it. `requireKeys` must have returned. */
+  sentKey(idempotencyKey: string): string {
+    return idempotencyKey;
+  }
+
+  /** Returns only if the client has the group's key, or can write without it. */
   requireKeys(_call: Call, what: string): Promise<void> {
     this.requireSeed(what);
     return Promise.resolve();

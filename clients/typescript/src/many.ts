@@ -8,6 +8,7 @@ import type { BlockLedger } from "./blocks.js";
 import { BulkRequest, finalLine, ITEM_OVERHEAD, MAX_REQUEST, postLine } from "./bulk.js";
 import type { Call } from "./call.js";
 import { InvalidInput, NodeError } from "./errors.js";
+import { asOpen, isOpen } from "./open-keys.js";
 import type { Receipt } from "./types.js";
 import { keyed, keyOf, naming, PostKeys, postReceipt, submit, type Identity } from "./writes.js";
 
@@ -17,7 +18,10 @@ const CONCURRENCY = 16;
 type Confirm = (call: Call) => Promise<Receipt>;
 
 /** The key of a request or post that is part of a call. */
-const keyOfPart = (key: string, part: string): string => toHex(sha256(utf8ToBytes(`${key} ${part}`)).subarray(0, 16));
+function keyOfPart(key: string, part: string): string {
+  const derived = toHex(sha256(utf8ToBytes(`${key} ${part}`)).subarray(0, 16));
+  return isOpen(key) ? asOpen(derived) : derived;
+}
 
 /** The places at which requests begin. They depend only on the posts, so a repetition has the same. */
 function startsOf(posts: readonly string[]): number[] {
@@ -88,9 +92,10 @@ export async function postMany(
   posts: readonly string[],
   givenKey: string | undefined,
 ): Promise<Receipt[]> {
-  const [key, starts] = [await keyOf(givenKey), startsOf(posts)];
+  const [chosen, starts] = [await keyOf(givenKey), startsOf(posts)];
   if (posts.length === 0) return [];
   await ledger.requireKeys(call, "posts");
+  const key = ledger.sentKey(chosen);
   const identity: Pick<Identity, "idempotencyKey"> = { idempotencyKey: key };
   const oneByOne = async (): Promise<Confirm[]> => {
     const isKeyed = ledger.options.signer ?? givenKey ?? (await PostKeys.of(ledger.http).areObeyed(call));
@@ -101,8 +106,10 @@ export async function postMany(
   return naming(identity, async () => {
     await ledger.beforeWrite(call);
     const signsEach = ledger.options.signer && (!ledger.hasHistory || ledger.isPrivate);
+    // The ids of a request's lines follow from the group's key, which an open key avoids.
     const confirms =
-      (signsEach ? undefined : await sendInBulk(ledger, call, { posts, starts, key })) ?? (await oneByOne());
+      (signsEach || isOpen(key) ? undefined : await sendInBulk(ledger, call, { posts, starts, key })) ??
+      (await oneByOne());
     const receipts = await eachOf(call, confirms, (confirm) => confirm(call));
     return receipts.map((receipt) => keyed(receipt, identity.idempotencyKey));
   });

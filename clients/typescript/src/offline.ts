@@ -12,9 +12,11 @@ import { isServiceWrite } from "#verify/write";
 import { ensure, verifying } from "./answer.js";
 import { basisOf, dateOf, earliest, givenTrust, verified } from "./basis.js";
 import { postOf, receiptOf } from "./blocks.js";
+import { checkArguments } from "./checked.js";
 import { placed, textOf } from "./position.js";
 import { changeIn, keyValueOf } from "./records.js";
 import { versionOf } from "./service.js";
+import { CHECK_PROOF } from "./signatures.js";
 import type { CheckOptions, Proved, ProvedHistory } from "./types.js";
 
 type Json = Record<string, unknown>;
@@ -57,6 +59,7 @@ function ofService(proof: Json, trust: Trust, groupId: string): Proved {
  * parsed or not. Compare the result with what you have asked for: a genuine file can be about something else.
  */
 export function checkProof(file: object | string, seedOrAnchor: string, options: CheckOptions = {}): Proved {
+  checkArguments(CHECK_PROOF, [file, seedOrAnchor, options]);
   const given = givenTrust(seedOrAnchor, options);
   const trust = { ...given, certificate: options.serviceCertificate, notBefore: earliest(options.maxAge) };
   const proof = typeof file === "string" || file instanceof Uint8Array ? verifying(() => readJson(file)) : file;

@@ -4,6 +4,7 @@ import type { Claim } from "#verify/claim";
 import type { Past } from "#verify/past";
 
 import { ensure } from "./answer.js";
+import { nanosecondsOf } from "./basis.js";
 import { BlockLedger, UPGRADE_TO_HISTORY, valueIn } from "./blocks.js";
 import { except, type Call } from "./call.js";
 import { InvalidInput, StaleAnswer } from "./errors.js";
@@ -19,19 +20,15 @@ export type Moment = { text: string; block: number } | { text: string; nanosecon
 
 export const atBlock = (block: number): Moment => ({ text: String(block), block });
 
-export function momentIn(options: PastOption): Moment | undefined {
+export function momentIn({ at }: PastOption): Moment | undefined {
   const hint = "pass { at } with a block from 1 on, or a Date";
-  // A block in place of the options, or under another name, must not read the present.
-  if (typeof options !== "object" || options instanceof Date) throw new InvalidInput("the options are no object", hint);
-  const other = Object.keys(options).find((name) => /^(block|time|date|height|as_?of|at.)/i.test(name));
-  if (other) throw new InvalidInput(`"${other}" means nothing here`, hint);
-  const { at } = options;
   if (at === undefined) return undefined;
   if (typeof at === "number" && Number.isSafeInteger(at) && at > 0) return atBlock(at);
   if (!(at instanceof Date) || Number.isNaN(at.getTime()))
     throw new InvalidInput("`at` is neither a block nor a time", hint);
-  // A Date cuts a block's time to milliseconds, and the `time` of a result must name the block of that result.
-  return { text: at.toISOString().replace("Z", "999999Z"), nanoseconds: BigInt(at.getTime() + 1) * NS_IN_MS - 1n };
+  const nanoseconds = nanosecondsOf(at);
+  const rest = String(nanoseconds - BigInt(at.getTime()) * NS_IN_MS).padStart(6, "0");
+  return { text: at.toISOString().replace("Z", `${rest}Z`), nanoseconds };
 }
 
 /** What is asked of the past: one key, or the whole map. */

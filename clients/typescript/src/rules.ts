@@ -6,11 +6,13 @@ import * as known from "#verify/rules";
 import { ensure, equal, type Answer } from "./answer.js";
 import { BlockLedger } from "./blocks.js";
 import { Call } from "./call.js";
+import { checkCalls } from "./checked.js";
 import { VerificationFailed } from "./errors.js";
-import { amountOf, prefixIn, utf8Of } from "./input.js";
+import { amountOf, utf8Of } from "./input.js";
 import type { Ledger } from "./ledger.js";
 import { countOf, LISTINGS, systemValue } from "./members.js";
 import { act, fieldsOf, proposalOf, requireOnly } from "./proposals.js";
+import { RULES as RULE_CALLS } from "./signatures.js";
 import type {
   Bytes,
   Coverage,
@@ -44,6 +46,10 @@ function rowOf({ map, prefix }: Coverage): Uint8Array {
 
 /** `Group.rules`. The node's member proposes, so `set` and `remove` need the rights of the node's operator. */
 export class Rules {
+  static {
+    checkCalls(this.prototype, RULE_CALLS);
+  }
+
   readonly #ledger: Ledger;
 
   /** @internal */
@@ -124,7 +130,7 @@ export class Rules {
     options: PrefixOption & ProposalOptions,
   ): Promise<Proposal> {
     const [ledger, call] = [this.#ledger, new Call(this.#ledger.http)];
-    const prefix = prefixIn(options);
+    const prefix = options.prefix ?? "";
     const body = { action: expression === undefined ? "remove" : "set", map, prefix, expression, ...fieldsOf(options) };
     const answer = await act(ledger, call, "rules", body, (item, answer) => {
       const value = expression === undefined ? [Uint8Array.of(0)] : [Uint8Array.of(1), string(storedOf(expression))];

@@ -101,10 +101,10 @@ export class Together {
     return size <= MAX_LINE ? collector.run(waiting, size + ITEM_OVERHEAD, rest) : rest(undefined);
   }
 
-  /** In a private group each item needs a proof of its own, which discloses its keys. */
+  /** In a private group each item needs a proof of its own, which discloses its keys. A batch's tag needs the group's key. */
   get #collects(): boolean {
-    const { options, hasHistory, isPrivate } = this.ledger;
-    return options.collect !== false && hasHistory && !isPrivate;
+    const { options, hasHistory, isPrivate, keys } = this.ledger;
+    return options.collect !== false && hasHistory && !isPrivate && !keys.isKeyless;
   }
 
   /** Whatever fails before the request, and a refusal of the whole, lets each call go alone and meet its own error. */

@@ -57,7 +57,7 @@ export interface CreateOptions extends NewGroupOptions {
   private?: boolean;
   /** A label by which applications find their groups, 4 to 20 characters. */
   appKey?: string;
-  /** Of a `poa` or `bft` group. Default: 4. Proofs of format 5 need no secret. */
+  /** Of a `poa` or `bft` group. Default: 5. Format 4 is for nodes and clients of 0.3.0. */
   blockFormat?: number;
 }
 
@@ -140,7 +140,7 @@ export interface ProvedHistory {
 }
 
 export interface Condition {
-  /** The value that the key must have. `null`: it must have none. */
+  /** The value that the key must have. `null`: it must have none. `undefined` is refused. */
   expected?: Bytes | null | undefined;
   /** The `version` of a read, in place of the value. `undefined` is refused, because groups without versions give that. */
   expectedVersion?: string | null | undefined;

@@ -2,10 +2,11 @@
 import { ensure, type Answer } from "./answer.js";
 import { BlockLedger } from "./blocks.js";
 import { Call } from "./call.js";
+import { checkCalls } from "./checked.js";
 import { InvalidInput } from "./errors.js";
-import { namesOf, prefixIn } from "./input.js";
 import type { Ledger } from "./ledger.js";
 import { act, fieldsOf, proposalOf } from "./proposals.js";
+import { WRITERS } from "./signatures.js";
 import type { PrefixOption, Proposal, ProposalOptions, WriterRule } from "./types.js";
 
 function ruleIn(said: Answer, names: Answer | undefined): WriterRule {
@@ -20,6 +21,10 @@ function ruleIn(said: Answer, names: Answer | undefined): WriterRule {
  * A change returns its proposal if other owners must approve it. Otherwise it returns `null` once its block is final.
  */
 export class Writers {
+  static {
+    checkCalls(this.prototype, WRITERS);
+  }
+
   readonly #ledger: Ledger;
 
   /** @internal */
@@ -40,7 +45,7 @@ export class Writers {
     writers: readonly string[] | "everyone",
     options: PrefixOption & ProposalOptions = {},
   ): Promise<Proposal | null> {
-    const who = writers === "everyone" ? { everyone: true } : { writers: namesOf(writers, "the writers") };
+    const who = writers === "everyone" ? { everyone: true } : { writers };
     return this.#change({ action: "set", map, ...who }, options);
   }
 
@@ -56,7 +61,11 @@ export class Writers {
 
   async #change(fields: object, options: PrefixOption & ProposalOptions): Promise<Proposal | null> {
     const [ledger, call] = [this.#withWriters(), new Call(this.#ledger.http)];
-    const answer = await act(ledger, call, "writers", { ...fields, prefix: prefixIn(options), ...fieldsOf(options) });
+    const answer = await act(ledger, call, "writers", {
+      ...fields,
+      prefix: options.prefix ?? "",
+      ...fieldsOf(options),
+    });
     return answer.has("proposal_id") ? proposalOf(ledger, call, answer.text("proposal_id")) : null;
   }
 }

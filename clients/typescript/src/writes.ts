@@ -3,7 +3,7 @@ import { describeReason } from "#verify/block";
 import { toBase64, toHex, utf8ToBytes } from "#verify/bytes";
 import { MAP_WRITE, POST } from "#verify/content";
 import { describeRefusal } from "#verify/rules";
-import { isEncrypted } from "#verify/sealed";
+import { isEncrypted, looksEncrypted } from "#verify/sealed";
 
 import { Answer, ensure, equal } from "./answer.js";
 import { BlockLedger, UPGRADE_TO_HISTORY, type Final, type Meanwhile } from "./blocks.js";
@@ -20,10 +20,12 @@ import {
   Rejected,
   StaleAnswer,
   Unreachable,
+  Unverifiable,
   VerificationFailed,
 } from "./errors.js";
 import { errorIn, wasNotSent, type Http, type Query } from "./http.js";
 import type { AskedWrite, Confirmed, Ledger } from "./ledger.js";
+import { isOpen } from "./open-keys.js";
 import { randomBytes } from "./random.js";
 import { readersOf } from "./readers.js";
 import { ServiceLedger } from "./service.js";
@@ -46,6 +48,9 @@ const KNOWN_ID = /^(trx is on the ledger already|another trx has this id)/;
 /** The client's own key for a write that may share its entry. A repetition must take the same path of the node. */
 const SHARED_KEY = /^shared:[0-9a-f]{32}$/;
 
+/** A node's sentence about a rule. It ends with the part of the expression that has decided, which no receipt has. */
+const OBJECTION = /^the rule.*? key "(?:\\.|[^"\\])*" of map "(?:\\.|[^"\\])*" (.+)$/s;
+
 /** What an application needs to find out what has become of its request. */
 export interface Identity {
   trxId: string;
@@ -64,7 +69,7 @@ export async function naming<T>(identity: Partial<Identity>, step: () => Promise
 /** The caller's idempotency key, or a random one. */
 export async function keyOf(given: string | undefined): Promise<string> {
   if (given !== undefined) {
-    if (typeof given === "string" && /^[!-~]{1,64}$/.test(given)) return given;
+    if (typeof given === "string" && (/^[!-~]{1,64}$/.test(given) || isOpen(given))) return given;
     throw new InvalidInput("the idempotency key is not valid", "use 1 to 64 visible ASCII characters");
   }
   return toHex(await randomBytes(16));
@@ -155,9 +160,12 @@ export function requireEffect(receipt: Receipt, said = ""): void {
   if (status !== "refused") return;
   const refuses = `block ${block} refuses transaction ${trxId}`;
   if (refusal) {
-    const words = describeRefusal(refusal);
-    const part = said.startsWith(words) ? said.slice(words.length) : "";
-    throw new RefusedByRule(`${refuses}: ${words}${part && `; the node adds:${part}`}`, refusal, true);
+    const part = OBJECTION.exec(said)?.[1] ?? "";
+    throw new RefusedByRule(
+      `${refuses}: ${describeRefusal(refusal)}${part && `; the node adds: ${part}`}`,
+      refusal,
+      true,
+    );
   }
   const message = `${refuses}: ${reason === undefined ? "a rule does not accept a write" : describeReason(reason)}`;
   if (reason === "not_a_number") throw new NotANumber(message, true);
@@ -194,6 +202,10 @@ export async function outcomeOf(
   return sums.length > 0 ? Object.defineProperty(shown, "sums", { value: sums }) : shown;
 }
 
+/** Whether a node seals a value of the write inside the transaction, where only the group's key opens it. */
+const needsKey = ({ map, value, expected }: AskedWrite): boolean =>
+  isEncrypted(map) && [value, expected].some((part) => part && looksEncrypted(part));
+
 function onlyLine(answer: Answer): Answer {
   const [line, ...others] = answer.list("writes");
   ensure(line && others.length === 0, "the answer is not that of one write");
@@ -210,8 +222,9 @@ export async function write(
   share = false,
 ): Promise<Receipt> {
   const shares = ledger instanceof ServiceLedger && (share || SHARED_KEY.test(givenKey ?? ""));
-  const key = (shares && givenKey === undefined ? "shared:" : "") + (await keyOf(givenKey));
+  const chosen = (shares && givenKey === undefined ? "shared:" : "") + (await keyOf(givenKey));
   await ledger.requireKeys(call, "writes");
+  const key = ledger.sentKey(chosen);
   const [{ isPrivate }, { signer }] = [ledger, ledger.options];
   const ownId = ledger.idOf(key);
   const identity = { trxId: ownId ?? "", idempotencyKey: key };
@@ -230,6 +243,11 @@ export async function write(
         "use a map named public:...",
       );
     }
+    if (ledger instanceof BlockLedger && ledger.keys.isKeyless && !isPrivate && asked.some(needsKey))
+      throw new Unverifiable(
+        "a value that begins like an encrypted one needs the group's keys",
+        "use a member's token",
+      );
     for (const { map } of asked) await ledger.requireOpenMap(call, map);
     const hides = asked.some(({ map }) => ledger.isHidden(map));
     if (comparesClosed) {
@@ -289,7 +307,13 @@ export async function write(
         shares ? ledger.confirmShared(call, trxId, asked, key) : ledger.confirm(call, trxId, asked, key),
       );
     };
-    return outcome(await sending.repeat(attempt, (error) => mayPass(error) || (!ownId && isUndone(error))));
+    const confirmed = await sending.repeat(attempt, (error) => mayPass(error) || (!ownId && isUndone(error)));
+    if (confirmed.receipt.refusal && said === undefined) {
+      // The node has answered before the block. A repetition writes nothing, and gets its sentence about the rule.
+      const again = sending.post(`${ledger.path}/app/batch`, body, nodeWait(sending), { "Idempotency-Key": key });
+      await again.catch((error: unknown) => (said = error instanceof RefusedByRule ? error.bare : undefined));
+    }
+    return outcome(confirmed);
   });
 }
 
@@ -355,8 +379,9 @@ export function postReceipt(ledger: BlockLedger, { receipt, item, block }: Final
 
 /** Hands a post to the node in a request of its own. */
 export async function submit(ledger: BlockLedger, call: Call, json: string, givenKey?: string): Promise<Submitted> {
-  const key = await keyOf(givenKey);
+  const chosen = await keyOf(givenKey);
   await ledger.requireKeys(call, "posts");
+  const key = ledger.sentKey(chosen);
   const [ownId, keys] = [ledger.idOf(key), PostKeys.of(ledger.http)];
   const identity: Identity = { trxId: ownId, idempotencyKey: key };
   const [floor, { signer }] = [ledger.newest.block, ledger.options];

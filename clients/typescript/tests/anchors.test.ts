@@ -7,20 +7,7 @@ import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import { secp256k1 } from "@noble/curves/secp256k1.js";
 import { checkProof, Client, InvalidInput, Signer, StaleAnswer, text, Unverifiable, type Group } from "quorate";
 
-import {
-  all,
-  anchorOf,
-  ask,
-  command,
-  forEach,
-  lying,
-  M,
-  node,
-  ONCE,
-  setting,
-  values,
-  WITH_HISTORY,
-} from "./servers.js";
+import { all, anchorOf, ask, command, forEach, FORMAT_4, lying, M, node, ONCE, setting, values } from "./servers.js";
 import { counting, proxy } from "./stand-ins.js";
 
 const EVERY = { live: false, overwritten: true };
@@ -42,7 +29,7 @@ function resigned(body: string, groupId: string): string {
 const rotate = ({ id }: Group): unknown => command("consensus", "change", id, "--wait", "--epoch-tick", "500");
 
 test("an auditor with an anchor and a read token checks everything, and cannot write", async () => {
-  const group = await node.createGroup("a test", WITH_HISTORY);
+  const group = await node.createGroup("a test");
   const anchor = await anchorOf(group);
   const [post, first] = [await group.post({ n: 1 }), await group.put("secret", "k", "1")];
   await group.put("secret", "other", "not disclosed");
@@ -77,13 +64,13 @@ test("an auditor with an anchor and a read token checks everything, and cannot w
   );
   equal(checkProof(await group.exportProof({ map: "secret" }), anchor).wholeMap, "secret");
   throws(() => checkProof(file, anchor, { maxAge: 0 }), StaleAnswer);
-  const stranger = await anchorOf(await node.createGroup("twin", WITH_HISTORY));
+  const stranger = await anchorOf(await node.createGroup("twin"));
   throws(() => checkProof(file, stranger), /VerificationFailed.*another group/);
   throws(() => checkProof(file, `${anchor.slice(0, -1)}${anchor.endsWith("A") ? "B" : "A"}`), /InvalidInput.*checksum/);
 });
 
 test("a whole map takes one request, and a live stream and an old one take few", async () => {
-  const group = await node.createGroup("a test", WITH_HISTORY);
+  const group = await node.createGroup("a test");
   const keys = Array.from({ length: 200 }, (_, at) => String(at).padStart(3, "0"));
   await group.write(keys.map((key) => ({ map: "secret", key, value: key })));
   for (const value of "abcd") await group.put(M, "k", value);
@@ -105,7 +92,7 @@ test("a whole map takes one request, and a live stream and an old one take few",
 });
 
 test("poa: calls that overlap keep one anchor, and a history has the positions of a stream", async () => {
-  const group = await node.createGroup("a test", { ...WITH_HISTORY, protocol: "poa" });
+  const group = await node.createGroup("a test", { protocol: "poa" });
   const failed = rejects(group.put("secret", "k", "x", { expected: "none" }), {
     name: "ConditionFailed",
     verified: true,
@@ -123,7 +110,7 @@ test("poa: calls that overlap keep one anchor, and a history has the positions o
 });
 
 test("a client crosses an upgrade and further views in steps, with the `seen` and positions from before", async () => {
-  const group = await node.createGroup("a test");
+  const group = await node.createGroup("a test", FORMAT_4);
   const old = await group.put("secret", "k", "old");
   const [before, stored] = [group.seen, old.position.replace(/~.*/, "")];
   await rejects(node.group(before).get("secret", "k"), /Unverifiable.*format 5/);
@@ -162,7 +149,7 @@ test("a client crosses an upgrade and further views in steps, with the `seen` an
 });
 
 test("the proofs of a private group disclose posts and values", async () => {
-  const group = await node.createGroup("a test", { ...WITH_HISTORY, private: true });
+  const group = await node.createGroup("a test", { private: true });
   const [post, write] = [await group.post({ n: 1 }), await group.put("secret", "k", "v", { expected: null })];
   const [followed, auditor] = [await all(group.follow(ONCE)), node.group(group.seen)];
   const found = [...followed, await auditor.getPost(post.trxId), await auditor.get("secret", "k")];
@@ -175,10 +162,7 @@ test("the proofs of a private group disclose posts and values", async () => {
 });
 
 test("in a private group an application encrypts to the readers", async () => {
-  const [group, signer] = [
-    await node.createGroup("a test", { ...WITH_HISTORY, private: true }),
-    await Signer.generate(),
-  ];
+  const [group, signer] = [await node.createGroup("a test", { private: true }), await Signer.generate()];
   const own = node.group(group.seed, { signer });
   // Age files have chunks of 64 KiB, and the place of a value takes 32 bytes.
   for (const value of ["", "1".repeat(2 ** 16 - 32), "2".repeat(2 ** 16)]) {
@@ -194,7 +178,7 @@ test("in a private group an application encrypts to the readers", async () => {
 });
 
 test("an idle group gives a fresh answer, and a recorded one does not pass", async () => {
-  const group = await node.createGroup("a test", WITH_HISTORY);
+  const group = await node.createGroup("a test");
   const { block } = await group.put(M, "k", "v");
   const found = await node.group(group.seed, { maxAge: 0 }).get(M, "k");
   ok(found.block === block && Number(found.basis?.freshAt) >= Number(found.time));
@@ -204,7 +188,7 @@ test("an idle group gives a fresh answer, and a recorded one does not pass", asy
 });
 
 forEach(
-  ["bft", "cft"],
+  ["bft/4", "cft"],
   "without format 5 an old answer is stale, and an anchor fixes the signers",
   async (group, protocol) => {
     const { basis, position } = await group.put(M, "k", "v");
@@ -249,7 +233,7 @@ for (const blockFormat of [4, 5]) {
 }
 
 test("a client demands the cosignatures of witnesses", async () => {
-  const group = await node.createGroup("a test", WITH_HISTORY);
+  const group = await node.createGroup("a test");
   await group.put(M, "k", "v");
   await ask("witnesses/logs", { key: (await ask(`group/${group.id}/tlog`))["key"] });
   const witnesses = [String((await ask("witnesses"))["key"])];

@@ -4,12 +4,12 @@ import { test } from "node:test";
 
 import { checkProof, Client, Signer, text, type Group, type GroupOptions, type QuorateError } from "quorate";
 
-import { all, ask, M, node, ONCE, otherNode, setting, WITH_HISTORY } from "./servers.js";
+import { all, ask, FORMAT_4, M, node, ONCE, otherNode, setting } from "./servers.js";
 import { json, proxy, refusal, type Request } from "./stand-ins.js";
 
 type Handler = Parameters<typeof proxy>[0];
 
-const create = (): Promise<Group> => node.createGroup("a test", WITH_HISTORY);
+const create = (): Promise<Group> => node.createGroup("a test");
 const numbered = (count: number): { n: number }[] => Array.from({ length: count }, (_, n) => ({ n }));
 const posted = async (group: Group): Promise<string[]> =>
   (await all(group.posts(ONCE))).map(({ data }) => String(text(data)));
@@ -174,12 +174,12 @@ test("postMany splits a long list, and serves every kind of group and node", asy
   const long = numbered(5).map(({ n }) => ({ n, filler: "x".repeat(100_000) }));
   const signer = await Signer.generate();
   for (const [creation, options, isOld, posts, paths] of [
-    [WITH_HISTORY, {}, false, long, ["posts", "posts", "posts"]],
-    [WITH_HISTORY, { signer }, false, long, ["trx", "trx", "trx"]],
-    [{ ...WITH_HISTORY, private: true }, {}, false, numbered(2), ["posts"]],
-    [{}, {}, false, numbered(2), ["posts"]],
-    [{}, { signer }, false, numbered(2), ["trx", "trx"]],
-    [{}, {}, true, numbered(2), ["posts", "content", "content"]],
+    [{}, {}, false, long, ["posts", "posts", "posts"]],
+    [{}, { signer }, false, long, ["trx", "trx", "trx"]],
+    [{ private: true }, {}, false, numbered(2), ["posts"]],
+    [FORMAT_4, {}, false, numbered(2), ["posts"]],
+    [FORMAT_4, { signer }, false, numbered(2), ["trx", "trx"]],
+    [FORMAT_4, {}, true, numbered(2), ["posts", "content", "content"]],
   ] as const) {
     const group = await node.createGroup("a test", creation);
     const handler: Handler = (request, pass) => (isOld && isBulk(request) ? refusal(404, "no_such_path") : pass());
@@ -199,9 +199,9 @@ test("postMany splits a long list, and serves every kind of group and node", asy
 
 test("calls go alone in earlier formats, with a key, and if the application asks", async () => {
   for (const [creation, options, key] of [
-    [{}, {}],
-    [WITH_HISTORY, { collect: false }],
-    [WITH_HISTORY, {}, "key"],
+    [FORMAT_4, {}],
+    [{}, { collect: false }],
+    [{}, {}, "key"],
   ] as const) {
     const { victim, sent } = await through(await node.createGroup("a test", creation), (_, pass) => pass(), options);
     await Promise.all(numbered(2).map(({ n }) => victim.post({ n }, { idempotencyKey: key && `${key}${n}` })));

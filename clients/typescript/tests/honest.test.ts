@@ -9,7 +9,21 @@ import { test } from "node:test";
 
 import { Client, InvalidInput, text, Unverifiable } from "quorate";
 
-import { all, command, forEach, LENIENT, lying, M, node, ONCE, otherNode, setting, values } from "./servers.js";
+import {
+  all,
+  command,
+  facts,
+  forEach,
+  FORMAT_4,
+  LENIENT,
+  lying,
+  M,
+  node,
+  ONCE,
+  otherNode,
+  setting,
+  values,
+} from "./servers.js";
 
 function verifyOffline(kind: string, proof: unknown, seed: string): Record<string, unknown> {
   const folder = mkdtempSync(`${tmpdir()}/quorate-proof-`);
@@ -21,14 +35,14 @@ function verifyOffline(kind: string, proof: unknown, seed: string): Record<strin
   }
 }
 
-forEach(["poa", "bft", "cft"], "writes are read, listed and watched", async (group) => {
+forEach(["poa/4", "poa", "bft", "cft"], "writes are read, listed and watched", async (group) => {
   const binary = Uint8Array.of(0x61, 0xff, 0x20, 0x2b, 0x26);
   const receipt = await group.write([
     { map: M, key: "", value: "empty key" },
     { map: M, key: "..", value: "" },
     { map: M, key: binary, value: "\0é" },
   ]);
-  deepEqual(await group.wait(receipt.trxId), receipt);
+  deepEqual(facts(await group.wait(receipt.trxId)), facts(receipt));
   deepEqual(values(await all(lying("pages", group).entries(M))), ["empty key", "", "\0é"]);
   deepEqual(
     (await all(group.entries(M, "a"))).map(({ key, verified }) => [key, verified]),
@@ -41,16 +55,17 @@ forEach(["poa", "bft", "cft"], "writes are read, listed and watched", async (gro
   deepEqual([changes[0]?.trxId, changes[0]?.sender], [receipt.trxId, receipt.sender]);
   ok(Number(changes[0]?.time) > 1e12);
   for (const [at, { position }] of changes.entries()) {
-    deepEqual(await all(node.group(group.seed).follow({ after: position, live: false })), changes.slice(at + 1));
+    const rest = await all(node.group(group.seed).follow({ after: position, live: false }));
+    deepEqual(facts(...rest), facts(...changes.slice(at + 1)));
   }
-  deepEqual(await all(group.watch(M, { prefix: "a", live: false })), [changes[2]]);
+  deepEqual(facts(...(await all(group.watch(M, { prefix: "a", live: false })))), facts(changes[2]));
 });
 
-forEach(["bft", "cft"], "conditions and idempotency keys", async (group, protocol) => {
+forEach(["bft/4", "bft", "cft"], "conditions and idempotency keys", async (group, protocol) => {
   const create = () => group.put(M, "k", "1", { expected: null, idempotencyKey: "once" });
   const first = await create();
   await group.put(M, "k", "2", { expected: "1" });
-  deepEqual(await create(), first);
+  deepEqual(facts(await create()), facts(first));
   await rejects(group.put(M, "k", "3", { expected: "1" }), { name: "ConditionFailed", verified: protocol === "bft" });
   deepEqual(values(await all(group.watch(M, ONCE))), ["1", "2"]);
 });
@@ -67,7 +82,7 @@ forEach(["bft", "cft"], "a live stream goes on after lost connections, until it 
   await rejects(stream.next(), { name: "AbortError" });
 });
 
-forEach(["poa", "bft"], "a second node joins and posts", async (group) => {
+forEach(["poa/4", "bft"], "a second node joins and posts", async (group) => {
   await otherNode.joinGroup(group.seed);
   const content = { text: 'grüße "\u2028\n' };
   const receipt = await (await otherNode.joinGroup(group.seed)).post(content);
@@ -80,7 +95,7 @@ forEach(["poa", "bft"], "a second node joins and posts", async (group) => {
   equal(verifyOffline("receipt", receipt.proof, group.seed)["ok"], true);
 });
 
-forEach(["bft"], "encrypted values and absence have proofs", async (group) => {
+forEach(["bft/4"], "encrypted values and absence have proofs", async (group) => {
   equal(verifyOffline("value", (await group.get("secret", "k")).proof, group.seed)["present"], false);
   await group.put("secret", "k", "1");
   await group.put("secret", "k", "2", { expected: "1" });
@@ -108,7 +123,7 @@ test("an old block format proves values only after an upgrade", async () => {
 });
 
 test("what only nodes can decrypt is refused or marked", async () => {
-  const hidden = await node.createGroup("a test", { private: true });
+  const hidden = await node.createGroup("a test", { private: true, ...FORMAT_4 });
   for (const strict of [hidden, await node.createGroup("a test", { protocol: "cft" })]) {
     const lenient = node.group(strict.seed, LENIENT);
     await rejects(strict.put("secret", "k", "refused"), Unverifiable);
@@ -154,7 +169,7 @@ test("the seed leads through recoveries", async () => {
   deepEqual(values(await all(group.watch(M, ONCE))), ["first", "second", "third"]);
 });
 
-forEach(["bft"], "a remote application needs the token of a member", async (group) => {
+forEach(["bft/4"], "a remote application needs the token of a member", async (group) => {
   const { sender } = await group.post({});
   const remote = (name: string, ...more: string[]) => {
     const { token } = command("token", "create", "--name", name, "--role", "post", "--for-group", group.id, ...more);
@@ -168,8 +183,9 @@ forEach(["bft"], "a remote application needs the token of a member", async (grou
 });
 
 forEach(["bft", "cft"], "a node without the group does not call keys absent", async ({ seed }) => {
-  await rejects(otherNode.group(seed).get(M, "k"), /NodeError.*no group/);
-  for (const map of [M, "hidden"]) await rejects(otherNode.group(seed, LENIENT).get(map, "k"), /NodeError.*no group/);
+  await rejects(otherNode.group(seed).get(M, "k"), /NodeError.*(no group|Group not found)/);
+  for (const map of [M, "hidden"])
+    await rejects(otherNode.group(seed, LENIENT).get(map, "k"), /NodeError.*(no group|Group not found)/);
 });
 
 forEach(["bft"], "errors say what to do", async (group) => {

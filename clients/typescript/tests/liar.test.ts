@@ -3,12 +3,12 @@ import { deepEqual, equal, rejects } from "node:assert/strict";
 
 import { StaleAnswer, text, type Change } from "quorate";
 
-import { all, forEach, LENIENT, lying, M, node, ONCE, values } from "./servers.js";
+import { all, forEach, FORMAT_4, LENIENT, lying, M, node, ONCE, values } from "./servers.js";
 
 const failed = (message: RegExp) => ({ name: "VerificationFailed", message });
 
-forEach(["bft", "cft"], "lies about a value", async (group, protocol) => {
-  const twin = await node.createGroup("twin", { protocol });
+forEach(["bft/4", "cft"], "lies about a value", async (group, protocol) => {
+  const twin = await node.createGroup("twin", { protocol, ...(protocol === "bft" && FORMAT_4) });
   await twin.put(M, "k", "forged");
   await group.put(M, "decoy", "forged");
   await group.put("public:decoy", "k", "forged");
@@ -29,13 +29,13 @@ forEach(["bft", "cft"], "lies about a value", async (group, protocol) => {
   await rejects(all(lying("prefix", group).entries(M, "k")), failed(/out of place/));
 });
 
-forEach(["bft", "cft"], "the lie that there is no proof", async (group, protocol) => {
+forEach(["bft/4", "cft"], "the lie that there is no proof", async (group, protocol) => {
   const victim = lying(protocol === "bft" ? "refuse=409" : "refuse=404", group, LENIENT);
   await victim.put(M, "k", "v");
   await rejects(victim.get(M, "k"), /withholds a proof|knows no write/);
 });
 
-forEach(["bft", "cft"], "an old value", async (group) => {
+forEach(["bft/4", "cft"], "an old value", async (group) => {
   const victim = lying("replay", group);
   await group.put(M, "k", "old");
   await victim.get(M, "k");
@@ -44,7 +44,7 @@ forEach(["bft", "cft"], "an old value", async (group) => {
   await rejects(lying("replay", group, { seen: victim.seen }).get(M, "k"), StaleAnswer);
 });
 
-forEach(["bft", "cft"], "lies about a write", async (group) => {
+forEach(["bft/4", "bft", "cft"], "lies about a write", async (group) => {
   await rejects(lying("alter", group).put(M, "k", "honest"), failed(/other writes/));
   const victim = lying("replay", group);
   await victim.put(M, "k", "v");
@@ -52,7 +52,7 @@ forEach(["bft", "cft"], "lies about a write", async (group) => {
   await rejects(victim.put(M, "k", "v", { idempotencyKey: "new" }), failed(/another idempotency key/));
 });
 
-forEach(["bft"], "lies about a post", async (group) => {
+forEach(["bft/4", "bft"], "lies about a post", async (group) => {
   await rejects(lying("alter", group).post({ text: "honest" }), failed(/other content/));
   const victim = lying("replay", group);
   const [first, second] = [await victim.post({ n: 1 }), await group.post({ n: 2 })];
@@ -60,7 +60,7 @@ forEach(["bft"], "lies about a post", async (group) => {
   await rejects(lying(`receipt=${second.trxId}`, group).getPost(first.trxId), failed(/of another transaction/));
 });
 
-forEach(["bft", "cft"], "lies in a stream", async (group, protocol) => {
+forEach(["bft/4", "cft"], "lies in a stream", async (group, protocol) => {
   const written = ["first", "honest", "last"];
   for (const value of written) await group.put(M, "k", value);
   deepEqual(values(await all(lying("invent", group, LENIENT).watch(M, ONCE))), written);

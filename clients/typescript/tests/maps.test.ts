@@ -4,7 +4,7 @@ import { test } from "node:test";
 
 import { Client, ConditionFailed, InvalidInput, NotANumber, RefusedByRule, Signer, text, type Group } from "quorate";
 
-import { all, forEach, M, node, WITH_HISTORY } from "./servers.js";
+import { all, forEach, M, node } from "./servers.js";
 import { json, proxy } from "./stand-ins.js";
 
 const SHARE = { share: true };
@@ -12,7 +12,7 @@ const SHARE = { share: true };
 const rewriting = async ({ seed }: Group, change: (path: string) => string): Promise<Group> =>
   new Client(await proxy(({ path }, pass) => pass({ path: change(path) }))).group(seed);
 
-for (const options of [WITH_HISTORY, { protocol: "cft" } as const]) {
+for (const options of [{}, { protocol: "cft" } as const]) {
   test(`maps and ranges of keys: ${JSON.stringify(options)}`, async () => {
     const group = await node.createGroup("a test", options);
     const writes = ["a", "b", "c", "d"].map((key) => ({ map: M, key, value: "v" }));
@@ -31,7 +31,7 @@ for (const options of [WITH_HISTORY, { protocol: "cft" } as const]) {
 }
 
 test("writers bind all others", async () => {
-  const [group, signer] = [await node.createGroup("a test", WITH_HISTORY), await Signer.generate()];
+  const [group, signer] = [await node.createGroup("a test"), await Signer.generate()];
   equal(await group.writers.set(M, [signer.key]), null);
   await group.writers.set(M, "everyone", { prefix: "open/" });
   deepEqual(await group.writers.list(), [
@@ -49,7 +49,7 @@ test("writers bind all others", async () => {
 });
 
 test("a rule is tried with an add", async () => {
-  const group = await node.createGroup("a test", WITH_HISTORY);
+  const group = await node.createGroup("a test");
   await group.add(M, "n", 5, SHARE);
   for (const add of [-5, -6n])
     equal((await group.rules.test(M, "n", { add }, { expression: "new >= 0" })).accepted, add === -5);

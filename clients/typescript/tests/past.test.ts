@@ -4,7 +4,7 @@ import { test } from "node:test";
 
 import { checkProof, Client, InvalidInput, StaleAnswer, text, Unverifiable, type Group, type Receipt } from "quorate";
 
-import { all, anchorOf, command, forEach, LENIENT, M, node, values, WITH_HISTORY } from "./servers.js";
+import { all, anchorOf, command, forEach, LENIENT, M, node, values } from "./servers.js";
 import { counting, json, proxy, refusal } from "./stand-ins.js";
 
 const failed = (message: RegExp) => ({ name: "VerificationFailed", message });
@@ -44,7 +44,7 @@ function without(proof: Buffer, starts: number[], place: number): Buffer {
 }
 
 test("an anchor proves a key and a map at each block and time", async () => {
-  const group = await node.createGroup("a test", WITH_HISTORY);
+  const group = await node.createGroup("a test");
   const [receipts, anchor] = [await written(group, "secret"), await anchorOf(group)];
   const auditor = node.group(anchor);
   for (const [place, { block, time }] of receipts.entries()) {
@@ -75,7 +75,7 @@ test("an anchor proves a key and a map at each block and time", async () => {
 });
 
 test("a node can neither omit, swap nor cut the past", async () => {
-  const group = await node.createGroup("a test", WITH_HISTORY);
+  const group = await node.createGroup("a test");
   const [first, second, third, last] = await written(group, M);
   await group.put("public:other", "k", "forged");
   const [byBlock, byTime] = [{ at: third.block }, { at: third.time ?? undefined }];
@@ -145,7 +145,7 @@ test("a node can neither omit, swap nor cut the past", async () => {
 });
 
 forEach(
-  ["bft", "cft"],
+  ["bft/4", "cft"],
   "without format 5 the past is the node's word, and never the present",
   async (group, protocol) => {
     const [receipts, lenient] = [await written(group, M), node.group(group.seed, LENIENT)];

@@ -14,7 +14,7 @@ import {
   type Group,
 } from "quorate";
 
-import { all, LENIENT, M, node, ONCE, values, WITH_HISTORY } from "./servers.js";
+import { all, FORMAT_4, LENIENT, M, node, ONCE, values } from "./servers.js";
 import { json, proxy, refusal } from "./stand-ins.js";
 
 const failed = (message: RegExp) => ({ name: "VerificationFailed", message });
@@ -22,7 +22,7 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const POSITIVE = "type(new) == int && new >= 0";
 
 function forBoth(name: string, run: (group: Group, isBft: boolean) => Promise<void>): void {
-  test(`bft: ${name}`, async () => run(await node.createGroup("a test", WITH_HISTORY), true));
+  test(`bft: ${name}`, async () => run(await node.createGroup("a test"), true));
   test(`cft: ${name}`, async () => run(await node.createGroup("a test", { protocol: "cft" }), false));
 }
 
@@ -79,7 +79,7 @@ forBoth("a rule is tried, set, obeyed and removed", async (group, isBft) => {
 });
 
 test("a node cannot choose the rules that a client lists, proposes or is refused by", async () => {
-  const group = await node.createGroup("a test", WITH_HISTORY);
+  const group = await node.createGroup("a test");
   await group.rules.set("log", APPEND_ONLY);
   const { id } = await group.rules.set("*", "key != 'forbidden'");
   const [any, log] = await group.rules.list();
@@ -168,7 +168,7 @@ forBoth("a node can change neither an amount, nor a version, nor a sum", async (
 });
 
 test("no write goes out without the condition or the number that its caller has meant", async () => {
-  const group = await node.createGroup("a test");
+  const group = await node.createGroup("a test", FORMAT_4);
   await group.put(M, "k", "1");
   const { version } = await group.get(M, "k");
   for (const write of [

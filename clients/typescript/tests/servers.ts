@@ -9,7 +9,7 @@ export const setting = (name: string): string => process.env[name] ?? assert.fai
 export const [node, otherNode] = [new Client(setting("TEST_NODE")), new Client(setting("TEST_OTHER_NODE"))];
 export const M = "public:m";
 export const ONCE = { live: false };
-export const WITH_HISTORY = { blockFormat: 5 };
+export const FORMAT_4 = { blockFormat: 4 };
 export const LENIENT = { allowUnverified: true };
 
 /** Runs the program against the first node, and returns its JSON. */
@@ -22,16 +22,24 @@ export function command(...words: string[]): Record<string, unknown> {
 export const lying = (lie: string, { seed }: Group, options?: GroupOptions): Group =>
   new Client(`${setting("TEST_LIAR")}/${lie}`).group(seed, options);
 
-/** Runs a test with a new group of each protocol. */
-export function forEach<P extends "poa" | "bft" | "cft">(
-  protocols: P[],
+type Protocol = "poa" | "bft" | "cft";
+
+/** Runs a test with a new group of each protocol. It has the default block format unless `/4` follows. */
+export function forEach(
+  kinds: (Protocol | `${Protocol}/4`)[],
   name: string,
-  run: (group: Group, protocol: P) => Promise<void>,
+  run: (group: Group, protocol: Protocol) => Promise<void>,
 ): void {
-  for (const protocol of protocols) {
-    test(`${protocol}: ${name}`, async () => run(await node.createGroup("a test", { protocol }), protocol));
+  for (const kind of kinds) {
+    const protocol = kind.slice(0, 3) as Protocol;
+    const options = { protocol, ...(kind !== protocol && FORMAT_4) };
+    test(`${kind}: ${name}`, async () => run(await node.createGroup("a test", options), protocol));
   }
 }
+
+/** Results without what depends on the client's anchor, which moves with each answer in block format 5. */
+export const facts = (...results: ({ position: string } | undefined)[]): object[] =>
+  results.map((one) => ({ ...one, proof: null, basis: null, position: one?.position.split("~")[0] }));
 
 export async function all<T>(items: AsyncIterable<T>, into: T[] = []): Promise<T[]> {
   for await (const item of items) into.push(item);

@@ -4,7 +4,7 @@ import { test } from "node:test";
 
 import { Client, MissingHistory, StaleAnswer, text, Unverifiable, type Change, type Group } from "quorate";
 
-import { all, ask as askNode, command, forEach, LENIENT, M, node, ONCE, values } from "./servers.js";
+import { all, ask as askNode, command, forEach, FORMAT_4, LENIENT, M, node, ONCE, values } from "./servers.js";
 import { json, proxy, refusal, withOwnNode } from "./stand-ins.js";
 
 const EVERY = { live: false, overwritten: true };
@@ -22,7 +22,7 @@ async function compareWithNode(group: Group, map: string, found: Change[]): Prom
   );
 }
 
-forEach(["poa", "cft"], "every write to a key is in its history and in a watch", async (group, protocol) => {
+forEach(["poa/4", "cft"], "every write to a key is in its history and in a watch", async (group, protocol) => {
   const map = protocol === "poa" ? "secret" : M;
   const twice = (value: string) => ["never final", value].map((value) => ({ map, key: "k", value }));
   const writes = [...EIGHT.map((value) => group.write(twice(value))), group.delete(map, "k"), group.put(map, "l", "")];
@@ -48,7 +48,7 @@ forEach(["poa", "cft"], "every write to a key is in its history and in a watch",
 });
 
 test("poa: writes beside a parallel chain have their authors", async () => {
-  const group = await node.createGroup("a test", { protocol: "poa" });
+  const group = await node.createGroup("a test", { protocol: "poa", ...FORMAT_4 });
   await group.wait(String(command("para", "create", group.id, "store")["trx_id"]));
   const write = (value: string) =>
     ask<{ trx_id: string }>(group, "parallel/store/write", {
@@ -63,7 +63,7 @@ test("poa: writes beside a parallel chain have their authors", async () => {
 
 test("poa: overwritten values that only the node can show are marked", async () => {
   const old = String(command("group", "create", "--name", "old", "--block-format", "1")["seed"]);
-  const { seed: hidden } = await node.createGroup("a test", { protocol: "poa", private: true });
+  const { seed: hidden } = await node.createGroup("a test", { protocol: "poa", private: true, ...FORMAT_4 });
   for (const [seed, map] of [
     [old, M],
     [hidden, "secret"],
@@ -80,7 +80,7 @@ test("poa: overwritten values that only the node can show are marked", async () 
   }
 });
 
-forEach(["bft", "cft"], "lies about a history", async (group) => {
+forEach(["bft/4", "cft"], "lies about a history", async (group) => {
   const blocks: number[] = [];
   for (const key of "kkl") blocks.push((await group.put(M, key, "v")).block);
   const [first, second, other] = blocks.map((block) => ({ block, value: "forged" }));
@@ -97,7 +97,7 @@ forEach(["bft", "cft"], "lies about a history", async (group) => {
   await rejects(told({ missing: { first: 1, last: 1 } }), MissingHistory);
 });
 
-forEach(["bft", "cft"], "the position of a quiet watch moves", async (group) => {
+forEach(["bft/4", "cft"], "the position of a quiet watch moves", async (group) => {
   const { position: after } = await group.put(M, "k", "v");
   const watch = group.watch(M, { after, progress: true });
   for (const value of "ab") {
@@ -131,7 +131,7 @@ test("a watch with unread events goes on across a recovery", () =>
     await watch.return();
   }));
 
-forEach(["bft"], "a pruned transaction is missing, not pending", async (group) => {
+forEach(["bft/4"], "a pruned transaction is missing, not pending", async (group) => {
   const { trxId } = await group.post({});
   const lacks = (cause?: string) => refusal(400, "not_found", { cause });
   const present = await proxy(({ path }, pass) => (path.includes("/receipt/") ? lacks("pruned") : pass()));
@@ -148,14 +148,14 @@ forEach(["bft"], "a pruned transaction is missing, not pending", async (group) =
   }
 });
 
-forEach(["bft"], "a bare 409 proves no absence", async (group) => {
+forEach(["bft/4"], "a bare 409 proves no absence", async (group) => {
   await group.put(M, "k", "v");
   const url = await proxy(({ path }, pass) => (path.includes("prove=") ? refusal(409, "no_state_root") : pass()));
   await rejects(new Client(url).group(group.seed).get(M, "k"), Unverifiable);
   equal((await new Client(url).group(group.seed, LENIENT).get(M, "absent")).verified, false);
 });
 
-forEach(["bft", "cft"], "`seen` of another history stops reads and writes", async (group) => {
+forEach(["bft/4", "bft", "cft"], "`seen` of another history stops reads and writes", async (group) => {
   const { position } = await group.put(M, "k", "v");
   const seen = position.replace(/@.*/, `@${"0".repeat(64)}`);
   for (const value of "ab") await group.put(M, "k", value);

@@ -6,13 +6,13 @@ import { test } from "node:test";
 
 import { checkProof, Client, text, VerificationFailed, type Change } from "quorate";
 
-import { all, anchorOf, ask, command, LENIENT, lying, M, node, ONCE, values, WITH_HISTORY } from "./servers.js";
+import { all, anchorOf, ask, command, FORMAT_4, LENIENT, lying, M, node, ONCE, values } from "./servers.js";
 import { json, proxy, refusal, withOwnNode } from "./stand-ins.js";
 
 const failed = (message: RegExp) => ({ name: "VerificationFailed", message });
 
 test("format 5: lies in proofs", async () => {
-  const [group, twin] = [await node.createGroup("a test", WITH_HISTORY), await node.createGroup("twin", WITH_HISTORY)];
+  const [group, twin] = [await node.createGroup("a test"), await node.createGroup("twin")];
   await twin.put(M, "k", "forged");
   const first = await group.put(M, "k", "first");
   await group.write(["k", "honest"].map((key) => ({ map: M, key, value: "honest" })));
@@ -49,7 +49,7 @@ test("format 5: lies in proofs", async () => {
 });
 
 test("format 5: lies in a stream", async () => {
-  const group = await node.createGroup("a test", WITH_HISTORY);
+  const group = await node.createGroup("a test");
   const written = ["first", "honest", "last"];
   for (const value of written) await group.put(M, "k", value);
   for (const [lie, error, delivered] of [
@@ -115,7 +115,7 @@ for (const blockFormat of [4, 5]) {
 }
 
 test("an anchor from before the upgrade fixes no earlier block, so that keeps the warnings", async () => {
-  const group = await node.createGroup("a test");
+  const group = await node.createGroup("a test", FORMAT_4);
   const { trxId } = await group.put(M, "k", "0");
   await group.put(M, "k", "1");
   const anchor = await anchorOf(group);

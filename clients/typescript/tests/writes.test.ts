@@ -91,7 +91,7 @@ forEach(["bft"], "a bare 412 decides nothing", async (group) => {
   });
   equal((await victim.put(M, "k", "v", { expected: null })).status, "done");
   const silent = await through(group, ({ body, path }, pass) => {
-    if (path.includes("/receipt/")) return away();
+    if (path.includes("trx_id=")) return away();
     return body ? refusal(412, "PreconditionFailed") : pass();
   });
   await rejects(silent.put(M, "k", "w", { expected: "v" }), { name: "NotFinal" });

@@ -141,7 +141,9 @@ async fn only_the_producers_can_say_that_an_old_block_is_the_last() {
         );
     }
     world.tell(Lie::None);
-    let old = world.cluster.group("bft", "old", &["p1"]).await;
+    let old =
+        quorate_cli::cluster::Group::create_in(Some(4), "bft", world.cluster.node("p1"), "old");
+    let old = old.await.expect("a group");
     assert!(world.open(&seed, fresh()).get(MAP, "1001").await.is_ok());
     let mut client = world.open(&old.seed, fresh());
     client.put(MAP, "1001", "open").await.expect("a receipt has no highest age");
@@ -151,7 +153,7 @@ async fn only_the_producers_can_say_that_an_old_block_is_the_last() {
 
 #[tokio::test]
 async fn clients_and_streams_cross_an_upgrade() {
-    let mut world = World::new("bft").await;
+    let mut world = World::of(peers(1).await, "bft", Some(4)).await;
     let (api, (id, seed)) = (world.cluster.api("p1"), world.groups[0].clone());
     let (mut reader, mut writer) = (world.client(0, None), world.client(0, None));
     let first = writer

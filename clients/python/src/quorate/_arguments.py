@@ -11,16 +11,13 @@ from .verify.maps import MapWrite
 def given_bytes(data: str | bytes) -> bytes:
     if not isinstance(data, str | bytes):
         raise InvalidInput(f"a key or value is of type {type(data).__name__}", "pass str or bytes")
-    try:
-        return data.encode() if isinstance(data, str) else data
-    except UnicodeError:
-        raise InvalidInput("a text has half of a surrogate pair, which UTF-8 cannot encode", "pass bytes") from None
+    return data.encode() if isinstance(data, str) else data
 
 
 def given_text(text: str, what: str) -> str:
     if not isinstance(text, str):
         raise InvalidInput(f"{what} is of type {type(text).__name__}", "pass str")
-    return given_bytes(text).decode()
+    return text
 
 
 def given_map(map: str) -> str:
@@ -51,6 +48,8 @@ def _condition(write: Write) -> tuple[bool, bytes | None, str | None]:
 
 
 def given_write(write: Write) -> MapWrite:
+    if not isinstance(write, Write):
+        raise InvalidInput(f"a write is of type {type(write).__name__}", "pass Write(map, key, value)")
     map, key, value = given_map(write.map), given_bytes(write.key), write.value
     if write.add is None:
         if value is ANY:

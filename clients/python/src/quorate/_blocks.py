@@ -17,6 +17,7 @@ from ._http import Http, Query, may_pass
 from ._keys import GroupKeys
 from ._ledger import E, Frame, Ledger, Meanwhile, Step
 from ._members import Members
+from ._open_keys import is_open
 from ._position import Position
 from ._proved import post_of, receipt_of, values_of
 from ._prover import UPGRADE, Prover
@@ -73,7 +74,7 @@ class BlockLedger(Ledger):
     ) -> None:
         super().__init__(http, replace(trust, ring=Keyring(trust.cipher, can_ask=True)), allow_unverified, seen)
         self.signer = signer
-        self.keys = GroupKeys(http, self.path, self.trust.keys, lambda map, key: self.system_value(map, key)[0])
+        self.keys = GroupKeys(http, trust.group, self.trust.keys, lambda *row: self.system_value(*row)[0], signer)
         self.members = Members(self.system_value)
         self._prover: Prover | None = None
         self._member: bytes | None = None
@@ -166,13 +167,18 @@ class BlockLedger(Ledger):
         return super().is_private or self.keys.is_private
 
     def require_keys(self) -> None:
-        if not self.trust.cipher and self._prover and _needs_proofs(self._prover.anchor):
-            self.keys.refresh()
-        if not self.trust.cipher:
-            why = self.keys.refusal.message if self.keys.refusal else "the client has none"
+        """A client whose writes the node seals and signs can do without them."""
+        keys = self.keys
+        if not self.trust.cipher and not keys.is_keyless and self.takes_batches():
+            keys.refresh()
+            details = keys.refusal and keys.refusal.details
+            if isinstance(details, dict) and details.get("open_keys") and not self.signer:
+                keys.do_without()
+        if not self.trust.cipher and not keys.is_keyless:
+            why = keys.refusal.message if keys.refusal else "the client has none"
             raise InvalidInput(
-                f"an anchor only reads, unless the node gives the group's keys: {why}",
-                "use the token of a member in a group of block format 5, or open the group with its seed",
+                f"this anchor and token allow only reads: {why}",
+                "use block format 5 and a token of the role post, and register a signer; or open it with its seed",
             )
 
     def system_value(self, map: str, key: bytes) -> tuple[bytes | None, int]:
@@ -343,7 +349,8 @@ class BlockLedger(Ledger):
 
     def id_of(self, idempotency_key: str) -> str:
         # With the signer in the id, applications need not agree on their idempotency keys.
-        fields = [self.trust.cipher, idempotency_key.encode(), *([self.signer.public] if self.signer else [])]
+        secret = b"" if is_open(idempotency_key) and not self.signer else self.trust.cipher
+        fields = [secret, idempotency_key.encode(), *([self.signer.public] if self.signer else [])]
         return str(UUID(bytes=hash_fields("quorate.idempotency.v1", *fields)[:16], version=4))
 
     def require_kept(self, trx_id: str) -> None:
@@ -437,17 +444,17 @@ class BlockLedger(Ledger):
         self, trx_id: str, writes: list[MapWrite], idempotency_key: str, meanwhile: Meanwhile = None
     ) -> Receipt:
         receipt, item = self.own_final(trx_id, meanwhile=meanwhile)
-        is_open = check_writes(item, writes, self.is_hidden)
+        is_shown = check_writes(item, writes, self.is_hidden)
         if receipt.status is None and any(write.is_conditional for write in writes):
             self._no_results()
             status = self._status(trx_id)
             return replace(receipt, status="done" if status == "Committed" else "condition_failed", verified=False)
-        if not is_open:
+        if not is_shown:
             self.unverifiable(
                 f"transaction {trx_id} is final, but the node shows no key for the values that it has encrypted"
             )
         sums = {name: self._sum(receipt, *name) for name in added_to(writes)} if receipt.status == "done" else {}
-        return replace(receipt, verified=is_open, sums=sums)
+        return replace(receipt, verified=is_shown, sums=sums)
 
     def _sum(self, receipt: Receipt, map: str, key: bytes) -> int:
         """The number that a transaction has left in a key, by its write record."""

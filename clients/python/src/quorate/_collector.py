@@ -6,7 +6,6 @@ id, of which a ledger takes one. Only if the final batch lacks the item is the c
 """
 
 import copy
-import re
 import secrets
 import threading
 import time
@@ -20,7 +19,7 @@ from ._deadline import left
 from ._http import may_pass
 from ._own_batch import Line, OwnBatch
 from ._process import PerProcess
-from ._request import Request
+from ._request import ITEM_KEY, Request
 from ._waits import Condition, Event
 from .errors import Cancelled, InvalidInput, NodeError, NotFinal, QuorateError, Rejected
 from .verify.batch import batch_and_index, item_id
@@ -35,8 +34,6 @@ _QUIET = 0.002
 """Seconds without a further call that end this wait. Two or three threads gain less by a batch than they would wait."""
 _PAUSE = 60.0
 """Seconds for which calls go alone after the node has said that it makes no batch of them."""
-_KEY = re.compile("item:([0-9a-f]{32}):([0-9a-f]{26})")
-"""The key of a collected call: its id, and the key of its batch."""
 
 
 @dataclass
@@ -72,7 +69,8 @@ class Collector:
     @contextmanager
     def turn(self, request: Request, line: Callable[[], Line], is_own: Callable[[Item], bool]) -> Iterator[bool]:
         """Yields True if a batch has the call, whose names `request` then has. Otherwise the caller sends it."""
-        if self._settle(request, line(), is_own) if _KEY.fullmatch(request.key) else self._join(request, line, is_own):
+        is_repeated = ITEM_KEY.fullmatch(request.key)
+        if self._settle(request, line(), is_own) if is_repeated else self._join(request, line, is_own):
             yield True
             return
         with self._under_way():
@@ -95,7 +93,8 @@ class Collector:
         # The id of a call with the caller's key must be the same in each run and at each node.
         if request.is_key_given or not (lane.under_way or lane.open) or time.monotonic() < lane.paused_until:
             return False
-        if not ledger.takes_batches() or ledger.is_private or not (sender := ledger.sender()):
+        # The tag of a batch follows from the group's key.
+        if not ledger.takes_batches() or ledger.is_private or ledger.keys.is_keyless or not (sender := ledger.sender()):
             return False
         line, alone = make_line(), request.key
         if not (place := self._enter(lane, sender, line)):
@@ -184,7 +183,7 @@ class Collector:
 
     def _settle(self, request: Request, line: Line, is_own: Callable[[Item], bool]) -> bool:
         """Waits until the batch that the request's key names is final. False if it lacks the call, for ever."""
-        ledger, named = self._ledger, _KEY.fullmatch(request.key)
+        ledger, named = self._ledger, ITEM_KEY.fullmatch(request.key)
         place = batch_and_index(own_id := str(UUID(named[1]))) if named else None
         if not named or not place or not ledger.has_proofs():
             raise InvalidInput("the idempotency key names no item of this group", "pass the key of an error unchanged")

@@ -160,6 +160,7 @@ class Http:
         self._url = _node_url(url)
         # A compressed answer could exceed the limit before it is counted.
         headers = {"Accept-Encoding": "identity"}
+        self.token = (token or "").strip()
         if token:
             if not re.fullmatch("[ -~]+", token.strip()):
                 raise InvalidInput("the token is not one line of ASCII", _TOKEN_HINT)

@@ -3,11 +3,13 @@
 import re
 import time
 from collections.abc import Callable
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from ._http import Http, may_pass
 from .errors import NodeError
+from .signer import Signer
 from .verify.codec import member, require
+from .verify.hashes import hash_fields
 from .verify.keyring import KeyMissing, Keyring
 from .verify.seal import commitment
 
@@ -20,9 +22,11 @@ _PRIVATE_AT = 123
 class GroupKeys:
     """Its requests need an enclosing `Http.call`."""
 
-    def __init__(self, http: Http, path: str, ring: Keyring, read: Callable[[str, bytes], bytes | None]) -> None:
+    def __init__(
+        self, http: Http, group: str, ring: Keyring, read: Callable[[str, bytes], bytes | None], signer: Signer | None
+    ) -> None:
         """`read` gives the proved value of a key in a system map."""
-        self._http, self._path, self._read = http, path, read
+        self._http, self._group, self._read, self._signer = http, group, read, signer
         self.ring = ring
         self.generation = 0
         """The generation in force, as the node has last said. A transaction under another one has no effect."""
@@ -30,7 +34,32 @@ class GroupKeys:
         """What the charter says, if the client has no seed."""
         self.refusal: NodeError | None = None
         """Why the node has not given the keys at the last request."""
+        self.is_keyless = False
+        """Whether the client writes without any key, because the node gives its token none."""
         self._asked_at: float | None = None
+
+    def do_without(self) -> None:
+        """Takes from the charter what a writer must know without the keys."""
+        charter = self._read("quorate.group", b"charter") or b""
+        require(len(charter) > _PRIVATE_AT, "the state has no charter")
+        self.is_private, self.is_keyless = charter[_PRIVATE_AT] == 1, True
+
+    def _ask(self) -> Any:
+        """Where the token alone does not get the keys, the signature of a registered application does."""
+        http, signer, path = self._http, self._signer, f"/api/v1/group/{self._group}/keys"
+        try:
+            return http.get(path)
+        except NodeError as error:
+            if error.status != 403 or not signer:
+                raise
+            refusal = error
+        digest = hash_fields("quorate.keys-request.v1", self._group.encode(), http.token.encode())
+        body = {"member": signer.key, "signature": signer.sign(digest).hex()}
+        try:
+            return http.repeated(lambda: http.post(path, body))
+        except NodeError as error:
+            # Nodes before 0.5.0 take no signed request.
+            raise refusal if error.status in (404, 405) else error from None
 
     def refresh(self, max_age: float = 0) -> None:
         """Asks the node, unless the client has done so in the last `max_age` seconds."""
@@ -38,7 +67,7 @@ class GroupKeys:
         if self._asked_at is not None and began - self._asked_at < max_age:
             return
         try:
-            answer = self._http.get(f"{self._path}/keys")
+            answer = self._ask()
         except NodeError as error:
             if may_pass(error) or error.status == 401:
                 raise

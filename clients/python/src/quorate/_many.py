@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ._blocks import BlockLedger
+from ._open_keys import OPEN, is_open
 from ._own_batch import OTHER_IDS, Line, OwnBatch
 from ._posts import PendingPost, PostKeys, confirmed, submit_alone
 from ._request import Request
@@ -35,7 +36,7 @@ def _parts(posts: Sequence[bytes]) -> Iterator[range]:
 
 
 def _derived(key: str, what: str, index: int) -> str:
-    return hash_fields(f"quorate.many.{what}", key.encode(), index).hex()
+    return (OPEN if is_open(key) else "") + hash_fields(f"quorate.many.{what}", key.encode(), index).hex()
 
 
 class _Expected(NamedTuple):
@@ -112,6 +113,9 @@ class ManyPosts:
     def _send(self, request: Request, posts: Sequence[bytes]) -> list[_Expected] | None:
         """None if no request takes these posts together."""
         ledger = self._ledger
+        if is_open(request.key):
+            # The ids of a request's lines follow from the group's key.
+            return None
         if not ledger.signer:
             ids = self._send_to_node(request, posts)
         elif ledger.has_proofs() and not ledger.is_private:

@@ -49,8 +49,6 @@ def _witnesses(texts: Sequence[str], needed: int | None) -> tuple[tuple[Witness,
 
 
 def demanding(trust: Trust, **demands: Unpack[Demands]) -> Trust:
-    if unknown := demands.keys() - Demands.__annotations__.keys():
-        raise TypeError(f"unexpected keyword argument {min(unknown)!r}")
     max_age, allow_takeover = demands.get("max_age"), demands.get("allow_takeover", False)
     if max_age is not None and (type(max_age) not in (int, float) or not 0 <= max_age < math.inf):
         raise InvalidInput(f"{max_age!r} is not a valid max_age", "pass a number of seconds")

@@ -14,6 +14,8 @@ from .verify.past import Past
 from .verify.proof import Proof
 
 _EPOCH = datetime.fromtimestamp(0, UTC)
+_FIRST_TIME = 10**17
+"""An int from here on is a time in nanoseconds, after 1973. No ledger gets so many blocks."""
 
 
 class Moment(NamedTuple):
@@ -26,10 +28,19 @@ class Moment(NamedTuple):
     @staticmethod
     def given(at: int | datetime) -> "Moment":
         if type(at) is int and 0 < at < 2**63:
-            return Moment(str(at), at)
+            return Moment(str(at), at) if at < _FIRST_TIME else Moment._of_time(at)
         if isinstance(at, datetime) and at.utcoffset() is not None:
-            return Moment(at.isoformat(), None, (at - _EPOCH) // timedelta(microseconds=1) * 1000)
-        raise InvalidInput(f"{at!r} names no block", "pass the number of a block, from 1, or a datetime with a zone")
+            # A datetime cuts a block's time to microseconds, and must still name that block.
+            time_ns = (at - _EPOCH) // timedelta(microseconds=1) * 1000 + 999
+            if abs(time_ns) < 2**63:
+                return Moment._of_time(time_ns)
+        hint = "pass the number of a block, from 1, a datetime with a zone, or the time_ns of a result"
+        raise InvalidInput(f"{at!r} names no block", hint)
+
+    @staticmethod
+    def _of_time(time_ns: int) -> "Moment":
+        seconds, rest = divmod(time_ns, 10**9)
+        return Moment(f"{_EPOCH + timedelta(seconds=seconds):%Y-%m-%dT%H:%M:%S}.{rest:09}Z", None, time_ns)
 
     def named_by(self, said: object) -> int:
         """The block that an answer without proof names."""

@@ -4,6 +4,7 @@ import time
 from dataclasses import replace
 
 from ._blocks import BlockLedger
+from ._checked import checked_calls
 from ._collector import Collector
 from ._http import Http, may_pass
 from ._ledger import Meanwhile
@@ -71,6 +72,7 @@ def confirmed(
     return replace(receipt, verified=not is_closed), item
 
 
+@checked_calls
 class PendingPost:
     """A post that the node says it has accepted. Nothing about it is verified before `wait` returns."""
 

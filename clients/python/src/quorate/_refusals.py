@@ -1,5 +1,6 @@
 """The errors of transactions that have changed nothing."""
 
+import re
 from collections.abc import Sequence
 
 from .errors import NodeError, NotANumber, QuotaExceeded, RefusedByRule, Rejected, VerificationFailed
@@ -7,10 +8,13 @@ from .results import Receipt
 from .verify.block import CAUSES
 from .verify.codec import member
 from .verify.maps import MapWrite
+from .verify.reasons import REASONS
 from .verify.rules import ALL_MAPS, Coverage, Refusal
 
 _OVER_QUOTA, _NOT_A_MEMBER, _NOT_A_NUMBER = 27, 28, 29
 """Reasons for which a block refuses a transaction."""
+_OBJECTION = re.compile(r'the rule.*? key "(?:\\.|[^"\\])*" of map "(?:\\.|[^"\\])*" (.+)', re.DOTALL)
+"""A node's sentence about a rule. It ends with the part of the expression that has decided, which no receipt has."""
 
 
 def _by_rule(message: str, refusal: Refusal, receipt: Receipt | None) -> RefusedByRule:
@@ -34,16 +38,18 @@ def claimed_refusal(error: NodeError, writes: Sequence[MapWrite]) -> RefusedByRu
     return _by_rule(f"{error.message}; this is only the node's word, without a receipt", refusal, None)
 
 
-def require_effect(receipt: Receipt) -> None:
-    """Raises Rejected if the block has refused the transaction."""
-    refusal = f"block {receipt.block} refuses transaction {receipt.trx_id}"
+def require_effect(receipt: Receipt, objection: str = "") -> None:
+    """Raises Rejected if the block has refused the transaction. `objection` is the node's sentence about a rule."""
+    if receipt.status != "refused":
+        return
+    refuses = f"block {receipt.block} refuses transaction {receipt.trx_id}"
     if receipt.refusal:
-        raise _by_rule(f"{refusal}: {receipt.refusal}", receipt.refusal, receipt)
-    if receipt.reason == _OVER_QUOTA:
-        raise QuotaExceeded(f"{refusal}: its member would be above its quota", verified=True)
-    if receipt.reason == _NOT_A_MEMBER:
-        raise Rejected(f"{refusal}: the sender is no member", "let a partner or writer register the signer", True)
-    if receipt.reason == _NOT_A_NUMBER:
-        raise NotANumber(f"{refusal}: it adds to a value that is no number, or a sum overflows", verified=True)
-    if receipt.status == "refused":
-        raise Rejected(refusal, verified=True)
+        added = f"; the node adds: {part[1]}" if (part := _OBJECTION.fullmatch(objection)) else ""
+        raise _by_rule(f"{refuses}: {receipt.refusal}{added}", receipt.refusal, receipt)
+    reason = receipt.reason
+    message = f"{refuses}: {REASONS[reason]}" if reason is not None and reason < len(REASONS) else refuses
+    if reason == _NOT_A_MEMBER:
+        raise Rejected(message, "let a partner or writer register the signer", True)
+    raise (QuotaExceeded if reason == _OVER_QUOTA else NotANumber if reason == _NOT_A_NUMBER else Rejected)(
+        message, verified=True
+    )

@@ -12,6 +12,7 @@ from typing import Any
 from ._blocks import BlockLedger
 from ._http import Http, Query, checked_timeout, did_nothing, may_pass
 from ._ledger import Ledger, Meanwhile
+from ._open_keys import as_open, is_open
 from ._process import PerProcess
 from ._sent import signed_request
 from ._shared import SharedProofs
@@ -28,6 +29,9 @@ _KEY_CHECK = 1.0
 _SHARED_KEY = re.compile("shared:[0-9a-f]{32}")
 """The client's own key for a write that may share its entry. A repetition must take the same path of the node."""
 
+ITEM_KEY = re.compile("item:([0-9a-f]{32}):([0-9a-f]{26})")
+"""The key of a collected call: its id, and the key of its batch."""
+
 
 class Request:
     """The names of one write."""
@@ -35,18 +39,24 @@ class Request:
     def __init__(self, ledger: Ledger, key: str | None, share: bool = False) -> None:
         if not isinstance(share, bool):
             raise InvalidInput(f"{share!r} is not a valid share", "pass True or False")
-        if key is not None and not (isinstance(key, str) and re.fullmatch("[!-~]{1,64}", key)):
+        if key is not None and not (isinstance(key, str) and (re.fullmatch("[!-~]{1,64}", key) or is_open(key))):
             raise InvalidInput("the idempotency key is not valid", "use 1 to 64 visible ASCII characters")
         with ledger.http.call(outlasts_restarts=True):
             ledger.require_keys()
         self.ledger = ledger
         self.shares = not isinstance(ledger, BlockLedger) and (share or bool(_SHARED_KEY.fullmatch(key or "")))
         self.key = key or f"{'shared:' if self.shares else ''}{secrets.token_hex(16)}"
+        if isinstance(ledger, BlockLedger) and ledger.keys.is_keyless:
+            if ITEM_KEY.fullmatch(self.key):
+                raise InvalidInput("this key names a batch, which needs the group's keys", "use the first call's token")
+            self.key = as_open(self.key)
         self.is_key_given = key is not None
         self.is_keyed = True
         """False if the node ignores the key, and chooses the id."""
         self.trx_id = ledger.id_of(self.key)
         self.meanwhile: Meanwhile = None
+        self.objection = ""
+        """The node's sentence, if it has said that a rule refuses the write."""
         self.is_in_doubt = False
         """Whether an attempt that has failed may have reached the node."""
         self.proofs: list[SharedProofs] = []

@@ -14,7 +14,7 @@ from .verify.batch import ENVELOPE, NEVER, Batch, ItemKeys
 from .verify.codec import require, with_length
 from .verify.hashes import merkle_root, sha256
 from .verify.items import Item
-from .verify.maps import MapWrite, encode_writes, open_value, seal_for_readers, seal_value, writes_of
+from .verify.maps import MapWrite, encode_writes, looks_encrypted, open_value, seal_for_readers, seal_value, writes_of
 from .verify.proto import field
 from .verify.trx import MAP_WRITE, POST, VERSION
 
@@ -39,14 +39,18 @@ def read_sum(value: bytes | None) -> int:
     return int(value or b"")
 
 
-def payload_of(writes: list[MapWrite], cipher: bytes, readers: list[str] | None) -> bytes:
-    """`readers` are those of a private group."""
+def payload_of(writes: list[MapWrite], cipher: bytes, readers: list[str] | None, *, nodes_seal: bool) -> bytes:
+    """`readers` are those of a private group.
+
+    From format 5 on nodes seal the values. They stay plain inside the transaction, so that a receipt discloses them.
+    """
 
     def sealed(write: MapWrite, value: bytes | None) -> bytes | None:
         if value is None:
             return None
         if readers is None:
-            return seal_value(cipher, write.map, write.key, value)
+            stays_plain = nodes_seal and not looks_encrypted(value)
+            return value if stays_plain else seal_value(cipher, write.map, write.key, value)
         return seal_for_readers(readers, write.map, write.key, value)
 
     ordered = as_ordered(writes)

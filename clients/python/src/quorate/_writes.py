@@ -12,13 +12,22 @@ from ._http import Query
 from ._own_batch import Line, refusal_of_line
 from ._refusals import claimed_refusal, require_effect
 from ._request import Request, readers_of, submit_signed
-from ._sent import added_to, as_ordered, check_writes, payload_of, read_sum
+from ._sent import added_to, check_writes, payload_of, read_sum
 from ._service import ServiceLedger
-from .errors import ConditionFailed, InvalidInput, NodeError, NotANumber, Rejected, VerificationFailed
+from .errors import (
+    ConditionFailed,
+    InvalidInput,
+    NodeError,
+    NotANumber,
+    QuorateError,
+    Rejected,
+    Unverifiable,
+    VerificationFailed,
+)
 from .results import Receipt
 from .verify.codec import member, require
 from .verify.items import Item
-from .verify.maps import MapWrite, encode_writes
+from .verify.maps import MapWrite, is_encrypted, looks_encrypted
 from .verify.trx import MAP_WRITE
 
 _NODE_WAIT = 10.0
@@ -59,7 +68,8 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
     ledger, known = request.ledger, request.ledger.id_of(request.key)
     request.trx_id = known
     if isinstance(ledger, BlockLedger) and ledger.signer:
-        submit_signed(ledger, request, MAP_WRITE, payload_of(writes, ledger.trust.cipher, readers_of(ledger)))
+        payload = payload_of(writes, ledger.trust.cipher, readers_of(ledger), nodes_seal=bool(ledger.prover()))
+        submit_signed(ledger, request, MAP_WRITE, payload)
         return None
     try:
         if request.shares:
@@ -74,6 +84,7 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
             # A node refuses early what no state lets pass. If a block has refused the write, the receipt decides.
             if not isinstance(ledger, BlockLedger) or not ledger.is_final(known):
                 raise claimed_refusal(error, writes) from None
+            request.objection = error.message
             return None
         if error.status != 412 and error.code != "NotANumber":
             raise
@@ -109,12 +120,9 @@ def _done_alone(request: Request, writes: list[MapWrite], by_receipt: bool) -> t
 def _done(request: Request, writes: list[MapWrite], by_receipt: bool, collector: Collector) -> Receipt:
     """As `_done_alone`, together with the writes of other threads if there are any."""
     ledger = request.ledger
-    is_signed = isinstance(ledger, BlockLedger) and ledger.signer
 
     def line() -> Line:
-        # A node leaves the values of format 5 to the producers' seals.
-        payload = payload_of(writes, ledger.trust.cipher, None) if is_signed else encode_writes(as_ordered(writes))
-        return Line(_body(writes), payload)
+        return Line(_body(writes), payload_of(writes, ledger.trust.cipher, None, nodes_seal=True))
 
     def is_own(item: Item) -> bool:
         with suppress(VerificationFailed):
@@ -130,6 +138,16 @@ def _done(request: Request, writes: list[MapWrite], by_receipt: bool, collector:
         request.rename(request.key)
         return _done_alone(request, writes, by_receipt)[0]
     return receipt
+
+
+def _ask_for_objection(request: Request, writes: list[MapWrite]) -> None:
+    """The node has answered before the block. A repetition writes nothing, and gets its sentence about the rule."""
+    ledger = request.ledger
+    if isinstance(ledger, BlockLedger) and not ledger.signer and request.trx_id == ledger.id_of(request.key):
+        try:
+            ledger.http.post(f"{ledger.path}/app/batch", _body(writes), {}, {"Idempotency-Key": request.key})
+        except QuorateError as error:
+            request.objection = error.message
 
 
 def write(request: Request, writes: list[MapWrite], names_versions: bool, collector: Collector | None) -> Receipt:
@@ -150,6 +168,12 @@ def write(request: Request, writes: list[MapWrite], names_versions: bool, collec
         ledger.unverifiable(
             "only the node compares the expected value of an encrypted map", "use a map named public:..."
         )
+    if isinstance(ledger, BlockLedger) and ledger.keys.is_keyless and not ledger.is_private:
+        parts = (part for one in writes if is_encrypted(one.map) for part in (one.value, one.expected) if part)
+        if any(map(looks_encrypted, parts)):
+            raise Unverifiable(
+                "a value that begins like an encrypted one needs the group's keys", "use a member's token"
+            )
     ledger.before_write()
     # The client takes the outcome of a condition from the receipt if it can, and not from the node's answer.
     by_receipt = not hides and (adds or any(one.is_conditional for one in writes)) and ledger.proves_conditions()
@@ -161,7 +185,9 @@ def write(request: Request, writes: list[MapWrite], names_versions: bool, collec
     if receipt.status == "condition_failed":
         message = f"a key had another value or version than expected in block {receipt.block}"
         raise ConditionFailed(message, verified=verified)
-    require_effect(receipt)
+    if receipt.refusal and not request.objection:
+        _ask_for_objection(request, writes)
+    require_effect(receipt, request.objection)
     if adds and hides and isinstance(ledger, ServiceLedger):
         receipt = replace(receipt, sums={**_claimed_sums(answer, writes), **receipt.sums})
     return replace(receipt, verified=verified, idempotency_key=request.key)

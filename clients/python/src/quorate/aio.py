@@ -7,6 +7,7 @@ from itertools import islice
 from typing import Any, Concatenate, Generic, Literal, ParamSpec, Self, TypeVar, overload
 
 from . import _posts, client, governance, group, rules, writers
+from ._checked import checked
 from ._fiber_network import FiberNetwork
 from ._worker import Worker
 from .errors import Cancelled, InvalidInput
@@ -256,6 +257,7 @@ class _OnFibers(client.Client):
 class Client(_Face[client.Client]):
     """Talks to the API of one node. Close it, or use it in an `async with` statement."""
 
+    @checked
     def __init__(
         self,
         url: str = "http://127.0.0.1:8002",

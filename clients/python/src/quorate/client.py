@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Literal, Self, Unpack
 
 from ._blocks import BlockLedger
+from ._checked import checked_calls
 from ._http import Http
 from ._ledger import Ledger
 from ._options import Demands, demanding, is_service, trust_in
@@ -20,7 +21,8 @@ from .verify.codec import member, require
 from .verify.seed import read_seed
 from .verify.trust import Trust
 
-_USUAL_FORMAT = 4
+_DEFAULT_FORMAT = 5
+"""The client names it, because a node of 0.4.0 would take format 4."""
 
 
 def _check_signer(signer: Signer | None, is_service: bool) -> None:
@@ -30,6 +32,7 @@ def _check_signer(signer: Signer | None, is_service: bool) -> None:
         raise InvalidInput("the transactions of a cft group have no senders", "use a poa or bft group")
 
 
+@checked_calls
 class Client:
     """Talks to the API of one node. Close it, or use it in a `with` statement."""
 
@@ -70,9 +73,9 @@ class Client:
     ) -> Group:
         """Opens a group that the node has, without a request. Take seed and anchor from a source that you trust.
 
-        An anchor in place of the seed needs no secret to read. It writes if the node gives the group's keys.
-        `anchor` replaces the seed's own. `seen` is
-        `Group.seen` of an earlier run. `signer` signs all posts and writes in place of the node. `allow_unverified`
+        An anchor in place of the seed needs no secret to read. From block format 5 on it also writes.
+        `anchor` replaces the seed's own. `seen` is `Group.seen` of an earlier run.
+        `signer` signs all posts and writes in place of the node. `allow_unverified`
         accepts answers for which no proof exists; all others are still verified. `service_certificate` (PEM) is trusted
         for a `cft` group in place of the seed. The demands are `max_age`, `allow_takeover`, `witnesses` and
         `min_cosignatures`.
@@ -94,14 +97,14 @@ class Client:
         allow_unverified: bool = False,
         **demands: Unpack[Demands],
     ) -> Group:
-        """Creates a group that the node owns, by default with block format 4. Store its `seed`."""
+        """Creates a group that the node owns, by default with block format 5. Store its `seed`."""
         fields: dict[str, str | int] = {"app_key": app_key}
         if block_format is not None and (protocol == "cft" or type(block_format) is not int):
             raise InvalidInput(
                 f"{block_format!r} is no block format of a {protocol} group", "leave it out, or pass 5 for poa and bft"
             )
         if protocol != "cft":
-            fields["block_format"] = _USUAL_FORMAT if block_format is None else block_format
+            fields["block_format"] = _DEFAULT_FORMAT if block_format is None else block_format
         return self._create((name, protocol, private), fields, signer, allow_unverified, demands)
 
     def create_consortium(

@@ -9,6 +9,7 @@ from typing import Any, Literal, TypeVar, get_args
 from ._acts import act
 from ._arguments import given_names
 from ._blocks import BlockLedger
+from ._checked import checked_calls
 from ._ledger import Ledger
 from ._request import waiting
 from .errors import InvalidInput, NotFinal, VerificationFailed
@@ -77,6 +78,7 @@ def _given_id(id: str) -> str:
     return id
 
 
+@checked_calls
 class Governance:
     """`Group.governance`. The node's member proposes and votes, so those calls need the rights of the node's operator.
 

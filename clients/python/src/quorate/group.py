@@ -10,6 +10,7 @@ from typing import Any, Literal, overload
 from . import _posts, _writes
 from ._arguments import given_bytes, given_map, given_write
 from ._blocks import BlockLedger
+from ._checked import checked_calls
 from ._collector import Collector
 from ._export import exported
 from ._follow import steps
@@ -39,6 +40,7 @@ def _json(content: Mapping[str, Any], name: str = "the post") -> bytes:
         raise InvalidInput(f"{name} is not a JSON object: {error}", "pass a dict of JSON values") from None
 
 
+@checked_calls
 class Group:
     """One group on one node; `Client` makes it. Threads may share it.
 
@@ -130,7 +132,8 @@ class Group:
         """Reads a key. In a new or just upgraded `poa` or `bft` group it lets the node order a block that proves it.
 
         With `at` it reads the key as it was after that block, or after the last block that is not later than that
-        time. Only block format 5 proves this. Raises MissingHistory if the node has pruned what the answer needs.
+        time: a datetime, or the `time_ns` of a result. Only block format 5 proves this. Raises MissingHistory if the
+        node has pruned what the answer needs.
         """
         ledger, map, name = self._ledger, given_map(map), given_bytes(key)
         with ledger.http.call():

@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Unpack
 
+from ._checked import checked
 from ._http import MAX_ANSWER, parse
 from ._options import Demands, demanding, trust_in
 from ._position import Position
@@ -71,6 +72,7 @@ def _of_service(file: dict[str, Any], trust: Trust, certificate: str | None) -> 
     )
 
 
+@checked
 def check_proof(
     file: Mapping[str, Any] | str | os.PathLike[str],
     trusted: str,

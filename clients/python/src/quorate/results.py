@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final, Literal
 
+from ._checked import checked_calls
 from .verify.basis import Basis
 from .verify.block import Breach, Status
 from .verify.members import Role, StoredStatus
@@ -26,6 +27,7 @@ ANY: Final = Anything.ANY
 """As `expected` or `expected_version`: the write has no condition."""
 
 
+@checked_calls
 @dataclass(frozen=True)
 class Write:
     """One write of a transaction. Texts are written as UTF-8."""

@@ -6,6 +6,7 @@ from typing import Any, Final
 from ._acts import act
 from ._arguments import given_amount, given_map, given_text
 from ._blocks import BlockLedger
+from ._checked import checked_calls
 from ._ledger import Ledger
 from .errors import InvalidInput, VerificationFailed
 from .governance import Governance
@@ -32,6 +33,7 @@ def _expression(text: str) -> str:
     return given_text(text, "the expression")
 
 
+@checked_calls
 class Rules:
     """`Group.rules`. A rule covers the keys of a map that begin with a prefix, or with the map `*` all own maps.
 

@@ -8,11 +8,13 @@ from typing import Self
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
+from ._checked import checked_calls
 from .errors import InvalidInput
 from .verify.codec import to_base64url
 from .verify.keys import sign
 
 
+@checked_calls
 class Signer:
     """A secp256k1 key with which an application signs its posts and writes. No node can then write in its name."""
 

@@ -6,6 +6,7 @@ from typing import Literal
 from ._acts import act
 from ._arguments import given_map, given_names, given_text
 from ._blocks import BlockLedger
+from ._checked import checked_calls
 from ._ledger import Ledger
 from .errors import InvalidInput
 from .governance import Governance
@@ -21,6 +22,7 @@ def _rule(said: object, names: dict[str, object]) -> WriterRule:
     return WriterRule(member(said, "map", str), member(said, "prefix", str), "everyone" if everyone else writers)
 
 
+@checked_calls
 class Writers:
     """`Group.writers`, in `poa` and `bft` groups. The rule of a map with the longest prefix decides, then that of `*`.
 

@@ -22,13 +22,17 @@ def is_encrypted(map: str) -> bool:
     return not map.startswith(("public:", "quorate."))
 
 
+def looks_encrypted(value: bytes) -> bool:
+    return value.startswith((_FOR_GROUP, FOR_READERS))
+
+
 def _place(map: str, key: bytes) -> bytes:
     return hash_fields("quorate.map-value.v1", map.encode(), key)
 
 
 def open_value(cipher: bytes, map: str, key: bytes, stored: bytes) -> bytes | None:
     """The plaintext of a stored value; None if the group's cipher key does not open it."""
-    if not is_encrypted(map) or not stored.startswith((_FOR_GROUP, FOR_READERS)):
+    if not is_encrypted(map) or not looks_encrypted(stored):
         return stored
     return decrypt(cipher, stored[4:], _place(map, key)) if stored.startswith(_FOR_GROUP) else None
 

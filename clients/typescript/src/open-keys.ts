@@ -1,0 +1,9 @@
+/** Open idempotency keys. The id of their transaction depends on no secret, so a client without keys knows it. */
+import { toHex, utf8ToBytes } from "#verify/bytes";
+import { hashFields } from "#verify/hash";
+
+export const isOpen = (key: string): boolean => /^open:[0-9a-f]{64}$/.test(key);
+
+/** The open key that stands for a key. All three clients derive the same one. */
+export const asOpen = (key: string): string =>
+  isOpen(key) ? key : `open:${toHex(hashFields("quorate.open-key.v1", [utf8ToBytes(key)]))}`;

@@ -1,0 +1,139 @@
+/**
+ * What each public call takes. An option is `definite` if a call without it writes to more, or checks less: there an
+ * `undefined` is more likely a mistake than a choice.
+ */
+import { definite, listOf, objectOf, optional, optionsOf, timeout } from "./checked.js";
+import type { Check, Signature, Signatures } from "./checked.js";
+import type { Client } from "./client.js";
+import type { Governance } from "./governance.js";
+import type { Group } from "./group.js";
+import type { Rules } from "./rules.js";
+import type * as types from "./types.js";
+import type { Writers } from "./writers.js";
+
+/** For an argument that the call reads with a stricter check of its own. */
+const readLater: Check = () => {};
+const names = listOf(definite);
+
+const demands = { maxAge: definite, allowTakeover: optional, witnesses: names, minCosignatures: optional };
+const trust = { ...demands, anchor: definite, serviceCertificate: optional };
+const manner = { allowUnverified: optional, signer: optional, collect: optional };
+const founding = { ...demands, ...manner, appKey: optional };
+const opening = optionsOf<types.GroupOptions>({ ...trust, ...manner, seen: optional });
+
+export const NEW_CLIENT: Signature = {
+  url: optional,
+  options: optionsOf<types.ClientOptions>({ token: optional, timeoutMs: timeout }),
+};
+
+export const CHECK_PROOF: Signature = {
+  file: readLater,
+  seedOrAnchor: definite,
+  options: optionsOf<types.CheckOptions>(trust),
+};
+
+export const PENDING_WAIT: Signature = { timeoutMs: timeout };
+
+export const CLIENT: Signatures<Client> = {
+  group: { seedOrAnchor: definite, options: opening },
+  createGroup: {
+    name: definite,
+    options: optionsOf<types.CreateOptions>({
+      ...founding,
+      protocol: optional,
+      private: optional,
+      blockFormat: optional,
+    }),
+  },
+  createConsortium: { name: definite, memberName: definite, options: optionsOf<types.ConsortiumOptions>(founding) },
+  joinGroup: { seed: definite, options: opening },
+  close: {},
+};
+
+const place = { map: definite, key: definite };
+const condition = { expected: definite, expectedVersion: definite };
+const sending = { idempotencyKey: optional, share: optional };
+const writing = optionsOf<types.WriteOptions>(sending);
+const writingOne = optionsOf<types.Condition & types.WriteOptions>({ ...condition, ...sending });
+const write = objectOf<types.Write & types.Add>({ ...place, ...condition, value: definite, add: definite });
+const stream = { after: optional, live: optional, signal: optional };
+const events = { ...stream, overwritten: optional, progress: optional };
+type EventOptions = types.FollowOptions & types.ProgressOptions;
+
+export const GROUP: Signatures<Group> = {
+  head: {},
+  post: { content: definite, options: writing },
+  postMany: { contents: definite, options: writing },
+  submit: { content: definite, options: writing },
+  getPost: { trxId: definite },
+  wait: { trxId: definite, timeoutMs: timeout },
+  get: { ...place, options: optionsOf<types.PastOption>({ at: optional }) },
+  maps: {},
+  entries: {
+    map: definite,
+    prefix: optional,
+    options: optionsOf<types.EntriesOptions>({ at: optional, start: optional, end: optional, complete: optional }),
+  },
+  history: { ...place, options: optionsOf<types.HistoryOptions>({ newestFirst: optional, signal: optional }) },
+  exportProof: {
+    subject: objectOf({ ...place, at: optional, history: optional, trxId: definite }),
+    options: optionsOf({ anchor: optional }),
+  },
+  put: { ...place, value: definite, options: writingOne },
+  delete: { ...place, options: writingOne },
+  add: { ...place, amount: definite, options: writing },
+  write: { writes: listOf(write), options: writing },
+  follow: { options: optionsOf<EventOptions>(events) },
+  posts: { options: optionsOf<EventOptions>(events) },
+  watch: { map: definite, options: optionsOf<EventOptions & types.PrefixOption>({ ...events, prefix: optional }) },
+  rows: { options: optionsOf<types.RowsOptions>({ ...stream, name: optional }) },
+};
+
+const proposal: Record<keyof types.ProposalOptions, Check> = { memo: optional, expiresIn: optional };
+const id = { id: definite };
+
+export const GOVERNANCE: Signatures<Governance> = {
+  owners: {},
+  members: {},
+  proposals: {},
+  proposal: id,
+  wait: { ...id, timeoutMs: timeout },
+  approve: id,
+  reject: id,
+  withdraw: id,
+  accept: id,
+  invite: { name: definite, role: definite, options: optionsOf({ ...proposal, key: definite }) },
+  remove: { member: definite, options: optionsOf(proposal) },
+  setRole: { member: definite, role: definite, options: optionsOf(proposal) },
+  setQuota: { bytes: definite, options: optionsOf({ ...proposal, member: definite }) },
+  setOwners: { owners: names, options: optionsOf({ ...proposal, threshold: definite }) },
+  register: { signer: definite, name: definite },
+  unregister: { name: definite },
+  watch: { options: optionsOf<types.FollowOptions>({ ...stream, overwritten: optional }) },
+};
+
+const covering = optionsOf<types.PrefixOption & types.ProposalOptions>({ ...proposal, prefix: definite });
+const amount = objectOf({ add: definite });
+const isAmount = (value: unknown): boolean => typeof value === "object" && value !== null && !ArrayBuffer.isView(value);
+
+export const RULES: Signatures<Rules> = {
+  list: {},
+  set: { map: definite, expression: definite, options: covering },
+  remove: { map: definite, options: covering },
+  test: {
+    ...place,
+    value: (value, name) => (isAmount(value) ? amount : definite)(value, name),
+    options: optionsOf<types.RuleTestOptions>({ prefix: optional, expression: optional, sender: optional }),
+  },
+  check: { map: definite, expression: definite, options: optionsOf<types.PrefixOption>({ prefix: optional }) },
+};
+
+export const WRITERS: Signatures<Writers> = {
+  list: {},
+  set: {
+    map: definite,
+    writers: (value, name) => (value === "everyone" ? definite : names)(value, name),
+    options: covering,
+  },
+  remove: { map: definite, options: covering },
+};

@@ -1,0 +1,126 @@
+/** The cases that all three clients share, and the tokens of the manual. */
+import { deepEqual, equal, ok } from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { test } from "node:test";
+
+import { Client, NodeError, QuorateError, RefusedByRule, Rejected, Signer, text } from "quorate";
+import type { Add, Group, Receipt, Write } from "quorate";
+
+import { all, command, node, setting, values } from "./servers.js";
+
+interface Case {
+  name: string;
+  writes?: (Write | Add)[];
+  post?: object;
+  idempotency_key?: string;
+  outcome: string;
+  verified?: boolean;
+  says?: string;
+  objection?: string | null;
+  refusal?: object;
+  repeats?: boolean;
+  sum?: number;
+  proves?: Record<string, string>;
+  if_signed?: object;
+  if_keyless?: object;
+}
+
+const file = new URL(`${setting("TEST_REPOSITORY")}/vectors/client-cases.json`);
+const SHARED = JSON.parse(readFileSync(file, "utf8")) as {
+  senders: { name: string; token: boolean; signs: boolean }[];
+  rules: { map: string; prefix: string; expression: string }[];
+  read_only_map: string;
+  cases: Case[];
+  values_at_the_end: Record<string, object>;
+  open_key: { of: string; is: string };
+};
+const OUTCOMES: Record<string, string> = {
+  ConditionFailed: "condition_failed",
+  NotANumber: "not_a_number",
+  RefusedByRule: "refused_by_rule",
+  Rejected: "refused",
+  NodeError: "forbidden",
+  Unverifiable: "unverifiable",
+  InvalidInput: "invalid",
+};
+
+function remote({ id }: Group, role: string): Client {
+  const flags = `--name ${role}-${id.slice(0, 8)} --role ${role} --for-group ${id} --expires 90d`;
+  const token = String(command("token", "create", ...flags.split(" "))["token"]);
+  return new Client(`${setting("TEST_LIAR")}/remote`, { token });
+}
+
+function checkRefusal(error: QuorateError, { outcome, verified, says, objection, refusal }: Case): void {
+  equal(OUTCOMES[error.name], outcome, error.message);
+  equal(error instanceof Rejected ? error.verified : undefined, verified);
+  if (error instanceof NodeError) equal(error.status, 403);
+  for (const part of [says, objection]) ok(error.message.includes(part ?? ""), error.message);
+  if (error instanceof RefusedByRule)
+    deepEqual({ map: error.map, key: text(error.key), prefix: error.rule?.prefix, cause: error.cause }, refusal);
+}
+
+async function checkProves(group: Group, anchor: string, receipt: Receipt, proves: object): Promise<void> {
+  const folder = mkdtempSync(`${tmpdir()}/quorate-`);
+  try {
+    writeFileSync(`${folder}/proof`, JSON.stringify(await group.exportProof({ trxId: receipt.trxId }, { anchor })));
+    const claim = Object.entries(proves).map(([name, value]) => `--${name}=${String(value)}`);
+    command("verify", "receipt", `${folder}/proof`, "--anchor", anchor, ...claim);
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+  for (const at of [receipt.time ?? 0, new Date(Number(receipt.time))])
+    equal((await group.get("orders", "1", { at })).block, receipt.block);
+}
+
+for (const { name, token, signs } of SHARED.senders) {
+  test(`${name} gets the shared outcomes`, async (context) => {
+    const [own, signer] = [await node.createConsortium("trade", "Alice"), await Signer.generate()];
+    await own.governance.register(signer, "shop");
+    for (const { map, expression, prefix } of SHARED.rules) await own.rules.set(map, expression, { prefix });
+    await own.writers.set(SHARED.read_only_map, []);
+    const [anchor, sender] = [own.seen, signs ? signer.key : (await own.governance.owners()).owners[0]?.key];
+    const group = (token ? remote(own, "post") : node).group(anchor, signs ? { signer } : {});
+    let last = "";
+    for (const shared of SHARED.cases) {
+      const one = { ...shared, ...(signs ? shared.if_signed : token && shared.if_keyless) };
+      await context.test(one.name, async () => {
+        const options = { idempotencyKey: one.idempotency_key };
+        const sent = one.post ? group.post(one.post, options) : group.write(one.writes ?? [], options);
+        const found = await sent.catch((error: unknown) => error as QuorateError);
+        if (found instanceof Error) return checkRefusal(found, one);
+        deepEqual([found.status, found.verified, found.sender], [one.outcome, true, sender]);
+        equal(found.trxId === last, one.repeats ?? false);
+        equal(found.sums?.[0], one.sum && BigInt(one.sum));
+        last = found.trxId;
+        if (one.proves) await checkProves(group, anchor, found, one.proves);
+      });
+    }
+    for (const [map, expected] of Object.entries(SHARED.values_at_the_end)) {
+      const found = (await all(group.entries(map))).map(({ key, value }) => [text(key), text(value)]);
+      deepEqual(Object.fromEntries(found), expected);
+    }
+  });
+}
+
+test("a token without keys writes to each kind of group", async () => {
+  for (const options of [{}, { protocol: "poa", private: true } as const]) {
+    const own = await node.createGroup("a test", options);
+    const group = remote(own, "post").group(own.seen);
+    const put = (by: Group, idempotencyKey?: string): Promise<Receipt> =>
+      by.put("orders", "1", "paid", { idempotencyKey });
+    const { verified, idempotencyKey, trxId } = await put(group, SHARED.open_key.of);
+    deepEqual([verified, idempotencyKey], [true, SHARED.open_key.is]);
+    equal((await put(own, idempotencyKey)).trxId, trxId);
+    const posts = [{ n: 1 }, { n: 1 }];
+    const first = await group.postMany(posts);
+    const again = await own.postMany(posts, { idempotencyKey: first[0]?.idempotencyKey });
+    deepEqual(
+      again.map((one) => one.trxId),
+      first.map((one) => one.trxId),
+    );
+    ok((await Promise.all(posts.map((post) => group.post(post)))).every((one) => one.verified));
+    equal((await all(group.posts({ live: false }))).length, 4);
+    deepEqual(values(await all(group.watch("orders", { live: false }))), ["paid"]);
+  }
+});
