@@ -417,6 +417,58 @@ fn the_executor_reads_the_founders_key_only_where_that_gives_no_lasting_right() 
     assert_eq!(found, allowed, "ask `executor::gate` who the owners are");
 }
 
+/// A command with a reader of its own would refuse forms that the others take.
+#[test]
+fn commands_read_files_anchors_and_times_only_through_the_common_readers() {
+    let readers = [
+        "File::open",
+        "fs::read(",
+        "fs::read_to_string",
+        "text::read(",
+        "text::decode(",
+        "parse::<Anchor>",
+        "parse_time(",
+        "millis(text",
+    ];
+    let mut found = Vec::new();
+    for (path, text) in sources("cli") {
+        // The files of `cluster` and `signals` are those of the system and of child processes.
+        if ["input", "cluster", "signals"]
+            .iter()
+            .any(|own| path.starts_with(&format!("cli/src/{own}")))
+        {
+            continue;
+        }
+        let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+        let text = text.replace("stdin().is_terminal()", "").replace("is_stdin(", "");
+        let used = readers.iter().chain(&["stdin()"]).filter(|reader| text.contains(**reader));
+        found.extend(used.map(|reader| format!("{path}: {reader}")));
+        let lines = Vec::from_iter(text.lines().filter(|_| path.starts_with("cli/src/args/")));
+        for pair in lines.windows(2).filter(|pair| !pair[1].contains("///")) {
+            let (name, kind) = pair[1].trim().split_once(": ").unwrap_or_default();
+            let is_duration =
+                ["timeout", "seconds", "_tick", "_age"].iter().any(|end| name.ends_with(end));
+            if (is_duration && !pair[0].contains("time::"))
+                || (kind.contains("<Anchor>") && !pair[0].contains("anchor_flag"))
+            {
+                found.push(format!("{path}: {name}"));
+            }
+        }
+    }
+    found.sort();
+    let allowed = [
+        // It reads the backup that it has written, and syncs the directory.
+        "cli/src/commands/backup.rs: File::open",
+        // It syncs a directory.
+        "cli/src/commands/keys/file.rs: File::open",
+        // It asks a question on the terminal.
+        "cli/src/commands/member.rs: stdin()",
+        // It waits for the end of its parent's pipe.
+        "cli/src/commands/node.rs: stdin()",
+    ];
+    assert_eq!(found, allowed, "use `quorate_cli::input`");
+}
+
 pub fn rust_files(dir: &std::path::Path) -> Vec<std::path::PathBuf> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(dir).expect("a source directory can be read") {

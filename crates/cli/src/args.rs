@@ -12,6 +12,7 @@ mod incident;
 mod kv;
 mod ledger;
 mod node;
+mod omitted;
 mod para;
 mod peer;
 mod proof;
@@ -55,6 +56,7 @@ pub use self::ledger::{LedgerCommand, ShowArgs};
 pub use self::node::{
     BootstrapCommand, DoctorArgs, KeysCommand, KeystoreArgs, NodeCommand, RunArgs,
 };
+pub use self::omitted::OMITTED;
 pub use self::para::{
     ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream,
     ParaSubject,
@@ -76,7 +78,8 @@ pub use self::writers::{RuleArgs, WritersCommand};
 
 /// A ledger that several parties share and no single party controls.
 #[derive(Debug, Parser)]
-#[command(name = "quorate", version = quorate_node::release::version(), propagate_version = true, max_term_width = 100)]
+#[command(name = "quorate", version = quorate_node::release::version_line(), propagate_version = true, max_term_width = 100)]
+#[command(mut_subcommands = omitted::describe)]
 pub struct Cli {
     /// Flags of every command.
     #[command(flatten)]

@@ -142,8 +142,7 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
             "choose a map whose name does not begin with public:ccf., public:quorate. or quorate."
         }
         Cause::NoMainService => {
-            "`quorate group create --name NAME --consensus cft` makes a group, `quorate group join SEED` \
-             joins one; name a poa or bft group, or one of several, with --group"
+            "name the group with --group; `quorate group list` shows the groups of the node"
         }
         Cause::InvalidTransactionId => {
             "an id is VIEW.SEQNO in a cft group and a UUID in others, as `quorate kv put` prints it"

@@ -9,6 +9,7 @@
 //! | [`dev`] | `quorate dev`: an end-to-end demonstration |
 //! | [`quorum`] | the command line of quorum |
 //! | [`programs`] | how `quorate` and `quorate-lab` find each other |
+//! | [`input`] | the readers of files, anchors, seeds and durations |
 //! | [`output`] | reports, tables, progress |
 //! | [`error`] | errors that say what to do, and exit codes |
 //! | [`wait`] | waiting for conditions |
@@ -18,6 +19,7 @@ pub mod commands;
 pub mod dev;
 pub mod error;
 mod hints;
+pub mod input;
 pub mod output;
 pub mod programs;
 pub mod quorum;
@@ -25,8 +27,6 @@ mod signals;
 pub mod wait;
 
 use std::process::ExitCode;
-
-use clap::Parser as _;
 
 use crate::args::{Cli, Command, Format};
 use crate::error::Result;
@@ -55,7 +55,7 @@ pub fn main_with(run: impl AsyncFnOnce(Cli) -> Result<Option<Report>>) -> ExitCo
             return ExitCode::from(error.kind.exit_code());
         }
     };
-    let cli = Cli::parse_from(arguments);
+    let cli = Cli::read(&arguments).unwrap_or_else(|error| error.exit());
     notes.iter().for_each(|note| output::print_note(note));
     let format = match &cli.command {
         // An error in JSON would go to standard output, into the backup.

@@ -172,7 +172,8 @@ pub fn show(value: &Value, key: &str) -> String {
     }
 }
 
-/// A time in nanoseconds since the Unix epoch, as RFC 3339 writes it in UTC, to the second.
+/// A time in nanoseconds since the Unix epoch, as RFC 3339 writes it in UTC, to the second. The time of a block needs
+/// [`quorate_client::at::format_time`], so that `--at` finds the block again.
 #[must_use]
 pub fn utc(ns: i64) -> String {
     quorate_node::clock::utc(u64::try_from(ns / 1_000_000).unwrap_or_default())

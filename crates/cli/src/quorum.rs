@@ -256,11 +256,10 @@ fn api_address(args: &QuorumArgs, kind: NodeKind) -> Result<SocketAddr> {
 
 /// Reads the supported settings from quorum's options file, if it exists. Quorum writes the names in lower case.
 fn read_options(path: &Path, overrides: &mut Overrides, notes: &mut Vec<String>) -> Result<()> {
-    let text = match std::fs::read_to_string(path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
-        Err(error) => return Err(CliError::file("read", path, &error)),
-    };
+    if matches!(path.try_exists(), Ok(false)) {
+        return Ok(());
+    }
+    let text = crate::input::text(path)?;
     let about = |what: &str| format!("{}: {what}", path.display());
     let wrong = |why: String| CliError::usage(about(&why));
     let table: toml::Table = text.parse().map_err(|e: toml::de::Error| wrong(e.to_string()))?;

@@ -1,6 +1,7 @@
-//! A point in the past of a ledger, as people write it.
+//! A point in the past of a ledger, as people write it, and times as text.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use quorate_ledger::proofs::proof::PastFacts;
@@ -42,14 +43,39 @@ pub enum AtError {
     Malformed,
 }
 
-/// RFC 3339 with what people and URLs make of it: a space for `T` or `+`, and no seconds.
-fn nanoseconds(text: &str) -> Option<i64> {
+/// The numbers that are times, as JSON has them: nanoseconds since the Unix epoch, from September 2001 on. No ledger
+/// has so many blocks.
+const TIMES: RangeInclusive<u64> = 10_u64.pow(18)..=i64::MAX.unsigned_abs();
+
+/// Writes nanoseconds since the Unix epoch as RFC 3339 in UTC; empty beyond the calendar. It keeps every digit,
+/// because a rounded time of a block means the block before.
+#[must_use]
+pub fn format_time(nanoseconds: impl Into<i128>) -> String {
+    let time = OffsetDateTime::from_unix_timestamp_nanos(nanoseconds.into()).ok();
+    time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default()
+}
+
+/// Reads RFC 3339 as nanoseconds since the Unix epoch. It takes what people and URLs make of it: a space for `T` or
+/// `+`, and no seconds.
+pub fn parse_time(text: &str) -> Result<i128, AtError> {
+    nanoseconds(text).ok_or_else(|| {
+        if nanoseconds(&format!("{text}T00:00Z")).is_some() {
+            AtError::Date(text.to_owned())
+        } else if nanoseconds(&format!("{text}Z")).is_some() {
+            AtError::NoZone(text.replace(' ', "T"))
+        } else {
+            AtError::Malformed
+        }
+    })
+}
+
+fn nanoseconds(text: &str) -> Option<i128> {
     let (date, rest) = text.split_at_checked(10)?;
     let (minute, rest) = rest.strip_prefix(['T', 't', ' '])?.split_at_checked(5)?;
     let seconds = if rest.starts_with(':') { "" } else { ":00" };
     let rest = rest.replace(" +", "+").replace(" -", "-").replace(' ', "+");
     let time = OffsetDateTime::parse(&format!("{date}T{minute}{seconds}{rest}"), &Rfc3339).ok()?;
-    time.unix_timestamp_nanos().try_into().ok()
+    Some(time.unix_timestamp_nanos())
 }
 
 impl FromStr for At {
@@ -58,20 +84,16 @@ impl FromStr for At {
     fn from_str(text: &str) -> Result<Self, AtError> {
         let is_number = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
         if is_number(text) {
-            let block = text.parse().map_err(|_| AtError::Malformed)?;
-            return if block == 0 { Err(AtError::Zero) } else { Ok(Self::Block(block)) };
+            return match text.parse().map_err(|_| AtError::Malformed)? {
+                0 => Err(AtError::Zero),
+                time if TIMES.contains(&time) => Ok(Self::Time(u64::cast_signed(time))),
+                block => Ok(Self::Block(block)),
+            };
         }
-        nanoseconds(text).map(Self::Time).ok_or_else(|| {
-            if nanoseconds(&format!("{text}T00:00Z")).is_some() {
-                AtError::Date(text.to_owned())
-            } else if nanoseconds(&format!("{text}Z")).is_some() {
-                AtError::NoZone(text.replace(' ', "T"))
-            } else if text.split_once('.').is_some_and(|(a, b)| is_number(a) && is_number(b)) {
-                AtError::Dotted
-            } else {
-                AtError::Malformed
-            }
-        })
+        if text.split_once('.').is_some_and(|(a, b)| is_number(a) && is_number(b)) {
+            return Err(AtError::Dotted);
+        }
+        parse_time(text)?.try_into().map(Self::Time).map_err(|_| AtError::Malformed)
     }
 }
 
@@ -80,10 +102,7 @@ impl fmt::Display for At {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Block(block) => block.fmt(f),
-            Self::Time(ns) => {
-                let time = OffsetDateTime::from_unix_timestamp_nanos(ns.into()).ok();
-                f.write_str(&time.and_then(|time| time.format(&Rfc3339).ok()).ok_or(fmt::Error)?)
-            }
+            Self::Time(time) => f.write_str(&format_time(time)),
         }
     }
 }
@@ -124,6 +143,7 @@ mod tests {
         for text in [
             "2026-03-31T12:00:00Z",
             "2026-03-31t12:00z",
+            "1774958400000000000",
             "2026-03-31 14:00:00+02:00",
             "2026-03-31T14:00:00.000 02:00",
             "2026-03-31 14:00 +02:00",

@@ -8,6 +8,7 @@
 //! | [`group`] | reads, writes and posts, and verifies each answer from an anchor or a seed |
 //! | [`http`] | requests, timeouts and errors |
 //! | [`stream`] | follows the events of a group |
+//! | [`text`] | reads text files, however an editor has saved them |
 //! | [`tls`] | which servers a client trusts |
 
 pub mod answers;
@@ -17,6 +18,7 @@ pub mod group;
 pub mod http;
 pub mod limits;
 pub mod stream;
+pub mod text;
 pub mod tls;
 
 pub use at::At;

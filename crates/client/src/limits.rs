@@ -39,3 +39,7 @@ pub const MAX_SIGNED_BYTES: usize = 256 * 1024;
 
 /// Calls that wait for a shared client. Further callers wait until there is room.
 pub const MAX_COLLECTED_CALLS: usize = 4096;
+
+/// Longest text that the program reads from a file or from standard input, in bytes: settings, a password,
+/// a certificate, a seed, a post or a value. The largest request fits, also in UTF-16.
+pub const MAX_TEXT: u64 = 4 * 1024 * 1024;

@@ -71,7 +71,8 @@ impl Settings {
             }));
         let Some(cert) = &self.cert else { return Ok(builder.with_no_client_auth()) };
         let file = self.key.as_ref().unwrap_or(cert);
-        let key = PrivateKeyDer::from_pem_file(file).map_err(|error| unusable(file, error))?;
+        let key =
+            PrivateKeyDer::from_pem_slice(&pem(file)?).map_err(|error| unusable(file, error))?;
         builder.with_client_auth_cert(certificates(cert)?, key).map_err(|error| {
             let hint = "give a certificate of X.509 version 3, and the key that belongs to it";
             FileError { hint, ..unusable(cert, error) }
@@ -83,9 +84,13 @@ fn unusable(file: &Path, why: impl Display) -> FileError {
     FileError { message: format!("{}: {why}", file.display()), hint: "give a file in PEM form" }
 }
 
+fn pem(file: &Path) -> Result<Vec<u8>, FileError> {
+    crate::text::read(file).map(String::into_bytes).map_err(|error| unusable(file, error))
+}
+
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, FileError> {
-    let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
-    let all: Vec<_> = read.map_err(|error| unusable(file, error))?;
+    let read = CertificateDer::pem_slice_iter(&pem(file)?).collect::<Result<Vec<_>, _>>();
+    let all = read.map_err(|error| unusable(file, error))?;
     if all.is_empty() { Err(unusable(file, "the file has no certificate")) } else { Ok(all) }
 }
 

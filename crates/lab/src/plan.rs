@@ -3,8 +3,6 @@
 mod machine;
 mod picture;
 
-use std::path::Path;
-
 use quorate_cli::args::PlanArgs;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, print_note, progress, table};
@@ -75,15 +73,12 @@ fn conditions(args: &PlanArgs) -> Result<Conditions> {
         CliError::usage(format!("{}: {error}", path.display()))
             .hint("copy vectors/wan.toml and change its figures")
     };
-    let conditions = Conditions::parse(&read(path)?).map_err(|error| wrong(&error))?;
+    let conditions =
+        Conditions::parse(&quorate_cli::input::text(path)?).map_err(|error| wrong(&error))?;
     if conditions.one_machine {
         return Err(wrong(&"one_machine: use --loopback"));
     }
     Ok(conditions)
-}
-
-fn read(path: &Path) -> Result<String> {
-    quorate_node::config::text::read(path).map_err(|e| CliError::file("read", path, &e))
 }
 
 fn loads(args: &PlanArgs) -> Vec<Demand> {
@@ -102,7 +97,8 @@ async fn costs(args: &PlanArgs) -> Result<(Costs, String)> {
             CliError::usage(format!("{}: {error}", path.display()))
                 .hint("remove the file: a new table is measured then")
         };
-        let costs: Costs = serde_json::from_str(&read(path)?).map_err(|error| wrong(&error))?;
+        let costs: Costs = serde_json::from_str(&quorate_cli::input::text(path)?)
+            .map_err(|error| wrong(&error))?;
         costs.check(args.trx as u64).map_err(|error| wrong(&error))?;
         return Ok((costs, format!("from {}", path.display())));
     }

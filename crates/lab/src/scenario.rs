@@ -24,8 +24,7 @@ pub fn run(args: &ScenarioArgs) -> Result<Report> {
     let mut failed_files = 0;
     for path in &args.files {
         let name = path.display().to_string();
-        let text =
-            quorate_node::config::text::read(path).map_err(|e| CliError::file("read", path, &e))?;
+        let text = quorate_cli::input::text(path)?;
         let mut commands = 0;
         let before = failures.len();
         for seed in seeds.iter().copied() {
@@ -90,8 +89,7 @@ fn dump(args: &ScenarioArgs) -> Result<Report> {
 }
 
 fn run_file(path: &Path, options: Options) -> Result<Result<ScenarioResult, Failure>> {
-    let text =
-        quorate_node::config::text::read(path).map_err(|e| CliError::file("read", path, &e))?;
+    let text = quorate_cli::input::text(path)?;
     Ok(scenario::run(&path.display().to_string(), &text, options))
 }
 

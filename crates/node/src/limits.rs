@@ -102,9 +102,7 @@ pub const MAX_CHAINS: usize = 64;
 /// Largest number of groups that a node opens.
 pub const MAX_GROUPS: usize = 256;
 
-/// Longest text that the program reads from a file or from standard input, in bytes: settings, a password,
-/// a certificate, a seed, a post or a value. The largest request fits, also in UTF-16.
-pub const MAX_TEXT: u64 = 4 * 1024 * 1024;
+pub use quorate_client::limits::MAX_TEXT;
 
 /// Largest number of bytes of the log that wait to be written. That is thousands of lines, for a
 /// reader that pauses.

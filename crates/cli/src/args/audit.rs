@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::ProofFlags;
+use crate::input::time;
 
 /// `quorate audit`.
 #[derive(Subcommand, Clone, Debug)]
@@ -40,7 +41,7 @@ pub struct AuditArgs {
     #[arg(long, default_value_t = 1000, value_name = "ROWS")]
     pub limit: usize,
     /// Give up when the source, the node or the database has made no progress for so long.
-    #[arg(long, default_value_t = 30, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(long, default_value_t = 30, value_name = "SECONDS", value_parser = time::seconds(1..=86_400))]
     pub timeout: u64,
     /// File with the certificate of the server's authority, or with the server's self-signed certificate.
     #[arg(long, value_name = "FILE")]

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 
+use crate::input::time;
+
 /// `quorate bench`.
 #[derive(Debug, Subcommand)]
 pub enum BenchCommand {
@@ -99,7 +101,7 @@ pub struct PostsArgs {
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=100))]
     pub rounds: u16,
     /// Length of each load in seconds.
-    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, default_value_t = 30, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
     /// Write the result into the section `WAY-PROTOCOL` of this Markdown file, by the first way.
     #[arg(long, value_name = "FILE")]
@@ -147,7 +149,7 @@ pub struct RulesArgs {
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u16).range(1..=100))]
     pub rounds: u16,
     /// Length of each load in seconds.
-    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, default_value_t = 2, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
     /// Number of writes to the key whose history is verified.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u16).range(1..))]
@@ -173,7 +175,7 @@ pub struct StateArgs {
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=100))]
     pub rounds: u16,
     /// Length of each load in seconds.
-    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, default_value_t = 2, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
     /// Write one of the proofs of block format 4 to this file.
     #[arg(long, value_name = "FILE")]
@@ -216,7 +218,7 @@ pub struct MemoryArgs {
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=100))]
     pub rounds: u16,
     /// Length of each load of writes in seconds. A short one leaves out much of the work on the state's file.
-    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, default_value_t = 30, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
     /// Write the result into a section of this Markdown file.
     #[arg(long, value_name = "FILE")]
@@ -233,7 +235,7 @@ pub struct SourceBenchArgs {
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub clients: u16,
     /// Length of each run of pgbench in seconds.
-    #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, default_value_t = 15, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
     /// The folder with PostgreSQL's programs. Default: that of Debian's newest release.
     #[arg(long, value_name = "FOLDER")]
@@ -271,7 +273,7 @@ pub struct KvArgs {
     #[arg(long, default_value_t = 64)]
     pub readers: usize,
     /// Length of each measurement in seconds.
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 5, value_parser = time::seconds(1..))]
     pub seconds: u64,
     /// Number of rounds. Each round measures each system once.
     #[arg(long, default_value_t = 3, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=100))]
@@ -286,7 +288,7 @@ pub struct KvArgs {
     #[arg(long, value_enum, default_value_t = KvWire::Stream)]
     pub wire: KvWire,
     /// Election timeout of both systems in milliseconds.
-    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(500..=60_000))]
+    #[arg(long, default_value_t = 1000, value_parser = time::milliseconds(500..=60_000))]
     pub election_timeout: u64,
     /// Override a setting of the quorate nodes (repeat for several).
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = setting)]
@@ -376,7 +378,7 @@ pub struct LoadArgs {
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=16))]
     pub nodes: u16,
     /// Duration of the load, in seconds.
-    #[arg(long, default_value_t = 60)]
+    #[arg(long, default_value_t = 60, value_parser = time::seconds(..))]
     pub seconds: u64,
     /// Size of a post's payload in bytes.
     #[arg(long, default_value_t = 256)]
@@ -404,7 +406,7 @@ pub struct LoadArgs {
     #[arg(long, default_value_t = 64)]
     pub members: usize,
     /// Epoch interval in milliseconds.
-    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(500..=60_000))]
+    #[arg(long, default_value_t = 500, value_parser = time::milliseconds(500..=60_000))]
     pub interval: u64,
     /// Afterwards, measure the latency at half the throughput that was reached.
     #[arg(long)]

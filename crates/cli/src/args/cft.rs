@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 
 use super::GroupFlag;
 use super::consortium::TermsFlags;
+use crate::input::time;
 
 /// Flags of `member add`, `remove` and `replace`.
 #[derive(Args, Clone, Debug)]
@@ -20,7 +21,7 @@ pub struct ChangeFlags {
     #[arg(long)]
     pub no_wait: bool,
     /// How long to wait, in seconds: a new node first has to catch up.
-    #[arg(long, default_value_t = 600)]
+    #[arg(long, default_value_t = 600, value_parser = time::seconds(..))]
     pub timeout: u64,
     /// The proposal that a group with owners makes of the change.
     #[command(flatten)]
@@ -87,7 +88,7 @@ pub enum MemberCommand {
         #[command(flatten)]
         target: GroupFlag,
         /// How long to wait, in seconds.
-        #[arg(long, default_value_t = 30)]
+        #[arg(long, default_value_t = 30, value_parser = time::seconds(..))]
         timeout: u64,
     },
 }

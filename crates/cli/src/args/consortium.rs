@@ -8,7 +8,9 @@ use clap::{ArgGroup, Args, Subcommand};
 use quorate_client::answers::consortium::MemberRole;
 use quorate_client::calls::consortium::Admission;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_node::config::{millis, size};
+use quorate_node::config::size;
+
+use crate::input::time;
 
 /// How long a command waits.
 #[derive(Args, Clone, Copy, Debug, Default)]
@@ -17,7 +19,7 @@ pub struct WaitFlags {
     #[arg(long)]
     pub wait: bool,
     /// How long to wait, in seconds. Default: 60 for a block, and for a proposal until it expires.
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "SECONDS", value_parser = time::seconds(..))]
     pub timeout: Option<u64>,
 }
 
@@ -39,7 +41,7 @@ pub struct OwnerFlags {
     #[arg(long)]
     pub memo: Option<String>,
     /// When a proposal expires: after `90min`, `12h`, or at most `30d`. Default: `7d`.
-    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    #[arg(long, value_name = "TIME", value_parser = time::lifetime)]
     pub expires_in: Option<u64>,
     /// Send nothing, and write the proposal to a file for `quorate proposal sign`. This node need not be an owner's.
     #[arg(long, value_name = "FILE", conflicts_with = "wait")]
@@ -53,7 +55,7 @@ pub struct TermsFlags {
     #[arg(long)]
     pub memo: Option<String>,
     /// When a proposal expires: after `90min`, `12h`, or at most `30d`. Default: `7d`.
-    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    #[arg(long, value_name = "TIME", value_parser = time::lifetime)]
     pub expires_in: Option<u64>,
     /// Send nothing, and write the proposal to a file for `quorate proposal sign`. This node need not be an owner's.
     #[arg(long, value_name = "FILE")]
@@ -64,14 +66,6 @@ impl From<TermsFlags> for OwnerFlags {
     fn from(TermsFlags { memo, expires_in, out }: TermsFlags) -> Self {
         Self { waiting: WaitFlags::default(), memo, expires_in, out }
     }
-}
-
-fn seconds(text: &str) -> Result<u64, String> {
-    let days = text.strip_suffix('d').and_then(|days| days.parse::<u32>().ok());
-    let seconds = days.map(|days| u64::from(days) * 86_400).or_else(|| Some(millis(text)? / 1000));
-    seconds
-        .filter(|seconds| *seconds > 0)
-        .ok_or_else(|| "give a time such as `90s`, `90min`, `12h` or `7d`".to_owned())
 }
 
 /// The roles of members, with a line of help for each.

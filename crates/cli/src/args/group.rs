@@ -6,6 +6,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use quorate_ledger::format::Format;
 
 use super::{MembersCommand, OwnerFlags, ProofFlags};
+use crate::input::time;
 
 /// `quorate group`.
 #[derive(Debug, Subcommand)]
@@ -36,9 +37,8 @@ pub enum GroupCommand {
         /// Leave this node's URL and token out of the seed.
         #[arg(long)]
         no_chain_url: bool,
-        /// Format of the blocks (default: 4). With 5, proofs disclose no key and the owner alone cannot forge them,
-        /// but nodes and verifying clients need release 0.4 or later. A format before 4 proves no values and has no
-        /// rules about writers.
+        /// Format of the blocks (default: 5). Name 4 only for nodes or verifying clients of release 0.3: such a group
+        /// has no rules for values, and its proofs disclose the group's key.
         #[arg(long, value_name = "NUMBER")]
         block_format: Option<u8>,
     },
@@ -54,7 +54,7 @@ pub enum GroupCommand {
         from_checkpoint: bool,
         /// How long to wait with an invitation, in seconds. Default: until it expires. The node goes on without
         /// the command.
-        #[arg(long, value_name = "SECONDS")]
+        #[arg(long, value_name = "SECONDS", value_parser = time::seconds(..))]
         timeout: Option<u64>,
     },
     /// Members, owners and quotas.
@@ -174,7 +174,7 @@ pub enum TrxCommand {
         #[arg(long)]
         wait: bool,
         /// How long to wait, in seconds.
-        #[arg(long, default_value_t = 60)]
+        #[arg(long, default_value_t = 60, value_parser = time::seconds(..))]
         timeout: u64,
         /// A key of up to 64 characters. The group orders a post with this key only once, whichever
         /// node receives it. Default: a random one, which an error names. A file is posted once for each key, and
@@ -198,7 +198,7 @@ pub enum TrxCommand {
         #[arg(long)]
         wait: bool,
         /// How long to wait, in seconds.
-        #[arg(long, default_value_t = 60)]
+        #[arg(long, default_value_t = 60, value_parser = time::seconds(..))]
         timeout: u64,
     },
     /// List the latest posts of a group, with time, block and content.
@@ -233,7 +233,8 @@ pub enum BlockCommand {
         group: String,
         /// Number of the block; 0 is the genesis block.
         block: u64,
-        /// Write the block's proof to a file for `quorate verify block`. From block format 5 on it has no trxs.
+        /// Write the block's proof to a file for `quorate verify block`. From block format 5 on it has the
+        /// trxs only for holders of the seed, and not with --anchor or in a closed group.
         #[arg(long, value_name = "FILE", group = "proof_file")]
         bundle: Option<PathBuf>,
         /// For whom the proof is.
@@ -258,7 +259,7 @@ pub enum ConsensusCommand {
         /// Id or name of the group.
         group: String,
         /// Length of the first round of the agreement in milliseconds, at least 1000.
-        #[arg(long, default_value_t = 1000, value_name = "MS")]
+        #[arg(long, default_value_t = 1000, value_name = "MS", value_parser = time::milliseconds(..))]
         agreement_tick: u64,
         /// The command always waits, unless it writes a draft.
         #[command(flatten)]
@@ -302,11 +303,11 @@ pub struct ChangeArgs {
     #[arg(long, default_value_t = 1)]
     pub start_from_epoch: u64,
     /// Length of an epoch in milliseconds, at least 500. Default: unchanged.
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = time::milliseconds(..))]
     pub epoch_tick: Option<u64>,
     /// Length of the first round of the agreement in milliseconds, at least 1000. Later ones grow while all
     /// participants answer.
-    #[arg(long, default_value_t = 1000, value_name = "MS")]
+    #[arg(long, default_value_t = 1000, value_name = "MS", value_parser = time::milliseconds(..))]
     pub agreement_tick: u64,
     /// Rounds of the agreement, at least 10.
     #[arg(long, default_value_t = 10)]
@@ -333,7 +334,7 @@ pub struct TakeoverArgs {
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
     /// How long to wait for that file, in seconds.
-    #[arg(long, default_value_t = 120, value_name = "SECONDS")]
+    #[arg(long, default_value_t = 120, value_name = "SECONDS", value_parser = time::seconds(..))]
     pub timeout: u64,
     /// Let this producer give up its vote for the block with this hash, because another survivor has voted for
     /// another block. If the silent producer has a certificate of it, the ledger forks.
@@ -359,7 +360,7 @@ pub struct AnnounceArgs {
     #[arg(long)]
     pub wait: bool,
     /// How long to wait, in seconds.
-    #[arg(long, default_value_t = 60)]
+    #[arg(long, default_value_t = 60, value_parser = time::seconds(..))]
     pub timeout: u64,
 }
 

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::KeystoreArgs;
+use crate::input::time;
 
 /// `quorate import`.
 #[derive(Debug, Subcommand)]
@@ -49,6 +50,6 @@ pub struct ImportPostsArgs {
     #[arg(long, value_name = "JWT", env = "QUORUM_TOKEN", hide_env_values = true)]
     pub from_token: Option<String>,
     /// How long to wait for each block, in seconds.
-    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(long, default_value_t = 60, value_parser = time::seconds(1..=86_400))]
     pub timeout: u64,
 }

@@ -7,6 +7,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use quorate_client::calls::kv::Consistency;
 
 use super::ReadFlags;
+use crate::input::time;
 
 /// Parses the level of a read.
 fn consistency() -> impl TypedValueParser<Value = Consistency> {
@@ -30,7 +31,7 @@ fn consistency() -> impl TypedValueParser<Value = Consistency> {
 /// The flag that selects a group.
 #[derive(Args, Clone, Debug)]
 pub struct GroupFlag {
-    /// Id or name of the group. Default: the node's main service.
+    /// Id or name of the group. Default: the node's only group, or its main service if it has cft groups.
     #[arg(long, value_name = "GROUP", env = "QUORATE_GROUP")]
     pub group: Option<String>,
 }
@@ -45,7 +46,7 @@ pub struct WriteFlags {
     #[arg(long)]
     pub early: bool,
     /// How long to wait for the commit, in seconds.
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
+    #[arg(long, default_value_t = 10, value_parser = time::seconds(1..=600))]
     pub timeout: u64,
     /// A key of up to 64 characters. The group executes a write with this key only once, whichever
     /// node receives it. Default: a random one, which an error names.
@@ -156,7 +157,7 @@ pub enum KvCommand {
     /// Execute several operations as one transaction: all take effect, or none.
     Batch {
         /// A JSON list of objects with op (put, cas, set_if_version, delete, add or get), map, key, value, expected,
-        /// absent, version and amount; or `-` for standard input.
+        /// absent, version and amount; a file with it; or `-` for standard input.
         ops: String,
         /// Flags of the write.
         #[command(flatten)]
@@ -230,7 +231,7 @@ pub struct KvImportArgs {
     #[arg(long, value_enum, default_value_t)]
     pub encoding: CodePage,
     /// How long to wait for the commit of each part of the file, in seconds.
-    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=600))]
+    #[arg(long, default_value_t = 60, value_parser = time::seconds(1..=600))]
     pub timeout: u64,
     /// Which group.
     #[command(flatten)]
@@ -247,6 +248,9 @@ pub struct ColumnFlags {
     /// the key, and else the whole row as a JSON object.
     #[arg(long, value_name = "NAME")]
     pub value: Option<String>,
+    /// The line in which the header of a CSV file begins. Default: the first one that has the key's column.
+    #[arg(long, value_name = "LINE", value_parser = clap::value_parser!(u64).range(1..=1000))]
+    pub header_line: Option<u64>,
 }
 
 /// The encoding of a text file.
@@ -272,7 +276,7 @@ pub enum TxCommand {
         #[arg(long)]
         wait: bool,
         /// How long to wait, in seconds.
-        #[arg(long, default_value_t = 30)]
+        #[arg(long, default_value_t = 30, value_parser = time::seconds(..))]
         timeout: u64,
         /// Which group.
         #[command(flatten)]

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::OwnerFlags;
+use crate::input::time;
 
 /// `quorate para`.
 #[derive(Debug, Subcommand)]
@@ -307,7 +308,7 @@ pub struct ParaEnd {
     #[arg(long)]
     pub wait: bool,
     /// How long to wait, in seconds.
-    #[arg(long, default_value_t = 60)]
+    #[arg(long, default_value_t = 60, value_parser = time::seconds(..))]
     timeout: u64,
 }
 

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+use crate::input::time;
+
 /// `quorate dev`.
 #[derive(Args, Clone, Debug)]
 pub struct DevArgs {
@@ -24,7 +26,7 @@ pub struct DevArgs {
     #[arg(long, value_name = "DIR")]
     pub keep: Option<PathBuf>,
     /// Epoch interval after the change, in milliseconds.
-    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(500..=60_000))]
+    #[arg(long, default_value_t = 500, value_parser = time::milliseconds(500..=60_000))]
     pub interval: u64,
     /// What the nodes log, for example `info` or `quorate_replica=debug`.
     #[arg(long, value_name = "FILTER", default_value = "info")]
@@ -118,7 +120,7 @@ pub struct PlanArgs {
     #[arg(long, value_delimiter = ',', conflicts_with = "batch", value_name = "RATES")]
     pub rate: Vec<u64>,
     /// Epoch interval in milliseconds.
-    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..=60_000))]
+    #[arg(long, default_value_t = 500, value_parser = time::milliseconds(1..=60_000))]
     pub interval: u64,
     /// Blocks to measure; by default fewer for larger committees.
     #[arg(long)]

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::Selection;
+use crate::input::time;
 
 /// `quorate sink`.
 #[derive(Subcommand, Clone, Debug)]
@@ -25,7 +26,7 @@ pub struct SinkArgs {
     #[arg(long, default_value = "genesis")]
     pub from: String,
     /// Timeout for the target's responses. With --once it also limits how long the command retries.
-    #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = time::seconds(1..=86_400))]
     pub timeout: u64,
     /// Which events.
     #[command(flatten)]

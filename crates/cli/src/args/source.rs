@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::{FollowFlags, ProveRowArgs};
+use crate::input::time;
 
 /// `quorate source`.
 #[derive(Subcommand, Clone, Debug)]
@@ -55,7 +56,7 @@ pub struct SourceArgs {
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
     /// Timeout for the database's responses. With --once it also limits how long the command retries.
-    #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = time::seconds(1..=86_400))]
     pub timeout: u64,
 }
 

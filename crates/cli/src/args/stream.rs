@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::GroupFlag;
-use crate::commands::verify::anchor_of;
+use crate::input::anchor_flag;
 use quorate_ledger::anchor::Anchor;
 
 /// `quorate stream`.
@@ -50,7 +50,7 @@ pub struct FollowFlags {
     #[arg(long, value_name = "URL", group = "trust")]
     pub seed: Option<String>,
     /// Verify from this anchor, or a file with it, in place of the one in the seed. In block format 5 it needs no seed.
-    #[arg(long, group = "trust", value_parser = anchor_of)]
+    #[arg(long, group = "trust", value_parser = anchor_flag)]
     pub anchor: Option<Anchor>,
     /// Go on after the owners have ended a view of two or three producers. They and one producer can then forge.
     #[arg(long, requires = "trust")]
@@ -96,7 +96,7 @@ pub struct HistoryArgs {
     pub from: Option<String>,
     /// Verify from this anchor that no write is missing, and print the newest first. Needs block format 5. With --prove
     /// it is the anchor of the file's verifier, and the command verifies nothing.
-    #[arg(long)]
+    #[arg(long, value_parser = anchor_flag)]
     pub anchor: Option<Anchor>,
     /// Go on after the owners have ended a view of two or three producers. They and one producer can then forge.
     #[arg(long, requires = "anchor", conflicts_with = "prove")]

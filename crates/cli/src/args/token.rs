@@ -68,7 +68,7 @@ pub struct CreateTokenArgs {
     /// The group of that member. Default: the only --for-group.
     #[arg(long, value_name = "GROUP", requires = "member")]
     pub member_of: Option<String>,
-    /// When the token expires: after some days or hours (`90d`, `12h`), or at a time
+    /// When the token expires: after a duration (`90d`, `12h`, `30min`), or at a time
     /// (`2030-01-31T12:00:00Z`).
     #[arg(long, value_name = "WHEN", default_value = "365d")]
     pub expires: String,

@@ -7,6 +7,7 @@ use quorate_ledger::tlog::VerifierKey;
 
 use super::VerifyHistoryArgs;
 use super::witness::witness_key;
+use crate::input::time;
 
 /// `quorate verify`.
 #[derive(Debug, Subcommand)]
@@ -135,7 +136,7 @@ pub struct VerifyArgs {
     #[command(flatten)]
     pub trust: TrustArgs,
     /// Refuse the file if its block is older than this, by this machine's clock.
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "SECONDS", value_parser = time::seconds(..))]
     pub max_age: Option<u64>,
     /// Accept that the owners have ended a view of two or three producers since the anchor. They and
     /// one producer can then forge a file.

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args, Subcommand};
 use quorate_ledger::tlog::{KeyError, KeyKind, VerifierKey};
 
+use crate::input::time;
+
 /// A group and its witness, or a log of which this node is the witness.
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("whom").required(true).args(["witness", "key", "log"]))]
@@ -48,7 +50,7 @@ pub enum WitnessCommand {
         #[arg(long, conflicts_with_all = ["witness", "log"])]
         url: Option<String>,
         /// Time between two heads, such as 10s, 5min or 1h.
-        #[arg(long, value_name = "DURATION", default_value = "1min", value_parser = milliseconds, conflicts_with = "log")]
+        #[arg(long, value_name = "DURATION", default_value = "1min", value_parser = time::duration, conflicts_with = "log")]
         every: u64,
     },
     /// Show the witnesses, how old their last heads are and why one fails, and the logs that this node witnesses.
@@ -71,10 +73,6 @@ pub enum WitnessCommand {
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
-}
-
-fn milliseconds(text: &str) -> Result<u64, &'static str> {
-    quorate_node::config::millis(text).ok_or("expected a whole number with ms, s, min or h")
 }
 
 /// `quorate verify history`.

@@ -9,9 +9,9 @@ use quorate_connect::audit::{self, Audit, Difference, Kind, Outcome, Version};
 use quorate_connect::source::event::Row;
 use serde_json::{Value, json};
 
-use super::{seed, verify};
 use crate::args::{AuditArgs, AuditCommand, Format};
 use crate::error::{CliError, ErrorKind, Result};
+use crate::input;
 use crate::output::{Report, count, inline, print_line, print_note, spinner};
 
 const NEEDS_SEED: &str = "a group that has begun before block format 5 needs --seed, also after an upgrade. \
@@ -28,8 +28,8 @@ pub async fn run(api: &Api, command: AuditCommand, format: Format) -> Result<Rep
         name,
         url,
         ca,
-        anchor: trust.anchor.as_deref().map(verify::anchor_of).transpose()?,
-        seed: trust.seed.as_deref().map(seed::url_of).transpose()?,
+        anchor: trust.anchor.as_deref().map(input::anchor).transpose()?,
+        seed: trust.seed.as_deref().map(input::seed).transpose()?,
         allow_takeover: trust.allow_takeover,
         accept,
         limit,

@@ -20,6 +20,7 @@ use serde_json::json;
 use super::keys::config_of;
 use crate::args::{BackupArgs, BackupLedgers, RestoreArgs};
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::{Report, print_note};
 
 fn failed(error: BackupError) -> CliError {
@@ -145,9 +146,9 @@ fn from_input() -> Result<tempfile::NamedTempFile> {
     if io::stdin().is_terminal() {
         return Err(CliError::usage("standard input is a terminal").hint("name the backup's file"));
     }
-    let unwritten = |error| CliError::file("write", &std::env::temp_dir(), &error);
+    let unwritten = |error| CliError::temporary(&error);
     let mut file = tempfile::NamedTempFile::new().map_err(unwritten)?;
-    io::copy(&mut io::stdin(), &mut file).map_err(unwritten)?;
+    io::copy(&mut input::open(Path::new("-"))?, &mut file).map_err(unwritten)?;
     Ok(file)
 }
 
@@ -250,9 +251,8 @@ async fn from_archive(
     };
     let place = ArchiveStore::open(from).map_err(unusable)?;
     let backup = archive::backup_of(&place, node).await.map_err(unusable)?;
-    let mut file = tempfile::NamedTempFile::new()
-        .map_err(|e| CliError::file("write", &std::env::temp_dir(), &e))?;
-    file.write_all(&backup).map_err(|e| CliError::file("write", file.path(), &e))?;
+    let mut file = tempfile::NamedTempFile::new().map_err(|e| CliError::temporary(&e))?;
+    file.write_all(&backup).map_err(|e| CliError::temporary(&e))?;
     let (dir, runtime) = (dir.to_owned(), tokio::runtime::Handle::current());
     let restored = tokio::task::spawn_blocking(move || {
         restoring::restore_with(file.path(), &password, &dir, |dir, contents| {

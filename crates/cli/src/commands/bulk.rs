@@ -4,9 +4,10 @@
 //! state of its own: the same command goes on after an interruption, because the node knows what it already has.
 
 mod csv;
+mod header;
 pub mod import;
-mod lines;
 pub mod posts;
+mod repeats;
 mod rows;
 mod spool;
 

@@ -14,6 +14,7 @@ use quorate_storage::disk::RealDisk;
 use serde_json::{Value, json};
 
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::Report;
 
 /// The subdirectory with the snapshots in a node's directory of a group.
@@ -153,7 +154,7 @@ pub fn visit_ledger<P: AsRef<Path>>(
                 path.display()
             )));
         }
-        let bytes = std::fs::read(&path).map_err(|e| CliError::file("read", &path, &e))?;
+        let bytes = input::bytes(&path, MAX_CHUNK)?;
         let added = check.add(&name, &bytes, &mut visit);
         added.map_err(|e| CliError::failed(format!("{}: {e}", path.display())))?;
     }

@@ -1,7 +1,7 @@
 //! `quorate group checkpoint` and `quorate verify state`: a stored state in a file, after its proof.
 
 use std::fs::File;
-use std::io::{Read as _, Write as _};
+use std::io::{Read, Write as _};
 use std::path::Path;
 
 use base64::Engine as _;
@@ -11,12 +11,13 @@ use quorate_client::answers::own::{StateSegment, StoredState};
 use quorate_ledger::checkpoint::{SEGMENT, StateError, StateProof};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::proofs::{ProofError, Trust};
-use quorate_ledger::state::{NotWritten, StateDecoder};
+use quorate_ledger::state::StateDecoder;
 use quorate_node::memory::Scratch;
 use serde_json::json;
 
 use super::verify::Footing;
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::{Report, progress};
 
 /// Writes the node's latest stored state to `out`.
@@ -57,15 +58,12 @@ pub async fn download(api: &Api, group: &str, out: &Path) -> Result<Report> {
 }
 
 /// Appends at most `most` bytes of a file to `bytes`.
-fn read(file: &File, path: &Path, most: u64, bytes: &mut Vec<u8>) -> Result<()> {
-    file.take(most)
-        .read_to_end(bytes)
-        .map(drop)
-        .map_err(|error| CliError::file("read", path, &error))
+fn read(file: &mut dyn Read, path: &Path, most: u64, bytes: &mut Vec<u8>) -> Result<()> {
+    file.take(most).read_to_end(bytes).map(drop).map_err(|error| input::unreadable(path, error))
 }
 
 /// Gives the decoder at most `most` bytes of a file. Returns their number.
-fn decode(file: &File, path: &Path, most: u64, decoder: &mut StateDecoder) -> Result<u64> {
+fn decode(file: &mut dyn Read, path: &Path, most: u64, decoder: &mut StateDecoder) -> Result<u64> {
     let (mut length, mut segment) = (0, Vec::new());
     loop {
         read(file, path, (most - length).min(SEGMENT as u64), &mut segment)?;
@@ -73,20 +71,13 @@ fn decode(file: &File, path: &Path, most: u64, decoder: &mut StateDecoder) -> Re
             return Ok(length);
         }
         decoder.push(&segment);
-        let full = |error: NotWritten| {
-            CliError::failed(error.to_string()).hint("set TMPDIR to another disk")
-        };
-        decoder.state.spill().map_err(full)?;
+        decoder.state.spill().map_err(|error| CliError::failed(error.to_string()))?;
         length += segment.len() as u64;
         segment.clear();
     }
 }
 
-fn open(path: &Path) -> Result<File> {
-    File::open(path).map_err(|error| CliError::file("read", path, &error))
-}
-
-fn read_proof(file: &File, path: &Path) -> Result<StateProof> {
+fn read_proof(file: &mut dyn Read, path: &Path) -> Result<StateProof> {
     let (mut length, mut proof) = (Vec::new(), Vec::new());
     read(file, path, 4, &mut length)?;
     let length = length.first_chunk().map_or(0, |length| u32::from_be_bytes(*length));
@@ -102,8 +93,8 @@ fn read_proof(file: &File, path: &Path) -> Result<StateProof> {
 /// Checks the state in a file, or in the parts beside the proof in an archive.
 pub fn verify(path: &Path, trust: &Trust) -> Result<Report> {
     let failed = |error: StateError| CliError::failed(error.to_string());
-    let file = open(path)?;
-    let StateProof { checkpoint, genesis, links } = read_proof(&file, path)?;
+    let mut file = input::open(path)?;
+    let StateProof { checkpoint, genesis, links } = read_proof(&mut file, path)?;
     let views = trust.views_without_key(&genesis, &links).map_err(|error| match error {
         ProofError::OtherGroup(..) => failed(StateError::Group),
         other => other.into(),
@@ -112,19 +103,26 @@ pub fn verify(path: &Path, trust: &Trust) -> Result<Report> {
     let (header, certificate) = (&checkpoint.header, &checkpoint.certificate);
     let standing = views.standing(header, certificate)?;
     let scratch = Scratch::new();
-    let (size, mut decoder) = (checkpoint.segments.size(), StateDecoder::default());
-    decoder.state.set_files(Some(scratch.files()));
-    // One more byte shows a file that is too long.
-    let mut length = decode(&file, path, size + 1, &mut decoder)?;
-    if length == 0 && path.extension().is_some_and(|extension| extension == "proof") {
-        for number in 0..checkpoint.segments.count() {
-            let left @ 1.. = size.saturating_sub(length) else { break };
-            let mut part = path.with_extension("").into_os_string();
-            part.push(format!("_{number:04}"));
-            length += decode(&open(part.as_ref())?, part.as_ref(), left + 1, &mut decoder)?;
+    let entries = scratch.guard(|| {
+        let (size, mut decoder) = (checkpoint.segments.size(), StateDecoder::default());
+        decoder.state.set_files(Some(scratch.files()));
+        // One more byte shows a file that is too long.
+        let mut length = decode(&mut file, path, size + 1, &mut decoder)?;
+        if length == 0 && path.extension().is_some_and(|extension| extension == "proof") {
+            for number in 0..checkpoint.segments.count() {
+                let left @ 1.. = size.saturating_sub(length) else { break };
+                let mut part = path.with_extension("").into_os_string();
+                part.push(format!("_{number:04}"));
+                length += decode(
+                    &mut input::open(part.as_ref())?,
+                    part.as_ref(),
+                    left + 1,
+                    &mut decoder,
+                )?;
+            }
         }
-    }
-    let entries = checkpoint.checked(decoder.finish()).map_err(failed)?.entries();
+        Ok::<_, CliError>(checkpoint.checked(decoder.finish()).map_err(failed)?.entries())
+    })??;
     let value = json!({ "kind": "state", "state_root": header.state_root(), "entries": entries });
     let human = format!(
         "this is the state of group {} after block {}\n  {entries} keys",

@@ -2,6 +2,7 @@
 //! matches none stays unchanged, and the node refuses it.
 
 mod arguments;
+mod default_group;
 mod groups;
 mod members;
 
@@ -28,7 +29,11 @@ const NEWEST_POSTS: usize = 1000;
 ///
 /// # Errors
 /// If a prefix is ambiguous, or the node does not answer.
-pub async fn complete(api: &Api, command: &mut Command) -> Result<Option<String>> {
+pub async fn complete(
+    api: &Api,
+    token: Option<&str>,
+    command: &mut Command,
+) -> Result<Option<String>> {
     if let Command::Peer(PeerCommand::Remove { peer }) = command
         && (SHORTEST..PEER).contains(&peer.len())
     {
@@ -36,6 +41,7 @@ pub async fn complete(api: &Api, command: &mut Command) -> Result<Option<String>
         one_of("peers", peer, peers.iter().filter_map(|one| one.reach.peer_id.as_deref()))?;
     }
     groups::complete_stored(command)?;
+    default_group::complete(api, token, command).await?;
     let is_source = matches!(command, Command::Source(SourceCommand::Postgres(_)));
     let mut named = groups_of(command);
     groups::complete(api, &mut named, is_source.then_some(CREATE_GROUP)).await?;

@@ -9,9 +9,9 @@ use quorate_client::Api;
 use quorate_client::answers::quorum::JoinedGroup;
 use serde_json::json;
 
-use super::seed::url_of;
 use crate::args::ImportCommand;
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::Report;
 
 pub async fn run(api: &Api, command: ImportCommand) -> Result<Report> {
@@ -23,7 +23,7 @@ pub async fn run(api: &Api, command: ImportCommand) -> Result<Report> {
 }
 
 async fn group(api: &Api, seed: &str) -> Result<Report> {
-    let body = json!({ "seed": url_of(seed)?, "take_over": true });
+    let body = json!({ "seed": input::seed(seed)?, "take_over": true });
     // Quorum and earlier releases would ignore `take_over`, and join.
     if api.node().await?.release.is_none() {
         return Err(CliError::usage(format!("the node at {} cannot import groups", api.url()))

@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 
 use crate::args::{Format, IncidentArgs, ReplayArgs};
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::{Report, print_line, print_note, show};
 
 fn password(file: Option<&Path>) -> Result<Option<Secret>> {
@@ -41,8 +42,8 @@ fn unreadable(path: &Path, error: &IncidentError) -> CliError {
 }
 
 fn open(path: &Path, password: Option<&Secret>) -> Result<Incident<'static>> {
-    let file = File::open(path).map_err(|error| CliError::file("read", path, &error))?;
-    Incident::open(BufReader::new(file), password).map_err(|error| unreadable(path, &error))
+    Incident::open(BufReader::new(input::open(path)?), password)
+        .map_err(|error| unreadable(path, &error))
 }
 
 /// `quorate incident`.

@@ -3,7 +3,6 @@
 pub mod invited;
 
 use std::cell::Cell;
-use std::path::Path;
 use std::time::Duration;
 
 use quorate_client::Api;
@@ -12,6 +11,7 @@ use serde_json::json;
 
 use crate::commands::peer;
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::{Report, inline, spinner};
 use crate::wait::{Polled, until};
 
@@ -30,17 +30,7 @@ pub async fn run(
     from_checkpoint: bool,
     timeout: Option<u64>,
 ) -> Result<Report> {
-    let text = super::seed::url_of(seed)?;
-    let is_file = seed == "-" || Path::new(seed).is_file();
-    if (is_file && text.is_empty())
-        || (!is_file && !text.contains([':', '=']) && text.contains('.'))
-    {
-        let source = if seed == "-" { "standard input" } else { seed };
-        return Err(CliError::usage(format!("{source} is empty, or there is no such file")).hint(
-            "give the text that `quorate group invite` or `group seed` prints, or a file with it",
-        ));
-    }
-    let seed = text;
+    let seed = input::seed(seed)?;
     let ticket = InvitationTicket::of(&seed).map_err(|error| {
         CliError::usage(error.to_string()).hint("copy the invitation to its last character")
     })?;

@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::answers::kv::{Listed, OperationResult, ProvedValue, TxStatus, Written};
 use quorate_client::calls::kv::{Condition, Consistency, KeyRange, WriteOptions};
+use quorate_client::limits::MAX_TEXT;
 use quorate_client::{Api, ApiError, KvApi};
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -16,6 +17,7 @@ use super::idempotency::Key;
 use super::past::Reader;
 use crate::args::{Format, KvCommand, ReadFlags, WriteFlags};
 use crate::error::{CliError, ErrorKind, Result};
+use crate::input;
 use crate::output::{Report, inline, print_line, table};
 
 /// Runs the command; `None` if it has already printed its output.
@@ -69,7 +71,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             }
             return proven(&map, &key, &answer, &file, format);
         }
-        KvCommand::Batch { ops, flags } => batch(&kv(&flags.target.group), ops, &flags).await?,
+        KvCommand::Batch { ops, flags } => batch(&kv(&flags.target.group), &ops, &flags).await?,
         KvCommand::Import(args) => super::bulk::import::run(api, args).await?,
         KvCommand::Maps { system, target: args } => maps(&kv(&args.group), system).await?,
         KvCommand::Rules(command) => super::rules::run(api, command).await?,
@@ -141,18 +143,17 @@ pub(super) async fn catch_up(
 
 /// The bytes of an argument, or of standard input for `-`.
 fn bytes_of(value: String) -> Result<Vec<u8>> {
-    if value != "-" {
-        return Ok(value.into_bytes());
+    if input::is_stdin(&value) {
+        input::bytes(Path::new(&value), MAX_TEXT)
+    } else {
+        Ok(value.into_bytes())
     }
-    quorate_node::config::text::bytes(std::io::stdin())
-        .map_err(|e| CliError::usage(format!("cannot read standard input: {e}")))
 }
 
 /// The condition of `--expected` or `--expected-file`.
 fn equals(text: Option<String>, file: Option<PathBuf>) -> Result<Option<Condition>> {
     let Some(path) = file else { return Ok(text.map(|text| Condition::Equals(text.into_bytes()))) };
-    let bytes = std::fs::File::open(&path).and_then(quorate_node::config::text::bytes);
-    Ok(Some(Condition::Equals(bytes.map_err(|error| CliError::file("read", &path, &error))?)))
+    Ok(Some(Condition::Equals(input::bytes(&path, MAX_TEXT)?)))
 }
 
 fn options(flags: &WriteFlags, condition: Condition) -> Result<(WriteOptions, Key)> {
@@ -185,12 +186,14 @@ async fn add(kv: &KvApi, map: &str, key: &str, amount: i64, flags: &WriteFlags) 
     Ok(report)
 }
 
-async fn batch(kv: &KvApi, ops: String, flags: &WriteFlags) -> Result<Report> {
+async fn batch(kv: &KvApi, ops: &str, flags: &WriteFlags) -> Result<Report> {
     // The node must see a field that an operation has twice, so the operations stay text.
-    let ops: Vec<Box<RawValue>> = serde_json::from_slice(&bytes_of(ops)?).map_err(|error| {
-        CliError::usage(format!("the operations are no JSON list: {error}"))
-            .hint(r#"for example: '[{"op": "put", "map": "m", "key": "k", "value": "v"}]'"#)
-    })?;
+    let ops: Vec<Box<RawValue>> =
+        serde_json::from_str(&input::text_or_file(ops)?).map_err(|error| {
+            let or = if input::is_file(ops) { "" } else { ", and no file has this name" };
+            CliError::usage(format!("the operations are no JSON list{or}: {error}"))
+                .hint(r#"for example: '[{"op": "put", "map": "m", "key": "k", "value": "v"}]'"#)
+        })?;
     let (options, once) = options(flags, Condition::None)?;
     report(kv.batch(&ops, &options).await, &once, flags)
 }

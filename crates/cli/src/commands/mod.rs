@@ -35,6 +35,7 @@ mod proof_file;
 mod proposal;
 mod recover;
 mod rules;
+mod sealed_block;
 pub mod seed;
 #[doc(hidden)]
 mod sink;
@@ -64,7 +65,7 @@ use crate::{cluster, dev, programs};
 /// The command's error, whose kind sets the exit code.
 pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
     let api = Api::new(&cli.global.api, cli.global.token.clone());
-    let group = ids::complete(&api, &mut cli.command).await?;
+    let group = ids::complete(&api, cli.global.token.as_deref(), &mut cli.command).await?;
     match (dispatch(api.clone(), cli).await, group) {
         (Err(error), Some(group)) => {
             let error = join::invited::explain(&api, &group, error).await;

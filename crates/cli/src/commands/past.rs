@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_client::answers::kv::Listed;
 use quorate_client::at::Fit;
+use quorate_client::at::format_time;
 use quorate_client::calls::kv::{Consistency, KeyRange};
 use quorate_client::calls::ledger::Claimed;
 use quorate_client::group::{self, Anchor, Group, Options, Standing};
@@ -17,7 +18,6 @@ use serde_json::{Value, json};
 use super::changes::{WAITING, indexed};
 use super::kv::{self, cell, explain};
 use super::proof_file;
-use super::stream::date;
 use super::verify::show_content;
 use crate::args::{Format, HistoryArgs, ReadFlags};
 use crate::error::{CliError, Result};
@@ -46,8 +46,7 @@ impl Reader<'_> {
     }
 
     fn kv(&self) -> KvApi {
-        let group = self.group.clone().or(self.flags.anchor.map(|it| it.group.to_string()));
-        KvApi::new(self.api.clone(), group.as_deref())
+        KvApi::new(self.api.clone(), self.group.as_deref())
     }
 
     /// What the number in `--at` counts. The answer to a read does not say so, but the form of a transaction id does.
@@ -185,8 +184,7 @@ impl Reader<'_> {
 
     /// What the node's proof claims, and its file. It does not check who has signed.
     async fn claimed(&self, claim: Claimed<'_>) -> Result<(Facts, Value)> {
-        let group = self.group.clone().or(self.flags.anchor.map(|it| it.group.to_string()));
-        let group = group.ok_or_else(|| {
+        let group = self.group.clone().ok_or_else(|| {
             CliError::usage("only a poa or bft group proves its past")
                 .hint("name one with --group ID; in a cft group `kv history` finds the write, and `tx receipt --with-writes` proves it")
         })?;
@@ -299,7 +297,7 @@ fn save(file: &Path, json: &Value, demand: &str) -> Result<()> {
 
 /// Says how far a verified answer can be believed.
 fn standing_of(block: u64, standing: &Standing) -> Value {
-    let (time, level) = (date(standing.time.into()), standing.level.name());
+    let (time, level) = (format_time(standing.time), standing.level.name());
     print_note(&format!("verified after block {block} of {time}, level {level}"));
     standing.rests_on.iter().for_each(|reliance| print_note(&format!("warning: {reliance}")));
     for taken in &standing.takeovers {
@@ -316,7 +314,7 @@ fn standing_of(block: u64, standing: &Standing) -> Value {
 pub(super) fn revisions(writes: &[WriteFact], next: Option<Version>, mut value: Value) -> Report {
     let (mut rows, mut changes) = (table(["version", "time", "trx", "value"]), Vec::new());
     for WriteFact { entry, item, time } in writes {
-        let (version, time) = (entry.version.unwrap_or_default(), date((*time).into()));
+        let (version, time) = (entry.version.unwrap_or_default(), format_time(*time));
         let shown = match &entry.content {
             Content::Plain(value) => format!("\"{}\"", cell(value)),
             Content::Absent => "(deleted)".to_owned(),

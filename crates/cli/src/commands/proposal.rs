@@ -19,6 +19,7 @@ pub use self::offline::{NAMES_UNSIGNED, write_for_owners};
 use super::consensus::takeover;
 use crate::args::{OwnerFlags, ProposalCommand, VoteArgs, WaitFlags};
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::{Report, print_note, spinner};
 use crate::wait::{Polled, until};
 
@@ -231,13 +232,15 @@ async fn find(
 
 async fn vote(api: &Api, args: VoteArgs, verdict: Verdict) -> Result<Report> {
     let VoteArgs { group, proposal, waiting } = args;
-    let voted = if !is_id(&proposal) && Path::new(&proposal).exists() {
+    let voted = if !is_id(&proposal) && input::is_file(&proposal) {
+        let path = Path::new(&proposal);
+        let text = input::text(path)?;
         if let Some((file, _)) =
-            takeover::read(Path::new(&proposal))?.filter(|_| verdict == Verdict::Approve)
+            takeover::read(path, &text)?.filter(|_| verdict == Verdict::Approve)
         {
             return takeover::hand_in(api, &group, &file).await;
         }
-        api.hand_in(&group, &offline::read_for(Path::new(&proposal), verdict)?).await?
+        api.hand_in(&group, &offline::read_for(path, &text, verdict)?).await?
     } else {
         let found = find(api, &group, &proposal, waiting).await?;
         let can = |verdict| found.own_verdicts.contains(&verdict);

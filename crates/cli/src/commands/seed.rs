@@ -1,15 +1,12 @@
 //! `quorate seed`: inspects seed URLs offline.
 
-use std::io::{self, IsTerminal as _};
-use std::path::Path;
-
 use quorate_ledger::proofs::Trust;
 use quorate_ledger::seed::{Seed, SeedError};
-use quorate_node::config::text;
 use serde_json::{Value, json};
 
 use crate::args::SeedCommand;
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::{Report, show};
 
 /// Runs the command.
@@ -20,7 +17,7 @@ pub fn run(command: SeedCommand) -> Result<Report> {
 
 /// Reports all fields of a seed, given as a URL or a file. Fails if its signature is invalid.
 fn inspect(url: &str) -> Result<Report> {
-    let seed = Seed::parse(&url_of(url)?).map_err(|error| refused(&error))?;
+    let seed = Seed::parse(&input::seed(url)?).map_err(|error| refused(&error))?;
     let value = serde_json::to_value(seed.inspect()).expect("an inspection is JSON");
     seed.verify().map_err(|error| refused(&error).with(value.clone()))?;
     // A table would wrap the hashes and keys that users want to copy.
@@ -40,38 +37,12 @@ fn refused(error: &SeedError) -> CliError {
 
 /// Reads a seed, and checks its signatures.
 pub fn verified(url: &str) -> Result<Seed> {
-    Seed::parse_verified(&url_of(url)?).map_err(|error| refused(&error))
+    Seed::parse_verified(&input::seed(url)?).map_err(|error| refused(&error))
 }
 
 /// As [`verified`], for the checks of proof files.
 pub fn trust(url: &str) -> Result<Trust> {
     Ok(Trust::seed(&verified(url)?))
-}
-
-/// The URL of a seed: the argument itself, the content of a file of that name, or standard input for `-`. White
-/// space is removed, because mail programs and editors break long lines.
-///
-/// # Errors
-/// If there is such a file, but it cannot be read.
-pub fn url_of(argument: &str) -> Result<String> {
-    let path = Path::new(argument);
-    let text = if argument == "-" {
-        from_input().map_err(|e| CliError::usage(format!("cannot read standard input: {e}")))?
-    } else if !argument.contains("://") && path.is_file() {
-        text::read(path).map_err(|e| CliError::file("read", path, &e))?
-    } else {
-        argument.to_owned()
-    };
-    Ok(text.split_whitespace().collect())
-}
-
-/// Reads all of standard input, or on a terminal one line without echo.
-fn from_input() -> io::Result<String> {
-    if io::stdin().is_terminal() && io::stderr().is_terminal() {
-        let terminal = console::Term::stderr();
-        return terminal.write_str("seed: ").and_then(|()| terminal.read_secure_line());
-    }
-    text::decode(&text::bytes(io::stdin())?)
 }
 
 #[cfg(test)]

@@ -137,11 +137,12 @@ impl InNode {
             IpAddr::V6(Ipv6Addr::UNSPECIFIED) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
             _ => {}
         }
-        let (api, mut said) = (Api::new(&address.to_string(), token), None);
+        let (api, mut said) = (Api::new(&address.to_string(), token.clone()), None);
         loop {
             // The group may not exist yet.
             let mut command = Command::Source(SourceCommand::Postgres(args.clone()));
-            let error = match (super::ids::complete(&api, &mut command).await, command) {
+            let completed = super::ids::complete(&api, token.as_deref(), &mut command).await;
+            let error = match (completed, command) {
                 (Ok(_), Command::Source(command)) => run(&api, command, Format::Human).await.err(),
                 (completed, _) => completed.err(),
             };

@@ -1,5 +1,6 @@
 //! `quorate source events`.
 
+use quorate_client::at::format_time;
 use quorate_client::calls::kv::Consistency;
 use quorate_client::stream::FollowError;
 use quorate_client::{Api, KvApi};
@@ -8,7 +9,7 @@ use quorate_connect::source::reader::{Entry, Reader, Recorded};
 use quorate_connect::source::record::POSITIONS;
 use serde_json::json;
 
-use super::stream::{date, selected, visible};
+use super::stream::{selected, visible};
 use crate::args::{EventsArgs, Format, Selection};
 use crate::error::{CliError, Result};
 use crate::output::{one_line, print_line, print_note};
@@ -55,5 +56,5 @@ fn human(Entry { offset, recorded }: &Entry) -> String {
             (*ts_ms, format!("{verb} {}{}", source.name(), row.unwrap_or_default()))
         }
     };
-    format!("{offset}  {}  {text}", date(i128::from(ts_ms) * 1_000_000))
+    format!("{offset}  {}  {text}", format_time(i128::from(ts_ms) * 1_000_000))
 }

@@ -2,13 +2,12 @@
 
 use quorate_client::answers::consortium::ProposalEvent;
 use quorate_client::answers::quorum::GroupInfo;
+use quorate_client::at::format_time;
 use quorate_client::stream::data::{BlockEnd, Gap, Origin, Post, Write};
 use quorate_client::stream::{self, Event, EventKind, FollowError, Follower};
 use quorate_client::{Api, KvApi};
 use quorate_ledger::ccf::TxId;
 use serde_json::Value;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
 use super::seed::verified;
 use super::trx::{UNREADABLE, describe};
@@ -120,18 +119,17 @@ pub async fn ledger(api: &Api, args: &ShowArgs, format: Format) -> Result<()> {
         .hint("`quorate group status GROUP` shows where it ends"))
 }
 
-/// A time in nanoseconds since the Unix epoch, as RFC 3339.
-pub(super) fn date(nanoseconds: i128) -> String {
-    let time = OffsetDateTime::from_unix_timestamp_nanos(nanoseconds).ok();
-    time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default()
-}
-
 /// The heading above the contents of a block.
 fn heading(block: &BlockEnd) -> String {
     if let Some(id) = &block.transaction_id {
         return format!("transaction {id}");
     }
-    let time = block.time.as_ref().and_then(|time| time.parse().ok()).map(date).unwrap_or_default();
+    let time = block
+        .time
+        .as_ref()
+        .and_then(|time| time.parse::<i64>().ok())
+        .map(format_time)
+        .unwrap_or_default();
     let hash = block.hash.as_deref().unwrap_or_default();
     format!("block {}  {time}  {hash}", block.block_id.unwrap_or_default())
 }
@@ -260,7 +258,7 @@ fn origin(write: &Write) -> Option<String> {
     };
     let Origin { trx_id, sender, sender_name, caller, time } =
         write.origin.clone().unwrap_or_default();
-    let time = time.and_then(|time| time.parse().ok()).map(date);
+    let time = time.and_then(|time| time.parse::<i64>().ok()).map(format_time);
     let sender = sender_name.or(sender).map(|sender| match caller {
         Some(caller) => format!("by {caller} at node {sender}"),
         None => format!("by {sender}"),

@@ -9,9 +9,7 @@ use quorate_client::answers::operations::{
     AuditLog, AuditRecord, ChangedTokens, CreatedToken, ListedToken, TokenList,
 };
 use quorate_node::audit;
-use quorate_node::tokens::{
-    NewToken, Resume, Revoke, Role, TokenError, Tokens, seconds_of, text_of,
-};
+use quorate_node::tokens::{NewToken, Resume, Revoke, Role, TokenError, Tokens, text_of};
 use serde_json::{Value, json};
 
 use super::keys;
@@ -19,6 +17,7 @@ use crate::args::{
     CreateTokenArgs, KeystoreArgs, ResumeTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace,
 };
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::{Report, inline, or_blank, print_note, table};
 
 pub async fn run(api: &Api, command: TokenCommand) -> Result<Report> {
@@ -47,21 +46,6 @@ fn refused(error: TokenError) -> CliError {
     }
 }
 
-/// Parses `--expires` into seconds since the Unix epoch.
-fn end_of(text: &str) -> Result<i64> {
-    let wrong = || {
-        CliError::usage(format!("--expires {text} is no time"))
-            .hint("give days or hours (`90d`, `12h`) or a time (`2030-01-31T12:00:00Z`)")
-    };
-    let units = [('d', 24 * 3600), ('h', 3600)];
-    let count = units.into_iter().find_map(|(unit, s)| Some((text.strip_suffix(unit)?, s)));
-    let Some((count, seconds)) = count else { return seconds_of(text).ok_or_else(wrong) };
-    let count: u32 = count.parse().map_err(|_| wrong())?;
-    let end = quorate_node::clock::now_ns() / 1_000_000_000 + i64::from(count) * seconds;
-    // Refuse a time that cannot be formatted as a date.
-    if text_of(end).is_some() { Ok(end) } else { Err(wrong()) }
-}
-
 async fn create(api: &Api, args: CreateTokenArgs) -> Result<Report> {
     let role = args.role.unwrap_or(if args.groups.is_empty() { Role::Chain } else { Role::Node });
     if role.is_for_groups() == args.groups.is_empty() {
@@ -72,7 +56,9 @@ async fn create(api: &Api, args: CreateTokenArgs) -> Result<Report> {
             "name groups with --for-group GROUP; `quorate token create --help` explains the roles",
         ));
     }
-    let expires_at = end_of(&args.expires)?;
+    let expires_at = input::time::end(&args.expires).map_err(|why| {
+        CliError::usage(format!("--expires {} is no time", args.expires)).hint(why)
+    })?;
     let made: Received<CreatedToken> = match open(&args.place)? {
         Some((dir, tokens)) => {
             let (name, groups) = (args.name, args.groups);
@@ -231,18 +217,4 @@ fn line(record: &AuditRecord) -> String {
     let details = details.filter(|(_, value)| !value.is_null());
     line.extend(details.map(|(name, value)| format!("  {name}={value}")));
     line
-}
-
-#[cfg(test)]
-mod tests {
-    use super::end_of;
-
-    #[test]
-    fn the_end_of_a_token_is_a_time_or_a_number_of_days() {
-        assert_eq!(end_of("2030-01-31T12:00:00Z").expect("a time"), 1_896_091_200);
-        assert!(end_of("90d").expect("days") > end_of("12h").expect("hours"));
-        for wrong in ["", "soon", "d", "-1d", "4000000000d", "4000000d", "2030-01-31"] {
-            end_of(wrong).expect_err(wrong);
-        }
-    }
 }

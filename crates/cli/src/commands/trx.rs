@@ -1,6 +1,6 @@
 //! `quorate trx`.
 
-use std::io::{Cursor, Read as _, stdin};
+use std::io::{Cursor, Read as _};
 use std::path::Path;
 use std::time::Duration;
 
@@ -12,7 +12,6 @@ use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::proofs::ReceiptFile;
 use quorate_ledger::proto::TrxType;
 use quorate_ledger::result::{RuleRefusal, TrxResult};
-use quorate_node::config::text;
 use quorate_node::limits::MAX_TEXT;
 use reqwest::Method;
 use serde::{Deserialize as _, Serialize};
@@ -20,11 +19,12 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::block::{first_block, views_file};
-use super::bulk::posts::{self, Lines};
+use super::bulk::posts;
 use super::idempotency::Key;
 use super::proof_file;
 use crate::args::{CodePage, DEFAULT_API, Format, ProofFlags, TrxCommand, TrxListArgs};
 use crate::error::{CliError, ErrorKind, Result};
+use crate::input::{self, Lines};
 use crate::output::{Report, inline, one_line, spinner, table, utc};
 use crate::wait::{Polled, look, until};
 
@@ -35,7 +35,7 @@ pub async fn run(api: &Api, command: TrxCommand, format: Format) -> Result<Repor
     match command {
         TrxCommand::Post { group, data, wait, timeout, idempotency_key } => {
             let (key, limit) = (idempotency_key.as_deref(), Duration::from_secs(timeout));
-            match input(data)? {
+            match posts_of(data)? {
                 Input::One(data) => {
                     post(api, &group, &data, &Key::new(key)?, wait.then_some(limit)).await
                 }
@@ -58,26 +58,26 @@ enum Input {
     Many(Lines),
 }
 
-fn input(data: String) -> Result<Input> {
-    if data != "-" {
-        let is_file = !data.trim_start().starts_with('{') && Path::new(&data).exists();
-        return Ok(match is_file {
-            true => Input::Many(Lines::open(Path::new(&data), CodePage::Utf8)?),
-            false => Input::One(data),
-        });
-    }
-    // One object may have any number of lines.
-    let mut head = Vec::new();
-    let read = stdin().take(MAX_TEXT + 1).read_to_end(&mut head);
-    read.map_err(|e| CliError::usage(format!("cannot read standard input: {e}")))?;
-    let is_one = |text: &String| serde_json::from_str::<&RawValue>(text).is_ok();
-    let has_ended = head.len() as u64 <= MAX_TEXT;
-    if let Some(data) = text::decode(&head).ok().filter(|text| has_ended && is_one(text)) {
+fn posts_of(data: String) -> Result<Input> {
+    if data.trim_start().starts_with('{') || !input::is_file(&data) {
         return Ok(Input::One(data));
     }
+    // One object may have any number of lines.
+    let path = Path::new(&data);
+    let (mut source, mut head) = (input::open(path)?, Vec::new());
+    let read = source.by_ref().take(MAX_TEXT + 1).read_to_end(&mut head);
+    let has_ended = read.map_err(|error| input::unreadable(path, error))? as u64 <= MAX_TEXT;
+    let is_one = |text: &String| has_ended && serde_json::from_str::<&RawValue>(text).is_ok();
+    if let Some(text) = input::text_of(path, &head).ok().filter(is_one) {
+        if input::is_stdin(path) {
+            return Ok(Input::One(text));
+        }
+        // A file is posted once, also if it has one object. JSON has line breaks only as white space.
+        head = String::from_iter(text.split(['\r', '\n']).map(str::trim_ascii)).into_bytes();
+    }
     // A terminal would wait for a second end of the input.
-    let all = Cursor::new(head).chain(stdin().take(if has_ended { 0 } else { u64::MAX }));
-    Lines::of("standard input", all, CodePage::Utf8).map(Input::Many)
+    let all = Cursor::new(head).chain(source.take(if has_ended { 0 } else { u64::MAX }));
+    Lines::of(&input::name(path), all, CodePage::Utf8).map(Input::Many)
 }
 
 async fn post(

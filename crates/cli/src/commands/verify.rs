@@ -19,6 +19,8 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::block::Block;
 use quorate_ledger::change::Answers;
 use quorate_ledger::proofs::proof::{Facts, ProvedClaim};
 use quorate_ledger::proofs::{
@@ -26,7 +28,6 @@ use quorate_ledger::proofs::{
     ProvedChange, ProvedFinal, ProvedItem, Reliance, Trust, ViewsFile,
 };
 use quorate_ledger::view::View;
-use quorate_node::config::text;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -34,11 +35,11 @@ use self::contents::describe;
 pub(super) use self::footing::Footing;
 use self::footing::Origin;
 pub(super) use self::row::prove as prove_row;
-pub(crate) use self::trust::anchor_of;
 pub(super) use self::value::show as show_content;
-use super::cft_ledger;
+use super::{cft_ledger, sealed_block};
 use crate::args::{VerifyArgs, VerifyCommand};
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::{self, Report};
 
 /// Maximum size of an input file, in bytes; ample for a view chain of thousands of changes.
@@ -101,17 +102,16 @@ fn other_claim(facts: &Facts) -> CliError {
 }
 
 fn bytes_of(path: &Path) -> Result<Vec<u8>> {
-    let length = std::fs::metadata(path).map_err(|e| CliError::file("read", path, &e))?.len();
-    if length > MAX_FILE {
-        return Err(CliError::usage(format!("{} is larger than 256 MiB", path.display())));
-    }
-    std::fs::read(path).map_err(|e| CliError::file("read", path, &e))
+    input::bytes(path, MAX_FILE)
 }
 
 fn read(path: &Path) -> Result<Value> {
-    let text = text::decode(&bytes_of(path)?).map_err(|e| CliError::file("read", path, &e))?;
-    serde_json::from_str(&text).map_err(|e| {
-        CliError::usage(format!("{} is not JSON: {e}", path.display())).hint(
+    json_of(path, &bytes_of(path)?)
+}
+
+fn json_of(path: &Path, bytes: &[u8]) -> Result<Value> {
+    serde_json::from_str(&input::text_of(path, bytes)?).map_err(|e| {
+        CliError::usage(format!("{} is not JSON: {e}", input::name(path))).hint(
             "write it with `block get --bundle`, `trx get --receipt`, `kv get --prove` or `consensus proof --out`",
         )
     })
@@ -154,25 +154,31 @@ fn block(trust: &Trust, file: Value) -> Result<Report> {
             format!("block {id} of group {group} holds\n  hash {hash}\n  {count}, {trxs}"),
         ))
     };
+    let with_trxs = |footing: &Footing<'_>, block: &Block, key: &SymmetricKey, trxs: &str| {
+        let described = block.items().map(|item| {
+            let item = ProvedItem::of_item(&block.header, &item, Some(key));
+            let (value, lines) = describe(&item, footing.origin.genesis());
+            (value, format!("\n\ntrx {} of {}\n{lines}", item.trx.trx_id, item.trx.sender_pubkey))
+        });
+        let (transactions, lines): (Vec<Value>, String) = described.unzip();
+        let mut report = report(footing, trxs, transactions.into());
+        report.human += &lines;
+        report
+    };
     if let Some(proved) = claim_of(&file, trust)? {
-        return Ok(report(
-            &Footing::of_claim(trust, &proved),
-            "of which this command shows none",
-            Value::Null,
-        ));
+        let footing = Footing::of_claim(trust, &proved);
+        return Ok(match (sealed_block::block(&file, trust, &proved.block)?, &trust.group) {
+            (Some(block), Some(group)) => {
+                with_trxs(&footing, &block, &group.cipher_key, "as the block has them")
+            }
+            _ if sealed_block::is_in(&file) => report(&footing, "which --seed shows", Value::Null),
+            _ => report(&footing, "of which this command shows none", Value::Null),
+        });
     }
     let ProvedBlock { views, block, certificate, standing } =
         typed::<BlockFile>(file)?.check(trust)?;
     let footing = Footing::of_views(&views, (&block.header, &certificate), &standing);
-    let described = block.items().map(|item| {
-        let item = ProvedItem::of_item(&block.header, &item, Some(&views.cipher_key));
-        let (value, lines) = describe(&item, footing.origin.genesis());
-        (value, format!("\n\ntrx {} of {}\n{lines}", item.trx.trx_id, item.trx.sender_pubkey))
-    });
-    let (transactions, lines): (Vec<Value>, String) = described.unzip();
-    let mut report = report(&footing, "each signed by its sender", transactions.into());
-    report.human += &lines;
-    Ok(report)
+    Ok(with_trxs(&footing, &block, &views.cipher_key, "each signed by its sender"))
 }
 
 fn settled(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Report> {
@@ -226,6 +232,13 @@ fn settled(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Report> {
 }
 
 fn chain(trust: &Trust, file: Value) -> Result<Report> {
+    let file = sealed_block::open(&file, trust)?.unwrap_or(file);
+    if file["kind"] == ProofFile::KIND {
+        return Err(CliError::usage("this proof of block format 5 shows no view chain").hint(
+            "write the file with `quorate block get --bundle` and without --anchor, and give --seed here. \
+             In a closed group, `quorate consensus history` lists the changes",
+        ));
+    }
     let views = typed::<ViewsFile>(file)?.check(trust)?;
     let standing = views.standing_of_last()?;
     // The seed's owner vouches for the views before the anchor's. An anchor alone does not.

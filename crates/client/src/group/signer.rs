@@ -1,6 +1,6 @@
 //! The key with which an application signs its own transactions.
 
-use std::fs::{self, OpenOptions};
+use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::str::FromStr;
@@ -44,7 +44,7 @@ impl Signer {
 
     /// Reads what [`Self::save`] has written.
     pub fn load(path: impl AsRef<Path>) -> io::Result<Self> {
-        let signer = fs::read_to_string(path)?.parse();
+        let signer = crate::text::read(path.as_ref())?.parse();
         signer.map_err(|why: &str| io::Error::new(io::ErrorKind::InvalidData, why))
     }
 }

@@ -2,11 +2,10 @@
 
 use std::fmt;
 
+use quorate_client::at::format_time;
 use quorate_ledger::anchor::Anchor;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
 use crate::limits::MAX_SHOWN_TEXT;
 use crate::source::event::Row;
@@ -61,18 +60,13 @@ pub struct Stamp {
     pub time: i64,
 }
 
-fn date(time: i64) -> String {
-    let time = OffsetDateTime::from_unix_timestamp(time / 1_000_000_000).ok();
-    time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default()
-}
-
 fn as_date<S: Serializer>(time: &i64, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(&date(*time))
+    serializer.serialize_str(&format_time(*time))
 }
 
 impl fmt::Display for Stamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "block {} of {}", self.block, date(self.time))
+        write!(f, "block {} of {}", self.block, format_time(self.time))
     }
 }
 

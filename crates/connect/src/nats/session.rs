@@ -69,11 +69,7 @@ fn servers(urls: &str) -> Result<Vec<ServerAddr>> {
 
 /// The credentials and certificates for `server`. If its URL has no credentials, it gets the first
 /// in `all`.
-async fn options(
-    given: &Options,
-    server: &ServerAddr,
-    all: &[ServerAddr],
-) -> Result<ConnectOptions> {
+fn options(given: &Options, server: &ServerAddr, all: &[ServerAddr]) -> Result<ConnectOptions> {
     let mut options = ConnectOptions::new().name("quorate sink").max_reconnects(RECONNECTS);
     // The library ignores accounts in URLs.
     if let Some(account) = [server].into_iter().chain(all).find(|server| server.has_user_pass()) {
@@ -87,7 +83,8 @@ async fn options(
         options = options.user_and_password(user, password);
     }
     if let Some(file) = &given.credentials {
-        options = options.credentials_file(file).await.map_err(|error| {
+        let text = quorate_client::text::read(file);
+        options = text.and_then(|text| options.credentials(&text)).map_err(|error| {
             lasting(
                 format!("cannot read {}: {error}", file.display()),
                 "give the user's .creds file",
@@ -107,7 +104,7 @@ impl Session {
         let (deny, denied) = watch::channel(String::new());
         let connect = async |server: &ServerAddr| {
             let deny = deny.clone();
-            let options = options(given, server, &servers).await?.event_callback(move |event| {
+            let options = options(given, server, &servers)?.event_callback(move |event| {
                 if let async_nats::Event::ServerError(ServerError::Other(text)) = event
                     && text.to_lowercase().contains("permissions violation")
                 {

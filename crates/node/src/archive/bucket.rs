@@ -110,8 +110,9 @@ fn client_options(variables: &Variables) -> Result<ClientOptions, String> {
         return Ok(options.with_no_system_certificates(true));
     }
     let Some(path) = variables.get("AWS_CA_BUNDLE") else { return Ok(options) };
-    let pem = std::fs::read(path).map_err(|error| format!("AWS_CA_BUNDLE: {path}: {error}"))?;
-    let roots = Certificate::from_pem_bundle(&pem).ok().filter(|roots| !roots.is_empty());
+    let pem = crate::config::text::read(std::path::Path::new(path))
+        .map_err(|error| format!("AWS_CA_BUNDLE: {path}: {error}"))?;
+    let roots = Certificate::from_pem_bundle(pem.as_bytes()).ok().filter(|roots| !roots.is_empty());
     let roots = roots.ok_or_else(|| format!("AWS_CA_BUNDLE: {path} has no certificates in PEM"))?;
     Ok(roots.into_iter().fold(options, ClientOptions::with_root_certificate))
 }

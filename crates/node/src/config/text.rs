@@ -1,14 +1,9 @@
 //! Reads texts that people write: settings, passwords, certificates, seeds, bodies of requests.
-//!
-//! Some editors begin a file with a byte-order mark or write UTF-16. The mark is not part of the
-//! text.
 
 use std::borrow::Cow;
-use std::fs::File;
-use std::io::{Error, ErrorKind, Read, Result};
-use std::path::Path;
+use std::io::Result;
 
-use crate::limits::MAX_TEXT;
+pub use quorate_client::text::{bytes, decode, read};
 
 /// Reads a boolean in one of the spellings that Go accepts, and so quorum. `None` if it is none.
 #[must_use]
@@ -17,56 +12,6 @@ pub fn boolean(text: &str) -> Option<bool> {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
         _ => None,
-    }
-}
-
-/// Reads a text file. It may be UTF-8, or UTF-16 with a byte-order mark.
-///
-/// # Errors
-/// An error of the operating system, or a description of what is wrong with the text and what to
-/// do.
-pub fn read(path: &Path) -> Result<String> {
-    decode(&bytes(File::open(path)?)?)
-}
-
-/// Reads a file or pipe to its end.
-///
-/// # Errors
-/// An error of the operating system, or [`ErrorKind::FileTooLarge`] as soon as it has more than 4 MiB.
-pub fn bytes(input: impl Read) -> Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    if input.take(MAX_TEXT + 1).read_to_end(&mut bytes)? as u64 > MAX_TEXT {
-        let why = format!("it has more than {} MiB", MAX_TEXT >> 20);
-        return Err(Error::new(ErrorKind::FileTooLarge, why));
-    }
-    Ok(bytes)
-}
-
-/// The text of a file's bytes, see [`read`].
-pub fn decode(bytes: &[u8]) -> Result<String> {
-    let refused = |why: String| Error::new(ErrorKind::InvalidData, why);
-    let utf16 = |units: Vec<u16>| {
-        String::from_utf16(&units)
-            .map_err(|_| refused("it is damaged UTF-16 text; save it as UTF-8".to_owned()))
-    };
-    match bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes) {
-        [0xff, 0xfe, rest @ ..] if rest.len().is_multiple_of(2) => {
-            utf16(rest.chunks_exact(2).map(|unit| u16::from_le_bytes([unit[0], unit[1]])).collect())
-        }
-        [0xfe, 0xff, rest @ ..] if rest.len().is_multiple_of(2) => {
-            utf16(rest.chunks_exact(2).map(|unit| u16::from_be_bytes([unit[0], unit[1]])).collect())
-        }
-        // UTF-16 without a byte-order mark reads as UTF-8 in which every other byte is zero.
-        bytes if bytes.iter().take(64).any(|byte| *byte == 0) => {
-            Err(refused("it is no text, or UTF-16 without a mark; save it as UTF-8".to_owned()))
-        }
-        bytes => match std::str::from_utf8(bytes) {
-            Ok(text) => Ok(text.to_owned()),
-            Err(error) => {
-                let line = 1 + bytes[..error.valid_up_to()].iter().filter(|b| **b == b'\n').count();
-                Err(refused(format!("line {line} is not UTF-8 text; save it as UTF-8")))
-            }
-        },
     }
 }
 
@@ -85,7 +30,7 @@ pub fn json(body: &[u8]) -> Result<Cow<'_, [u8]>> {
 mod tests {
     use std::borrow::Cow;
 
-    use super::{decode, json};
+    use super::json;
 
     #[test]
     fn a_mark_is_not_part_of_a_request() {
@@ -99,28 +44,5 @@ mod tests {
         assert_eq!(json(&utf16).expect("UTF-16"), text.as_bytes());
         let error = json(b"{\n\"a\": \"\xfc\"}").expect_err("Windows-1252").to_string();
         assert!(error.contains("line 2 is not UTF-8"), "{error}");
-    }
-
-    #[test]
-    fn a_mark_is_not_part_of_the_text() {
-        let text = "größe = 1\r\n";
-        let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-        for bytes in [
-            text.as_bytes().to_vec(),
-            [b"\xef\xbb\xbf", text.as_bytes()].concat(),
-            [b"\xff\xfe".to_vec(), little.clone()].concat(),
-            [b"\xfe\xff".to_vec(), big].concat(),
-        ] {
-            assert_eq!(decode(&bytes).expect("text"), text);
-        }
-        assert!(decode(&little).expect_err("no mark").to_string().contains("UTF-16 without"));
-    }
-
-    #[test]
-    fn another_code_page_is_refused_with_the_line() {
-        let error = decode(b"a = 1\nname = \"gr\xfc\xdfe\"\n").expect_err("Windows-1252");
-        assert!(error.to_string().contains("line 2 is not UTF-8"), "{error}");
-        assert!(decode(b"\xff\xfea").is_err() && decode(b"\xff\xfe\x00\xd8").is_err());
     }
 }

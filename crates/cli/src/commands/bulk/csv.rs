@@ -6,15 +6,60 @@
 
 use quorate_node::limits::MAX_TEXT;
 
-use super::lines::Lines;
 use crate::error::Result;
+use crate::input::Lines;
 
-const QUOTES: &str = "a cell with quotes is itself in quotes, and has each of them twice";
+pub const QUOTES: &str = "a cell with quotes is itself in quotes, and has each of them twice";
 
-/// The cells of a row that is on one line; `None` if its quotes are wrong.
-pub fn cells_of(line: &str, delimiter: char) -> Option<Vec<String>> {
-    let mut row = Row::default();
-    (row.add(line, delimiter) && !row.in_quotes).then_some(row.cells)
+/// A row near the beginning of a file, without white space around its cells.
+#[derive(Clone)]
+pub struct Cells {
+    /// Its first line.
+    pub first: u64,
+    /// Its last line.
+    pub last: u64,
+    /// Empty if its quotes are wrong.
+    pub cells: Vec<String>,
+}
+
+impl Cells {
+    /// How many cells have text.
+    pub fn filled(&self) -> usize {
+        filled(&self.cells).count()
+    }
+
+    /// Whether another row has the same texts in the same order.
+    pub fn repeats(&self, other: &[String]) -> bool {
+        filled(&self.cells).eq(filled(other))
+    }
+}
+
+/// The cells that have text, without white space around it.
+pub fn filled(cells: &[String]) -> impl Iterator<Item = &str> {
+    cells.iter().map(|cell| cell.trim()).filter(|cell| !cell.is_empty())
+}
+
+/// The rows with text in some lines, of which the first has the number `start`. A line with wrong quotes is a row
+/// without cells, because it may be a title.
+pub fn first_rows(lines: &[String], start: u64, delimiter: char) -> Vec<Cells> {
+    let (mut rows, mut at) = (Vec::new(), 0);
+    while at < lines.len() {
+        let (mut row, mut is_right) = (Row::default(), true);
+        let length = lines[at..].iter().position(|line| {
+            is_right = row.add(line.trim_start_matches('\u{feff}'), delimiter);
+            !is_right || !row.in_quotes
+        });
+        let length = length.filter(|_| is_right);
+        let cells =
+            row.cells.iter().filter(|_| length.is_some()).map(|cell| cell.trim().to_owned());
+        let (first, further) = (start + at as u64, length.unwrap_or(0));
+        let found = Cells { first, last: first + further as u64, cells: cells.collect() };
+        if length.is_none() || found.filled() > 0 {
+            rows.push(found);
+        }
+        at += further + 1;
+    }
+    rows
 }
 
 /// The next row, and the number of its first line. A line break in a cell becomes LF. With `is_padded` the spaces
@@ -24,7 +69,7 @@ pub fn next_row(
     delimiter: char,
     is_padded: bool,
 ) -> Result<Option<(u64, Vec<String>)>> {
-    let Some(mut line) = lines.next()? else { return Ok(None) };
+    let Some(mut line) = lines.next_filled()? else { return Ok(None) };
     let (first, mut row, mut size) = (lines.number, Row { is_padded, ..Row::default() }, 0);
     loop {
         if !row.add(&line, delimiter) {
@@ -35,7 +80,7 @@ pub fn next_row(
             return Ok(Some((first, row.cells)));
         }
         size += line.len() as u64 + 1;
-        line = match lines.next()? {
+        line = match lines.next_line()? {
             Some(next) if size <= MAX_TEXT => next,
             _ => return Err(lines.mistake(first, "has a quote that is not closed").hint(QUOTES)),
         };

@@ -16,13 +16,13 @@ use quorate_client::{Api, ApiError, KvApi};
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use super::lines::Lines;
 use super::rows::{self, Rows};
 use super::spool::{Record, span};
 use super::{Backoff, is_passing, stopped};
 use crate::args::KvImportArgs;
 use crate::commands::kv::explain;
 use crate::error::{CliError, ErrorKind, Result};
+use crate::input::Lines;
 use crate::output::{Report, count, inline, print_note, progress};
 
 const RESUME: &str = "run the same command again: it writes only the rows that are missing";
@@ -52,10 +52,11 @@ struct Importer {
 
 pub async fn run(api: &Api, args: KvImportArgs) -> Result<Report> {
     let KvImportArgs { map, file, columns, encoding, timeout, target } = args;
-    let Rows { mut records, titles } = rows::read(Lines::open(&file, encoding)?, &columns)?;
+    let Rows { mut records, titles, notes } = rows::read(Lines::open(&file, encoding)?, &columns)?;
     for line in &titles {
         print_note(&format!("line {line} is above the header, and is left out"));
     }
+    notes.iter().for_each(|note| print_note(note));
     let kv = KvApi::new(api.clone(), target.group.as_deref());
     let probe = kv.read_all(&map, &[b"?"], Consistency::Committed).await.map_err(explain)?;
     // Only the positions of `cft` groups have a view. In other groups a linearizable read adds to the ledger.
@@ -91,6 +92,7 @@ pub async fn run(api: &Api, args: KvImportArgs) -> Result<Report> {
     let value = json!({
         "map": importer.map, "rows": records.count, "written": written, "unchanged": unchanged,
         "refused": refused, "refusals": Vec::from_iter(refusals), "lines_above_header": titles,
+        "notes": notes,
     });
     let done = format!("{written} written, {unchanged} had their value already");
     let rows = count(records.count, "row");

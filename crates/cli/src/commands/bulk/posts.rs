@@ -17,11 +17,11 @@ use quorate_ledger::post;
 use serde_json::json;
 use serde_json::value::RawValue;
 
-pub use super::lines::Lines;
 use super::spool::{Record, Records, Spool, span};
 use super::{Backoff, is_passing, stopped};
 use crate::commands::trx::taken_effect;
 use crate::error::{CliError, Result};
+use crate::input::Lines;
 use crate::output::{Report, count, progress};
 
 const RESUME: &str =

@@ -1,6 +1,6 @@
 //! Reads the keys and values of `quorate kv import` from JSON lines or CSV.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::BTreeMap;
 use std::fmt;
 
 use quorate_client::limits::MAX_BYTES_AT_ONCE;
@@ -8,29 +8,31 @@ use quorate_ledger::state::MAX_KEY;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::csv;
-use super::lines::Lines;
+use super::header::{Header, is_alike, shared};
 use super::posts::object;
-use super::spool::{Records, Spool};
+use super::spool::{Record, Records, Spool};
+use super::{csv, repeats};
 use crate::args::ColumnFlags;
 use crate::error::{CliError, Result};
+use crate::input::Lines;
 
-const DELIMITERS: [char; 4] = [',', ';', '\t', '|'];
-/// In how many lines with text the header is looked for. A report can have a title above it.
-const HEADER_LINES: usize = 20;
+/// What spreadsheets call a row with sums.
+const TOTALS: [&str; 7] = ["total", "totals", "grand total", "subtotal", "sum", "summe", "gesamt"];
 
 /// The rows of a file.
 pub struct Rows {
     pub records: Records,
     /// The lines with text above the header of a CSV file.
     pub titles: Vec<u64>,
+    /// What the user should know about other lines.
+    pub notes: Vec<String>,
 }
 
 /// Reads and checks the whole input.
 pub fn read(mut lines: Lines, flags: &ColumnFlags) -> Result<Rows> {
     lines.advice = "save it as UTF-8; what Excel saves as plain CSV in western languages needs --encoding windows-1252";
-    let mut table = Table { spool: Spool::new()?, seen: HashMap::new() };
-    let mut titles = Vec::new();
+    let mut table = Table { spool: Spool::new()? };
+    let (mut titles, mut notes) = (Vec::new(), Vec::new());
     if let Some(first) = lines.next_filled()? {
         let start = first.trim_start();
         let is_list = start
@@ -38,25 +40,38 @@ pub fn read(mut lines: Lines, flags: &ColumnFlags) -> Result<Rows> {
             .is_some_and(|rest| rest.trim_start().chars().next().is_none_or(|next| next == '{'));
         let is_json = start.starts_with('{') || is_list;
         lines.put_back(first);
-        if is_json {
+        if is_json && flags.header_line.is_some() {
+            return Err(CliError::usage(format!(
+                "{} has JSON lines, and so no header",
+                lines.name()
+            ))
+            .hint("leave out --header-line"));
+        } else if is_json {
             read_json(&mut lines, flags, &mut table)?;
         } else {
-            let header = Header::find(&mut lines, flags, &mut titles)?;
-            read_csv(&mut lines, &header, &mut table)?;
+            let header = Header::find(&mut lines, flags)?;
+            titles.extend(header.titles.iter().map(|title| title.first));
+            notes = read_csv(&mut lines, &header, &mut table)?;
         }
     }
-    let records = table.spool.finish()?;
+    let mut records = table.spool.finish()?;
     if records.count == 0 {
         return Err(CliError::usage(format!("{} has no rows", lines.name())));
     }
-    Ok(Rows { records, titles })
+    if let Some((Record { line, key, .. }, first)) = repeats::first(&mut records, repeats::MEMORY)?
+    {
+        let error = lines.mistake(line, format!("has the key {key:?}, as line {first} has"));
+        return Err(
+            error.hint("keep one of the rows, or name a column without repetitions by --key")
+        );
+    }
+    records.rewind()?;
+    Ok(Rows { records, titles, notes })
 }
 
 /// The rows so far.
 struct Table {
     spool: Spool,
-    /// The line of each key.
-    seen: HashMap<Box<str>, u64>,
 }
 
 impl Table {
@@ -67,11 +82,6 @@ impl Table {
             format!("has a key of more than {MAX_KEY} bytes")
         } else if value.len() > MAX_BYTES_AT_ONCE {
             format!("has a value of more than {} KiB", MAX_BYTES_AT_ONCE >> 10)
-        } else if let Some(first) = self.seen.insert(key.into(), line) {
-            let error = lines.mistake(line, format!("has the key {key:?}, as line {first} has"));
-            return Err(
-                error.hint("keep one of the rows, or name a column without repetitions by --key")
-            );
         } else {
             return self.spool.push(line, key, value);
         };
@@ -147,108 +157,125 @@ fn read_json(lines: &mut Lines, flags: &ColumnFlags, table: &mut Table) -> Resul
     Ok(())
 }
 
-/// The first row of a CSV file.
-struct Header {
-    delimiter: char,
-    /// Whether a space follows each delimiter, as people type it.
-    is_padded: bool,
-    names: Vec<String>,
-    key: usize,
-    /// `None`: the value is the whole row.
-    value: Option<usize>,
+/// Tells rows from the headings that a report has on each page, and that `cat` leaves between files.
+#[derive(Default)]
+struct Pages {
+    /// How many of the header's titles have come again since the last row.
+    titles: usize,
+    /// Whether the last row has a single cell with text, as `Page 2` has.
+    is_lonely: bool,
+    /// The first repetition of the header, and their number.
+    repeated: Option<(u64, u64)>,
+    /// The first row that has the name of the key's column in a cell.
+    namesake: Option<u64>,
+    /// The first row whose key is one of [`TOTALS`].
+    total: Option<u64>,
 }
 
-/// The column with this name, in any case if none has exactly this one.
-fn column(names: &[String], name: &str) -> Option<usize> {
-    let similar = || names.iter().position(|it| it.to_lowercase() == name.to_lowercase());
-    names.iter().position(|it| it == name).or_else(similar)
-}
-
-impl Header {
-    /// Finds the first line that has the key's column. That also tells the delimiter, and a file without a header
-    /// does not lose its first row.
-    fn find(lines: &mut Lines, flags: &ColumnFlags, titles: &mut Vec<u64>) -> Result<Self> {
-        let (mut delimiters, mut first) = (DELIMITERS.to_vec(), None);
-        while titles.len() < HEADER_LINES
-            && let Some(line) = lines.next_filled()?
-        {
-            let named =
-                line.trim_matches('"').strip_prefix("sep=").and_then(|it| it.chars().next());
-            if let Some(delimiter) = named.filter(|_| titles.is_empty()) {
-                delimiters = vec![delimiter];
-                continue;
-            }
-            let rows = delimiters.iter().filter_map(|&delimiter| {
-                let cells = csv::cells_of(&line, delimiter)?;
-                Some((delimiter, Vec::from_iter(cells.iter().map(|cell| cell.trim().to_owned()))))
-            });
-            // Of equals the last one wins, and a file with one column has commas.
-            let rows = Vec::from_iter(rows.rev());
-            let with_key = rows.iter().filter_map(|row| Some((row, column(&row.1, &flags.key)?)));
-            if let Some(((delimiter, names), key)) = with_key.max_by_key(|(row, _)| row.1.len()) {
-                let is_padded =
-                    names.len() > 1 && line.split(*delimiter).skip(1).all(|it| it.starts_with(' '));
-                return Ok(Self {
-                    is_padded,
-                    ..Self::new(lines, flags, *delimiter, names.clone(), key)?
-                });
-            }
-            let names = rows.into_iter().map(|(_, names)| names).max_by_key(Vec::len);
-            if names.as_ref().is_none_or(|names| names.iter().any(|name| !name.is_empty())) {
-                first.get_or_insert((lines.number, names.unwrap_or_default()));
-                titles.push(lines.number);
-            }
-        }
-        let (line, names) = first.unwrap_or((1, Vec::new()));
-        let what = format!("has the columns {names:?}, and no header has {:?}", flags.key);
-        let hint = "name the column of the keys with --key NAME; a file without a header needs one";
-        Err(lines.mistake(line, what).hint(hint))
-    }
-
-    fn new(
+impl Pages {
+    /// Whether the cells are a heading. It refuses one whose page may have other columns, or another title that would
+    /// pass for a row.
+    fn is_heading(
+        &mut self,
         lines: &Lines,
-        flags: &ColumnFlags,
-        delimiter: char,
-        names: Vec<String>,
-        key: usize,
-    ) -> Result<Self> {
-        let mut named = BTreeSet::new();
-        if let Some(name) = names.iter().find(|name| !name.is_empty() && !named.insert(*name)) {
-            return Err(lines.mistake(lines.number, format!("has two columns called {name:?}")));
+        header: &Header,
+        line: u64,
+        cells: &[String],
+    ) -> Result<bool> {
+        let Header { names, titles, key, .. } = header;
+        let width = csv::filled(names).count();
+        if cells.len() > *key
+            && cells[*key].trim() == names[*key]
+            && csv::filled(cells).eq(csv::filled(names))
+        {
+            // In a single column the header's name may be a key.
+            if self.titles < titles.len() || self.is_lonely || width == 1 {
+                let what =
+                    "repeats the header, and the line above it may be a page's title or a row";
+                return Err(lines
+                    .mistake(line, what)
+                    .hint("remove the repeated headers, with their titles"));
+            }
+            self.repeated.get_or_insert((line, 0)).1 += 1;
+            self.titles = 0;
+            return Ok(true);
         }
-        let value = match &flags.value {
-            Some(name) => Some(column(&names, name).ok_or_else(|| {
-                lines.mistake(lines.number, format!("has the columns {names:?}, and not {name:?}"))
-            })?),
-            None => column(&names, "value").filter(|at| named.len() == 2 && *at != key),
+        if titles.get(self.titles).is_some_and(|title| title.repeats(cells)) {
+            self.titles += 1;
+            return Ok(true);
+        }
+        if self.titles > 0 {
+            let what = format!(
+                "follows the title of line {} again, but is not the header",
+                titles[0].first
+            );
+            return Err(lines.mistake(line, what).hint("remove the titles of the pages"));
+        }
+        if cells.iter().any(|cell| is_alike(cell, &names[*key])) {
+            if shared(cells, names) > 1 {
+                let what =
+                    format!("is a second header, with other columns than line {} has", header.line);
+                return Err(lines
+                    .mistake(line, what)
+                    .hint("import each table from a file of its own"));
+            }
+            self.namesake.get_or_insert(line);
+        }
+        let is_total = |key: &String| {
+            TOTALS.iter().any(|it| it.eq_ignore_ascii_case(key.trim_end_matches(':')))
         };
-        Ok(Self { delimiter, is_padded: false, names, key, value })
+        if cells.get(*key).is_some_and(is_total) {
+            self.total.get_or_insert(line);
+        }
+        self.is_lonely = csv::filled(cells).count() == 1;
+        Ok(false)
+    }
+
+    fn notes(&self, header: &Header) -> Vec<String> {
+        let repeated = self.repeated.map(|(first, count)| match count {
+            1 => format!("line {first} repeats the header, and is left out"),
+            _ => {
+                format!("{count} repetitions of the header are left out, the first in line {first}")
+            }
+        });
+        let doubtful = header.doubtful.or(self.namesake).map(|line| {
+            format!("warning: line {line} looks like a heading, and is imported as a row; the header is line {}", header.line)
+        });
+        let total = self
+            .total
+            .map(|line| format!("warning: line {line} may have totals, and is imported as a row"));
+        [repeated, doubtful, total].into_iter().flatten().collect()
     }
 }
 
-fn read_csv(lines: &mut Lines, header: &Header, table: &mut Table) -> Result<()> {
-    let Header { delimiter, is_padded, names, key, value } = header;
+/// Reads the rows below the header, and returns notes for the user.
+fn read_csv(lines: &mut Lines, header: &Header, table: &mut Table) -> Result<Vec<String>> {
+    let Header { delimiter, is_padded, names, key, value, .. } = header;
     // Spreadsheets add columns without a name for cells that only have a format.
     let width = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
+    let (mut pages, mut is_first) = (Pages::default(), true);
     while let Some((line, cells)) = csv::next_row(lines, *delimiter, *is_padded)? {
-        if cells.iter().all(|cell| cell.trim().is_empty()) {
+        if csv::filled(&cells).next().is_none() || pages.is_heading(lines, header, line, &cells)? {
             continue;
+        }
+        if std::mem::take(&mut is_first) && cells.get(*key).is_some_and(String::is_empty) {
+            let hint = "if it is the second line of the heading, join the two lines or remove it";
+            return Err(lines.mistake(line, "has an empty key").hint(hint));
         }
         let is_lost = |(at, cell): (usize, &String)| {
             !cell.trim().is_empty() && names.get(at).is_none_or(String::is_empty)
         };
-        let quote =
-            format!("put a cell that contains {delimiter:?} in quotes, and name each column");
         if let Some(at) = cells.iter().enumerate().position(is_lost) {
             let what = format!("has text in column {}, which the header does not name", at + 1);
-            return Err(lines.mistake(line, what).hint(quote));
+            let hint =
+                format!("put a cell that contains {delimiter:?} in quotes, and name each column");
+            return Err(lines.mistake(line, what).hint(hint));
         }
         if cells.len() < width {
             let what = format!("has {} of the {width} cells that the header names", cells.len());
-            return Err(lines.mistake(line, what).hint("add empty cells, or remove the line"));
-        }
-        if cells.iter().zip(names).all(|(cell, name)| cell.trim() == name) {
-            return Err(lines.mistake(line, "repeats the header").hint("remove the line"));
+            return Err(lines
+                .mistake(line, what)
+                .hint("add empty cells, or remove the line if it is a title or a note"));
         }
         let key = &cells[*key];
         if key.trim() != key {
@@ -263,7 +290,11 @@ fn read_csv(lines: &mut Lines, header: &Header, table: &mut Table) -> Result<()>
         };
         table.add(lines, line, key, &value.map_or_else(whole, |at| cells[at].clone()))?;
     }
-    Ok(())
+    if pages.titles > 0 {
+        let what = "ends the file with a title that has no header below it";
+        return Err(lines.mistake(lines.number, what).hint("remove the title"));
+    }
+    Ok(pages.notes(header))
 }
 
 #[cfg(test)]

@@ -58,6 +58,17 @@ pub struct Records {
 }
 
 impl Records {
+    /// Begins again with the first record.
+    pub fn rewind(&mut self) -> Result<()> {
+        (self.taken, self.next) = (0, None);
+        self.file.rewind().map_err(failed)
+    }
+
+    /// The next record; `None` at the end.
+    pub fn next(&mut self) -> Result<Option<Record>> {
+        Ok(self.part(1)?.pop())
+    }
+
     /// The next records that fit into one request, `most` at most; none at the end.
     pub fn part(&mut self, most: usize) -> Result<Vec<Record>> {
         let (mut part, mut bytes) = (Vec::new(), 0);

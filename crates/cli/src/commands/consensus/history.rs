@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_client::Api;
 use quorate_client::answers::quorum::ChangeProof;
+use quorate_client::at::format_time;
 use quorate_ledger::view::{Link, ViewChain};
 use serde::Serialize;
 use serde_json::json;
@@ -11,7 +12,7 @@ use serde_json::json;
 use super::unanswered;
 use crate::commands::names;
 use crate::error::Result;
-use crate::output::{Report, inline, show, table, utc};
+use crate::output::{Report, inline, show, table};
 
 /// A request of the owner, or an election by the committee of a `bft` group.
 #[derive(Default, Serialize)]
@@ -56,7 +57,7 @@ pub async fn run(api: &Api, group: &str) -> Result<Report> {
             req_id: Some(inline(&req.req_id)),
             result: proof.result.clone(),
             block,
-            time: recorded.map(|(_, time)| utc(time)),
+            time: recorded.map(|(_, time)| format_time(time)),
             producers: req.producer_pubkey_list,
             answered: Some(proof.repononsed_producer.len()),
             ..Change::default()
@@ -85,7 +86,7 @@ fn read_chain(chain: &ViewChain) -> (BTreeMap<u64, (u64, i64)>, Vec<Change>) {
             Link::Succession(election) => elections.push(Change {
                 result: "ELECTED".to_owned(),
                 block: Some(block),
-                time: Some(utc(time)),
+                time: Some(format_time(time)),
                 producers: election.view.producers.iter().map(|p| p.member.to_string()).collect(),
                 ..Change::default()
             }),

@@ -8,7 +8,6 @@ use quorate_client::answers::Received;
 use quorate_client::answers::consortium::{NamedKey, TakeoverFile, Takeovers};
 use quorate_ledger::certificate::TakeoverDraft;
 use quorate_ledger::govern::Names;
-use quorate_node::config::text;
 use serde_json::{Value, json};
 
 use crate::args::{SignArgs, TakeoverArgs};
@@ -86,10 +85,9 @@ pub async fn run(api: &Api, args: TakeoverArgs) -> Result<Report> {
     Ok(report(now, &group, ""))
 }
 
-/// The file of a takeover; `None` if the path has something else.
-pub fn read(path: &Path) -> Result<Option<(TakeoverFile, TakeoverDraft)>> {
-    let text = text::read(path).map_err(|error| CliError::file("read", path, &error))?;
-    let json = serde_json::from_str::<Value>(&text).ok();
+/// The file of a takeover; `None` if `text`, which is that of `path`, is something else.
+pub fn read(path: &Path, text: &str) -> Result<Option<(TakeoverFile, TakeoverDraft)>> {
+    let json = serde_json::from_str::<Value>(text).ok();
     let Some(json) = json.filter(|json| json["kind"] == TakeoverFile::KIND) else {
         return Ok(None);
     };

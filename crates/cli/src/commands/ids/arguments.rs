@@ -2,10 +2,12 @@
 
 use std::path::Path;
 
+use quorate_ledger::anchor::Anchor;
+
 use crate::args::{
     AnnounceArgs, ApplicationCommand, AuditArgs, AuditCommand, BlockCommand, ChangeArgs,
     ChangeFlags, CloseArgs, Command, CommitteeCommand, CommitteeSettings, ConsensusCommand,
-    CoveredArgs, CreateTokenArgs, EventsArgs, GroupCommand, HistoryArgs, ImportCommand,
+    CoveredArgs, CreateTokenArgs, EventsArgs, GroupCommand, GroupFlag, HistoryArgs, ImportCommand,
     ImportPostsArgs, IncidentArgs, KvCommand, KvImportArgs, LedgerCommand, MemberCommand,
     MembersCommand, NatsArgs, OwnersArgs, OwnersCommand, ParaAmount, ParaAsset, ParaCommand,
     ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject, PostgresArgs, ProposalCommand,
@@ -18,6 +20,9 @@ use crate::args::{
 
 /// The groups that a command names at a running node. Only `token create` and `witness` can have several.
 pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
+    if flag_of(command).is_some() {
+        return flag_of(command).and_then(|flag| flag.group.as_mut()).into_iter().collect();
+    }
     match command {
         Command::Group(
             GroupCommand::Seed { group, .. }
@@ -136,6 +141,21 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
             | WitnessCommand::Remove(WitnessPair { group, witness, .. }),
         ) => group.iter_mut().chain(witness).collect(),
         Command::Witness(WitnessCommand::Key { group }) => group.iter_mut().collect(),
+        Command::Token(TokenCommand::Create(CreateTokenArgs {
+            groups, member_of, place, ..
+        })) if place.data_dir.is_none() => member_of.iter_mut().chain(groups).collect(),
+        Command::Token(TokenCommand::Revoke(RevokeTokenArgs { seeds_of, place, .. }))
+            if place.data_dir.is_none() =>
+        {
+            seeds_of.iter_mut().collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The flag `--group` of a command.
+pub const fn flag_of(command: &mut Command) -> Option<&mut GroupFlag> {
+    match command {
         Command::Member(
             MemberCommand::List { target }
             | MemberCommand::Plan { target, .. }
@@ -166,17 +186,18 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
             | KvCommand::History(HistoryArgs { target, .. }),
         )
         | Command::Tx(TxCommand::Status { target, .. } | TxCommand::Receipt { target, .. }) => {
-            target.group.iter_mut().collect()
+            Some(target)
         }
-        Command::Token(TokenCommand::Create(CreateTokenArgs {
-            groups, member_of, place, ..
-        })) if place.data_dir.is_none() => member_of.iter_mut().chain(groups).collect(),
-        Command::Token(TokenCommand::Revoke(RevokeTokenArgs { seeds_of, place, .. }))
-            if place.data_dir.is_none() =>
-        {
-            seeds_of.iter_mut().collect()
-        }
-        _ => Vec::new(),
+        _ => None,
+    }
+}
+
+/// The anchor of a command of `quorate kv`. It names the group.
+pub const fn anchor_of(command: &Command) -> Option<Anchor> {
+    match command {
+        Command::Kv(KvCommand::Get { flags, .. } | KvCommand::List { flags, .. }) => flags.anchor,
+        Command::Kv(KvCommand::History(args)) => args.anchor,
+        _ => None,
     }
 }
 
@@ -200,7 +221,7 @@ pub fn stored_groups_of(command: &mut Command) -> Vec<(&mut String, &Path)> {
             let mut both =
                 vec![(group, dir.as_path()), (witness, witness_dir.as_deref().unwrap_or(dir))];
             // These arguments can also be files with seeds.
-            both.retain(|(given, _)| !Path::new(given).is_file());
+            both.retain(|(given, _)| !crate::input::is_file(given));
             both
         }
         _ => Vec::new(),

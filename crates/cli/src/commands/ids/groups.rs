@@ -1,38 +1,53 @@
 //! Finds a group by its name, or by the beginning of its id.
 
-use quorate_client::Api;
+use quorate_client::answers::quorum::Groups;
+use quorate_client::{Api, ApiError};
 use quorate_ledger::ids::GroupId;
 use quorate_node::data_dir::stored_groups;
 use serde_json::json;
 
 use super::arguments::stored_groups_of;
-use super::is_beginning_of_uuid;
-use crate::args::Command;
+use super::{default_group, is_beginning_of_uuid};
+use crate::args::{Command, OMITTED};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::output::inline;
 
 /// A group's id and name.
-type Known = (String, String);
+pub type Known = (String, String);
 
 /// Completes the groups that a command names at a running node. `create` is the command that makes a fitting one.
 pub async fn complete(api: &Api, named: &mut [&mut String], create: Option<&str>) -> Result<()> {
     if !named.iter().any(|given| needs_search(given)) {
         return Ok(());
     }
-    let groups = api.groups().await.map_err(|error| match error.status() {
-        Some(403) => {
-            CliError::from(error).hint("this token cannot list groups: give the group's whole id")
-        }
-        _ => error.into(),
-    })?;
-    let open = groups.answer.groups.into_iter().map(|group| (group.group_id, group.group_name));
-    let unopened = groups.answer.unopened.into_iter();
-    let unopened = unopened.map(|group| (group.group_id, group.group_name.unwrap_or_default()));
-    let known: Vec<Known> = open.chain(unopened).collect();
+    let known = known(api.groups().await.map_err(unlisted)?.answer);
     for given in named.iter_mut().filter(|given| needs_search(given)) {
         **given = find(given, &known)?.ok_or_else(|| not_found(given, create))?;
     }
     Ok(())
+}
+
+/// The error for a list of groups that the node does not give.
+pub fn unlisted(error: ApiError) -> CliError {
+    match error.status() {
+        Some(403) => {
+            CliError::from(error).hint("this token cannot list groups: give the group's whole id")
+        }
+        _ => error.into(),
+    }
+}
+
+/// All groups of a node, also those that it could not open.
+pub fn known(list: Groups) -> Vec<Known> {
+    let open = list.groups.into_iter().map(|group| (group.group_id, group.group_name));
+    let unopened = list.unopened.into_iter();
+    open.chain(unopened.map(|group| (group.group_id, group.group_name.unwrap_or_default())))
+        .collect()
+}
+
+/// A line for each group, to follow a colon.
+pub fn listing<'a>(groups: impl IntoIterator<Item = &'a Known>) -> String {
+    groups.into_iter().map(|(id, name)| format!("\n  {id}  {}", inline(name))).collect()
 }
 
 fn not_found(given: &str, create: Option<&str>) -> CliError {
@@ -55,6 +70,10 @@ pub fn complete_stored(command: &mut Command) -> Result<()> {
     {
         let groups = stored_groups(dir, None).into_iter().map(|group| group.descriptor);
         let known: Vec<Known> = groups.map(|group| (group.id.to_string(), group.name)).collect();
+        if given == OMITTED {
+            *given = default_group::of_environment()
+                .map_or_else(|| default_group::only(&known, "name one"), Ok)?;
+        }
         if let Some(id) = find(given, &known)? {
             *given = id;
         }
@@ -76,8 +95,7 @@ fn find(given: &str, known: &[Known]) -> Result<Option<String>> {
         [] => Ok(None),
         [(id, _)] => Ok(Some(id.clone())),
         ref several => {
-            let lines: String =
-                several.iter().map(|(id, name)| format!("\n  {id}  {}", inline(name))).collect();
+            let lines = listing(several.iter().copied());
             Err(CliError::usage(format!("{given:?} fits several groups:{lines}"))
                 .hint("give the id of one, or more characters of it"))
         }

@@ -8,8 +8,6 @@
 //! | `encrypt_GROUP` | its age identity | age file |
 
 use std::fmt::Display;
-use std::fs::File;
-use std::io::Read as _;
 use std::path::Path;
 
 use quorate_crypto::key_file::KeyFile;
@@ -23,9 +21,10 @@ use serde_json::json;
 use crate::args::ImportKeysArgs;
 use crate::commands::keys;
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::{Report, progress, table};
 
-/// Maximum number of bytes read from a key file. Quorum's have about 500.
+/// Maximum size of a key file, in bytes. Quorum's have about 500.
 const MAX_KEY_FILE: u64 = 64 * 1024;
 /// The name of the key that is a node's identity.
 const NODE_KEY: &str = "default";
@@ -127,10 +126,7 @@ fn password(args: &ImportKeysArgs) -> Result<Secret> {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(MAX_KEY_FILE).read_to_end(&mut bytes));
-    read.map_err(|e| unusable(path, e))?;
-    Ok(bytes)
+    input::bytes(path, MAX_KEY_FILE).map_err(|error| unusable(path, error))
 }
 
 fn unusable(path: &Path, why: impl Display) -> CliError {

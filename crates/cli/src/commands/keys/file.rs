@@ -7,13 +7,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::{open_with_password, seal_with_password};
-use quorate_node::config::{Secret, text};
+use quorate_node::config::Secret;
 use quorate_node::keystore::password_in;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{ask, ask_for_new, has_terminal};
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::{Report, pretty, print_note};
 
 /// The JSON of a key file.
@@ -68,7 +69,7 @@ pub fn create(path: &Path, password_file: Option<&Path>) -> Result<Report> {
 
 /// The key in a file of [`create`], or in that of a client's signer, which has 64 hexadecimal digits.
 pub fn open(path: &Path, password_file: Option<&Path>) -> Result<MemberKey> {
-    let text = text::read(path).map_err(|error| CliError::file("read", path, &error))?;
+    let text = input::text(path)?;
     let no_key = || {
         CliError::usage(format!("{} is no key file", path.display()))
             .hint("`quorate keys create FILE` makes one")

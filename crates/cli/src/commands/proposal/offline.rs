@@ -4,7 +4,6 @@ use std::path::Path;
 
 use quorate_client::answers::consortium::{ProposalFile, Verdict};
 use quorate_ledger::govern::{self, FileError, Names};
-use quorate_node::config::text;
 use serde_json::json;
 
 use crate::args::SignArgs;
@@ -12,6 +11,7 @@ use crate::commands::consensus::takeover;
 use crate::commands::keys;
 use crate::commands::trx::write_json;
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::{Report, print_note, utc};
 
 /// The warning for whoever signs a file.
@@ -41,15 +41,14 @@ pub fn write_for_owners(path: &Path, file: &impl serde::Serialize, group: &str) 
     Ok(())
 }
 
-fn read(path: &Path) -> Result<govern::ProposalFile> {
-    let text = text::read(path).map_err(|error| CliError::file("read", path, &error))?;
+fn read(path: &Path, text: &str) -> Result<govern::ProposalFile> {
     govern::ProposalFile::read(text.as_bytes())
         .map_err(|error| CliError::usage(format!("{}: {error}", path.display())))
 }
 
 /// A file that the command for this verdict hands in. It must have such a vote.
-pub fn read_for(path: &Path, verdict: Verdict) -> Result<ProposalFile> {
-    let file = read(path)?;
+pub fn read_for(path: &Path, text: &str, verdict: Verdict) -> Result<ProposalFile> {
+    let file = read(path, text)?;
     let fits = |vote: &govern::Vote| match vote.verdict {
         govern::Verdict::Approve | govern::Verdict::Accept => verdict == Verdict::Approve,
         govern::Verdict::Reject => verdict == Verdict::Reject,
@@ -84,10 +83,16 @@ fn words(file: &govern::ProposalFile) -> String {
 
 /// `quorate proposal sign`. It shows the words before it asks for the password.
 pub fn sign(args: &SignArgs) -> Result<Report> {
-    if let Some(file) = takeover::read(&args.file)? {
+    if input::is_stdin(&args.file) {
+        return Err(
+            CliError::usage("the vote cannot be added to standard input").hint("name a file")
+        );
+    }
+    let text = input::text(&args.file)?;
+    if let Some(file) = takeover::read(&args.file, &text)? {
         return takeover::sign(args, file);
     }
-    let mut file = read(&args.file)?;
+    let mut file = read(&args.file, &text)?;
     print_note(&words(&file));
     let key = keys::file::open(&args.key_file, args.password_file.as_deref())?;
     let (verdict, command) = match (args.reject, args.withdraw) {

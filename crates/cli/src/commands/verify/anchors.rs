@@ -6,14 +6,14 @@ use quorate_ledger::proofs::ProofFile;
 use quorate_ledger::proofs::proof::Relation;
 use serde_json::json;
 
-use super::trust::anchor_of;
 use super::{read, typed};
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::Report;
 
 /// Succeeds if the later anchor continues the earlier one.
 pub(super) fn run([one, other]: [&str; 2], file: Option<&Path>) -> Result<Report> {
-    let mut anchors = [anchor_of(one)?, anchor_of(other)?];
+    let mut anchors = [input::anchor(one)?, input::anchor(other)?];
     anchors.sort_by_key(|anchor| anchor.head);
     let [earlier, later] = anchors;
     let file = file.map(|path| typed::<ProofFile>(read(path)?)).transpose()?;

@@ -1,5 +1,6 @@
 //! The part of a report that says how far a block can be believed. It is the same for all files.
 
+use quorate_client::at::format_time;
 use quorate_ledger::anchor::Anchor;
 use quorate_ledger::block::BlockHeader;
 use quorate_ledger::certificate::Certificate;
@@ -132,7 +133,7 @@ impl<'a> Footing<'a> {
     pub fn finish(&self, report: Report) -> Report {
         let Self { block, certified, standing, .. } = *self;
         let Report { mut value, mut human, .. } = report;
-        let time = utc(block.timestamp);
+        let time = format_time(block.timestamp);
         human += &format!("\n  the block's time is {time}");
         if !standing.signers.is_empty() {
             let what = match certified.id == block.id {

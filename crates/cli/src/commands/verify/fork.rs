@@ -4,7 +4,6 @@ use std::path::Path;
 
 use quorate_ledger::cft::root::RootError;
 use quorate_ledger::proofs::{Fork, ForkError, Side, Trust};
-use quorate_node::config::text;
 use serde_json::json;
 
 use super::bytes_of;
@@ -12,6 +11,7 @@ use super::footing::Origin;
 use super::trust::{refuse_certificate, require_some, trusted};
 use crate::args::TrustArgs;
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::Report;
 
 /// Checks a file. Success means that the fork is proved.
@@ -21,7 +21,7 @@ pub(super) fn run(
     certificate: Option<&Path>,
 ) -> Result<Report> {
     require_some(args)?;
-    let text = text::decode(&bytes_of(file)?).map_err(|e| CliError::file("read", file, &e))?;
+    let text = input::text_of(file, &bytes_of(file)?)?;
     let fork = Fork::read(text.as_bytes()).map_err(|error| {
         CliError::usage(error.to_string())
             .hint("`quorate witness fork` and `quorate verify history` write such files")

@@ -6,6 +6,7 @@ mod source;
 use std::path::{Path, PathBuf};
 
 use quorate_client::answers::ledger::GroupKeys;
+use quorate_client::at::format_time;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::signature::is_signature;
 use quorate_ledger::cft::stamp::Stamp;
@@ -13,17 +14,16 @@ use quorate_ledger::group::Encryption;
 use quorate_ledger::proofs::Fork;
 use quorate_ledger::proto::TrxType;
 use quorate_ledger::witness::{RECORDS, Record};
-use quorate_node::clock::utc;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use self::ledger::{Claim, Ledger, Verdict};
 use self::source::{Passage, Source};
 use super::fork::describe;
-use super::trust::anchor_of;
 use crate::args::VerifyHistoryArgs;
 use crate::error::{CliError, Result};
-use crate::output::{self, Report};
+use crate::input;
+use crate::output::Report;
 
 /// How many of the first and of the last contradicting heads the command tries to make a proof of.
 const TRIED: usize = 8;
@@ -110,8 +110,9 @@ impl Comparison {
         if witness.is_service() {
             let mut unsigned = Vec::new();
             let (_, passage) = witness.entries(|_, transaction| {
-                let since =
-                    || Stamp::read(&transaction.claims, None).map(|stamp| utc(stamp.time_ms));
+                let since = || {
+                    Stamp::read(&transaction.claims, None).map(|stamp| format_time(stamp.time_ns()))
+                };
                 let rows = transaction.writes.iter().filter(|(map, ..)| *map == RECORDS);
                 let records = rows.filter_map(|(_, _, value)| read(value?));
                 unsigned.extend(records.map(|record| (record, since(), transaction.id.seqno)));
@@ -124,7 +125,7 @@ impl Comparison {
             return Ok((found, passage));
         }
         let blocks = witness.blocks(|block, _, keys| {
-            let since = output::utc(block.header.timestamp);
+            let since = format_time(block.header.timestamp);
             let posts = block.items().filter(|item| item.kind() == Some(TrxType::Post));
             let opened = posts.filter_map(|post| post.open(&keys.at(block.header.id)));
             for record in opened.filter_map(|post| read(&post)) {
@@ -158,8 +159,7 @@ fn keys_in(file: &Path) -> Result<GroupKeys> {
         CliError::usage(format!("the keys in {} cannot be read: {why}", file.display()))
             .hint("--keys takes the answer of GET /api/v1/group/GROUP/keys")
     };
-    let bytes = std::fs::read(file).map_err(|error| wrong(error.to_string()))?;
-    serde_json::from_slice(&bytes).map_err(|error| wrong(error.to_string()))
+    serde_json::from_str(&input::text(file)?).map_err(|error| wrong(error.to_string()))
 }
 
 /// Runs the command.
@@ -169,7 +169,7 @@ fn keys_in(file: &Path) -> Result<GroupKeys> {
 pub(super) async fn run(args: &VerifyHistoryArgs) -> Result<Report> {
     let password = args.password_file.as_deref();
     let mut group = Source::find(&args.group, &args.dir, args.service_cert.as_deref(), password)?;
-    group.anchor = args.anchor.as_deref().map(anchor_of).transpose()?.or(group.anchor);
+    group.anchor = args.anchor.as_deref().map(input::anchor).transpose()?.or(group.anchor);
     let witness_dir = args.witness_dir.as_ref().unwrap_or(&args.dir);
     let mut witness =
         Source::find(&args.witness, witness_dir, args.witness_service_cert.as_deref(), password)?;

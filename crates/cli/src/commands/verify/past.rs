@@ -2,6 +2,7 @@
 
 use quorate_client::At;
 use quorate_client::at::Fit;
+use quorate_client::at::format_time;
 use quorate_client::group::older;
 use quorate_ledger::block::BlockHeader;
 use quorate_ledger::proofs::proof::{Facts, HistoryFacts};
@@ -11,7 +12,6 @@ use super::footing::Footing;
 use super::{bytes_named, name_of};
 use crate::args::WrittenArgs;
 use crate::commands::past::revisions;
-use crate::commands::stream::date;
 use crate::error::{CliError, Result};
 use crate::output::{Report, count};
 
@@ -30,7 +30,7 @@ pub(super) fn require_at(at: At, facts: &Facts, block: &BlockHeader) -> Result<(
             ));
         }
     };
-    let (id, time) = (block.id, date(block.timestamp.into()));
+    let (id, time) = (block.id, format_time(block.timestamp));
     match fit {
         Fit::Exact => Ok(()),
         Fit::Open => Err(CliError::failed(format!(

@@ -2,20 +2,20 @@
 
 use std::path::Path;
 
+use quorate_client::at::format_time;
 use quorate_ledger::ccf::entry::PUBLIC;
 use quorate_ledger::proofs::proof::Facts;
 use quorate_ledger::proofs::{CftReceiptFile, Content, ProvedEntry, ProvedItem, ReceiptFile};
 use quorate_ledger::receipt::NoWrites;
-use quorate_node::config::text;
 use serde_json::json;
 
 use super::contents::describe;
 use super::footing::Footing;
 use super::value::{got, show};
-use super::{bytes_named, bytes_of, claim_of, name_of, other_claim, read, trust, typed};
+use super::{bytes_named, bytes_of, claim_of, json_of, name_of, other_claim, trust, typed};
 use crate::args::{VerifyArgs, WrittenArgs};
-use crate::commands::stream::date;
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::Report;
 
 /// Checks a receipt of any kind of group.
@@ -29,11 +29,11 @@ pub(super) fn run(
     }
     let mut bytes = bytes_of(&args.file)?;
     // A JSON receipt may need transcoding. A COSE receipt is binary and stays unchanged.
-    if let Ok(text) = text::decode(&bytes) {
+    if let Ok(text) = input::text_of(&args.file, &bytes) {
         bytes = text.into_bytes();
     }
     let Some(file) = CftReceiptFile::read(&bytes) else {
-        let (file, trust) = (read(&args.file)?, trust::of_blocks(args, certificate)?);
+        let (file, trust) = (json_of(&args.file, &bytes)?, trust::of_blocks(args, certificate)?);
         if let Some(proved) = claim_of(&file, &trust)? {
             let Facts::Item(item) = &proved.facts else { return Err(other_claim(&proved.facts)) };
             return of_item(&Footing::of_claim(&trust, &proved), item, claim);
@@ -77,14 +77,14 @@ pub(super) fn entry_report(entry: &ProvedEntry) -> Report {
         "root": root,
         "level": "signed",
         "node_id": node,
-        "time": stamp.as_ref().map(|stamp| date(stamp.time_ns())),
+        "time": stamp.as_ref().map(|stamp| format_time(stamp.time_ns())),
         "sender": stamp.as_ref().map(|stamp| hex::encode(stamp.node)),
         "caller": stamp.as_ref().and_then(|stamp| stamp.caller.text()),
     });
     let stamp = stamp.map_or_else(String::new, |stamp| {
         let caller =
             stamp.caller.text().map(|caller| format!(" for {caller:?}")).unwrap_or_default();
-        let (time, node) = (date(stamp.time_ns()), hex::encode(stamp.node));
+        let (time, node) = (format_time(stamp.time_ns()), hex::encode(stamp.node));
         format!("\n  the leader states: written at {time} through node {node}{caller}")
     });
     let signer = node.map_or_else(|| "the service".to_owned(), |node| format!("node {node}"));

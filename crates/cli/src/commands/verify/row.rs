@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_client::at::format_time;
 use quorate_client::{Api, group};
 use quorate_connect::source::database::Database;
 use quorate_connect::source::event::Op;
@@ -39,6 +40,7 @@ pub async fn prove(api: &Api, args: &ProveRowArgs) -> Result<Report> {
         key: &args.key,
         anchor: args.proof.anchor,
         cosigned: args.proof.cosigned,
+        min_cosignatures: args.proof.demanded(),
         database: database.as_ref(),
         values: &args.values,
     };
@@ -105,7 +107,7 @@ pub(super) fn check(args: &VerifyArgs) -> Result<Report> {
     ));
     let events = revisions.iter().map(|Revision { write, event }| {
         let block = write.entry.version.map(|version| version.block);
-        json!({ "block": block, "time": utc(write.time), "trx_id": write.item, "event": event })
+        json!({ "block": block, "time": format_time(write.time), "trx_id": write.item, "event": event })
     });
     let value = json!({
         "kind": "row",
@@ -135,6 +137,6 @@ fn describe(Revision { write, event }: &Revision) -> String {
     format!(
         "block {} of {}: {what}",
         write.entry.version.unwrap_or_default().block,
-        utc(write.time)
+        format_time(write.time)
     )
 }

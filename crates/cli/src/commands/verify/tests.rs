@@ -310,7 +310,8 @@ fn two_anchors_are_one_history_only_if_a_file_shows_it() {
     let all = read(&folder().join("../proofs-5.json")).expect("the vectors");
     let case =
         |name| items(&all["cases"]).iter().find(|case| case["name"] == name).expect("a case");
-    let anchor = |name| trust::anchor_of(output::text(case(name), "anchor")).expect("an anchor");
+    let anchor =
+        |name| crate::input::anchor(output::text(case(name), "anchor")).expect("an anchor");
     let (with_block_2, dir) =
         ("a value after an earlier block", tempfile::tempdir().expect("a directory"));
     let file = dir.path().join("file");

@@ -3,27 +3,21 @@
 use std::path::Path;
 
 use pem::{EncodeConfig, LineEnding};
-use quorate_ledger::anchor::Anchor;
 use quorate_ledger::proofs::{MaxAge, Trust};
 use quorate_ledger::tlog::WitnessPolicy;
 use quorate_node::clock::now_ns;
-use quorate_node::config::text;
 
 use crate::args::{TrustArgs, VerifyArgs};
 use crate::commands::seed;
 use crate::error::{CliError, Result};
-
-/// Reads an anchor: the argument itself, or a file with it.
-pub fn anchor_of(argument: &str) -> Result<Anchor> {
-    seed::url_of(argument)?.parse::<Anchor>().map_err(|error| CliError::usage(error.to_string()))
-}
+use crate::input;
 
 /// What the flags trust. An anchor replaces that of the seed. So does a certificate, which is for a service that a
 /// recovery has cut off from its seed.
 pub(super) fn trusted(args: &TrustArgs, certificate: Option<&Path>) -> Result<Trust> {
     let seeded = args.seed.as_deref().map_or(Ok(Trust::NOTHING), seed::trust)?;
     let service = certificate.map(certificate_of).transpose()?;
-    let given = args.anchor.as_deref().map(anchor_of).transpose()?;
+    let given = args.anchor.as_deref().map(input::anchor).transpose()?;
     Ok(Trust { anchor: given.or(seeded.anchor.filter(|_| service.is_none())), service, ..seeded })
 }
 
@@ -95,7 +89,7 @@ pub(super) fn certificate_of(path: &Path) -> Result<String> {
              writes it",
         )
     };
-    let text = text::read(path).map_err(|e| CliError::file("read", path, &e))?;
+    let text = input::text(path)?;
     let blocks = pem::parse_many(&text).map_err(|e| wrong(&format!("is damaged: {e}")))?;
     let mut certificates = blocks.iter().filter(|block| block.tag() == "CERTIFICATE");
     match (certificates.next(), certificates.next()) {

@@ -5,18 +5,16 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::At;
+use quorate_client::at::format_time;
 use quorate_ledger::proofs::proof::{Facts, KeyFact};
 use quorate_ledger::proofs::{Content, ProvedValue, ProvedWrite, ValueFile, WriteFile};
 use quorate_ledger::state::entry::Version;
 use serde_json::{Value, json};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
 use super::footing::Footing;
 use super::receipt::entry_report;
 use super::{bytes_named, claim_of, name_of, other_claim, past, read, trust, typed};
 use crate::args::{VerifyArgs, WrittenArgs};
-use crate::commands::stream::date;
 use crate::error::{CliError, Result};
 use crate::output::{Report, count};
 
@@ -72,8 +70,7 @@ fn of_block(
     };
     let Report { mut value, mut human, .. } = keys(facts.keys(), whole, says, expected)?;
     let block = footing.block;
-    let time = OffsetDateTime::from_unix_timestamp_nanos(block.timestamp.into()).ok();
-    value["time"] = json!(time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default());
+    value["time"] = json!(format_time(block.timestamp));
     human += &format!("\n  {place} block {} of group {}", block.id, block.group);
     if let Facts::Write { replaced, item, .. } = facts {
         let replaced = (*replaced != Version::NONE).then(|| replaced.to_string());
@@ -84,7 +81,7 @@ fn of_block(
         (value["trx_id"], value["replaced"]) = (json!(item), json!(replaced));
     }
     if let Facts::Past(past) = facts {
-        let until = past.until.map(|until| date(until.into()));
+        let until = past.until.map(format_time);
         human.extend(until.iter().map(|until| format!("\n  and until the next block, of {until}")));
         value["until"] = json!(until);
     }

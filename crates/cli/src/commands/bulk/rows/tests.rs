@@ -1,13 +1,17 @@
 use std::io::Cursor;
 
-use super::{Lines, read};
+use super::{Lines, Rows, read};
 use crate::args::{CodePage, ColumnFlags};
 use crate::error::Result;
 
-fn rows_in(file: &[u8], code_page: CodePage) -> Result<Vec<(String, String)>> {
+fn all_of(file: &[u8], code_page: CodePage, header_line: Option<u64>) -> Result<Rows> {
     let lines = Lines::of("the file", Cursor::new(file.to_vec()), code_page)?;
-    let mut rows = read(lines, &ColumnFlags { key: "id".to_owned(), value: None })?;
-    Ok(rows.records.part(100)?.into_iter().map(|record| (record.key, record.text)).collect())
+    read(lines, &ColumnFlags { key: "id".to_owned(), value: None, header_line })
+}
+
+fn rows_in(file: &[u8], code_page: CodePage) -> Result<Vec<(String, String)>> {
+    let records = all_of(file, code_page, None)?.records.part(100)?;
+    Ok(records.into_iter().map(|record| (record.key, record.text)).collect())
 }
 
 fn rows(file: &str) -> Result<Vec<(String, String)>> {
@@ -44,6 +48,36 @@ fn every_way_to_save_a_table_gives_the_same_rows() {
 }
 
 #[test]
+fn a_heading_may_have_two_lines() {
+    for (file, value) in [
+        ("id;\"Unit price\n(EUR)\"\r\n7;1,50\r\n", r#"{"Unit price\n(EUR)":"1,50","id":"7"}"#),
+        ("\"Article\nname\";id\r\nBolt;7\r\n", r#"{"Article\nname":"Bolt","id":"7"}"#),
+        ("\"Stock by\nid\";\n5\" bolts;\nid;n\n7;1\n", r#"{"id":"7","n":"1"}"#),
+    ] {
+        assert_eq!(rows(file).expect(file), [("7".to_owned(), value.to_owned())]);
+    }
+}
+
+#[test]
+fn headings_are_left_out_and_a_doubtful_row_is_named() {
+    for (file, header_line, keys, note) in [
+        ("id,n\n1,a\n\u{feff}id,n\n2,b\n", None, "1 2", "line 3 repeats"),
+        ("Stock,\nid,n\n1,a\n\u{c}Stock,\nid,n\n2,b\n", None, "1 2", "line 5 repeats"),
+        ("Sorted by;ID\n;\nid;n\n1;5\n2;6\n", Some(3), "1 2", ""),
+        ("id,n\n1,5\nTotal,5\n", None, "1 Total", "line 3 may have totals"),
+        ("id,kind\n1,name\n2,id\n", None, "1 2", "warning: line 3"),
+        ("id,price\nno.,EUR\n1,5\n2,6\n", None, "no. 1 2", "warning: line 2"),
+        ("{\"id\": 1}\n\u{feff}{\"id\": 2}\n", None, "1 2", ""),
+    ] {
+        let mut found = all_of(file.as_bytes(), CodePage::Utf8, header_line).expect(file);
+        let records = found.records.part(9).expect("the rows");
+        assert_eq!(Vec::from_iter(records.iter().map(|it| &*it.key)).join(" "), keys, "{file}");
+        let notes = found.notes.concat();
+        assert!(notes.contains(note) && notes.is_empty() == note.is_empty(), "{file}: {notes}");
+    }
+}
+
+#[test]
 fn a_value_is_the_field_value_or_else_the_whole_row() {
     for (file, key, value) in [
         ("ID,Value\na,1.50\n", "a", "1.50"),
@@ -69,9 +103,20 @@ fn whatever_would_lose_a_row_or_a_cell_is_refused_with_its_line() {
         ("id,n\n1,a\n1,b\n", 3, "as line 2"),
         ("id,n\n,a\n", 2, "empty key"),
         ("id,n\n1 ,a\n", 2, "white space"),
-        ("id,n\n1,a\nid,n\n", 3, "repeats the header"),
+        ("Page 1,\nid,n\n1,a\nPage 2,\nid,n\n2,b\n", 5, "repeats the header"),
+        ("id,n\n1,a\nPage 1 of 2,\nid,n\n2,b\n", 4, "repeats the header"),
+        ("Stock\nid,n\n1,a\nStock\n2,b\n", 5, "title of line 1"),
+        ("id,n\n1,a\nn,id\nb,2\n", 3, "second header"),
+        ("id,n\nx,a\nN,ID\nb,y\n", 3, "second header"),
+        ("Sorted by;ID\n;\nid;n\na;b\n", 1, "so has line 3"),
+        ("Sorted by;id\nid;n\n1;2\n", 1, "so has line 2"),
+        ("ID\nid;n\na;b\n", 1, "so has line 2"),
+        ("id,price,\n,net,gross\n1,2,3\n", 2, "empty key"),
+        ("id,\"n\n1,a\n", 1, "not closed"),
+        ("Stock\nsku;n\n1;a\n", 2, "[\"sku\", \"n\"]"),
         ("id,n,n\n1,a,b\n", 1, "two columns"),
         ("1,a\n2,b\n", 1, "no header"),
+        ("// stock\n{\"id\": 1}\n", 1, "no JSON, unlike line 2"),
         ("i\0d\0\n\0", 1, "no text"),
         ("{\"id\": 1}\n\n{\"id\": 2,}\n", 3, "no JSON"),
         ("[\n{\"id\": 1}\n]\n", 1, "no JSON"),

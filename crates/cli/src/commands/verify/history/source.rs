@@ -28,6 +28,7 @@ use crate::commands::keys;
 use crate::commands::seed;
 use crate::commands::verify::trust::{certificate_of, refuse_certificate};
 use crate::error::{CliError, Result};
+use crate::input;
 
 /// Whether a ledger reaches its anchor, or why it contradicts it. That counts last, because a contradiction of the
 /// witness's records gives a proof of the fork.
@@ -64,7 +65,7 @@ impl Source {
     ) -> Result<Self> {
         let is_id = name.len() >= 4
             && name.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
-            && !Path::new(name).is_file();
+            && !input::is_file(name);
         let (group, anchor) = if is_id {
             (stored_group(name, dir, password)?, None)
         } else {
@@ -140,6 +141,11 @@ impl Source {
             .hint("if a node is writing there, stop it or use an archive; `quorate doctor` finds damage")
     }
 
+    /// Runs a step of the check that may move the state to a temporary file.
+    fn executing<T, E: Display>(&self, step: impl FnOnce() -> Result<T, E>) -> Result<T> {
+        self.scratch.guard(step)?.map_err(|error| self.invalid(error))
+    }
+
     /// Verifies all blocks of a `poa` or `bft` group, and shows each to `visit` with the keys that open it.
     pub async fn blocks(
         &self,
@@ -170,7 +176,7 @@ impl Source {
     ) -> Result<HistoryCheck<BlsGeneration>> {
         let mut add = |check: &mut HistoryCheck<_>, bytes| {
             self.unlock(check)?;
-            let (block, certificate) = check.add(&bytes).map_err(|e| self.invalid(e))?;
+            let (block, certificate) = self.executing(|| check.add(&bytes))?;
             visit(&block, &certificate, check.key_ring());
             Ok::<_, CliError>(())
         };
@@ -198,12 +204,11 @@ impl Source {
                 id.ok_or_else(|| self.invalid("it has neither its first blocks nor a state"))?;
             let (first, state) = (
                 BlockId(stored.range.start),
-                stored.state(id, Some(self.scratch.files())).map_err(|e| self.invalid(e))?,
+                self.executing(|| stored.state(id, Some(self.scratch.files())))?,
             );
             let state = state.ok_or_else(|| self.invalid(format!("state {id} cannot be read")))?;
-            let skipped = check
-                .skip_to(first, &stored.notes, (BlockId(id), state), |id| stored.certified(id.0));
-            skipped.map_err(|e| self.invalid(e))?;
+            let read = |id: BlockId| stored.certified(id.0);
+            self.executing(|| check.skip_to(first, &stored.notes, (BlockId(id), state), read))?;
         }
         for (id, bytes) in stored.all_certified() {
             add(

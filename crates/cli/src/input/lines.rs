@@ -1,11 +1,10 @@
 //! Reads the lines of a text of any length, however an editor or a spreadsheet has saved it.
 
 use std::fmt::Display;
-use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::Path;
 
-use quorate_node::limits::MAX_TEXT;
+use quorate_client::limits::MAX_TEXT;
 use serde_json::json;
 
 use crate::args::CodePage;
@@ -30,7 +29,8 @@ pub struct Lines {
     pub number: u64,
     /// Whether that line has ended with CR, so that an LF belongs to it.
     after_cr: bool,
-    returned: Option<String>,
+    /// Lines that were put back, the next one last.
+    returned: Vec<String>,
     /// What to do about a text that is not UTF-8.
     pub advice: &'static str,
 }
@@ -38,11 +38,7 @@ pub struct Lines {
 impl Lines {
     /// Opens a file, or standard input for `-`.
     pub fn open(path: &Path, code_page: CodePage) -> Result<Self> {
-        if path == Path::new("-") {
-            return Self::of("standard input", io::stdin(), code_page);
-        }
-        let file = File::open(path).map_err(|error| CliError::file("read", path, &error))?;
-        Self::of(&path.display().to_string(), file, code_page)
+        Self::of(&super::name(path), super::open(path)?, code_page)
     }
 
     /// A byte-order mark counts more than `code_page`.
@@ -63,10 +59,11 @@ impl Lines {
         };
         let input = Box::new(BufReader::new(Cursor::new(head.split_off(mark)).chain(input)));
         let (name, advice) = (name.to_owned(), "save it as UTF-8");
-        Ok(Self { name, input, encoding, number: 0, after_cr: false, returned: None, advice })
+        Ok(Self { name, input, encoding, number: 0, after_cr: false, returned: Vec::new(), advice })
     }
 
     /// How errors name the input.
+    #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -81,28 +78,30 @@ impl Lines {
     /// Makes the line that was read last the next one.
     pub fn put_back(&mut self, line: String) {
         self.number -= 1;
-        self.returned = Some(line);
+        self.returned.push(line);
     }
 
-    /// The next line that has more than white space.
+    /// The next line that has more than white space. It drops the byte-order mark that `cat` leaves between two files.
     pub fn next_filled(&mut self) -> Result<Option<String>> {
         loop {
-            match self.next()? {
-                Some(line) if line.trim().is_empty() => {}
-                line => return Ok(line),
+            let Some(mut line) = self.next_line()? else { return Ok(None) };
+            line.drain(..line.len() - line.trim_start_matches('\u{feff}').len());
+            if !line.trim().is_empty() {
+                return Ok(Some(line));
             }
         }
     }
 
     /// The next line, without its end.
-    pub fn next(&mut self) -> Result<Option<String>> {
-        self.number += 1;
-        if let Some(line) = self.returned.take() {
+    pub fn next_line(&mut self) -> Result<Option<String>> {
+        if let Some(line) = self.returned.pop() {
+            self.number += 1;
             return Ok(Some(line));
         }
         let read = self.read_line();
         let read = read.map_err(|e| CliError::usage(format!("cannot read {}: {e}", self.name)))?;
         let Some(bytes) = read else { return Ok(None) };
+        self.number += 1;
         if bytes.len() as u64 > MAX_TEXT {
             return Err(self.mistake(self.number, format!("has more than {} MiB", MAX_TEXT >> 20)));
         }

@@ -1,0 +1,67 @@
+//! Chooses the group of a command that names none.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use quorate_client::{Api, ApiError};
+use quorate_node::tokens::Claims;
+
+use super::arguments::{anchor_of, flag_of, groups_of};
+use super::groups::{Known, known, listing, unlisted};
+use crate::args::{Command, OMITTED};
+use crate::error::{CliError, ErrorKind, Result};
+
+/// Fills in the group of `--group`, or of a first argument that was left out.
+pub async fn complete(api: &Api, token: Option<&str>, command: &mut Command) -> Result<()> {
+    let implied = anchor_of(command).map(|anchor| anchor.group.to_string());
+    let implied = implied.or_else(|| token.and_then(of_token));
+    if let Some(flag) = flag_of(command).filter(|flag| flag.group.is_none()) {
+        flag.group = if implied.is_some() { implied } else { for_flag(api).await? };
+    } else if let Some(group) = groups_of(command).into_iter().find(|group| *group == OMITTED) {
+        *group = match of_environment().or(implied) {
+            Some(group) => group,
+            None => only(&known(api.groups().await.map_err(unlisted)?.answer), "name one")?,
+        };
+    }
+    Ok(())
+}
+
+/// The group that `QUORATE_GROUP` names.
+pub fn of_environment() -> Option<String> {
+    std::env::var("QUORATE_GROUP").ok().filter(|group| !group.is_empty())
+}
+
+/// The only group of a token. Such a token cannot list groups. The node checks its signature.
+fn of_token(token: &str) -> Option<String> {
+    let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
+    let claims: Claims = serde_json::from_slice(&claims).ok()?;
+    let mut groups = claims.allow_groups;
+    groups.pop().filter(|_| groups.is_empty() && claims.role.is_for_groups())
+}
+
+/// `None` leaves the choice to the node, which takes its main service or says why it has none.
+async fn for_flag(api: &Api) -> Result<Option<String>> {
+    let groups = match api.groups().await {
+        Ok(groups) => groups.answer,
+        Err(error @ ApiError::Unreachable { .. }) => return Err(error.into()),
+        Err(_) => return Ok(None),
+    };
+    // A group that did not open may be the main service, whose writes must not go elsewhere.
+    if groups.groups.iter().any(|group| group.consensus_type == "CFT")
+        || !groups.unopened.is_empty()
+    {
+        return Ok(None);
+    }
+    only(&known(groups), "name one with --group").map(Some)
+}
+
+/// The id of the only group. `advice` says how to choose among several.
+pub fn only(known: &[Known], advice: &str) -> Result<String> {
+    match known {
+        [(id, _)] => Ok(id.clone()),
+        [] => Err(CliError::new(ErrorKind::Refused, "the node is in no group").hint(
+            "`quorate group create --name NAME` makes a group, and `quorate group join SEED` joins one",
+        )),
+        several => Err(CliError::usage(format!("the node is in several groups:{}", listing(several)))
+            .hint(format!("{advice}, or set QUORATE_GROUP"))),
+    }
+}

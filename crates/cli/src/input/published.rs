@@ -1,0 +1,84 @@
+//! Reads anchors and seeds in each form in which a command prints them.
+
+use std::io::{self, IsTerminal as _};
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+
+use quorate_ledger::anchor::{Anchor, AnchorError};
+use serde_json::Value;
+
+use super::{is_file, is_stdin, name, text_or_file, unreadable};
+use crate::error::{CliError, Result};
+
+/// Where JSON output has an anchor. That of `verify` has a later one, or else only the one that it was given.
+const ANCHOR_FIELDS: [&str; 3] = ["/next_anchor", "/anchor/text", "/anchor"];
+
+/// Reads an anchor: the argument itself, or a file with it.
+pub fn anchor(argument: &str) -> Result<Anchor> {
+    read(argument, "anchor", &ANCHOR_FIELDS)?.parse().map_err(|error| match error {
+        AnchorError::Prefix if !is_file(argument) => {
+            CliError::usage(format!("no file has this name, and {error}"))
+        }
+        error => CliError::usage(error.to_string()),
+    })
+}
+
+/// [`anchor`] as the parser of a flag. It reads an argument once, because a command line without its group is parsed
+/// again, and a pipe would be empty then.
+pub fn anchor_flag(argument: &str) -> Result<Anchor> {
+    static LAST: Mutex<Option<(String, Anchor)>> = Mutex::new(None);
+    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+    match &*last {
+        Some((given, found)) if given == argument => Ok(*found),
+        _ => Ok(last.insert((argument.to_owned(), anchor(argument)?)).1),
+    }
+}
+
+/// Reads the URL of a seed or an invitation: the argument itself, or a file with it. It does not check the URL.
+pub fn seed(argument: &str) -> Result<String> {
+    let text = read(argument, "seed", &["/seed", "/invitation"])?;
+    if !is_file(argument) && !text.contains([':', '=']) && text.contains('.') {
+        return Err(CliError::usage(format!("{argument} is no seed, and there is no such file"))
+            .hint("give the text that `quorate group seed` or `group invite` prints, or a file with it"));
+    }
+    Ok(text)
+}
+
+/// The text without white space, because mail programs and editors break long lines. `fields` have it in the JSON
+/// that commands print; the first one counts.
+fn read(argument: &str, what: &str, fields: &[&str]) -> Result<String> {
+    let path = Path::new(argument);
+    let text = if is_stdin(path) && io::stdin().is_terminal() && io::stderr().is_terminal() {
+        // A seed is a secret, so the terminal does not echo it.
+        let terminal = console::Term::stderr();
+        let typed =
+            terminal.write_str(&format!("{what}: ")).and_then(|()| terminal.read_secure_line());
+        typed.map_err(|error| unreadable(path, error))?
+    } else {
+        text_or_file(argument)?
+    };
+    let source = if is_file(path) { name(path) } else { "the argument".to_owned() };
+    let lacks = |how: String| {
+        CliError::usage(format!("{source} {how}"))
+            .hint(format!("`quorate group {what} GROUP` prints the {what}"))
+    };
+    let json = serde_json::from_str::<Value>(&text);
+    let found = match &json {
+        Ok(Value::String(quoted)) => quoted,
+        Ok(json @ Value::Object(_)) => fields
+            .iter()
+            .find_map(|field| json.pointer(field)?.as_str())
+            .ok_or_else(|| lacks(format!("is JSON without the field {what:?}")))?,
+        _ => in_command(&text).unwrap_or(&text),
+    };
+    let found: String = found.split_whitespace().collect();
+    if found.is_empty() { Err(lacks("is empty".to_owned())) } else { Ok(found) }
+}
+
+/// The one seed in a text such as `quorate group join 'rum://seed?...'`. Only the quotes show where it ends: a seed
+/// that has lost its last line is still valid, but lacks its anchor.
+fn in_command(text: &str) -> Option<&str> {
+    let mut starts = text.match_indices("'rum://");
+    let ((start, _), None) = (starts.next()?, starts.next()) else { return None };
+    Some(text[start + 1..].split_once('\'')?.0)
+}
