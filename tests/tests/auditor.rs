@@ -31,7 +31,8 @@ async fn proofs_show_the_post_and_both_times_or_who_could_read_it() {
         assert_eq!(report["block_time"], made);
     }
 
-    let created = object(&api, "group create --name secret --consensus bft --private");
+    let created =
+        object(&api, "group create --name secret --consensus bft --private --block-format 4");
     let (id, seed) = (text(&created, "group_id"), text(&created, "seed"));
     let joined = object(&user, &format!("group join {seed}"));
     let verified = |line: String| {
@@ -53,6 +54,42 @@ async fn proofs_show_the_post_and_both_times_or_who_could_read_it() {
         assert!(human.contains(&owner) && !human.contains("salary"), "{human}");
         assert!(human.contains(&format!("approved then ({users})")), "{human}");
     }
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn only_the_seed_of_an_open_group_shows_the_trxs_of_a_proved_block() {
+    let mut cluster = peers(1).await;
+    let (api, file) = (cluster.api("p1"), cluster.file("block.json"));
+    let create = |flags: &str| {
+        let id = text(&object(&api, &format!("group create {flags}")), "group_id").to_owned();
+        let blocks = [1, 2].map(|n| {
+            object(&api, &format!("kv put public:m k{n} v --group {id}"))["block"].to_string()
+        });
+        (shown(&api, &format!("group seed {id}")).trim_end().to_owned(), id, blocks)
+    };
+    let bundle = |arguments: String| -> Value {
+        shown(&api, &format!("block get {arguments} --bundle {file}"));
+        serde_json::from_slice(&std::fs::read(&file).expect("it is written")).expect("it is JSON")
+    };
+
+    let (seed, id, [first, second]) = create("--name open --consensus bft");
+    let anchor = text(&object(&api, &format!("group anchor {id}")), "anchor").to_owned();
+    assert!(bundle(format!("{id} {first} --anchor {anchor}"))["sealed_block"].is_null());
+    let (other, mut proof) = (bundle(format!("{id} {second}")), bundle(format!("{id} {first}")));
+    let verify = format!("verify block {file} --seed {seed}");
+    assert_eq!(object(&api, &verify)["transactions"][0]["type"], "MAP_WRITE");
+    assert!(object(&api, &format!("verify block {file}"))["transactions"].is_null());
+    assert_eq!(object(&api, &format!("verify chain {file} --seed {seed}"))["group_id"], id);
+    for wrong in [other["sealed_block"].clone(), json!("AAAA")] {
+        proof["sealed_block"] = wrong;
+        std::fs::write(&file, proof.to_string()).expect("it can be written");
+        let (code, report) = outcome(&words(&verify));
+        assert!(code == 1 && report.to_string().contains("sealed_block"), "{report}");
+    }
+
+    let (_, id, [first, _]) = create("--name closed --consortium --as Alice");
+    assert!(bundle(format!("{id} {first}"))["sealed_block"].is_null());
     cluster.stop().await;
 }
 

@@ -5,7 +5,7 @@ use quorate_client::answers::ledger::CertifiedBlock;
 use quorate_client::calls::ledger::Claimed;
 use quorate_ledger::proofs::{BlockFile, ViewsFile};
 
-use super::proof_file;
+use super::{proof_file, sealed_block};
 use crate::args::BlockCommand;
 use crate::error::{CliError, Result};
 use crate::output::Report;
@@ -29,7 +29,13 @@ pub async fn run(api: &Api, command: BlockCommand) -> Result<Report> {
             return Err(of_genesis());
         }
         let older = async || block_file(api, &group, block).await;
-        proof_file::save(api, &group, (Claimed::Block(block), proof), &path, older).await?;
+        let mut file =
+            proof_file::fetch(api, &group, (Claimed::Block(block), proof), older).await?;
+        // A file for an anchor is for a stranger, and stays small.
+        if proof.anchor.is_none() && !proof_file::has_key(&file) {
+            sealed_block::add(api, &group, block, &mut file).await?;
+        }
+        proof_file::write(&path, &file)?;
     }
     Ok(Report::plain(found.json))
 }
