@@ -1,10 +1,11 @@
 //! What the commands show to a person who inspects a group: proofs, posts, and former producers.
 
 use quorate_cli::output::{text, utc};
+use quorate_client::at::format_time;
 use quorate_tests::prelude::*;
 
-fn time_of(stamped: &Value) -> String {
-    utc(text(stamped, "TimeStamp").parse().expect("nanoseconds"))
+fn time_of(stamped: &Value) -> i64 {
+    text(stamped, "TimeStamp").parse().expect("nanoseconds")
 }
 
 #[tokio::test]
@@ -15,7 +16,8 @@ async fn proofs_show_the_post_and_both_times_or_who_could_read_it() {
     let Group { id, seed, .. } = cluster.group("bft", "audit", &["p1"]).await;
     let post = "{\"sum\":\n12345678901234567890123}";
     let trx = object(&api, &format!("trx post {id} {post} --wait"))["trx"].take();
-    let (sent, made) = (time_of(&trx), time_of(&object(&api, &format!("block get {id} 1"))));
+    let sent = utc(time_of(&trx));
+    let made = format_time(time_of(&object(&api, &format!("block get {id} 1"))));
     for (write, kind, pointer) in [
         (format!("trx get {id} {} --receipt", text(&trx, "TrxId")), "receipt", "/transaction"),
         (format!("block get {id} 1 --bundle"), "block", "/transactions/0"),
@@ -155,7 +157,8 @@ async fn the_history_dates_who_came_and_went_and_a_former_producer_is_not_missed
     for (place, result, verb) in [(1, "SUCCESS", "came"), (2, "ELECTED", "went")] {
         let change = &history["changes"][place];
         assert_eq!((text(change, "result"), &change[verb]), (result, &json!([other.key])));
-        let time = time_of(&object(api, &format!("block get {id} {}", change["block"])));
+        let block = object(api, &format!("block get {id} {}", change["block"]));
+        let time = format_time(time_of(&block));
         assert!(human.contains(&format!("{time}  {verb}  {}", other.key)), "{human}");
     }
 
