@@ -293,11 +293,19 @@ async fn a_state_in_a_file_is_upgraded_proved_verified_and_restored() {
     let scratch = cluster.file("scratch");
     quorate_with(&verify, &[("TMPDIR", &scratch)]).succeeded();
     assert_eq!(fs::read_dir(&scratch).expect("the state has had a file").count(), 0);
-    let refused = quorate_with(&verify, &[("TMPDIR", &proof)]);
-    assert!(refused.errors().contains("TMPDIR"), "{refused:?}");
 
     let (backup, data) = (cluster.file("backup"), cluster.data_dir("p1"));
     cluster.stop_node("p1").await;
+    let doctor = ["doctor", "--repair", "--data-dir", &data];
+    let history = ["verify", "history", &group.seed, "--witness", &group.seed];
+    let history = [&history[..], &["--dir", &data, "--witness-dir", &data]].concat();
+    for command in [&verify[..], &doctor, &history] {
+        // No directory can be made below a file.
+        let refused = quorate_with(command, &[("TMPDIR", &proof)]);
+        let said = refused.errors();
+        assert_eq!(refused.status.code(), Some(2), "{command:?}: {said}");
+        assert!(said.contains(&format!("file in {proof}")) && said.contains("TMPDIR"), "{said}");
+    }
     cluster.with_password(&["doctor", "--data-dir", &data]).succeeded();
     cluster.with_password(&["backup", &backup, "--data-dir", &data]).succeeded();
     fs::remove_dir_all(&data).expect("it can be removed");
@@ -315,4 +323,26 @@ fn the_cost_of_the_file_is_measured() {
     let said = told(&words(&line));
     let last = said["rows"][4].as_array().expect("five rows");
     assert!(last[2..].iter().all(|it| it.to_string().contains("of the row above")), "{said}");
+}
+
+/// Each file then has the state after the last signature, so no start reads a signature from the log.
+#[tokio::test]
+async fn an_idle_cft_group_elects_a_leader_when_all_nodes_start_from_their_files() {
+    let [election, message] = ELECTIONS;
+    let mut cluster = peers_with(2, &[("memory.cache", "4KB"), election, message]).await;
+    let group = cluster.service("idle").await;
+    let api = cluster.api("p1");
+    put(&api, &group.id, 0).await.expect("the group takes it");
+    group.level(&["p1", "p2"]).await.expect("both nodes commit");
+    // The nodes write their files in the background, and show no sign of the end.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    cluster.stop().await;
+    for node in ["p1", "p2"] {
+        state_file(&dir_of(&cluster, node, &group.id));
+    }
+
+    cluster.start_together(&["p1", "p2"]).await;
+    wait_ok("a write", async || put(&api, &group.id, 1).await, |()| true).await;
+    has_all(&api, &group.id, 2).await;
+    cluster.stop().await;
 }

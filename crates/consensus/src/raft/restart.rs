@@ -153,6 +153,8 @@ impl Raft {
         raft.resumed = true;
         if let Some(snapshot) = snapshot {
             raft.install(turn, snapshot)?;
+            // RAFT-11: the snapshot ends with a signature, and the log may have no later one.
+            raft.start_ticking_if_member(turn);
         }
         let first = raft.log.last_idx + 1;
         for (seqno, (view, kind)) in (first..).zip(entries) {
