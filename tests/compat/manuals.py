@@ -94,6 +94,16 @@ group upgrade AUDIT --block-format 4
 group upgrade AUDIT
 """
 
+WITHOUT_THE_KEY = (
+    # A file of format 5 does not have the group's key, so only the seed opens a block's posts.
+    "verify block block.json transactions ",
+    "/api/v1/group/GROUP/app/kv/orders/1001?prove=true proof views",
+    # The file has the key of this one post instead, so the report shows its content.
+    "verify receipt secret.json --seed NOTES_SEED transaction recipients",
+    "verify receipt secret.json --seed NOTES_SEED transaction unreadable",
+)
+"""What format 5 leaves out on purpose. A group that is created with `--block-format 4` has it."""
+
 
 def typed(value: Any) -> Any:
     """Puts the name of its type in the place of each value, so that `shape` notices one that has become null."""
@@ -153,6 +163,7 @@ if __name__ == "__main__":
     if sys.argv[1] == "make":
         print("{", ",\n".join(f"{json.dumps(line)}: {json.dumps(have[line])}" for line in have), "}", sep="\n")
     else:
-        gone = list(missing(json.loads(Path(sys.argv[3]).read_text()), have))
+        want = json.loads(Path(sys.argv[3]).read_text())
+        gone = [field for field in missing(want, have) if not field.startswith(WITHOUT_THE_KEY)]
         print(f"commands of earlier manuals: {len(gone) or 'nothing'} missing", *gone, sep="\n  ")
         sys.exit(bool(gone))

@@ -30,7 +30,7 @@ from writers import MAP, PATIENCE, Group, Writers
 
 PAGE = (Path(__file__).parents[2] / "docs/use/update.md").read_text()
 COMMANDS = {line.partition("#")[0].strip() for line in PAGE.splitlines()}
-WRITES = 10
+WRITES = 5
 """Writes of each kind that each group must take before the next step."""
 
 

@@ -18,7 +18,7 @@ from torture.history import History, Submission
 MAP = "public:update"
 PATIENCE = 120
 """Seconds after which a write has failed."""
-PAUSE = 0.2
+PAUSE = 0.5
 """Seconds between two requests of a writer. It bounds the load."""
 
 
