@@ -1,6 +1,7 @@
 """`check_proof` with the files that all verifiers share. It needs no node."""
 
 import base64
+import hashlib
 import unittest
 from unittest import mock
 
@@ -115,6 +116,18 @@ class ProofVectors(unittest.TestCase):
                     self.assertRaises((quorate.VerificationFailed, quorate.InvalidInput), cosigners, case)
                 else:
                     self.assertEqual(cosigners(case), case["cosigners"])
+
+        def of_type_1(key, name=None):
+            name, typed = name or key.split("+")[0], b"\1" + base64.b64decode(key.split("+", 2)[2])[1:]
+            key_id = hashlib.sha256(name.encode() + b"\n" + typed).hexdigest()[:8]
+            return f"{name}+{key_id}+{base64.b64encode(typed).decode()}"
+
+        case = vectors("cosignatures")["cases"][0]
+        self.assertEqual(cosigners(case | {"witnesses": list(map(of_type_1, case["witnesses"]))}), case["cosigners"])
+        with self.assertRaisesRegex(quorate.InvalidInput, "of a group's log"):
+            cosigners(case | {"witnesses": [of_type_1(case["witnesses"][0], "quorate/1")]})
+        with self.assertRaisesRegex(quorate.VerificationFailed, "lacks the cosignature of c.example;"):
+            cosigners(case | {"min_cosignatures": 3})
 
     def test_a_frontier_has_the_root_of_its_leaves(self):
         frontier, leaves = Frontier(0, ()), [bytes([number]) for number in range(20)]

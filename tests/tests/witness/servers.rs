@@ -5,6 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use quorate_cli::output::text;
 use quorate_client::group::{self, Options, WitnessPolicy};
+use quorate_crypto::ed25519::SecretKey;
+use quorate_ledger::tlog::{KeyKind, NoteSigner, Submission};
 use quorate_tests::prelude::*;
 
 use super::{judged, metric_shows, post, recorded};
@@ -30,6 +32,25 @@ async fn fails(api: &Api, group: &str, reason: &str, words: &str) -> Value {
         failure["reason"] == reason && text(failure, "message").contains(words)
     };
     status_when(api, group, words, fits).await
+}
+
+/// Starts a server whose whole answer depends on a request's path and body. Returns its URL.
+fn serve(answer: impl Fn(&str, &str) -> String + Send + 'static) -> String {
+    let (server, port) = listener();
+    std::thread::spawn(move || {
+        for stream in server.incoming().flatten() {
+            let (mut reader, mut head) = (BufReader::new(&stream), String::new());
+            while reader.read_line(&mut head).is_ok_and(|length| length > 2) {}
+            let length =
+                head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+            let mut body = String::new();
+            let _ = reader.take(length.unwrap_or(0)).read_to_string(&mut body);
+            if let Some(path) = head.split(' ').nth(1) {
+                let _ = (&stream).write_all(answer(path, &body).as_bytes());
+            }
+        }
+    });
+    format!("http://127.0.0.1:{port}")
 }
 
 #[tokio::test]
@@ -117,20 +138,12 @@ async fn no_answer_of_a_server_passes_for_a_cosignature_or_sends_the_node_elsewh
     let (group, old) = (group_of(&cluster).await, cluster.group("bft", "old", &["p1"]).await);
     let (api, id) = (cluster.api("p1"), &group.id);
     post(&api, id, "first");
-    let (server, port) = listener();
-    let (url, key) = (format!("http://127.0.0.1:{port}"), key_of(&api, ""));
+    let key = key_of(&api, "");
     let (answer, paths) = (Arc::new(Mutex::new(String::new())), Arc::new(Mutex::new(Vec::new())));
     let (told, asked) = (Arc::clone(&answer), Arc::clone(&paths));
-    std::thread::spawn(move || {
-        for stream in server.incoming().flatten() {
-            let (mut reader, mut head) = (BufReader::new(&stream), String::new());
-            while reader.read_line(&mut head).is_ok_and(|length| length > 2) {}
-            let length =
-                head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
-            let _ = reader.take(length.unwrap_or(0)).read_to_end(&mut Vec::new());
-            asked.lock().expect("a lock").extend(head.split(' ').nth(1).map(str::to_owned));
-            let _ = (&stream).write_all(told.lock().expect("a lock").as_bytes());
-        }
+    let url = serve(move |path, _| {
+        asked.lock().expect("a lock").push(path.to_owned());
+        told.lock().expect("a lock").clone()
     });
 
     let name = key.split('+').next().expect("a name");
@@ -141,6 +154,10 @@ async fn no_answer_of_a_server_passes_for_a_cosignature_or_sends_the_node_elsewh
         ("307 Moved\r\nlocation: /elsewhere", String::new(), "refused", "no redirection"),
         ("409 Conflict", "99\n".to_owned(), "ahead", "block 98"),
         ("409 Conflict", "1\n".to_owned(), "other_history", "another history"),
+        ("409 Conflict", "77".to_owned(), "ahead", "block 76"),
+        ("409 Conflict", String::new(), "refused", "409"),
+        ("429 Too Many", String::new(), "refused", "--every"),
+        ("502 Bad Gateway", "secret".to_owned(), "unreachable", "502"),
         ("nonsense", String::new(), "unreachable", "does not answer"),
     ] {
         *answer.lock().expect("a lock") = format!("HTTP/1.0 {status}\r\n\r\n{body}");
@@ -155,7 +172,7 @@ async fn no_answer_of_a_server_passes_for_a_cosignature_or_sends_the_node_elsewh
     let log = key_of(&api, id);
     for (line, advice) in [
         (format!("add {} --key {key} --url {url}", old.id), "format"),
-        (format!("add {id} --key {log} --url {url}"), "type 4"),
+        (format!("add {id} --key {log} --url {url}"), "of a group's log"),
         (format!("add {id} --key {key} --url {url}/?a"), "query"),
         (format!("add {id} --key {key}"), "--url"),
         (format!("add --log {key}"), "type 1"),
@@ -165,5 +182,72 @@ async fn no_answer_of_a_server_passes_for_a_cosignature_or_sends_the_node_elsewh
         let said = output.printed() + &output.errors();
         assert!(!output.status.success() && said.contains(advice), "{line}: {said}");
     }
+    cluster.stop().await;
+}
+
+/// The server has the habits of transparency-dev/witness: a published key of type 1, a plain signature beside the
+/// cosignature, and a 409 without a body for another root at its own size.
+#[tokio::test]
+async fn a_proof_has_all_cosignatures_also_of_other_software_or_the_error_names_the_witness() {
+    let mut cluster = peers(1).await;
+    let group = group_of(&cluster).await;
+    let (api, id, file) = (cluster.api("p1"), &group.id, cluster.file("proof.json"));
+    let signers = [KeyKind::Log, KeyKind::Witness].map(|kind| {
+        NoteSigner::new("witness.example", kind, SecretKey::from_seed(&[7; 32])).expect("a name")
+    });
+    let (outside, own) = (signers[0].key().to_string(), key_of(&api, ""));
+    let has_seen_fork = Arc::new(Mutex::new(false));
+    let refuses = Arc::clone(&has_seen_fork);
+    let url = serve(move |_, body| {
+        let submission: Submission = body.parse().expect("a submission");
+        let size = submission.checkpoint().expect("a checkpoint").head.size;
+        let lines = signers.iter().map(|signer| signer.sign(&submission.note.text, 1).to_string());
+        match (*refuses.lock().expect("a lock"), submission.old_size == size) {
+            (false, _) => format!("HTTP/1.0 200 OK\r\n\r\n{}", String::from_iter(lines)),
+            (true, false) => format!("HTTP/1.0 409 Conflict\r\n\r\n{size}\n"),
+            (true, true) => "HTTP/1.0 409 Conflict\r\n\r\n".to_owned(),
+        }
+    });
+    add(&api, id, &outside, &url, "1h");
+    shown(&api, &format!("witness add --log {}", key_of(&api, id)));
+    add(&api, id, &own, api.url(), "1h");
+    shown(&api, &format!("kv put orders 1001 open --group {id}"));
+    let anchor = shown(&api, &format!("group anchor {id}")).trim().to_owned();
+    let verify =
+        format!("verify value {file} --anchor {anchor} --witness {outside} --witness {own}");
+    let value = format!("kv get orders 1001 --group {id} --prove {file} --cosigned");
+    shown(&api, &value);
+    assert_eq!(judged(&verify).0, 0);
+
+    *has_seen_fork.lock().expect("a lock") = true;
+    shown(&api, &format!("kv put orders 1001 paid --group {id}"));
+    let map = format!("kv list orders --group {id} --prove {file} --cosigned");
+    let history = format!("kv history orders 1001 --group {id} --prove {file} --cosigned");
+    for line in [&value, &map, &history] {
+        let output = cluster.try_at("p1", &words(line));
+        let said = output.printed() + &output.errors();
+        let names = said.contains("lacks that of witness.example") && said.contains("--min-cosig");
+        assert!(!output.status.success() && names, "{line}: {said}");
+    }
+    fails(&api, id, "other_history", "another history").await;
+    shown(&api, &format!("{value} --min-cosignatures 1"));
+    assert_eq!(judged(&format!("{verify} --min-cosignatures 1")).0, 0);
+    let (code, report) = judged(&verify);
+    assert!(code == 1 && report.to_string().contains("cosignature of witness.example"), "{report}");
+    for (query, expected) in [
+        ("checkpoint=true", 200),
+        ("checkpoint=true&min_cosignatures=all", 503),
+        ("checkpoint=true&min_cosignatures=2", 503),
+        ("checkpoint=true&min_cosignatures=3", 409),
+        ("checkpoint=true&min_cosignatures=0", 400),
+        ("min_cosignatures=1", 400),
+    ] {
+        let (status, body) = get(&api, &format!("/api/v1/group/{id}/proof?{query}")).await;
+        assert_eq!(status, expected, "{query}: {body}");
+    }
+
+    let named = json!({ "group_id": id, "witness_id": outside });
+    api.post::<Value>("/api/v1/witnesses/remove", &named).await.expect("it knows the key");
+    shown(&api, &value);
     cluster.stop().await;
 }

@@ -6,8 +6,8 @@ import { inTree, readPath, sha256 } from "./hash";
 import { isViewKey } from "./keys";
 import { refuse } from "./refused";
 
-/** The type of the keys that make cosignatures. */
-const COSIGNATURE = 4;
+/** The types of Ed25519 keys. Many operators publish a witness's key as plain, and its cosignatures have the other. */
+const [PLAIN, COSIGNATURE] = [1, 4];
 /** Bytes of a note, and its lines with signatures. */
 const [MAX_NOTE, MAX_SIGNATURES] = [128 * 1024, 100];
 
@@ -27,12 +27,19 @@ function readWitness(text: string): Witness {
   const [, name, id, encoded] = /^([^+\s]+)\+([0-9a-fA-F]{8})\+(\S+)$/.exec(text.trim()) ?? [];
   if (!name || !id || !encoded) return refuse("the key of a witness has the form NAME+ID+KEY");
   const typed = fromBase64(encoded, `the key of the witness ${name}`);
-  if (typed.length !== 33 || typed[0] !== COSIGNATURE || !isViewKey(typed.subarray(1))) {
-    refuse(`the key of the witness ${name} is no Ed25519 key for cosignatures`);
+  const [type, key] = [typed[0], typed.subarray(1)];
+  if (key.length !== 32 || (type !== PLAIN && type !== COSIGNATURE) || !isViewKey(key)) {
+    return refuse(`the key of the witness ${name} is no Ed25519 key for cosignatures`);
   }
-  const own = sha256(concatBytes(utf8ToBytes(`${name}\n`), typed)).subarray(0, 4);
-  if (toHex(own) !== id.toLowerCase()) refuse(`the id of the witness ${name} does not fit its name and key`);
-  return { name, id: own, key: typed.subarray(1) };
+  if (type === PLAIN && name.startsWith("quorate/")) {
+    refuse(`${name} is the key of a group's log, and a witness's key is needed`);
+  }
+  const idAs = (kind: number): Uint8Array =>
+    sha256(concatBytes(utf8ToBytes(`${name}\n`), Uint8Array.of(kind), key)).subarray(0, 4);
+  if (toHex(idAs(type)) !== id.toLowerCase()) {
+    refuse(`the id of the witness ${name} does not fit its name and key`);
+  }
+  return { name, id: idAs(COSIGNATURE), key };
 }
 
 /** `undefined` if the caller demands no cosignatures. By default all of the witnesses must cosign. */
@@ -83,8 +90,13 @@ export function checkCosigned(
     if (!isCosigned(witness, text, signed.subarray(4))) refuse(`the cosignature of ${witness.name} is wrong`);
     cosigners.add(witness);
   }
-  if (cosigners.size < needed)
-    refuse(`the checkpoint has ${cosigners.size} cosignatures of ${needed} needed`);
+  if (cosigners.size < needed) {
+    const missing = witnesses.filter((witness) => !cosigners.has(witness)).map(({ name }) => name);
+    refuse(
+      `the checkpoint has ${cosigners.size} cosignatures of ${needed} needed. It lacks the cosignature of ` +
+        `${missing.join(", ")}; get a new proof from a node that asks these witnesses`,
+    );
+  }
   const reader = Reader.plain(fromBase64(inclusion, '"inclusion"'), "the path to the checkpoint");
   const path = readPath(reader);
   reader.finish();

@@ -1,4 +1,5 @@
 /** The proofs of block format 5 and the cosigned checkpoints that all verifiers share. */
+import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";
@@ -154,4 +155,20 @@ test.each(casesOf("cosignatures") as Cosigned[])("cosignatures: $name", (one) =>
   const policy = readPolicy(one.witnesses, one.min_cosignatures) ?? expect.unreachable();
   if (one.cosigners) expect(checkCosigned(one, block, policy)).toEqual(one.cosigners);
   else expect(() => checkCosigned(one, block, policy)).toThrow(Refused);
+});
+
+test("a witness's key may have type 1, and the error names a witness that has not cosigned", () => {
+  const one = (casesOf("cosignatures") as Cosigned[])[0] ?? expect.unreachable();
+  const block = { group: one.group_id, id: BigInt(one.block_id), hash: fromHex(one.block_hash, "the hash") };
+  const ofType1 = (key: string, name = key.slice(0, key.indexOf("+"))): string => {
+    const typed = Buffer.from(key.slice(-44), "base64").fill(1, 0, 1);
+    const id = createHash("sha256").update(`${name}\n`).update(typed).digest("hex").slice(0, 8);
+    return `${name}+${id}+${typed.toString("base64")}`;
+  };
+  const keys = one.witnesses.map((key) => ofType1(key));
+  const check = (needed: number): string[] =>
+    checkCosigned(one, block, readPolicy(keys, needed) ?? expect.unreachable());
+  expect(check(2)).toEqual(one.cosigners);
+  expect(() => check(3)).toThrow("lacks the cosignature of c.example;");
+  expect(() => readPolicy(keys.map((key) => ofType1(key, "quorate/1")))).toThrow("of a group's log");
 });

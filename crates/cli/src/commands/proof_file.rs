@@ -21,11 +21,9 @@ use crate::error::{CliError, Result};
 use crate::output::print_note;
 
 /// Asks for a claim with the flags of a command.
-pub fn request(
-    claim: Claimed<'_>,
-    ProofFlags { anchor, cosigned }: ProofFlags,
-) -> ProofRequest<'_> {
-    ProofRequest { anchor, checkpoint: cosigned, ..ProofRequest::of(claim) }
+pub fn request(claim: Claimed<'_>, flags: ProofFlags) -> ProofRequest<'_> {
+    let (anchor, checkpoint, min_cosignatures) = (flags.anchor, flags.cosigned, flags.demanded());
+    ProofRequest { anchor, checkpoint, min_cosignatures, ..ProofRequest::of(claim) }
 }
 
 /// Writes the proof of a claim. A group or a node without block format 5 gives the file of `older` instead.

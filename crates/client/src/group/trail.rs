@@ -223,8 +223,9 @@ impl Trail {
         loop {
             let (anchor, checkpoint) = (self.anchor(), self.trust.witnesses.is_some());
             let floor = anchor.map_or(0, |anchor| anchor.head.0);
+            let links = Some(MAX_LINKS_AT_ONCE);
             let request =
-                ProofRequest { claim, anchor, links: Some(MAX_LINKS_AT_ONCE), nonce, checkpoint };
+                ProofRequest { anchor, links, nonce, checkpoint, ..ProofRequest::of(claim) };
             let served = api.prove(&self.group.to_string(), &request).await;
             let served = served.map_err(|error| refusal(error, floor))?.answer;
             let trust = match served.more {

@@ -5,7 +5,7 @@ use std::pin::pin;
 
 use futures::TryStreamExt as _;
 use quorate_client::Api;
-use quorate_client::calls::ledger::{Claimed, ProofRequest};
+use quorate_client::calls::ledger::{Claimed, Cosignatures, ProofRequest};
 use quorate_client::group::{self, begins_at, older};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::anchor::Anchor;
@@ -120,6 +120,8 @@ pub struct Request<'a> {
     pub anchor: Option<Anchor>,
     /// Whether to add the cosignatures of the node's witnesses.
     pub cosigned: bool,
+    /// How many of them each proof must then have.
+    pub min_cosignatures: Cosignatures,
     /// Where the salt and the present values are, if the ledger has hashes.
     pub database: Option<&'a Database>,
     /// Earlier values to disclose, as names of columns with texts.
@@ -177,8 +179,9 @@ impl Request<'_> {
     }
 
     async fn fetch(&self, claim: Claimed<'_>) -> Result<(Facts, ProofFile), group::Error> {
-        let (anchor, checkpoint) = (self.anchor, self.cosigned);
-        let request = ProofRequest { anchor, checkpoint, ..ProofRequest::of(claim) };
+        let Self { anchor, cosigned: checkpoint, min_cosignatures, .. } = *self;
+        let request =
+            ProofRequest { anchor, checkpoint, min_cosignatures, ..ProofRequest::of(claim) };
         loop {
             match self.api.prove(self.group, &request).await {
                 // The node answers so only after it has indexed for a while.

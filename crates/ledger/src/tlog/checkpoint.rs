@@ -12,10 +12,13 @@ use super::key::NoteSigner;
 use super::note::{Malformed, Note};
 use crate::ids::GroupId;
 
+/// What precedes the group's id in the name of its log.
+pub(super) const ORIGIN_PREFIX: &str = "quorate/";
+
 /// The name of a group's log, and of the keys with which its nodes sign checkpoints.
 #[must_use]
 pub fn origin_of(group: GroupId) -> String {
-    format!("quorate/{group}")
+    format!("{ORIGIN_PREFIX}{group}")
 }
 
 /// A tree of RFC 6962. In a group's log, leaf `i` is the hash of block `i`.

@@ -9,6 +9,7 @@ use quorate_crypto::ed25519::{PublicKey, SecretKey};
 use quorate_crypto::hash::sha256_concat;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::checkpoint::ORIGIN_PREFIX;
 use super::note::SignatureLine;
 use crate::limits::MAX_NOTE_NAME;
 
@@ -31,13 +32,19 @@ pub enum KeyError {
         "the name of a key has 1 to {MAX_NOTE_NAME} bytes, and no space, + or control character"
     )]
     Name,
-    #[error("the key has the signature type {0}; quorate knows 1 for logs and 4 for witnesses")]
+    #[error(
+        "the key has the signature type {0}, and quorate knows only the Ed25519 types 1 and 4; \
+         ask the key's owner for an Ed25519 key"
+    )]
     Type(u8),
     #[error("the key is not a usable Ed25519 key; copy it again")]
     Point,
     #[error("the id in the key does not fit its name and bytes; copy it again")]
     Id,
-    #[error("this is the key of a log (type 1), and a witness's key (type 4) is needed")]
+    #[error(
+        "this is the key of a group's log, and a witness's key is needed; \
+         `quorate witness key` without a group prints it on the witness's node"
+    )]
     NotOfWitness,
     #[error("this is the key of a witness (type 4), and a log's key (type 1) is needed")]
     NotOfLog,
@@ -80,15 +87,17 @@ impl VerifierKey {
         &self.public
     }
 
-    /// The key, if it is of this kind.
+    /// The key as one of this kind. Many operators publish a witness's key with type 1, although its cosignatures have
+    /// the id of type 4, so such a key becomes one of type 4.
     ///
     /// # Errors
-    /// If it is of the other one.
+    /// If a witness's key is given for a log, or the key of a group's log for a witness.
     pub fn of_kind(self, kind: KeyKind) -> Result<Self, KeyError> {
         match kind {
             _ if self.kind == kind => Ok(self),
             KeyKind::Log => Err(KeyError::NotOfLog),
-            KeyKind::Witness => Err(KeyError::NotOfWitness),
+            KeyKind::Witness if self.name.starts_with(ORIGIN_PREFIX) => Err(KeyError::NotOfWitness),
+            KeyKind::Witness => Ok(Self { kind, ..self }),
         }
     }
 

@@ -72,8 +72,12 @@ pub enum CosignedError {
     OtherLog,
     #[error("the cosignature of {0} is wrong")]
     WrongSignature(String),
-    #[error("{found} of the named witnesses have cosigned the checkpoint, and {needed} must")]
-    TooFew { found: usize, needed: usize },
+    #[error(
+        "{found} of the named witnesses have cosigned the checkpoint, and {needed} must. It lacks the \
+         cosignature of {}; get a new proof from a node that asks these witnesses",
+        .missing.join(", ")
+    )]
+    TooFew { found: usize, needed: usize, missing: Vec<String> },
     #[error("block {0} of the file is not in the history that the witnesses have cosigned")]
     NotIncluded(BlockId),
 }
@@ -132,16 +136,18 @@ impl WitnessPolicy {
         if note.text != (Checkpoint { origin: origin_of(group), head }).to_string() {
             return Err(CosignedError::OtherLog);
         }
-        let mut cosigners = Vec::new();
+        let (mut cosigners, mut missing) = (Vec::new(), Vec::new());
         for key in &self.keys {
             let name = key.name().to_owned();
             match note.signature_of(key) {
-                Ok(line) => cosigners.extend(line.map(|line| Cosigner { name, time: line.time() })),
+                Ok(Some(line)) => cosigners.push(Cosigner { name, time: line.time() }),
+                Ok(None) => missing.push(name),
                 Err(_) => return Err(CosignedError::WrongSignature(name)),
             }
         }
         if cosigners.len() < self.needed {
-            return Err(CosignedError::TooFew { found: cosigners.len(), needed: self.needed });
+            let (found, needed) = (cosigners.len(), self.needed);
+            return Err(CosignedError::TooFew { found, needed, missing });
         }
         let path = path(inclusion).ok_or(Malformed("`inclusion` is not a path in base64"))?;
         if history::root_from(hash, block.0, head.size, &path) != Some(head.root) {

@@ -36,10 +36,10 @@ pub enum Refusal {
     Inconsistent,
 }
 
-/// The size in the body of a witness's answer with the status 409.
+/// The size in the body of a witness's answer with the status 409. Like other clients, it ignores white space.
 #[must_use]
 pub fn size_in_conflict(body: &str) -> Option<u64> {
-    number(body.strip_suffix('\n')?)
+    number(body.trim())
 }
 
 /// A signed checkpoint, with the proof that it continues an earlier one.

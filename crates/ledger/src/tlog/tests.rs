@@ -160,6 +160,9 @@ fn keys_are_read_back_and_a_changed_one_is_refused() {
     };
     assert_eq!(policy(&[&key, &alias], None), PolicyError::Twice("alias".to_owned()));
     assert_eq!(policy(&[log().key()], None), KeyError::NotOfWitness.into());
+    let of_type_1 = signer("w.example/1", KeyKind::Log, 7).key().clone();
+    assert_eq!(policy(&[&key, &of_type_1], None), PolicyError::Twice("w.example/1".to_owned()));
+    assert_eq!(of_type_1.of_kind(KeyKind::Witness), Ok(key.clone()));
     assert_eq!(policy(&[&key], Some(0)), PolicyError::Count(1));
     assert_eq!(policy(&[&key], Some(2)), PolicyError::Count(1));
     assert_eq!(policy(&[], None), PolicyError::Count(0));
@@ -194,7 +197,9 @@ fn a_verifier_takes_only_blocks_that_enough_named_witnesses_have_seen() {
     late.signature[7] ^= 1;
     let (imposter, stranger) =
         (signer("b.example", KeyKind::Witness, 14), signer("d.example", KeyKind::Witness, 15));
-    let (block, few) = ((6, ledger.hashes[6]), || Err(TooFew { found: 1, needed: 2 }));
+    let block = (6, ledger.hashes[6]);
+    let missing = vec!["b.example".to_owned(), "c.example".to_owned()];
+    let few = || Err(TooFew { found: 1, needed: 2, missing: missing.clone() });
     let outside = |id| Err(NotIncluded(BlockId(id)));
     let both = || Ok(vec!["a.example", "b.example"]);
 

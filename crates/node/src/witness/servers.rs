@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_client::answers::own::Witness;
+use quorate_client::calls::ledger::Cosignatures;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::tlog::{Cosigned, KeyKind, VerifierKey};
 use quorate_replica::blocks::query::prover::ProveError;
@@ -46,8 +47,15 @@ const PATIENCE: Duration = Duration::from_secs(2 * ask::TIMEOUT.as_secs() + 2);
 pub enum NotCosigned {
     #[error("this node asks no witness server to cosign the group's checkpoints")]
     NoServer,
-    #[error("no witness has cosigned a checkpoint with block {0} yet")]
-    NotYet(BlockId),
+    #[error(
+        "{needed} cosignatures are demanded, and this node asks only {servers} witness servers"
+    )]
+    FewServers { needed: usize, servers: usize },
+    #[error(
+        "block {block} has {found} of the {needed} demanded cosignatures. It lacks that of {}",
+        .missing.join(", ")
+    )]
+    Lacking { block: BlockId, found: usize, needed: usize, missing: Vec<String> },
     #[error(transparent)]
     Group(#[from] AskError),
     #[error(transparent)]
@@ -194,6 +202,7 @@ impl Servers {
         group: GroupId,
         key: &VerifierKey,
     ) -> Result<Witness, WitnessError> {
+        let key = &key.clone().of_kind(KeyKind::Witness)?;
         let shown = self.change(group, |panel| {
             panel.take(key).map(|server| server.shown(group)).ok_or(WitnessError::Unknown)
         })?;
@@ -201,20 +210,26 @@ impl Servers {
         Ok(shown)
     }
 
-    /// A cosigned checkpoint that has a block of this node, and the block's path. Unless all servers that work have
-    /// cosigned one, the node asks them now, and waits for them.
-    pub async fn cosigned(&self, group: &Group, block: BlockId) -> Result<Cosigned, NotCosigned> {
+    /// A checkpoint with the demanded cosignatures that has a block of this node, and the block's path. Unless all
+    /// servers that work have cosigned one, the node asks them now, and waits for them.
+    pub async fn cosigned(
+        &self,
+        group: &Group,
+        block: BlockId,
+        demanded: Cosignatures,
+    ) -> Result<Cosigned, NotCosigned> {
         let (id, deadline) = (group.id(), Instant::now() + PATIENCE);
         let mut news = self.news.subscribe();
         loop {
-            let best = self.panels.lock().get(&id).map(|panel| panel.best_for(block));
+            let look = |panel: &Panel| (panel.best_for(block, demanded), panel.is_complete(block));
+            let best = self.panels.lock().get(&id).map(look);
             let (best, is_complete) = best.ok_or(NotCosigned::NoServer)?;
             if !is_complete && Instant::now() < deadline {
                 self.tasks.lock().get(&id).inspect(|task| task.demand.notify_one());
                 let _ = timeout_at(deadline, news.changed()).await;
                 continue;
             }
-            let kept = best.ok_or(NotCosigned::NotYet(block))?;
+            let kept = best?;
             let head = kept.head;
             let size = group.read(|ledger| ledger.head()).await?.next().0;
             if head.size <= size

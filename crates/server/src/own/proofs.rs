@@ -5,6 +5,7 @@ use axum::http::StatusCode;
 use axum::{Extension, Json};
 use quorate_client::answers::error::Cause;
 use quorate_client::answers::ledger::{GroupAnchor, ServedProof};
+use quorate_client::calls::ledger::Cosignatures;
 use quorate_ledger::anchor::Anchor;
 use quorate_ledger::proofs::Encoded;
 use quorate_ledger::proofs::proof::{Goal, ProofFile};
@@ -40,6 +41,7 @@ const PARAMETERS: &[Field] = &[
     may("links", Integer),
     may("nonce", Text),
     may("checkpoint", Boolean),
+    may("min_cosignatures", Text),
 ];
 
 const ONE_CLAIM: &str = "a proof is about one of: map, or map and key, also with at; map, key and version; map, key and \
@@ -83,7 +85,7 @@ async fn proof(
         links: links.transpose()?,
         ..Question::about(subject.clone())
     };
-    let is_cosigned = params.flag("checkpoint", false)?;
+    let demanded = query.cosignatures(params.flag("checkpoint", false)?)?;
     let nonce = query.text("nonce")?.as_deref().map(nonce_of).transpose()?;
     let answer = match (past::at_of(query.0).map_err(Refusal::into_api)?, subject.clone()) {
         (None, _) => prover::prove_for(&group, question, nonce).await,
@@ -100,9 +102,10 @@ async fn proof(
         Ok((proven, heads)) => {
             let mut file = ProofFile::new(group.id(), &proven.proof);
             file.heads = heads.as_ref().map(Encoded::new);
-            if is_cosigned && !proven.more {
+            if let Some(demanded) = demanded.filter(|_| !proven.more) {
                 let block = proven.proof.basis.block().id;
-                file.cosigned = ctx.node.witnesses().servers().cosigned(&group, block).await?;
+                file.cosigned =
+                    ctx.node.witnesses().servers().cosigned(&group, block, demanded).await?;
             }
             Ok(Json(ServedProof { file, more: proven.more }))
         }
@@ -142,6 +145,17 @@ impl<'a> Query<'a> {
     fn text(&self, name: &str) -> Result<Option<String>, ApiError> {
         let text = bytes_of(self.0, name).map(String::from_utf8).transpose();
         text.map_err(|_| ApiError::invalid(format!("{name} is not UTF-8")))
+    }
+
+    /// What the caller demands. Without a number one cosignature is enough, because a verifying client may need only
+    /// some of the node's witnesses, and checks those itself.
+    fn cosignatures(&self, checkpoint: bool) -> Result<Option<Cosignatures>, ApiError> {
+        let invalid = |why: &str| ApiError::invalid(format!("min_cosignatures: {why}"));
+        match self.text("min_cosignatures")? {
+            None => Ok(checkpoint.then_some(Cosignatures::ANY)),
+            Some(text) if checkpoint => text.parse().map(Some).map_err(invalid),
+            Some(_) => Err(invalid("it needs checkpoint=true")),
+        }
     }
 
     fn key(&self) -> Result<Option<Vec<u8>>, ApiError> {

@@ -74,11 +74,14 @@ impl From<NotCosigned> for ApiError {
     fn from(error: NotCosigned) -> Self {
         let message = error.to_string();
         match error {
-            NotCosigned::NoServer => Self::new(StatusCode::CONFLICT, "no_witness", message).hint(
+            NotCosigned::NoServer | NotCosigned::FewServers { .. } => Self::new(StatusCode::CONFLICT, "no_witness", message).hint(
                 "ask another node, or its operator runs `quorate witness add GROUP --key KEY --url URL`",
             ),
-            NotCosigned::NotYet(_) => Self::unavailable("not_cosigned", message)
-                .hint("`quorate group status GROUP` says why the witnesses fail"),
+            NotCosigned::Lacking { .. } => Self::unavailable("not_cosigned", message).hint(
+                "ask again when `quorate group status GROUP` shows that the witness works; the node tries it at \
+                 least once a minute. If the verifier needs fewer cosignatures, give their number as \
+                 --min-cosignatures, or as min_cosignatures in a request",
+            ),
             NotCosigned::Group(error) => error.into(),
             NotCosigned::Ledger(error) => Unproved::Ledger(error).into(),
         }

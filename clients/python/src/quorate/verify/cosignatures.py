@@ -13,7 +13,7 @@ from .codec import Reader, binary, member, require
 from .hashes import path_root, sha256
 from .keys import is_view_key
 
-_COSIGNATURE = b"\4"
+_PLAIN, _COSIGNATURE = b"\1", b"\4"
 _MAX_NOTE = 128 * 1024
 _MAX_LINES = 100
 _KEY = re.compile(r"([^\s+\x00-\x1f\ud800-\udfff]+)\+([0-9a-fA-F]{8})\+([A-Za-z0-9+/]{44})")
@@ -28,14 +28,17 @@ class Witness(NamedTuple):
 
 
 def read_witness(text: str) -> Witness:
-    """Reads a verifier key, NAME+ID+KEY."""
+    """Reads a verifier key, NAME+ID+KEY. Many operators publish it with type 1; its cosignatures still have type 4."""
     found = _KEY.fullmatch(text.strip())
     if not found:
         raise VerificationFailed("the key of a witness does not have the form NAME+ID+KEY")
     name, key_id, typed = found[1], bytes.fromhex(found[2]), base64.b64decode(found[3])
-    require(typed[:1] == _COSIGNATURE and is_view_key(typed[1:]), f"the key of {name!r} is no key for cosignatures")
+    kind, key = typed[:1], typed[1:]
+    require(kind in (_PLAIN, _COSIGNATURE) and is_view_key(key), f"the key of {name!r} is no key for cosignatures")
+    is_of_group = kind == _PLAIN and name.startswith("quorate/")
+    require(not is_of_group, f"{name!r} is the key of a group's log, and a witness's key is needed")
     require(sha256(name.encode() + b"\n" + typed).startswith(key_id), f"the id in the key of {name!r} is wrong")
-    return Witness(name, key_id, typed[1:])
+    return Witness(name, sha256(name.encode() + b"\n" + _COSIGNATURE + key)[:4], key)
 
 
 def _has_cosigned(witness: Witness, text: str, signature: bytes) -> bool:

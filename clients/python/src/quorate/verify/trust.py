@@ -50,6 +50,11 @@ class Trust:
     def cosigned(self, basis: Basis, file: object, block: int, block_hash: bytes) -> Basis:
         if not self.witnesses:
             return basis
-        names = tuple(one.name for one in cosigners(file, self.group, block, block_hash, self.witnesses))
-        require(len(names) >= self.min_cosignatures, f"{len(names)} cosignatures of {self.min_cosignatures} needed")
-        return replace(basis, cosigners=names)
+        found = cosigners(file, self.group, block, block_hash, self.witnesses)
+        missing = ", ".join(one.name for one in self.witnesses if one not in found)
+        require(
+            len(found) >= self.min_cosignatures,
+            f"the checkpoint has {len(found)} cosignatures of {self.min_cosignatures} needed. It lacks the "
+            f"cosignature of {missing}; get a new proof from a node that asks these witnesses",
+        )
+        return replace(basis, cosigners=tuple(one.name for one in found))

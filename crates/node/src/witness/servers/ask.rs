@@ -99,6 +99,8 @@ impl Asker {
                 (StatusCode::CONFLICT, Some(_)) | (StatusCode::UNPROCESSABLE_ENTITY, _) => {
                     return Err(other_history());
                 }
+                // The answer of transparency-dev/witness to another root at its own size.
+                (StatusCode::CONFLICT, None) if old_size == size => return Err(other_history()),
                 _ => return Err(refusal(status)),
             };
         }
@@ -133,14 +135,18 @@ impl Asker {
 }
 
 fn refusal(status: StatusCode) -> Failure {
-    let advice = match status {
-        StatusCode::NOT_FOUND | StatusCode::FORBIDDEN => {
-            "; check the URL, and give its operator the key that `quorate witness key GROUP` prints"
-        }
-        _ if status.is_redirection() => "; the node follows no redirection, so name the new URL",
-        _ => "",
+    let (reason, advice) = match status.as_u16() {
+        300..400 => (Reason::Refused, "; the node follows no redirection, so name the new URL"),
+        403 | 404 => (
+            Reason::Refused,
+            "; check the URL, and give its operator the key that `quorate witness key GROUP` prints",
+        ),
+        429 => (Reason::Refused, "; it limits requests, so add it again with a longer --every"),
+        // Many witnesses stand behind a bastion, which answers for one that is not connected.
+        502..=504 => (Reason::Unreachable, "; it is down or overloaded, and the node asks again"),
+        _ => (Reason::Refused, ""),
     };
-    failure(Reason::Refused, format!("the witness answers {status}{advice}"))
+    failure(reason, format!("the witness answers {status}{advice}"))
 }
 
 #[cfg(test)]

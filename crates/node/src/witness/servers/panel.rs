@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use quorate_client::answers::own::{Witness, WitnessRecord};
+use quorate_client::calls::ledger::Cosignatures;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::tlog::{Note, SignatureLine, TreeHead, VerifierKey};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::NotCosigned;
 use crate::clock::{now_ms, seconds_since, utc};
 use crate::limits::MAX_KEPT_NOTES;
 use crate::witness::failure::Failure;
@@ -134,14 +136,38 @@ impl Panel {
         self.notes.retain(|kept| kept.head != head);
     }
 
-    /// Of the notes that have a block, the latest with the most cosignatures; and whether no working server can add
-    /// one.
-    pub fn best_for(&self, block: BlockId) -> (Option<Kept>, bool) {
-        let count = |kept: &&Kept| self.servers.iter().filter(|s| kept.is_cosigned_by(s)).count();
-        let having = self.notes.iter().filter(|kept| kept.head.size > block.0);
-        let best = having.filter(|kept| count(kept) > 0).max_by_key(count);
-        let working = self.servers.iter().filter(|server| server.rest.is_none()).count();
-        (best.cloned(), best.as_ref().map_or(0, count) >= working)
+    fn notes_with(&self, block: BlockId) -> impl Iterator<Item = &Kept> {
+        self.notes.iter().filter(move |kept| kept.head.size > block.0)
+    }
+
+    /// Whether waiting gains no cosignature for a block: one note with it has those of all servers that work.
+    pub fn is_complete(&self, block: BlockId) -> bool {
+        let working = || self.servers.iter().filter(|server| server.rest.is_none());
+        working().next().is_none()
+            || self.notes_with(block).any(|kept| working().all(|one| kept.is_cosigned_by(one)))
+    }
+
+    /// Of the notes that have a block, the latest with the most cosignatures, if those are enough.
+    pub fn best_for(&self, block: BlockId, demanded: Cosignatures) -> Result<Kept, NotCosigned> {
+        let servers = self.servers.len();
+        let needed = match demanded {
+            Cosignatures::All => servers,
+            Cosignatures::AtLeast(count) => count.get(),
+        };
+        if needed > servers {
+            return Err(NotCosigned::FewServers { needed, servers });
+        }
+        let count = |kept: &Kept| self.servers.iter().filter(|s| kept.is_cosigned_by(s)).count();
+        let best = self.notes_with(block).max_by_key(|kept| count(kept));
+        let found = best.map_or(0, count);
+        best.filter(|_| found >= needed).cloned().ok_or_else(|| {
+            let lacks = |server: &&Server| !best.is_some_and(|kept| kept.is_cosigned_by(server));
+            let missing = self.servers.iter().filter(lacks).map(|server| {
+                let why = server.failure().map_or("it has not answered yet", |it| &it.message);
+                format!("{} ({why})", server.key.name())
+            });
+            NotCosigned::Lacking { block, found, needed, missing: missing.collect() }
+        })
     }
 }
 
@@ -176,7 +202,8 @@ mod tests {
 
     /// The size and the number of lines of the best note, and whether it is complete.
     fn best(panel: &Panel, block: u64) -> (Option<(u64, usize)>, bool) {
-        let (best, is_complete) = panel.best_for(BlockId(block));
+        let best = panel.best_for(BlockId(block), Cosignatures::ANY).ok();
+        let is_complete = panel.is_complete(BlockId(block));
         (best.map(|kept| (kept.head.size, kept.note.signatures.len())), is_complete)
     }
 
@@ -195,6 +222,14 @@ mod tests {
         cosign(&mut panel, 1, 29);
         assert_eq!((best(&panel, 4), panel.notes.len()), ((Some((29, 3)), true), 1));
         assert_eq!(best(&panel, 29), (None, false));
+    }
+
+    #[test]
+    fn the_cosignature_of_a_failing_server_does_not_end_the_wait_for_a_working_one() {
+        let mut panel = panel();
+        cosign(&mut panel, 0, 5);
+        panel.servers[0].fail(Failure::unreadable("down"), Instant::now());
+        assert_eq!(best(&panel, 4), (Some((5, 2)), false));
     }
 
     #[test]
