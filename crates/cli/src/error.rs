@@ -3,7 +3,10 @@
 use std::path::Path;
 
 use quorate_ledger::proofs::ProofError;
+use quorate_node::memory::ScratchError;
 use serde_json::{Map, Value, json};
+
+const NAME_TMPDIR: &str = "set TMPDIR to a directory that you can write and that has enough room";
 
 /// Kinds of failure, each with an exit code of its own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -86,6 +89,12 @@ impl CliError {
         Self::usage(format!("cannot {what} {}: {error}", path.display()))
     }
 
+    /// A temporary file that cannot be made or written.
+    #[must_use]
+    pub fn temporary(error: &std::io::Error) -> Self {
+        Self::file("write a temporary file in", &std::env::temp_dir(), error).hint(NAME_TMPDIR)
+    }
+
     /// Adds what to do next.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
@@ -111,6 +120,12 @@ impl CliError {
         }
         object.insert("error".into(), error);
         Value::Object(object)
+    }
+}
+
+impl From<ScratchError> for CliError {
+    fn from(error: ScratchError) -> Self {
+        Self::usage(error.to_string()).hint(NAME_TMPDIR)
     }
 }
 

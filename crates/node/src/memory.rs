@@ -6,7 +6,7 @@ mod limit;
 
 pub(crate) use self::budget::noted_in;
 pub use self::budget::{MemoryBudget, NoRoom, Share};
-pub use self::files::Scratch;
+pub use self::files::{Scratch, ScratchError};
 pub(crate) use self::files::{catching_loss, lost_state};
 pub use self::limit::Limit;
 

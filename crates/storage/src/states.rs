@@ -77,6 +77,7 @@ pub struct StateFolder {
     aside_since: Option<Mutex<Instant>>,
     thread: Mutex<Option<JoinHandle<()>>>,
     on_loss: Mutex<Option<OnLoss>>,
+    failure: Mutex<Option<String>>,
 }
 
 impl fmt::Debug for StateFolder {
@@ -105,6 +106,7 @@ impl StateFolder {
             aside_since: commits_aside.then(|| Mutex::new(Instant::now())),
             thread: Mutex::default(),
             on_loss: Mutex::default(),
+            failure: Mutex::default(),
         })
     }
 
@@ -175,6 +177,16 @@ impl StateFolder {
         *self.on_loss.lock() = Some(Box::new(report));
     }
 
+    /// The last reason why the disk could not make, write or read one of these files.
+    #[must_use]
+    pub fn failure(&self) -> Option<String> {
+        self.failure.lock().clone()
+    }
+
+    fn note_failure(&self, why: &dyn Display) {
+        *self.failure.lock() = Some(why.to_string());
+    }
+
     /// Ends all use of the disk. A commit that is being written is given up.
     pub fn close(&self) {
         *self.disk.write() = None;
@@ -188,8 +200,11 @@ impl StateFolder {
 
 impl StateFiles for StateFolder {
     fn create(&self) -> Option<Arc<dyn StateFile>> {
-        let number = self.next_number().ok()?;
-        let file = File::open(&self.this.upgrade()?, number).inspect_err(|_| self.remove(number));
+        let number = self.next_number().inspect_err(|error| self.note_failure(error)).ok()?;
+        let file = File::open(&self.this.upgrade()?, number).inspect_err(|error| {
+            self.note_failure(error);
+            self.remove(number);
+        });
         Some(file.ok()?)
     }
 
@@ -352,6 +367,7 @@ impl File {
 
     fn lose(&self, why: &dyn Display) -> ! {
         let message = format!("{LOST}: {}: {why}", path(self.number));
+        self.folder.note_failure(why);
         if self.pages.is_damaged() || self.is_refuted.load(Relaxed) {
             self.pages.end_writes();
             self.folder.remove(self.number);
@@ -379,7 +395,11 @@ impl Drop for File {
 
 impl StateFile for File {
     fn is_writable(&self) -> bool {
-        self.pages.retry()
+        let is_writable = self.pages.retry();
+        if !is_writable {
+            self.folder.note_failure(&"the disk is full, or refuses writes");
+        }
+        is_writable
     }
 
     fn commit(self: Arc<Self>, fill: &mut dyn FnMut(Put<'_>)) -> Arc<dyn Committed> {

@@ -172,25 +172,26 @@ impl GroupDiagnosis {
 
 /// Checks the stored states against their certified blocks. Returns the blocks of those that are proved.
 fn check_states(
-    disk: &RealDisk,
+    stored: &StoredStates<'_, RealDisk>,
     group: &StoredGroup,
     problems: &mut Vec<Problem>,
-) -> std::result::Result<Vec<u64>, DiskError> {
-    let stored = StoredStates::read(disk)?;
+) -> Result<Vec<u64>> {
     let mut proved = Vec::new();
     for &id in &stored.blocks {
         let read = |id: BlockId| stored.certified(id.0);
         let scratch = Scratch::new();
-        let audited = stored.state(id, Some(scratch.files())).map(|state| {
-            audit_state::<BlsGeneration>(
-                &group.descriptor,
-                group.has_key,
-                &stored.notes,
-                BlockId(id),
-                state,
-                read,
-            )
-        });
+        let audited = scratch.guard(|| {
+            stored.state(id, Some(scratch.files())).map(|state| {
+                audit_state::<BlsGeneration>(
+                    &group.descriptor,
+                    group.has_key,
+                    &stored.notes,
+                    BlockId(id),
+                    state,
+                    read,
+                )
+            })
+        })?;
         let (what, hint) = match audited {
             Ok(Ok(is_proved)) => {
                 proved.extend(is_proved.then_some(id));
@@ -226,21 +227,23 @@ fn examine(
         CliError::failed(format!("group {name}: {e}")).hint("look at the disk and its permissions")
     };
     let mut disk = RealDisk::open(dir).map_err(failed)?;
-    let check = |disk: &RealDisk| {
+    let check = |disk: &RealDisk| -> Result<_> {
         let places = || read_only.iter().map(|dir| RealDisk::read_only(dir.join(name))).collect();
-        let mut report = check_with(disk, places())?;
+        let mut report = check_with(disk, places()).map_err(failed)?;
         if report.problems.is_empty() {
-            report.problems.extend(check_entries(disk, places())?);
+            report.problems.extend(check_entries(disk, places()).map_err(failed)?);
         }
         let proved = match descriptor {
-            Some(group) if report.problems.is_empty() => {
-                check_states(disk, group, &mut report.problems)?
-            }
+            Some(group) if report.problems.is_empty() => check_states(
+                &StoredStates::read(disk).map_err(failed)?,
+                group,
+                &mut report.problems,
+            )?,
             _ => Vec::new(),
         };
         Ok((report, proved))
     };
-    let (report, proved_states) = check(&disk).map_err(failed)?;
+    let (report, proved_states) = check(&disk)?;
     let mut group = GroupDiagnosis {
         name: name.to_owned(),
         files: report.files,
@@ -263,7 +266,7 @@ fn examine(
         let repaired = repair(&mut disk).map_err(failed)?;
         group.actions.extend(repaired.actions);
         group.amnesia = repaired.amnesia;
-        group.left = check(&disk).map_err(failed)?.0.problems.len();
+        group.left = check(&disk)?.0.problems.len();
     }
     Ok(group)
 }

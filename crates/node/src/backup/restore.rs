@@ -253,7 +253,7 @@ pub(crate) struct LedgerWriter {
     /// cannot be executed: that must not keep the keys and the other groups from being restored.
     replay: Option<Replay<Ordering>>,
     /// Takes the state of the replay.
-    _scratch: Scratch,
+    scratch: Scratch,
 }
 
 impl LedgerWriter {
@@ -278,7 +278,7 @@ impl LedgerWriter {
         let (mut replay, scratch) =
             (replay(half, keystore, group, documents), Scratch::below(&dir));
         replay.iter_mut().for_each(|replay| replay.set_files(scratch.files()));
-        let mut this = Self { group, store, next: 1, last: None, replay, _scratch: scratch };
+        let mut this = Self { group, store, next: 1, last: None, replay, scratch };
         this.append(&records)?;
         Ok(this)
     }
@@ -305,12 +305,16 @@ impl LedgerWriter {
             }
             self.next += 1;
             records.push(Record::Block { id, bytes: bytes.into(), trx_ids: trx_ids(bytes) });
-            let record = |replay: &mut Replay<_>| {
-                replay.execute(&block).ok().map(|writes| replay.record(&block, &writes))
-            };
-            match self.replay.as_mut().and_then(record) {
-                Some(bytes) => records.push(Record::Writes { id, bytes }),
-                None => self.replay = None,
+            if let Some(replay) = &mut self.replay {
+                let record = || replay.execute(&block).map(|writes| replay.record(&block, &writes));
+                let recorded = self.scratch.guard(record).map_err(|error| BackupError::Group {
+                    group: self.group.to_string(),
+                    why: error.to_string(),
+                })?;
+                match recorded {
+                    Ok(bytes) => records.push(Record::Writes { id, bytes }),
+                    Err(_) => self.replay = None,
+                }
             }
             records.push(Record::Certificate { id, bytes: certificate.into() });
             self.last = Some((block.header, certificate.to_vec()));

@@ -42,6 +42,14 @@ pub(crate) fn catching_loss<T>(work: impl FnOnce() -> T) -> Result<T, DiskError>
     })
 }
 
+/// The disk has refused a temporary file. That says nothing about the data that the command reads.
+#[derive(Debug, thiserror::Error)]
+#[error("a large state needs a temporary file in {}, which cannot be written: {why}", .parent.display())]
+pub struct ScratchError {
+    parent: PathBuf,
+    why: String,
+}
+
 /// Temporary files for the states that a command reads. A small state makes none. Their key is only in memory.
 #[derive(Debug)]
 pub struct Scratch {
@@ -70,6 +78,23 @@ impl Scratch {
     #[must_use]
     pub fn files(&self) -> Arc<dyn StateFiles> {
         self.folder.clone()
+    }
+
+    /// Runs work on a state with these files. The readers of states report each failure as one of their input, so this
+    /// takes those of the files out of the work's result.
+    ///
+    /// # Errors
+    /// If the work has failed after a failure of the files.
+    pub fn guard<T, E>(
+        &self,
+        work: impl FnOnce() -> Result<T, E>,
+    ) -> Result<Result<T, E>, ScratchError> {
+        let why = match (catching_loss(work), self.folder.failure()) {
+            (Ok(Err(_)) | Err(_), Some(why)) => why,
+            (Err(lost), None) => lost.to_string(),
+            (Ok(result), _) => return Ok(result),
+        };
+        Err(ScratchError { parent: self.dir.parent().unwrap_or(&self.dir).to_owned(), why })
     }
 }
 
