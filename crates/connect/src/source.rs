@@ -168,8 +168,9 @@ pub async fn record(job: &Job<'_>) -> Result<u64, Error> {
     job.check_names()?;
     let state = State::default();
     state.copies_again.set(job.snapshot_again);
-    // An alert on the increase of a counter needs its zero.
+    // Dashboards and alerts need both series before the first gap.
     metrics::counter!("quorate_source_gaps_total", &job.labels()).increment(0);
+    metrics::gauge!("quorate_source_last_gap_timestamp_seconds", &job.labels()).set(0.0);
     let (mut pause, mut failing_since, mut said) = (PAUSES[0], Instant::now(), String::new());
     loop {
         state.show(job, false, None);

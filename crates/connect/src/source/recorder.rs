@@ -150,6 +150,8 @@ impl<'a> Recorder<'a> {
         self.job.note(format!("a gap in {}: {reason}", table.as_deref().unwrap_or("all tables")));
         metrics::counter!("quorate_source_gaps_total", &self.job.labels()).increment(1);
         let gap = Gap { seq, reason, table, from_lsn: self.mark.lsn, to_lsn, ts_ms: now_ms() };
+        metrics::gauge!("quorate_source_last_gap_timestamp_seconds", &self.job.labels())
+            .set(gap.ts_ms as f64 / 1000.0);
         Put::json(self.maps().gaps(), seq_key(seq), &gap)
     }
 

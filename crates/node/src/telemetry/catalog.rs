@@ -75,6 +75,7 @@ pub const METRICS: &[(&str, &str)] = &[
     ("quorate_source_retained_wal_bytes", "WAL that the source's slot keeps on the database's disk."),
     ("quorate_source_events_total", "Events that the source has made."),
     ("quorate_source_gaps_total", "Gaps that the source has noticed."),
+    ("quorate_source_last_gap_timestamp_seconds", "When the source has noticed its last gap; 0 if it has noticed none since its start."),
     ("quorate_peers", "Connected peers."),
     ("quorate_queued_bytes", "Bytes that wait to be sent to peers."),
     ("quorate_packets_late_total", "Packets of members that waited 50 ms or more for their check."),

@@ -160,6 +160,21 @@ async fn the_slot_waits_for_the_ledger_follows_an_idle_table_and_is_removed() {
     assert_eq!([record.server.ask(left), record.outline()], ["", "r1 c2 removed"]);
 }
 
+/// The alert needs the time, because the first sample of the counter already has this gap.
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_source_that_starts_with_a_gap_shows_its_time() {
+    let record = Record::start(Release::Debian, NOTES).await;
+    record.once("--table notes");
+    becomes("f", async || record.server.ask("select active from pg_replication_slots")).await;
+    record.server.ask("select pg_drop_replication_slot(slot_name) from pg_replication_slots");
+    let address = format!("127.0.0.1:{}", free_port());
+    let _source = record.keep_recording(&format!("--table notes --metrics {address}"));
+    let metrics = Api::new(&address, None);
+    let time = async || metric(&metrics, "last_gap_timestamp_seconds").await;
+    wait_for("the gap's time in seconds", time, |time| (1e9..1e10).contains(time)).await;
+}
+
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
 async fn a_node_runs_the_source_of_its_settings() {
