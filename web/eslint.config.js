@@ -1,6 +1,10 @@
 import js from "@eslint/js";
 import tseslint from "typescript-eslint";
 
+const NODE_GLOBALS = "atob Buffer clearTimeout console fetch process setTimeout URL URLSearchParams".split(
+  " ",
+);
+
 export default tseslint.config(
   { ignores: ["node_modules", "fuzz/build"] },
   js.configs.recommended,
@@ -31,7 +35,8 @@ export default tseslint.config(
   {
     files: ["**/*.js", "**/*.mjs"],
     languageOptions: {
-      globals: { process: "readonly", console: "readonly", URL: "readonly", Buffer: "readonly" },
+      globals: Object.fromEntries(NODE_GLOBALS.map((name) => [name, "readonly"])),
     },
+    rules: { "no-unused-vars": ["error", { ignoreRestSiblings: true }] },
   },
 );

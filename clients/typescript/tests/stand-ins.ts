@@ -1,12 +1,10 @@
 /** Servers that a test controls: a proxy before the first node, and a node of its own. */
-import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
 import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
-import { createInterface } from "node:readline";
 import { buffer } from "node:stream/consumers";
+
+import { Node } from "#harness";
 
 import { command, setting } from "./servers.js";
 
@@ -79,35 +77,17 @@ export async function withOwnNode(
   backup?: string,
   variables = {},
 ): Promise<void> {
-  const [program, dir] = [setting("QUORATE_BIN"), mkdtempSync(`${tmpdir()}/quorate-client-`)];
-  const env = {
-    QUORATE_KEYSTORE_PASSWORD: "correct-horse",
-    ...(backup && { QUORATE_NETWORK_NAME: "apart" }),
-    ...variables,
-  };
-  if (backup) execFileSync(program, ["restore", backup, "--data-dir", dir], { env, stdio: "ignore" });
-  const start = async (address: string) => {
-    const words = `node run --output json --exit-with-parent --keystore-cost 4 --listen /ip4/127.0.0.1/tcp/0`;
-    const child = spawn(program, [...words.split(" "), "--api-listen", address, "--data-dir", dir], {
-      env,
-      stdio: ["pipe", "pipe", "ignore"],
-    });
-    const ended = once(child, "exit");
-    for await (const line of createInterface(child.stdout)) {
-      return { url: (JSON.parse(line) as { api: string }).api, kill: () => (child.kill("SIGKILL"), ended) };
-    }
-    throw new Error("the node has not started");
-  };
-  let running = await start("127.0.0.1:0");
+  const node = new Node({ variables: { ...(backup && { QUORATE_NETWORK_NAME: "apart" }), ...variables } });
   const restart = async (...commands: string[]): Promise<void> => {
-    await running.kill();
-    for (const words of commands) execFileSync(program, [...words.split(" "), "--data-dir", dir], { env });
-    running = await start(new URL(running.url).host);
+    await node.kill();
+    for (const words of commands) await node.runOnData(...words.split(" "));
+    await node.start();
   };
   try {
-    await run({ url: running.url, restart, run: (...words) => command(...words, "--api", running.url) });
+    if (backup) await node.runOnData("restore", backup);
+    const { api: url } = await node.start();
+    await run({ url, restart, run: (...words) => command(...words, "--api", url) });
   } finally {
-    await running.kill();
-    rmSync(dir, { recursive: true });
+    await node.remove();
   }
 }

@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { after, before, beforeEach, describe, it } from "node:test";
 
 import { cache, chain, utils } from "./browser.js";
-import { endNodes, startNode, waitFor } from "./nodes.js";
+import { endAll, startNode, waitFor } from "../../harness/node.mjs";
 
 const privateKey = `0x${randomBytes(32).toString("hex")}`;
 const post = (n) => ({ type: "Create", object: { type: "Note", id: `${n}`, content: `é ${n}` } });
@@ -25,7 +25,7 @@ describe("rum-sdk-browser", () => {
   const ask = async (path, body) => JSON.parse(await text(path, body));
   const done = (id) => waitFor(`trx ${id}`, async () => (await chain.Trx.get(groupId, id)).TrxId === id);
 
-  after(endNodes);
+  after(endAll);
   before(async () => {
     ({ api } = await startNode());
     ({ group_id: groupId, seed } = await ask("/api/v1/group", GROUP));

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { after, before, describe, it } from "node:test";
 
-import { endNodes, startNode, waitFor } from "./nodes.js";
+import { endAll, startNode, waitFor } from "../../harness/node.mjs";
 
 const { RumFullNodeClient } = createRequire(import.meta.url)("rum-fullnode-sdk");
 const IN_A_YEAR = new Date(Date.now() + 365 * 24 * 3600 * 1000).toISOString();
@@ -26,10 +26,10 @@ describe("rum-fullnode-sdk", () => {
     return answer;
   };
 
-  after(endNodes);
+  after(endAll);
   before(async () => {
     const first = await startNode();
-    const second = await startNode(first.listen.slice(0, 1));
+    const second = await startNode({ flags: ["--peer", first.address] });
     api = first.api;
     [owner, other] = [first, second].map((node) => RumFullNodeClient({ baseURL: node.api }));
     const created = await owner.Group.create({ group_name: "js client", ...NEW });

@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { createRequire } from "node:module";
 import { after, before, it } from "node:test";
 
-import { endNodes, startNode, waitFor } from "./nodes.js";
+import { endAll, startNode, waitFor } from "../../harness/node.mjs";
 
 const { ics23, verifyMembership } = createRequire(import.meta.url)("@confio/ics23");
 const { SHA256 } = ics23.HashOp;
@@ -78,7 +78,7 @@ function ofPart(proof) {
 
 let api;
 before(async () => ({ api } = await startNode()));
-after(endNodes);
+after(endAll);
 
 async function ask(path, body) {
   const answer = await fetch(

@@ -8,8 +8,9 @@ import type { Browser } from "playwright-core";
 import { preview } from "vite";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
+import { endAll, quorate, startNode } from "../../../tests/harness/node.mjs";
 import { checkFile, checkPage, checkSizes, launch, look, PAGE } from "./browser";
-import { ask, create, endAll, quorate, startAlone } from "./network";
+import { ask, create } from "./network";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-page-files-"));
 let browser: Browser;
@@ -24,7 +25,7 @@ afterAll(async () => {
 });
 
 test("a member saves a proof for an auditor, who checks it in a page without a node", async () => {
-  const node = await startAlone("node");
+  const node = await startNode();
   const { group } = await create(node, "--consensus", "bft", "--block-format", "4");
   const run = (...words: string[]): Promise<string> =>
     quorate(...words, "--output", "json", "--api", node.api);

@@ -5,8 +5,9 @@ import { join } from "node:path";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
+import { endAll, startNode } from "../../../tests/harness/node.mjs";
 import { checkFile, checkSizes, HOSTILE, launch, look } from "./browser";
-import { ask, create, endAll, startAlone } from "./network";
+import { ask, create } from "./network";
 
 let browser: Browser;
 
@@ -19,8 +20,8 @@ afterAll(async () => {
 });
 
 test("the page lists the items of a batch, finds one, and proves it", async () => {
-  const node = await startAlone("node");
-  const { group, seed } = await create(node, "--consensus", "bft", "--block-format", "5");
+  const node = await startNode();
+  const { group, seed } = await create(node, "--consensus", "bft");
   const base = `api/v1/group/${group}`;
   const send = async <T>(path: string, lines: object[]): Promise<T> => {
     const body = lines.map((line) => JSON.stringify(line)).join("\n");

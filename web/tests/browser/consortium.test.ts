@@ -5,15 +5,16 @@ import { join } from "node:path";
 import type { Browser, Locator } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
+import { endAll, quorate, startNode, type Node } from "../../../tests/harness/node.mjs";
 import { checkPage, checkSizes, HOSTILE, launch, look, PAGE, type Look } from "./browser";
-import { ask, create, endAll, quorate, startAlone, type Alone } from "./network";
+import { ask, create } from "./network";
 
 const [ALICE, BOB, CAROL] = ["Alice GmbH", "Bob Ltd", "Carol & Co"];
 
 let browser: Browser;
-let alice: Alone;
-let bob: Alone;
-let carol: Alone;
+let alice: Node;
+let bob: Node;
+let carol: Node;
 let group: string;
 let view: Look;
 
@@ -22,7 +23,7 @@ interface Invited {
   proposal_id: string;
 }
 
-const at = <T>(node: Alone, path: string, body?: object): Promise<T> =>
+const at = <T>(node: Node, path: string, body?: object): Promise<T> =>
   ask<T>(node.api, `api/v1/group/${group}/${path}`, body);
 const invite = (name: string, role: string, memo?: string): Promise<Invited> =>
   at(alice, "invitations", { name, role, memo });
@@ -47,12 +48,7 @@ async function enter({ page }: Look, ...flags: string[]): Promise<void> {
 }
 
 beforeAll(async () => {
-  [browser, alice, bob, carol] = await Promise.all([
-    launch(),
-    startAlone("node"),
-    startAlone("node"),
-    startAlone("node"),
-  ]);
+  [browser, alice, bob, carol] = await Promise.all([launch(), startNode(), startNode(), startNode()]);
   const flags = ["--name", "trade", "--consortium", "--as", ALICE, "--output", "json", "--api", alice.api];
   group = (JSON.parse(await quorate("group", "create", ...flags)) as { group_id: string }).group_id;
   await quorate("group", "join", (await invite(BOB, "partner")).invitation, "--api", bob.api);
@@ -140,7 +136,7 @@ test("a partner's rule is only a proposal until the other has approved it", asyn
 });
 
 test("history and transactions have names and open under each key, and a removed node says so", async () => {
-  const put = async (node: Alone, value: string): Promise<string> =>
+  const put = async (node: Node, value: string): Promise<string> =>
     quorate("kv", "put", "orders", "1", value, "--group", group, "--api", node.api);
   await put(carol, "ordered");
   await at(alice, "members", { action: "remove", member: CAROL });
@@ -190,7 +186,7 @@ test("a node of a cft group accepts to become an owner", async () => {
     (await at<{ nodes: unknown[] }>(alice, "node/members")).nodes.length;
   await expect.poll(nodes, { timeout: 60_000 }).toBe(2);
   await quorate("member", "add", "--yes", "--group", group, "--api", alice.api);
-  const keyOf = async ({ api }: Alone): Promise<string> =>
+  const keyOf = async ({ api }: Node): Promise<string> =>
     (await ask<{ user_pubkey: string }>(api, `api/v1/group/${group}`)).user_pubkey;
   await at(alice, "owners", { owners: [await keyOf(alice), await keyOf(bob)] });
   await view.open(`group/${group}`);

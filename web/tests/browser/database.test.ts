@@ -7,14 +7,15 @@ import { join } from "node:path";
 import type { Browser, Locator } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
+import { endAll, quorate, startNode, type Node } from "../../../tests/harness/node.mjs";
 import { checkSizes, HOSTILE, launch, look, type Look } from "./browser";
-import { create, endAll, quorate, startAlone, type Alone } from "./network";
+import { create } from "./network";
 
 const RELEASES = "/usr/lib/postgresql";
 const home = mkdtempSync(join(tmpdir(), "quorate-page-test-"));
 const url = `postgresql:///postgres?user=test&host=${home}`;
 let browser: Browser;
-let node: Alone;
+let node: Node;
 let group: string;
 let view: Look;
 
@@ -36,8 +37,8 @@ beforeAll(async () => {
   chmodSync(home, 0o777);
   postgres("initdb", "--no-sync", "--auth=trust", "--username=test", "-EUTF8", "--no-locale", "data");
   postgres("pg_ctl", "start", "-D", "data", "-l", "log", "-o", `-F -h '' -k ${home} --wal-level=logical`);
-  [browser, node] = await Promise.all([launch(), startAlone("node")]);
-  ({ group } = await create(node, "--consensus", "bft", "--block-format", "5"));
+  [browser, node] = await Promise.all([launch(), startNode()]);
+  ({ group } = await create(node, "--consensus", "bft"));
   await record(
     "create table orders (id int primary key, state text, note text);" +
       "insert into orders select n, 'ordered' from generate_series(1, 30) n",

@@ -6,8 +6,9 @@ import { join } from "node:path";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
+import { endAll, quorate } from "../../../tests/harness/node.mjs";
 import { checkPage, checkSizes, launch, look, type Look } from "./browser";
-import { ask, endAll, quorate, start, type Network } from "./network";
+import { ask, start, type Network } from "./network";
 
 let network: Network;
 let browser: Browser;

@@ -5,15 +5,17 @@ import { join } from "node:path";
 import type { Browser, Locator } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
+import { endAll, quorate, startNode, type Node } from "../../../tests/harness/node.mjs";
 import { checkFile, checkPage, checkSizes, HOSTILE, launch, look, type Look } from "./browser";
-import { ask, create, endAll, quorate, share, startAlone, whilePaused, type Alone } from "./network";
+import { ask, create, share, whilePaused } from "./network";
 
 const MAP = "public:shop";
-const FORMAT = ["--block-format", "4"];
+/** Proofs and the history of a key have another form in groups that earlier releases have made. */
+const OLD_FORMAT = ["--block-format", "4"];
 
 let browser: Browser;
-let owner: Alone;
-let other: Alone;
+let owner: Node;
+let other: Node;
 let view: Look;
 
 const button = (name: string): Locator => view.page.getByRole("button", { name, exact: true });
@@ -31,7 +33,7 @@ async function put(group: string, entries: (string | Buffer)[][], map = MAP): Pr
   await ask(owner.api, `api/v1/group/${group}/app/batch?wait=committed`, { encoding: "base64", ops });
 }
 
-async function signIn(node: Alone): Promise<void> {
+async function signIn(node: Node): Promise<void> {
   view = await look(browser, node.api);
   await button("Enter token").click();
   await view.page
@@ -54,7 +56,7 @@ async function download(name: string): Promise<string> {
 }
 
 beforeAll(async () => {
-  [browser, owner, other] = await Promise.all([launch(), startAlone("node"), startAlone("node")]);
+  [browser, owner, other] = await Promise.all([launch(), startNode(), startNode()]);
   await signIn(owner);
 });
 
@@ -69,7 +71,7 @@ describe.each(["poa", "bft", "cft"])("a %s group", (kind) => {
   let seed: string;
 
   beforeAll(async () => {
-    ({ group, seed } = await create(owner, "--consensus", kind, ...(service ? [] : FORMAT)));
+    ({ group, seed } = await create(owner, "--consensus", kind, ...(kind === "poa" ? OLD_FORMAT : [])));
     await quorate(
       "kv",
       "put",
@@ -213,7 +215,7 @@ describe.each(["poa", "bft", "cft"])("a %s group", (kind) => {
 });
 
 test("proofs of an encrypted value and of absence; a write whose answer is lost happens once", async () => {
-  const { group, seed } = await create(owner, "--consensus", "bft", ...FORMAT);
+  const { group, seed } = await create(owner, "--consensus", "bft", ...OLD_FORMAT);
   for (let n = 0; n < 11; n += 1) await put(group, [["pin", `secret ${n}`]], "vault");
   await view.open(`group/${group}/maps/vault/key/pin`);
   await button("Older changes").click();
@@ -244,7 +246,7 @@ test("in a large map the search finds the beginning of any key, and says what it
 });
 
 test("another member sees who may write, what it cannot read, and a write that waits", async () => {
-  const { group, ownerKey } = await share(owner, other, "--consensus", "bft", "--private", ...FORMAT);
+  const { group, ownerKey } = await share(owner, other, "--consensus", "bft", "--private", ...OLD_FORMAT);
   await quorate(
     "kv",
     "writers",

@@ -6,8 +6,9 @@ import type { AddressInfo } from "node:net";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
+import { endAll, quorate, startNode, type Node } from "../../../tests/harness/node.mjs";
 import { launch, look } from "./browser";
-import { ask, endAll, quorate, startAlone } from "./network";
+import { ask } from "./network";
 
 /** Serves an empty page under every name, and a redirection to the path that stops the node. */
 const site = createServer((request, response) => {
@@ -16,7 +17,7 @@ const site = createServer((request, response) => {
 });
 
 let browser: Browser;
-let node: Awaited<ReturnType<typeof startAlone>>;
+let node: Node;
 let port: number;
 let group: string;
 
@@ -24,7 +25,7 @@ beforeAll(async () => {
   await once(site.listen(0, "127.0.0.1"), "listening");
   port = (site.address() as AddressInfo).port;
   browser = await launch("--host-resolver-rules=MAP *.example 127.0.0.1", "--no-proxy-server");
-  node = await startAlone("node", { QUORATE_API_ALLOWED_ORIGINS: `http://app.example:${port}` });
+  node = await startNode({ variables: { QUORATE_API_ALLOWED_ORIGINS: `http://app.example:${port}` } });
   const create = (kind: string): Promise<{ group_id: string }> =>
     ask(node.api, "api/v1/group", {
       group_name: `our ${kind}`,

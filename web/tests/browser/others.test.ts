@@ -4,8 +4,9 @@ import { readFileSync } from "node:fs";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
+import { endAll, quorate, startNode } from "../../../tests/harness/node.mjs";
 import { checkPage, checkSizes, launch, look } from "./browser";
-import { ask, endAll, quorate, start, startAlone } from "./network";
+import { ask, start } from "./network";
 
 let browser: Browser;
 
@@ -109,7 +110,7 @@ test.each([
   ["node", "This node is in no group yet"],
   ["bootstrap", "This is a bootstrap node."],
 ])("a %s without groups says what it is", async (kind, says) => {
-  const node = await startAlone(kind);
+  const node = await startNode({ kind });
   const view = await look(browser, node.api);
   await view.page.getByText(says).waitFor();
   await checkPage(view);
@@ -120,7 +121,7 @@ test.each([
 });
 
 test("a node warns of a disk that is nearly full, and plots its resources", async () => {
-  const node = await startAlone("node", { QUORATE_DISK_WARN_BELOW: "1000000GB" });
+  const node = await startNode({ variables: { QUORATE_DISK_WARN_BELOW: "1000000GB" } });
   const view = await look(browser, node.api);
   await view.page.getByRole("status").getByText("free").first().waitFor();
   await view.open("metrics");
@@ -134,7 +135,7 @@ test("a node warns of a disk that is nearly full, and plots its resources", asyn
 });
 
 test("a group has one colour in all plots", async () => {
-  const node = await startAlone("node");
+  const node = await startNode();
   for (const kind of ["cft", "poa", "cft", "bft", "cft", "bft"].entries())
     await quorate("group", "create", "--name", kind.join(" "), "--consensus", kind[1], "--api", node.api);
   const view = await look(browser, node.api);
@@ -150,7 +151,7 @@ test("a group has one colour in all plots", async () => {
 });
 
 test("a node that demands a token of everybody gets it from the reader", async () => {
-  const node = await startAlone("node", { QUORATE_API_REQUIRE_TOKEN: "true" });
+  const node = await startNode({ variables: { QUORATE_API_REQUIRE_TOKEN: "true" } });
   const token = await quorate("token", "create", "--name", "page test", "--data-dir", node.dir);
   const view = await look(browser, node.api);
   await view.page.getByRole("heading", { name: "This node asks for a token" }).waitFor();
@@ -177,7 +178,7 @@ test("a node that demands a token of everybody gets it from the reader", async (
 });
 
 test("a private group: who reads, and posts for others", async () => {
-  const [owner, other] = await Promise.all([startAlone("node"), startAlone("node")]);
+  const [owner, other] = await Promise.all([startNode(), startNode()]);
   const made = await quorate(
     "group",
     "create",
@@ -214,7 +215,7 @@ test("a private group: who reads, and posts for others", async () => {
 });
 
 test("a group whose members do not answer: what the node waits for", async () => {
-  const node = await startAlone("node");
+  const node = await startNode();
   const seed = readFileSync(new URL("../files/poa/seed.txt", import.meta.url), "utf8").trim();
   const { group_id: group } = await ask<{ group_id: string }>(node.api, "api/v2/group/join", { seed });
   const view = await look(browser, node.api);
@@ -229,7 +230,7 @@ test("a group whose members do not answer: what the node waits for", async () =>
 });
 
 test("a post keeps its digits, and the browser does not reopen a stream that has ended", async () => {
-  const node = await startAlone("node");
+  const node = await startNode();
   const json = ["--output", "json", "--api", node.api];
   const made = await quorate("group", "create", "--name", "digits", ...json);
   const { group_id: group } = JSON.parse(made) as { group_id: string };

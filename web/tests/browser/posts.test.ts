@@ -4,19 +4,20 @@ import { join } from "node:path";
 import type { Browser, Locator } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
+import { endAll, quorate, startNode, type Node } from "../../../tests/harness/node.mjs";
 import { checkFile, checkSizes, HOSTILE, launch, look, type Look } from "./browser";
-import { ask, endAll, quorate, share, startAlone, whilePaused, type Alone, type Shared } from "./network";
+import { ask, share, whilePaused, type Shared } from "./network";
 
 let browser: Browser;
-let owner: Alone;
-let other: Alone;
+let owner: Node;
+let other: Node;
 let shared: Shared;
 let view: Look;
 
 const note = (content: string): string =>
   JSON.stringify({ type: "Create", object: { type: "Note", content } });
 
-async function post(node: Alone, json: string, group = shared.group): Promise<string> {
+async function post(node: Node, json: string, group = shared.group): Promise<string> {
   const answer = await quorate("trx", "post", group, json, "--wait", "--output", "json", "--api", node.api);
   return (JSON.parse(answer) as { trx_id: string }).trx_id;
 }
@@ -25,7 +26,7 @@ const posts = (): Locator => view.page.getByRole("list", { name: "Posts" }).getB
 const text = (wanted: string | RegExp): Promise<void> => view.page.getByText(wanted).first().waitFor();
 
 beforeAll(async () => {
-  [browser, owner, other] = await Promise.all([launch(), startAlone("node"), startAlone("node")]);
+  [browser, owner, other] = await Promise.all([launch(), startNode(), startNode()]);
   shared = await share(owner, other, "--consensus", "bft");
   await post(other, String.raw`{"city":"K\u00f6ln (old)","amount":9007199254740993}`);
   for (let n = 0; n < 30; n += 1)

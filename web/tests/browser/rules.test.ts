@@ -2,13 +2,14 @@
 import type { Browser, Locator } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
+import { endAll, quorate, startNode, type Node } from "../../../tests/harness/node.mjs";
 import { checkFile, checkPage, checkSizes, HOSTILE, launch, look, type Look } from "./browser";
-import { ask, create, endAll, quorate, startAlone, type Alone } from "./network";
+import { ask, create } from "./network";
 
 const MAP = "public:stock";
 
 let browser: Browser;
-let owner: Alone;
+let owner: Node;
 let view: Look;
 
 const text = (wanted: string | RegExp): Promise<void> => view.page.getByText(wanted).first().waitFor();
@@ -31,7 +32,7 @@ async function saved(within: Locator): Promise<string> {
 }
 
 beforeAll(async () => {
-  [browser, owner] = await Promise.all([launch(), startAlone("node")]);
+  [browser, owner] = await Promise.all([launch(), startNode()]);
   view = await look(browser, owner.api);
   await button("Enter token").click();
   await view.page
@@ -46,10 +47,10 @@ afterAll(async () => {
   await endAll();
 });
 
-test.each([["bft", "--block-format", "5"], ["cft"]])(
+test.each(["bft", "cft"])(
   "%s: an owner tries, sets and removes a rule, which refuses a write",
-  async (kind, ...flags) => {
-    const { group } = await create(owner, "--consensus", kind, ...flags);
+  async (kind) => {
+    const { group } = await create(owner, "--consensus", kind);
     const { page } = view;
     await write(group, { op: "put", key: HOSTILE.written, value: "-1" }, { op: "put", value: "5" });
     await view.open(`group/${group}/rules`);
@@ -88,7 +89,7 @@ test.each([["bft", "--block-format", "5"], ["cft"]])(
 );
 
 test("the past is browsed and proved, and a history that the node cuts is not called complete", async () => {
-  const { group, seed } = await create(owner, "--consensus", "bft", "--block-format", "5");
+  const { group, seed } = await create(owner, "--consensus", "bft");
   const { page } = view;
   const { block = 0 } = await write(
     group,
