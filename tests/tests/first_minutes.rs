@@ -59,7 +59,7 @@ fn the_debian_package_holds_a_service_and_settings_that_a_node_reads() {
     let here = dir.path().join("root");
     says(Command::new("dpkg-deb").arg("--extract").arg(&package).arg(&here));
     let version = says(Command::new("dpkg-deb").args(["--field", &package, "Version"]));
-    assert_eq!(quorate(&["--version"]).stdout, format!("quorate {version}\n").into_bytes());
+    assert_eq!(quorate(&["--version"]).printed().split_whitespace().nth(1), Some(&*version));
     says(Command::new(here.join("usr/bin/quorate-lab")).arg("--version"));
     let unit = std::fs::read_to_string(here.join("usr/lib/systemd/system/quorate.service"));
     let unit = unit.expect("the package has a service");

@@ -51,7 +51,9 @@ async fn the_command_the_api_and_the_metrics_name_the_same_release() {
     assert_eq!(commit.is_empty(), source::describe(&root()).0.is_empty(), "{node}");
     assert!(release.contains(commit.get(..7).unwrap_or_default()), "{node}");
     assert!(text(&node, "node_version").ends_with(release), "{node}");
-    assert_eq!(quorate(&["--version"]).stdout, format!("quorate {release}\n").into_bytes());
+    // Tests run the program in the profile of `make demo`.
+    let version = format!("quorate {release} ({})\n", quorate_node::release::QUICK_BUILD);
+    assert_eq!(quorate(&["--version"]).printed(), version);
     let (_, metrics) = get(&api, "/metrics").await;
     let line = format!("quorate_build_info{{version={release:?},commit={commit:?}}} 1");
     assert!(metrics.contains(&line), "no {line}");

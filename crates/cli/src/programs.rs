@@ -8,6 +8,8 @@ use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::Command;
 
+use quorate_node::release::{IS_QUICK_BUILD, QUICK_BUILD};
+
 use crate::error::{CliError, Result};
 
 /// Environment variable that tells `quorate-lab` which program runs its nodes.
@@ -34,10 +36,13 @@ pub(crate) fn exec_lab() -> CliError {
         ErrorKind::NotFound => format!("this command needs {}, which is missing", lab.display()),
         _ => format!("cannot start {}: {error}", lab.display()),
     };
-    CliError::failed(message).hint(
+    CliError::failed(message).hint(if IS_QUICK_BUILD {
+        format!("this is {QUICK_BUILD}, with quorate-lab; `make lab` puts both into target/release")
+    } else {
         "`make install` and the Debian package install quorate-lab beside quorate; \
-         in a checkout, `make lab` builds it",
-    )
+         in a checkout, `make lab` builds it"
+            .to_owned()
+    })
 }
 
 /// The program that runs the nodes of `quorate-lab`: the `quorate` that started it or that

@@ -23,10 +23,27 @@ fn parse(description: &str) -> Option<(String, &str)> {
     Some((words.fold(version, |version, word| version + "." + word), hash))
 }
 
-/// The version, such as `0.4.0+20261225.101500.1a2b3c4`; `0.4.0` if the commit is unknown.
+/// The version, such as `0.5.0+20261225.101500.1a2b3c4`; `0.5.0` if the commit is unknown.
 #[must_use]
 pub fn version() -> &'static str {
     RELEASE.get().map_or(env!("CARGO_PKG_VERSION"), |(version, _)| version.as_str())
+}
+
+/// Whether this program is built with the profile of tests, as `make demo` builds it.
+pub const IS_QUICK_BUILD: bool = cfg!(debug_assertions);
+
+/// What such a program says about itself after its version.
+pub const QUICK_BUILD: &str = "a quick build, not the fast program: `make install` builds that";
+
+/// What `--version` prints after the program's name.
+#[must_use]
+pub fn version_line() -> &'static str {
+    static LINE: OnceLock<String> = OnceLock::new();
+    if IS_QUICK_BUILD {
+        LINE.get_or_init(|| format!("{} ({QUICK_BUILD})", version()))
+    } else {
+        version()
+    }
 }
 
 /// The whole hash of the commit, if it is known.

@@ -20,10 +20,23 @@ mod wire;
 pub(crate) use per_post::per_post;
 use quorate_cli::args::BenchCommand;
 use quorate_cli::error::Result;
-use quorate_cli::output::Report;
+use quorate_cli::output::{Report, print_note};
+use quorate_cli::programs::product;
+use quorate_node::release::{IS_QUICK_BUILD, QUICK_BUILD};
+
+/// Whether this program, which makes the load, or the program of the nodes is a quick build.
+fn is_quick_build() -> bool {
+    let version = |program| std::process::Command::new(program).arg("--version").output().ok();
+    let of_nodes = || product().ok().and_then(version);
+    IS_QUICK_BUILD
+        || of_nodes().is_some_and(|of| String::from_utf8_lossy(&of.stdout).contains(QUICK_BUILD))
+}
 
 /// Runs a benchmark.
 pub async fn run(command: BenchCommand) -> Result<Report> {
+    if is_quick_build() {
+        print_note(&format!("warning: these figures come from {QUICK_BUILD}"));
+    }
     match command {
         BenchCommand::Load(args) => load::run(&args).await,
         BenchCommand::Posts(args) => posts::run(&args).await,
