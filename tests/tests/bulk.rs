@@ -178,16 +178,17 @@ fn each_write_has_its_own_outcome_and_a_repetition_adds_nothing() {
         let net = peers(1).await;
         let api = net.api("p1");
         let line = |op: Value| json!({ "ops": [op] }).to_string();
-        for flags in ["bft --block-format 5", "bft --block-format 5 --private", "bft", "cft"] {
+        for flags in ["bft", "bft --private", "bft --block-format 4", "cft"] {
             let group = group_of(&api, &format!("--consensus {flags}")).await;
-            let (kv, has_batches) = (KvApi::new(api.clone(), Some(&group)), flags.contains('5'));
+            let (kv, has_batches) =
+                (KvApi::new(api.clone(), Some(&group)), matches!(flags, "bft" | "bft --private"));
             let write = async |lines: &[String], key| kv.write_all(lines, LIMIT, Some(key)).await;
             let put =
                 |key: &str| line(json!({ "op": "put", "map": MAP, "key": key, "value": "v" }));
             let add = line(json!({ "op": "add", "map": "public:n", "key": "n", "amount": 5 }));
             let stale = json!({ "op": "cas", "map": "public:n", "key": "k", "expected": "x", "value": "y" });
             let lines =
-                [put("a"), line(stale), if flags == "bft" { put("b") } else { add.clone() }];
+                [put("a"), line(stale), if flags.ends_with('4') { put("b") } else { add.clone() }];
             let outline = |answers: Vec<WrittenLine>| {
                 let committed = |it: &WrittenLine| {
                     it.transaction_id.clone().filter(|_| it.status == Some(TxStatus::Committed))
@@ -221,7 +222,7 @@ fn each_write_has_its_own_outcome_and_a_repetition_adds_nothing() {
 
             // With a rule new writes are single trxs, and without it batches again. Repetitions keep their form.
             let mut adds = 1;
-            if flags == "bft --block-format 5" {
+            if flags == "bft" {
                 object(&api, &format!("kv rules set audit old==null --group {group} --wait"));
                 let second =
                     outline(write(&[add.clone(), put("d")], "second").await.expect("answers"));
@@ -245,7 +246,7 @@ fn each_write_has_its_own_outcome_and_a_repetition_adds_nothing() {
             let value =
                 async |map, key| kv.read(map, key, None).await.expect("a read").map(|it| it.body);
             assert_eq!((value(MAP, "a").await, value(MAP, "c").await), (Some(b"v".to_vec()), None));
-            if flags != "bft" {
+            if !flags.ends_with('4') {
                 assert_eq!(
                     value("public:n", "n").await,
                     Some((5 * adds).to_string().into_bytes()),

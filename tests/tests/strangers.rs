@@ -130,9 +130,9 @@ async fn groups_of_every_kind_have_anchors_and_their_seeds_carry_them() {
     let api = net.api("p1");
     for (flags, format, kind) in [
         ("poa --block-format 1", json!(1), 1),
-        ("bft", json!(4), 1),
+        ("bft --block-format 4", json!(4), 1),
         ("cft", Value::Null, 2),
-        ("poa --block-format 5", json!(5), 3),
+        ("poa", json!(5), 3),
     ] {
         let made = object(&api, &format!("group create --name anchored --consensus {flags}"));
         let found = object(&api, &format!("group anchor {}", text(&made, "group_id")));

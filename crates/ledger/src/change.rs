@@ -81,7 +81,7 @@ impl Contract {
     /// a format for which its owner has not asked.
     #[must_use]
     pub fn claim(self, knows: Format, in_force: Format) -> Format {
-        let unasked = Format::OF_NEW_GROUPS.max(in_force);
+        let unasked = Format::NEWEST_UNASKED.max(in_force);
         knows.min(self.format.map_or(unasked, |asked| asked.max(unasked)))
     }
 

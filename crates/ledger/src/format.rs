@@ -3,7 +3,7 @@
 //! Every view names the format of its blocks; the genesis view has the first one of its protocol,
 //! unless the owner names another. A change of the consensus
 //! takes the newest format that all its participants know ([`VerifiedChange::format`]), so that none of them is
-//! given blocks that it cannot read. Participants name a format above [`Format::OF_NEW_GROUPS`] only if the request asks
+//! given blocks that it cannot read. Participants name a format above [`Format::NEWEST_UNASKED`] only if the request asks
 //! for it or the group has it ([`Contract::claim`](crate::change::Contract::claim)).
 //!
 //! A participant says which formats it knows in the id of its signed response:
@@ -45,9 +45,12 @@ impl Format {
     pub const WITH_HISTORY: Self = Self(5);
     /// The newest one that this release reads and writes.
     pub const NEWEST: Self = Self::WITH_HISTORY;
-    /// The format of a new group whose owner names none, and the newest to which a change raises a group unasked:
-    /// the newest that the last release knows, so that its nodes can join during an update.
-    pub const OF_NEW_GROUPS: Self = Self::WITH_REFUSALS;
+    /// The format of a new group whose owner names none.
+    pub const OF_NEW_GROUPS: Self = Self::NEWEST;
+    /// The newest format to which a consensus change raises a group whose owner has not asked for one. A later
+    /// format would lock out the group's older nodes and verifying clients. It must equal the value of release
+    /// 0.4.0, whose nodes take part in the same changes.
+    pub const NEWEST_UNASKED: Self = Self::WITH_REFUSALS;
 
     /// Whether headers have the root of the state after their block.
     #[must_use]

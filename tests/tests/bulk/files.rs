@@ -71,9 +71,12 @@ fn an_import_goes_on_where_it_was_cut_off_and_names_the_rows_that_a_rule_refuses
     run(async {
         let net = peers(1).await;
         let (api, file) = (net.api("p1"), net.file("stock.csv"));
-        for (flags, count) in
-            [("bft --block-format 5", 600), ("cft", 600), ("bft", 20), ("bft --private", 5)]
-        {
+        for (flags, count) in [
+            ("bft", 600),
+            ("cft", 600),
+            ("bft --block-format 4", 20),
+            ("bft --block-format 4 --private", 5),
+        ] {
             let group = group_of(&api, &format!("--consensus {flags}")).await;
             let line = format!("kv import {MAP} {file} --key sku --value count --group {group}");
             let save = |value: &dyn Fn(usize) -> i32| {
@@ -104,7 +107,7 @@ fn an_import_goes_on_where_it_was_cut_off_and_names_the_rows_that_a_rule_refuses
             let expected = (0..count).map(|n| (format!("ä;{n}").into_bytes(), Some(b"1".to_vec())));
             assert_eq!(BTreeSet::from_iter(listed), BTreeSet::from_iter(expected), "{flags}");
 
-            if flags.ends_with('5') {
+            if flags == "bft" {
                 object(&api, &format!("kv rules set {MAP} new>=0 --group {group} --wait"));
                 save(&|n| [3, -1, 3].get(n).copied().unwrap_or(1));
                 let (code, error) = outcome(&words(&format!("{line} --api {}", api.url())));

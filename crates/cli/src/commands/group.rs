@@ -43,6 +43,13 @@ pub async fn run(api: &Api, command: GroupCommand, format: args::Format) -> Resu
             let CreatedGroup { group_id: group, seed, .. } = &created;
             let mut human =
                 format!("created group {group}\n\nothers join with\n  quorate group join '{seed}'");
+            let controlled =
+                if consensus == "cft" { "nodes and rules" } else { "producers and rules" };
+            human += &format!(
+                "\n\nthis node controls the group: it changes the {controlled} alone\n\
+                 for a group that several parties control together, run\n  \
+                 quorate group create --name NAME --consortium --as YOUR_NAME"
+            );
             if consensus == "poa" {
                 human += "\n\nthe group is ordered by poa, in epochs of 500 ms and without a leader; other kinds are\n  \
                           --consensus bft    a leader orders each write at once: for a database of several parties\n  \

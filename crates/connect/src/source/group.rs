@@ -5,7 +5,7 @@ use super::ledger::sort;
 use crate::error::{Result, lasting};
 
 /// Creates the kind of group in which a source is fastest, and in which an anchor alone serves an audit.
-pub const CREATE_GROUP: &str = "quorate group create --name NAME --consensus bft --block-format 5";
+pub const CREATE_GROUP: &str = "quorate group create --name NAME --consensus bft";
 
 /// The first block format with batches.
 const BATCH_FORMAT: u8 = 5;

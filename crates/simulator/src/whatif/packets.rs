@@ -227,7 +227,7 @@ impl Engine {
                 (count * costs.trx_verify, count * costs.trx_pool)
             }
             Inbound::Blocks(blocks) => {
-                let signers = certificate_quorum(self.nodes.len(), Format::OF_NEW_GROUPS) as u64;
+                let signers = certificate_quorum(self.nodes.len(), Format::WITH_REFUSALS) as u64;
                 let certificate = signers * costs.frame_verify;
                 let (mut verify, mut turn) = (0, 0);
                 for block in blocks {

@@ -22,7 +22,7 @@ impl Record {
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
 async fn the_commands_that_a_source_prints_lead_to_a_fast_group() {
-    let mut record = Record::of_notes("--consensus poa").await;
+    let mut record = Record::of_notes("--consensus poa --block-format 4").await;
     let said = record.once("--table notes").errors();
     assert!(said.contains("block format 4, so the source is many times slower"), "{said}");
     record.obey(&said, "quorate consensus change");
@@ -40,7 +40,7 @@ async fn the_commands_that_a_source_prints_lead_to_a_fast_group() {
     record.obey(&record.try_once("--table notes").errors(), "quorate group create");
     assert!(!record.once("--table notes").errors().contains("warning"));
 
-    record.net.run(&words("group create --name epochs --block-format 5"));
+    record.net.run(&words("group create --name epochs"));
     record.group = "epochs".to_owned();
     record.obey(&record.once("--table notes").errors(), "quorate consensus change");
     assert!(!record.once("").errors().contains("warning"));

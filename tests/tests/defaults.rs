@@ -1,0 +1,56 @@
+//! The group that a user gets who names no format, and the groups that were there before.
+
+use quorate_cli::output::text;
+use quorate_tests::prelude::*;
+
+fn format_of(api: &Api, group: &str) -> Value {
+    object(api, &format!("group anchor {group}"))["format"].clone()
+}
+
+#[tokio::test]
+async fn the_obvious_command_makes_a_group_with_rules_and_proofs_for_strangers() {
+    let mut net = peers(1).await;
+    let api = net.api("p1");
+    let told = shown(&api, "group create --name shop");
+    assert!(told.contains("this node controls the group"), "{told}");
+    assert!(told.contains("--consortium") && told.contains("ordered by poa"), "{told}");
+
+    shown(&api, "kv rules set stock new>=0 --wait --group shop");
+    shown(&api, "kv add stock bolts 5 --group shop");
+    let refused = net.try_at("p1", &words("kv add stock bolts -6 --group shop"));
+    assert!(refused.printed().contains("rule") && !refused.status.success(), "{refused:?}");
+
+    let (anchor, file) = (shown(&api, "group anchor shop"), net.file("bolts.json"));
+    let anchor = anchor.trim();
+    shown(&api, &format!("kv get stock bolts --prove {file} --anchor {anchor} --group shop"));
+    let check = format!("verify value {file} --anchor {anchor} --map stock --key bolts --value 5");
+    quorate(&words(&check)).succeeded();
+    assert_eq!(format_of(&api, "shop"), 5);
+
+    for protocol in ["poa", "bft"] {
+        let made = api.create_group(protocol, "quorate_dev", protocol, false).await;
+        let group = made.expect("a group").group_id;
+        shown(&api, &format!("kv put notes a hello --group {group}"));
+        assert_eq!(format_of(&api, &group), 5, "by HTTP");
+    }
+    net.stop().await;
+}
+
+#[tokio::test]
+async fn only_an_upgrade_raises_a_group_of_format_4() {
+    let mut net = peers(2).await;
+    let api = net.api("p1");
+    let group = net.group_in(Some(4), "poa", "old", &["p1", "p2"]).await;
+    let written = || {
+        let block = object(&api, "kv put notes a hello --group old")["block"].clone();
+        assert!(block.is_u64());
+        format_of(&api, "old")
+    };
+    group.produce(&["p1", "p2"]).await.expect("both produce");
+    assert_eq!(written(), 4, "after a change of the producers");
+    shown(&api, "consensus change old --protocol bft --wait");
+    assert_eq!(written(), 4, "after a change of the protocol");
+    let upgraded = object(&api, "group upgrade old");
+    assert_eq!((text(&upgraded, "group_id"), written()), (&*group.id, json!(5)), "{upgraded}");
+    net.stop().await;
+}
