@@ -3,9 +3,7 @@
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::fd::OwnedFd;
-use std::process::ChildStderr;
 
-use quorate_cli::cluster::Ready;
 use quorate_tests::prelude::*;
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal, kill_process};
@@ -21,14 +19,34 @@ fn quick(arguments: &[&str]) -> Command {
     command
 }
 
-/// A node with free ports that ends with this process.
-fn node(data: &Path, flags: &[&str]) -> Command {
-    let mut command = quick(&["node", "run", "--output", "json", "--exit-with-parent"]);
-    command.args(["--api-listen", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0"]);
-    command.arg("--data-dir").arg(data).args(flags);
-    command.env("QUORATE_KEYSTORE_PASSWORD", PASSWORD);
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    command
+/// Starts `p1` by a line of the shell, in which `"$@"` is the node's command.
+fn spawn_by(net: &mut Net, line: &str) {
+    let wrapper = ["sh", "-c", line, "sh"].map(str::to_owned);
+    net.spawn_wrapped("p1", Role::Producer, &wrapper).expect("the shell starts");
+}
+
+/// A network of `p1`, started as by [`spawn_by`].
+async fn started_by(line: &str) -> Net {
+    let mut net = network();
+    spawn_by(&mut net, line);
+    net.ready().await.expect("the node is ready");
+    net
+}
+
+/// A network of `p1`, and the pipe into which that node writes its log.
+async fn logging_to_a_pipe(level: &str) -> (Net, File) {
+    let mut net = network();
+    let pipe = net.file("pipe");
+    says(Command::new("mkfifo").arg(&pipe));
+    net.set_log(level);
+    spawn_by(&mut net, &format!("exec \"$@\" 2>'{pipe}'"));
+    let log = File::open(pipe).expect("the shell opens the other end");
+    net.ready().await.expect("the node is ready");
+    (net, log)
+}
+
+fn log_of(net: &Net) -> String {
+    std::fs::read_to_string(net.node("p1").log_path()).expect("a log")
 }
 
 /// The error of a node that does not start because one of these ports of the loopback interface is taken.
@@ -42,42 +60,11 @@ fn refused(data: &Path, api: u16, peers: u16) -> String {
     json_of(&ended)["error"]["message"].as_str().expect("a text").to_owned()
 }
 
-struct Node {
-    child: Process,
-    api: Api,
-    log: Option<ChildStderr>,
-}
-
-impl Node {
-    fn start(mut command: Command) -> Self {
-        let mut child = command.spawn().expect("the node starts");
-        let mut log = child.stderr.take();
-        let mut line = String::new();
-        let stdout = child.stdout.take().expect("a pipe");
-        BufReader::new(stdout).read_line(&mut line).expect("readable");
-        let ready: Ready = serde_json::from_str(&line).unwrap_or_else(|error| {
-            let mut said = String::new();
-            let _ = log.as_mut().map(|log| log.read_to_string(&mut said));
-            panic!("no ready line ({error}): {line}{said}")
-        });
-        Self { child: Process(child), api: Api::new(&ready.api, None), log }
-    }
-
-    async fn works(&self) -> String {
-        let made = self.api.create_group("operations", "quorate_dev", "poa", false).await;
-        let group = made.expect("a group is made").group_id;
-        let trx = self.api.post_content(&group, &note("hello")).await.expect("accepted");
-        wait("a post in a block", || async { look(self.api.trx(&group, &trx).await) }).await;
-        group
-    }
-
-    /// Stops it in order; whether its exit code was 0.
-    async fn stop(mut self) -> bool {
-        drop(self.child.0.stdin.take());
-        wait("the end of the node", || std::future::ready(look(self.child.0.try_wait())))
-            .await
-            .success()
-    }
+async fn works(api: &Api) {
+    let made = api.create_group("operations", "quorate_dev", "poa", false).await;
+    let group = made.expect("a group is made").group_id;
+    let trx = api.post_content(&group, &note("hello")).await.expect("accepted");
+    wait("a post in a block", || async { look(api.trx(&group, &trx).await) }).await;
 }
 
 async fn lost_lines(api: &Api) -> u64 {
@@ -102,35 +89,31 @@ fn ports_of_other_processes_are_refused_at_the_start() {
 /// An error while logging must not end the thread that logs.
 #[tokio::test]
 async fn a_node_outlives_the_reader_of_its_log() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut node = Node::start(node(dir.path(), &[]));
-    assert_eq!(lost_lines(&node.api).await, 0);
-    drop(node.log.take());
-    node.works().await;
-    assert!(lost_lines(&node.api).await > 0, "lines were lost, and counted");
-    assert!(node.stop().await, "an ordinary stop ends with code 0");
+    let (mut net, log) = logging_to_a_pipe("info").await;
+    let api = net.api("p1");
+    assert_eq!(lost_lines(&api).await, 0);
+    drop(log);
+    works(&api).await;
+    assert!(lost_lines(&api).await > 0, "lines were lost, and counted");
+    net.stop().await;
 }
 
 #[tokio::test]
 async fn a_node_outlives_the_disk_of_its_log() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut command = node(dir.path(), &[]);
-    command.stderr(File::options().write(true).open("/dev/full").expect("Linux has it"));
-    let node = Node::start(command);
-    node.works().await;
-    assert!(lost_lines(&node.api).await > 0);
-    assert!(node.stop().await);
+    let mut net = started_by("exec \"$@\" 2>/dev/full").await;
+    works(&net.api("p1")).await;
+    assert!(lost_lines(&net.api("p1")).await > 0);
+    net.stop().await;
 }
 
 #[tokio::test]
 async fn a_reader_that_stands_still_does_not_hold_a_node_up() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut node = Node::start(node(dir.path(), &["--log", "trace"]));
-    let mut log = node.log.take().expect("a pipe");
+    let (mut net, mut log) = logging_to_a_pipe("trace").await;
+    let api = net.api("p1");
     wait("a full pipe and a full queue", || async {
         // Each group waits for an epoch, so several at once fill the log sooner.
-        futures::future::join_all((0..8).map(|_| node.works())).await;
-        match lost_lines(&node.api).await {
+        futures::future::join_all((0..8).map(|_| works(&api))).await;
+        match lost_lines(&api).await {
             0 => Polled::NotYet("no line is lost".to_owned()),
             lost => Polled::Done(lost),
         }
@@ -142,24 +125,25 @@ async fn a_reader_that_stands_still_does_not_hold_a_node_up() {
         log.read_to_string(&mut text).expect("whole lines of text");
         text
     });
-    node.works().await;
-    assert!(node.stop().await);
+    works(&api).await;
+    net.stop().await;
     let text = reader.join().expect("the log is read");
     assert!(text.contains("lines were lost"), "the log says so itself");
 }
 
 #[tokio::test]
 async fn levels_are_accepted_as_people_write_them_and_typing_errors_are_not() {
-    let dir = tempfile::tempdir().expect("a directory");
     for (level, speaks) in [("Information", true), ("WARNING", false)] {
-        let mut node = Node::start(node(dir.path(), &["--log", level]));
-        let mut log = node.log.take().expect("a pipe");
-        assert!(node.stop().await);
-        let mut text = String::new();
-        log.read_to_string(&mut text).expect("text");
+        let mut net = network();
+        net.set_log(level);
+        net.add("p1", Role::Producer).await;
+        net.stop().await;
+        let text = log_of(&net);
         assert_eq!(text.contains("node started"), speaks, "{level}: {text}");
     }
-    let refused = node(dir.path(), &["--log", "wanr"]).output().expect("it ends");
+    let dir = tempfile::tempdir().expect("a directory");
+    let line = "node run --log wanr --output json --data-dir";
+    let refused = quick(&words(line)).arg(dir.path()).output().expect("it ends");
     assert_eq!(refused.status.code(), Some(2));
     let error = json_of(&refused)["error"]["message"].to_string();
     assert!(error.contains("`wanr` is no level; use error, warn"), "{error}");
@@ -173,18 +157,17 @@ fn check_keys(data: &Path, password: &Path) -> Output {
 #[tokio::test]
 async fn the_password_file_wins_and_is_read_as_text() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (data, windows, plain) =
-        (dir.path().join("data"), dir.path().join("windows"), dir.path().join("plain"));
+    let (windows, plain) = (dir.path().join("windows"), dir.path().join("plain"));
     std::fs::write(&windows, "\u{feff}from the file\r\n").expect("written");
     std::fs::write(&plain, "from the file").expect("written");
-    let flag = windows.display().to_string();
-    let node = Node::start(node(&data, &["--password-file", &flag]));
-    assert!(node.stop().await);
+    let mut net = started_by(&format!("exec \"$@\" --password-file '{}'", utf8(&windows))).await;
+    net.stop().await;
+    let data = net.node("p1").dir().to_owned();
     for file in [&windows, &plain] {
         let checked = check_keys(&data, file);
         assert_eq!(json_of(&checked)["ok"], true);
     }
-    std::fs::write(&plain, PASSWORD).expect("written");
+    std::fs::write(&plain, net.password()).expect("written");
     assert!(!check_keys(&data, &plain).status.success(), "the environment's is not used");
 }
 
@@ -280,14 +263,15 @@ async fn on_a_terminal_a_node_asks_for_the_password() {
 async fn a_certificate_verifies_as_mail_and_editors_leave_it() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = |name: &str| dir.path().join(name).display().to_string();
-    let node = Node::start(node(&dir.path().join("data"), &[]));
-    let api = node.api.url();
-    let made = node.api.create_group("service", "quorate_dev", "cft", false).await;
+    let mut net = peers(1).await;
+    let node = net.api("p1");
+    let api = node.url();
+    let made = node.create_group("service", "quorate_dev", "cft", false).await;
     let seed = made.expect("a group is made").seed;
     let put = ["kv", "put", "public:m", "k", "v", "--api", api, "--output", "json"];
     let trx = json_of(&quorate(&put))["transaction_id"].as_str().expect("an id").to_owned();
     let (receipt, plain) = (path("receipt"), path("plain.pem"));
-    shown(&node.api, &format!("tx receipt {trx} --out {receipt} --service-cert {plain}"));
+    shown(&node, &format!("tx receipt {trx} --out {receipt} --service-cert {plain}"));
     let pem = std::fs::read_to_string(&plain).expect("a certificate");
     let crlf = pem.replace('\n', "\r\n");
     let utf16: Vec<u8> =
@@ -321,55 +305,43 @@ async fn a_certificate_verifies_as_mail_and_editors_leave_it() {
     std::fs::write(path("seed"), format!("\u{feff}{seed}\r\n")).expect("written");
     let shown = quorate(&["seed", "inspect", &path("seed"), "--output", "json"]);
     assert_eq!(json_of(&shown)["signature_valid"], true);
-    assert!(node.stop().await);
-}
-
-/// Runs a node with these limits of open files, as `ulimit` sets them.
-fn limited(data: &Path, limits: &str) -> Command {
-    let run = node(data, &[]);
-    let mut command = Command::new("sh");
-    command.args(["-c", &format!("ulimit {limits} && exec \"$0\" \"$@\"")]);
-    command.arg(run.get_program()).args(run.get_args());
-    for (name, value) in run.get_envs() {
-        match value {
-            Some(value) => command.env(name, value),
-            None => command.env_remove(name),
-        };
-    }
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    command
+    net.stop().await;
 }
 
 #[tokio::test]
 async fn a_node_takes_all_the_open_files_it_may_have_and_says_when_they_are_few() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut node = Node::start(limited(dir.path(), "-Sn 100 && ulimit -Hn 500"));
-    let limits = std::fs::read_to_string(format!("/proc/{}/limits", node.child.0.id()));
+    let mut net = started_by("ulimit -Sn 100 && ulimit -Hn 500 && exec \"$@\"").await;
+    let (api, pid) = (net.api("p1"), net.node("p1").pid().expect("it runs"));
+    let limits = std::fs::read_to_string(format!("/proc/{pid}/limits"));
     let limits = limits.expect("Linux says what the limits are");
     let files = limits.lines().find(|line| line.starts_with("Max open files"));
     let soft = files.and_then(|line| line.split_whitespace().nth(3));
     assert_eq!(soft, Some("500"));
     let open = || {
-        let files = std::fs::read_dir(format!("/proc/{}/fd", node.child.0.id()));
+        let files = std::fs::read_dir(format!("/proc/{pid}/fd"));
         files.expect("Linux shows the open files").count()
     };
     let before = open();
     for kind in ["poa", "cft", "poa", "cft"] {
-        node.api.create_group("many", "quorate_dev", kind, false).await.expect("a group");
+        api.create_group("many", "quorate_dev", kind, false).await.expect("a group");
     }
     // docs/use/running-nodes.md promises that so many are enough for as many groups as a node may have.
     assert!(open() <= before + 4 * 8, "{} more for four groups", open() - before);
-    let mut log = node.log.take().expect("a pipe");
-    assert!(node.stop().await);
-    let mut text = String::new();
-    log.read_to_string(&mut text).expect("text");
+    net.stop().await;
+    let text = log_of(&net);
     assert!(text.contains("may open few files"), "{text}");
     // With too few open files the node cannot open all groups, and abandons none for that. How few
     // that are depends on the machine, so the limit grows until the node opens everything.
     let mut refused = 0_usize;
     for limit in 10..500 {
-        let child = limited(dir.path(), &format!("-n {limit}")).spawn().expect("it starts");
-        let ended = child.wait_with_output().expect("it ends with its standard input");
+        let line = format!(
+            "ulimit -n {limit} && exec \"$0\" node run --output json --exit-with-parent --data-dir \"$1\" \
+             --api-listen 127.0.0.1:0 --listen /ip4/127.0.0.1/tcp/0"
+        );
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &line]).arg(binary()).arg(net.data_dir("p1")).env_clear();
+        shell.env("QUORATE_KEYSTORE_PASSWORD", net.password()).stdin(Stdio::piped());
+        let ended = shell.output().expect("it ends with its standard input");
         let log = ended.errors().to_lowercase();
         let said = ended.printed().to_lowercase() + &log;
         assert!(!said.contains("rejoin") && !said.contains("doctor"), "{limit}: {said}");
