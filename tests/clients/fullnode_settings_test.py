@@ -111,7 +111,7 @@ class Settings(Pair):
     def test_relays(self):
         no_relay = self.network.nodes[-1].address
         self.assertEqual(self.owner.api.ask_for_relay([no_relay])["code"], "invalid_request")
-        self.network.variables["QUORATE_NETWORK_RELAY"] = "true"
+        self.network.program = self.network.program.having(QUORATE_NETWORK_RELAY="true")
         relay = self.network.start("relay").address
         self.assertEqual(self.owner.api.ask_for_relay([relay]), {"ok": True})
 
