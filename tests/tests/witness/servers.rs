@@ -135,7 +135,8 @@ async fn the_only_producer_cannot_prove_a_second_history_to_a_verifier_that_dema
 #[tokio::test]
 async fn no_answer_of_a_server_passes_for_a_cosignature_or_sends_the_node_elsewhere() {
     let mut cluster = peers(1).await;
-    let (group, old) = (group_of(&cluster).await, cluster.group("bft", "old", &["p1"]).await);
+    let group = group_of(&cluster).await;
+    let old = cluster.group_in(Some(4), "bft", "old", &["p1"]).await;
     let (api, id) = (cluster.api("p1"), &group.id);
     post(&api, id, "first");
     let key = key_of(&api, "");
@@ -222,8 +223,9 @@ async fn a_proof_has_all_cosignatures_also_of_other_software_or_the_error_names_
     *has_seen_fork.lock().expect("a lock") = true;
     shown(&api, &format!("kv put orders 1001 paid --group {id}"));
     let map = format!("kv list orders --group {id} --prove {file} --cosigned");
-    let history = format!("kv history orders 1001 --group {id} --prove {file} --cosigned");
-    for line in [&value, &map, &history] {
+    let head = api.own(id, "status").await.expect("a status")["head"].take();
+    let block = format!("block get {id} {head} --bundle {file} --cosigned");
+    for line in [&value, &map, &block] {
         let output = cluster.try_at("p1", &words(line));
         let said = output.printed() + &output.errors();
         let names = said.contains("lacks that of witness.example") && said.contains("--min-cosig");
