@@ -66,6 +66,10 @@ pub fn open(path: &Path) -> Result<Box<dyn Read + Send>> {
 
 /// The exact bytes of an input that may have `most`.
 pub fn bytes(path: &Path, most: u64) -> Result<Vec<u8>> {
+    // Reading up to the limit may take more memory than the machine has.
+    if !is_stdin(path) && path.metadata().is_ok_and(|file| file.len() > most) {
+        return Err(unreadable(path, format!("it has more than {} MiB", most >> 20)));
+    }
     bytes_up_to(open(path)?, most).map_err(|error| unreadable(path, error))
 }
 
