@@ -61,9 +61,17 @@ function Empty(): JSX.Element {
   return (
     <section class="part">
       <h2>This node is in no group yet</h2>
-      <p>Create a group, or join one with the seed that its owner gives you:</p>
+      <p>Found a consortium. Once partners have joined, no party controls it alone:</p>
       <pre>
-        <code>{"quorate group create --name tour --consensus poa\nquorate group join 'rum://seed?...'"}</code>
+        <code>quorate group create --name trade --consortium --as Alice</code>
+      </pre>
+      <p>Or create a group that you alone control:</p>
+      <pre>
+        <code>quorate group create --name shop</code>
+      </pre>
+      <p>Or join a group, with the invitation or the seed that a member gives you:</p>
+      <pre>
+        <code>quorate group join INVITATION_OR_SEED</code>
       </pre>
     </section>
   );
