@@ -217,7 +217,7 @@ class Files(Case):
             result = self.command(*self.run_with(self.folder / "toml"))
             self.assert_refused(result, "parallel.batch")
 
-    @tries("configuration.md", "at most 4 MiB of settings")
+    @tries("command-line.md", "LF or CRLF | 4 MiB")
     def test_input_without_end(self, limit):
         """A command stops reading a pipe at the limit, where it cannot ask for the length."""
         group = self.node.group("cft")
