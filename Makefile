@@ -28,7 +28,7 @@ DURATION := 1h
 SEED := 1
 PASSES := 4
 RATE := 2
-LAST_RELEASE := 38c8407
+LAST_RELEASE := 118f7181
 # The last program that keeps all states in memory.
 IN_MEMORY := target/release-59bc64d9/quorate
 OLD := target/release-$(LAST_RELEASE)/quorate
@@ -52,10 +52,13 @@ SUITE := $(CURDIR)/target/debug/suite
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
 
-demo: ## Build, and run a whole network on this machine (Ctrl-C ends it).
+# The tests use the same compiled dependencies. They replace target/debug/quorate by a program with deliberate bugs,
+# so the demo keeps its own link.
+demo: ## Build quickly, and run a whole network on this machine (Ctrl-C ends it). DEMO has flags of `quorate dev`.
 	.ci/setup build
-	cargo build --release --locked --bin quorate
-	./target/release/quorate dev
+	cargo build --locked --bin quorate
+	mkdir -p target/demo && ln -f target/debug/quorate target/demo/quorate
+	./target/demo/quorate dev $(DEMO)
 
 install: program ## Install the program, shell completions and man pages in PREFIX (/usr/local).
 	packaging/install "$(PROGRAM)" "$(DESTDIR)$(PREFIX)"
@@ -97,7 +100,7 @@ check-long: test-build ## The slow tests and the long forms, which CI leaves out
 
 test-clients: test-build $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python, JavaScript and Go against real nodes.
 	.ci/setup go
-	QUORATE_BIN=$(TESTED) $(VENV)/bin/python -m unittest discover \
+	QUORATE_BIN=$(TESTED) PYTHONPATH=tests $(VENV)/bin/python -m unittest discover \
 	    --start-directory tests/clients --pattern '*_test.py' --verbose
 	cd tests/clients/js && QUORATE_BIN=$(TESTED) npm test
 
@@ -162,16 +165,14 @@ test-services: test-build ## PostgreSQL, NATS and MinIO (needs micromamba) under
 	cd tests && QUORATE_BIN=$(TESTED) $(SUITE) --ignored --test-threads 1 services:: \
 	    $(call if_short,$(addprefix --skip ,$(LONG_SERVICE_TESTS)))
 
-# The short form mostly waits for cuts to end. The long form loads fifteen nodes at once, which
-# needs the optimised program and all cores.
+# The long form loads fifteen nodes at once, which needs the optimised program and all cores.
 test-network: test-build ## Real nodes in network namespaces that are cut, moved and loaded. Needs root.
-	.ci/setup network
+	.ci/setup build python network
 ifeq ($(QUORATE_TEST_FORM),short)
-	cd tests && QUORATE_BIN=$(TESTED) $(SUITE) --ignored --test-threads 2 --show-output network:: --skip under_load
-	cd tests && QUORATE_BIN=$(TESTED) $(SUITE) --ignored --nocapture network::nothing_is_lost_under_load
+	QUORATE_BIN=$(TESTED) PYTHONPATH=tests python3 -m network
 else
 	cargo build --release --locked --bin quorate
-	cd tests && QUORATE_BIN=$(CURDIR)/target/release/quorate $(SUITE) --ignored --test-threads 1 --nocapture network::
+	QUORATE_BIN=target/release/quorate PYTHONPATH=tests python3 -m network
 endif
 
 $(HARNESS)/.installed: clients/python/pyproject.toml
@@ -181,7 +182,7 @@ $(HARNESS)/.installed: clients/python/pyproject.toml
 	touch $@
 
 test-compat: test-build npm-package $(HARNESS)/.installed ## What earlier releases stored and offered.
-	QUORATE_BIN=$(TESTED) $(HARNESS)/bin/python -m unittest discover -s tests/compat -p '*_test.py' -v
+	QUORATE_BIN=$(TESTED) $(HARNESS_PYTHON) -m unittest discover -s tests/compat -p '*_test.py' -v
 
 target/release-%/quorate:
 	.ci/setup build git
@@ -192,16 +193,16 @@ target/release-%/quorate:
 
 torture: program $(OLD) $(HARNESS)/.installed ## Nodes under faults for DURATION (1h), from SEED on. Needs root.
 	.ci/setup build network
-	python3 tests/compat/mixed.py $(OLD) $(PROGRAM)
+	$(HARNESS_PYTHON) tests/compat/mixed.py $(OLD) $(PROGRAM)
 	$(HARNESS_PYTHON) -m torture --program $(PROGRAM) --old $(OLD) \
 	    --duration $(DURATION) --seed $(SEED) --passes $(PASSES) --rate $(RATE)
 
-test-torture: test-build $(HARNESS)/.installed $(LINTERS)/.installed ## Three faults of `make torture`; in the long form each once. Needs root.
+test-torture: test-build $(HARNESS)/.installed $(LINTERS)/.installed ## A few faults of `make torture`; in the long form each once. Needs root.
 	.ci/setup build network
-	$(LINTERS)/bin/mypy --strict --python-executable $(HARNESS)/bin/python tests/torture
+	$(LINTERS)/bin/mypy --strict --python-executable $(HARNESS)/bin/python tests/torture tests/network
 	$(HARNESS_PYTHON) -m unittest torture.history_test torture.plan_test
 	$(HARNESS_PYTHON) -m torture --program $(TESTED) --old $(TESTED) --seed $(SEED) --passes 1 --rate 1 \
-	    $(call if_short,--only kill cut full_disk)
+	    $(call if_short,--only kill cut full_disk upgrade)
 
 limits: export QUORATE_TEST_FORM := long
 limits: program $(HARNESS)/.installed ## All limits of docs/reference with 256 MB of memory, and the growth of work.
@@ -250,14 +251,13 @@ $(LINTERS)/.installed: .ci/linters.txt
 	$(LINTERS)/bin/pip install --quiet --disable-pip-version-check -r $<
 	touch $@
 
-# mypy takes the two folders separately, because each has a module `node`. The second clippy
-# sees the code as the two programs have it, without the deliberate bugs.
+# The second clippy sees the code as the two programs have it, without the deliberate bugs.
 lint: $(LINTERS)/.installed ## Format and lints of Rust and Python, warnings are errors.
 	.ci/setup build
 	$(LINTERS)/bin/ruff format --check
 	$(LINTERS)/bin/ruff check
-	$(LINTERS)/bin/mypy tests/clients clients/testbed
-	$(LINTERS)/bin/mypy tests/compat
+	$(LINTERS)/bin/mypy --strict tests/harness
+	$(LINTERS)/bin/mypy tests/clients clients/testbed tests/compat
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 ifeq ($(QUORATE_TEST_FORM),long)
