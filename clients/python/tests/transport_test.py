@@ -86,7 +86,7 @@ class Transport(Case):
         with mock.patch("quorate._follow._SILENCE", 0.3):
             self.ends(quorate.Unreachable, calls)
 
-    @for_each("bft")
+    @for_each("bft/4")
     def test_pages_without_end_do_not_keep_a_call(self, group):
         page = {"changes": [], "next": "1:1"}
         paged = self.through(

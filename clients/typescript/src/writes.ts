@@ -308,7 +308,7 @@ export async function write(
       );
     };
     const confirmed = await sending.repeat(attempt, (error) => mayPass(error) || (!ownId && isUndone(error)));
-    if (confirmed.receipt.refusal && said === undefined) {
+    if (byReceipt && confirmed.receipt.refusal) {
       // The node has answered before the block. A repetition writes nothing, and gets its sentence about the rule.
       const again = sending.post(`${ledger.path}/app/batch`, body, nodeWait(sending), { "Idempotency-Key": key });
       await again.catch((error: unknown) => (said = error instanceof RefusedByRule ? error.bare : undefined));

@@ -88,7 +88,10 @@ for (const { name, token, signs } of SHARED.senders) {
         const options = { idempotencyKey: one.idempotency_key };
         const sent = one.post ? group.post(one.post, options) : group.write(one.writes ?? [], options);
         const found = await sent.catch((error: unknown) => error as QuorateError);
-        if (found instanceof Error) return checkRefusal(found, one);
+        if (found instanceof Error) {
+          checkRefusal(found, one);
+          return;
+        }
         deepEqual([found.status, found.verified, found.sender], [one.outcome, true, sender]);
         equal(found.trxId === last, one.repeats ?? false);
         equal(found.sums?.[0], one.sum && BigInt(one.sum));
