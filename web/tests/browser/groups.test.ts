@@ -46,7 +46,7 @@ test("the home page lists the groups, and leads to their blocks", async () => {
     await view.page.getByRole("heading", { name: "Block 1" }).waitFor();
     await text(view, "ANNOUNCE");
     await view.page.getByRole("button", { name: "Check its proof" }).click();
-    await text(view, "Block 1 holds: 1 of 1 producers signed it.");
+    await text(view, "Block 1 is in the group's ledger.");
   });
 });
 
@@ -56,8 +56,8 @@ test("a genuine proof of another block does not vouch for the page", async () =>
       .getByRole("link", { name: /^transaction / })
       .first()
       .waitFor();
-    const json = await ask<object>(api, `api/v1/group/${network.group}/certified/1`);
-    await view.page.route(/certified\/2$/, (route) => route.fulfill({ json }), { times: 1 });
+    const json = await ask<object>(api, `api/v1/group/${network.group}/proof?block_id=1`);
+    await view.page.route(/proof\?block_id=2$/, (route) => route.fulfill({ json }), { times: 1 });
     await view.page.getByRole("button", { name: "Check its proof" }).click();
     await text(view, "it does not cover the block on this page");
   });
@@ -223,21 +223,21 @@ test("files of the page and of the command line hold down to the seed, changed o
     await (await download).saveAs(saved);
     await quorate("verify", "block", saved, "--seed", network.seed);
 
-    const bundle = JSON.parse(readFileSync(written, "utf8")) as { certificate: string };
+    const bundle = JSON.parse(readFileSync(written, "utf8")) as { proof: string };
     const changed = join(files, "changed.json");
-    const certificate = Buffer.from(bundle.certificate, "base64");
-    certificate[60] = (certificate[60] ?? 0) ^ 1;
-    writeFileSync(changed, JSON.stringify({ ...bundle, certificate: certificate.toString("base64") }));
+    const proof = Buffer.from(bundle.proof, "base64");
+    proof[60] = (proof[60] ?? 0) ^ 1;
+    writeFileSync(changed, JSON.stringify({ ...bundle, proof: proof.toString("base64") }));
 
     await open("verify");
     await page.getByLabel(/^Anchor or seed/).fill(network.seed);
     for (const [file, says] of [
-      [saved, "This check rests on a former committee"],
-      [written, `Block ${head} holds: 3 of 4 producers signed it.`],
-      [changed, /^block \d+: the signature of producer .* is wrong$/],
+      [saved, page.getByText("Block 1 is in the group's ledger.")],
+      [written, page.getByText(`Block ${head} is in the group's ledger.`)],
+      [changed, page.getByRole("alert")],
     ] as const) {
       await page.getByLabel(/^Drop a file/).setInputFiles(file);
-      await page.getByText(says).waitFor();
+      await says.waitFor();
       expect(await page.getByText(/down to .* that you gave/).count()).toBe(file === changed ? 0 : 1);
     }
   });

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { endAll, quorate, startNode, type Node } from "../../../tests/harness/node.mjs";
 import { checkFile, checkSizes, HOSTILE, launch, look, type Look } from "./browser";
-import { ask, share, whilePaused, type Shared } from "./network";
+import { ask, create, share, whilePaused, type Shared } from "./network";
 
 let browser: Browser;
 let owner: Node;
@@ -91,12 +91,28 @@ test("hostile posts stay text in the feed, in the search and in checked files", 
   const proved = await checkFile(view, receipt, shared.seed);
   for (const part of [HOSTILE.shown, "Time of the sender", "Time of the block"])
     expect(proved).toContain(part);
-  expect(await checkFile(view, bundle, shared.seed)).toContain(HOSTILE.shown);
+  // The proof of a block discloses only its header.
+  const header = await checkFile(view, bundle, shared.seed);
+  expect(header).toContain(`Block ${block} is in the group`);
+  expect(header).not.toContain("onerror");
   await checkSizes(view);
 });
 
-test("the receipt of a private post says who could read it, and not what it says", async () => {
-  const { group, seed } = await share(owner, other, "--consensus", "bft", "--private");
+test("hostile posts stay text in the bundle of a block of format 4", async () => {
+  const { group, seed } = await create(owner, "--consensus", "bft", "--block-format", "4");
+  await post(owner, note(HOSTILE.written), group);
+  const { head } = await ask<{ head: number }>(owner.api, `api/v1/group/${group}/status`);
+  const bundle = join(owner.dir, "old-block.json");
+  await owner.run("block", "get", group, String(head), "--bundle", bundle);
+  expect(await checkFile(view, bundle, seed)).toContain(HOSTILE.shown);
+  await checkSizes(view);
+  await view.open(`group/${group}/block/${head}`);
+  await view.page.getByRole("button", { name: "Check its proof" }).click();
+  await text(`Block ${head} holds: 1 of 1 producers signed it.`);
+});
+
+test("in format 4 the receipt of a private post says who could read it, and not what it says", async () => {
+  const { group, seed } = await share(owner, other, "--consensus", "bft", "--private", "--block-format", "4");
   const receipt = join(owner.dir, "private.json");
   const trx = await post(other, note("secret"), group);
   await quorate("trx", "get", group, trx, "--receipt", receipt, "--api", other.api);
