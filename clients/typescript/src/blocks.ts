@@ -168,7 +168,9 @@ export class BlockLedger extends Ledger {
   async anchor(call: Call): Promise<void> {
     if (!this.hasHistory) await this.#chain.fetch(call);
     const isUpgraded = (this.#chain.views.at(-1)?.format ?? 0) >= FORMAT_WITH_HISTORY;
-    if (this.fixedUpTo > 0 || (isUpgraded && !this.hasHistory)) await this.prover.ask(call, {});
+    // A stored position without an anchor fixes no block, but the prover must compare it before the first write.
+    const hasSeen = namesSummary(this.prover.anchor) && this.seen.block > 0;
+    if (this.fixedUpTo > 0 || hasSeen || (isUpgraded && !this.hasHistory)) await this.prover.ask(call, {});
   }
 
   override async beforeWrite(call: Call): Promise<void> {
