@@ -171,8 +171,9 @@ describe.each(["poa", "bft", "cft"])("a %s group", (kind) => {
     );
 
     // A node that answers with this proof whatever it is asked.
-    const json = { proof: JSON.parse(readFileSync(file, "utf8")) as object };
-    await view.page.route(/prove=true/, (route) => route.fulfill({ json }), { times: 1 });
+    const proof = JSON.parse(readFileSync(file, "utf8")) as object;
+    const [path, json] = kind === "bft" ? [/\/proof\?.*key_hex=\w+$/, proof] : [/prove=true/, { proof }];
+    await view.page.route(path, (route) => route.fulfill({ json }), { times: 1 });
     await put(group, [["items/1007", "sold"]]);
     await text("This proof is not of the value above");
     await tree().getByRole("link", { name: "1008" }).click();
