@@ -158,7 +158,7 @@ impl Net {
         self.group_in(None, protocol, name, nodes).await
     }
 
-    /// As [`Net::group`], in a block format other than the API's default. Batches need format 5.
+    /// As [`Net::group`], in a named block format.
     pub async fn group_in(
         &self,
         format: Option<u8>,

@@ -133,7 +133,7 @@ async fn people_get_the_latest_posts_and_scripts_the_first() {
     assert_eq!([text(first, "TrxId"), text(&page, "next")], [&trxs[0], &trxs[19]]);
     assert_eq!(page["trxs"][19]["BlockId"], 20);
     let table = shown(api, &format!("trx list {id} --num 22"));
-    assert!(table.contains(&format!("{}   1 ", time_of(first))), "{table}");
+    assert!(table.contains(&format!("{}   1 ", utc(time_of(first)))), "{table}");
     assert!(!table.contains("more posts"), "{table}");
     cluster.stop().await;
 }

@@ -107,7 +107,7 @@ struct Fixture {
 
 async fn world() -> Fixture {
     let cluster = bootstrapped(1, 1).await;
-    let group = cluster.group("poa", "commands", &["p1", "u1"]).await;
+    let group = cluster.group_in(Some(4), "poa", "commands", &["p1", "u1"]).await;
     group.produce(&["p1", "u1"]).await.expect("two producers");
     let user = &group.member("u1").api;
     let trx = post_ordered(&group, user, &note("hello")).await;

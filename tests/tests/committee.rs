@@ -55,12 +55,17 @@ async fn a_member_is_voted_in_takes_a_seat_and_the_history_verifies_offline() {
     let receipt = dir.path().join("receipt.json");
     let file = receipt.to_str().expect("a path");
     assert_eq!(at(&cluster, "u1", &["trx", "get", &id, &trx, "--receipt", file]), 0);
+    let (bundle, head) = (cluster.file("block.json"), group.level().await.expect("one head"));
+    assert_eq!(
+        at(&cluster, "u1", &["block", "get", &id, &head.to_string(), "--bundle", &bundle]),
+        0
+    );
     let owner = cluster.url("p1");
     let change =
         ["consensus", "change", &id, "--protocol", "poa", "--api", &owner, "--output", "json"];
     assert_eq!(json_of(&quorate(&change))["resets"], json!(["rotate_after 1000"]));
     cluster.stop().await;
-    for kind in ["receipt", "chain"] {
+    for (kind, file) in [("receipt", file), ("chain", &bundle)] {
         let seed = &group.seed;
         let value = json_of(&quorate(&["verify", kind, file, "--seed", seed, "--output", "json"]));
         assert_eq!(value["ok"], true, "{kind}: {value}");

@@ -91,7 +91,7 @@ fn commands(text: &str) -> Vec<Vec<String>> {
 
 #[test]
 fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
-    let mut checked = 0;
+    let mut checked = std::collections::BTreeSet::new();
     for name in [
         "README.md",
         "docs/reference/ledger-format.md",
@@ -129,15 +129,14 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
             // A sentence may go on behind a command, so only as many words as name one.
             let groups = "node bootstrap group trx block consensus keys seed verify bench member kv tx witness proposal";
             let count = if groups.split(' ').any(|group| group == first) { 2 } else { 1 };
-            if words.len() < count {
+            if words.len() < count || !checked.insert(words[..count].to_vec()) {
                 continue;
             }
             let mut arguments: Vec<&str> = words[..count].iter().map(String::as_str).collect();
             arguments.push("--help");
             let output = quorate(&arguments);
             assert!(output.status.success(), "{name} shows `quorate {}`", words.join(" "));
-            checked += 1;
         }
     }
-    assert!(checked > 10, "only {checked} commands were found");
+    assert!(checked.len() > 10, "only {checked:?} were found");
 }

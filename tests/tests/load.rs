@@ -8,7 +8,7 @@ async fn only_a_node_with_the_setting_signs_posts_together() {
     let mut cluster = bootstrapped(1, 0).await;
     cluster.set_settings(&[("ledger.batch_signatures", "true")]);
     cluster.add("u1", Role::User).await;
-    let group = cluster.group("poa", "load", &["p1", "u1"]).await;
+    let group = cluster.group_in(Some(4), "poa", "load", &["p1", "u1"]).await;
     let (follower, receipt) = (&group.member("u1").api, cluster.dir().join("receipt.json"));
     let receipt = receipt.to_str().expect("UTF-8");
     let path = format!("/api/v1/group/{}/content", group.id);

@@ -143,7 +143,11 @@ async fn levels_are_accepted_as_people_write_them_and_typing_errors_are_not() {
     }
     let dir = tempfile::tempdir().expect("a directory");
     let line = "node run --log wanr --output json --data-dir";
-    let refused = quick(&words(line)).arg(dir.path()).output().expect("it ends");
+    let refused = quick(&words(line))
+        .arg(dir.path())
+        .env("QUORATE_KEYSTORE_PASSWORD", PASSWORD)
+        .output()
+        .expect("it ends");
     assert_eq!(refused.status.code(), Some(2));
     let error = json_of(&refused)["error"]["message"].to_string();
     assert!(error.contains("`wanr` is no level; use error, warn"), "{error}");

@@ -2,6 +2,8 @@
 
 mod ledger;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use quorate_tests::prelude::*;
 
 /// Writes on one node and waits until others have the value, and until it is final there.
@@ -64,9 +66,12 @@ async fn members_agree_though_one_dies_and_one_comes_late() {
     let proof = json_of(&verify());
     assert_eq!((&proof["ok"], &proof["height"]), (&json!(true), &json!(2)), "{proof}");
     assert_eq!((&proof["agreed"], &proof["members"]), (&json!(3), &json!(4)));
-    let forged =
-        std::fs::read_to_string(file).expect("written").replace("\"height\": 2", "\"height\": 3");
-    std::fs::write(file, forged).expect("written");
+    let mut forged: Value =
+        serde_json::from_slice(&std::fs::read(file).expect("written")).expect("JSON");
+    let mut bytes = STANDARD.decode(forged["proof"].as_str().expect("a text")).expect("base64");
+    *bytes.last_mut().expect("a byte") ^= 1;
+    forged["proof"] = STANDARD.encode(bytes).into();
+    std::fs::write(file, forged.to_string()).expect("written");
     assert!(!verify().status.success());
 }
 

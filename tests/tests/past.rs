@@ -56,8 +56,11 @@ async fn compare(kv: &KvApi, states: &[(u64, Map)]) {
 #[tokio::test]
 async fn each_block_has_what_was_read_after_it() {
     let mut net = peers(1).await;
-    let (api, blocks, service) =
-        (net.api("p1"), net.group("bft", "old", &["p1"]).await.id, net.service("raft").await.id);
+    let (api, blocks, service) = (
+        net.api("p1"),
+        net.group_in(Some(4), "bft", "old", &["p1"]).await.id,
+        net.service("raft").await.id,
+    );
     for id in [&blocks, &service] {
         let (kv, mut states) = (KvApi::new(api.clone(), Some(id)), Vec::new());
         for n in 0..12 {

@@ -49,7 +49,9 @@ async fn a_stream_is_the_same_on_every_node_and_from_every_place() {
     // With the seed nothing is taken on the node's word, and it comes to the same.
     let checked = [&all[..], &["--seed", &group.seed]].concat();
     let told = |events: Vec<Value>| -> Vec<Value> {
-        events.into_iter().filter(|event| event["event"] != "block").collect()
+        // Block 1 writes the group's own rows again, and only a node knows their values before it.
+        let is_own = |event: &Value| event["data"]["map"] == "quorate.group";
+        events.into_iter().filter(|event| event["event"] != "block" && !is_own(event)).collect()
     };
     assert_eq!(told(lines(&cluster, "u1", &checked)), told(events));
     let warned = cluster.try_at("u1", &checked).errors();

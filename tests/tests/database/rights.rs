@@ -83,8 +83,12 @@ async fn a_producer_of_a_private_group_decides_conditions_on_values_that_it_cann
     db.exits(1, "u2", "kv cas m k guessed --expected secret-2");
     assert_eq!(db.ask("u2", "GET kv/m/k").await.is(403).json["error"]["code"], "Unreadable");
     assert_eq!(db.ask("u2", "GET kv/m/k?prove=true").await.is(200).json["unreadable"], true);
+    let mut entries = db.ask("u1", "GET kv/m?encoding=utf8").await.json["entries"].clone();
+    for entry in entries.as_array_mut().expect("a list") {
+        entry.as_object_mut().and_then(|entry| entry.remove("version")).expect("a version");
+    }
     assert_eq!(
-        db.ask("u1", "GET kv/m?encoding=utf8").await.json["entries"],
+        entries,
         json!([{ "key": "early", "value": null, "unreadable": true }, { "key": "k", "value": "secret-2" }])
     );
     db.exits(0, "p1", &format!("group user remove GROUP {} --wait", db.key("u1")));
@@ -95,7 +99,8 @@ async fn a_producer_of_a_private_group_decides_conditions_on_values_that_it_cann
 
 #[tokio::test]
 async fn tokens_and_lists_limit_readers_and_writers() {
-    let mut db = Database::new("--consensus bft", 1).await;
+    // In this format a proof contains the group's key.
+    let mut db = Database::new("--consensus bft --block-format 4", 1).await;
     db.exits(0, "u1", "kv put m k secret-1");
     let token = |name: &str, flags: &str| db.bearer(name, flags);
     let member = token("member", &format!("post --member {}", db.key("u1")));

@@ -295,9 +295,10 @@ async fn a_state_in_a_file_is_upgraded_proved_verified_and_restored() {
     assert_eq!(fs::read_dir(&scratch).expect("the state has had a file").count(), 0);
 
     let (backup, data) = (cluster.file("backup"), cluster.data_dir("p1"));
+    let witness = cluster.group("bft", "witness", &["p1"]).await;
     cluster.stop_node("p1").await;
     let doctor = ["doctor", "--repair", "--data-dir", &data];
-    let history = ["verify", "history", &group.seed, "--witness", &group.seed];
+    let history = ["verify", "history", &group.seed, "--witness", &witness.seed];
     let history = [&history[..], &["--dir", &data, "--witness-dir", &data]].concat();
     for command in [&verify[..], &doctor, &history] {
         // No directory can be made below a file.

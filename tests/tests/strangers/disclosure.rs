@@ -18,7 +18,7 @@ fn plaintexts(facts: Facts) -> Vec<u8> {
 async fn a_token_that_reads_gets_every_proof_and_never_the_groups_key() {
     let mut net = peers(1).await;
     let (group, api) = (group_of(&net, &["p1"]).await, net.api("p1"));
-    let old = net.group("bft", "old", &["p1"]).await;
+    let old = net.group_in(Some(4), "bft", "old", &["p1"]).await;
     let (id, old_id) = (&group.id, &old.id);
     let written = object(&api, &format!("kv put orders 1001 the-order --group {id}"));
     shown(&api, &format!("kv put salaries chief the-salary --group {id}"));

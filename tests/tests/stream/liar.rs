@@ -58,7 +58,7 @@ fn block(data: &Value) -> String {
 /// A real group whose second block ends a view: the group, its views, and the data of its four blocks.
 async fn recorded() -> (Group, Value, Vec<Value>) {
     let mut cluster = peers(1).await;
-    let group = cluster.group("bft", "lies", &["p1"]).await;
+    let group = cluster.group_in(Some(4), "bft", "lies", &["p1"]).await;
     let (api, id) = (cluster.api("p1"), &group.id);
     for line in [
         format!("kv put public:orders 1001 open --group {id}"),
