@@ -9,7 +9,7 @@ import { Trxs } from "../parts/payload";
 import { Prove } from "../parts/prove";
 import { milliseconds, number, plural } from "../format";
 import { useApi, usePoll } from "../use";
-import { timeOf } from "../verify/block";
+import { isoOf, timeOf } from "../verify/block";
 import { fromBase64, toHex } from "../verify/bytes";
 import { ofBlock } from "../verify/covered";
 import type { GroupProps } from "./group";
@@ -38,7 +38,7 @@ function CertifiedBlock({ group, id }: { group: Group; id: number }): JSX.Elemen
       <Facts
         rows={[
           ["Hash", <Whole key="hash" value={toHex(header.hash)} />],
-          ["Made", <When key="at" at={timeOf(header)} />],
+          ["Made", <When key="at" at={timeOf(header)} exact={isoOf(header.timestamp)} />],
           ["Epoch", number(Number(header.epoch))],
           ["View", number(Number(header.view))],
           [

@@ -175,12 +175,12 @@ export function Ago({ at }: { at: number }): JSX.Element {
 
 const DATE = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 
-/** Date and time in the reader's time zone, with UTC in its title. */
-export function When({ at }: { at: number }): JSX.Element {
+/** Date and time in the reader's time zone, with UTC in its title: the `exact` time, if the caller has it. */
+export function When({ at, exact }: { at: number; exact?: string }): JSX.Element {
   const time = new Date(at);
   if (Number.isNaN(time.getTime())) return <span>no valid time</span>;
   return (
-    <time dateTime={time.toISOString()} title={time.toISOString()}>
+    <time dateTime={time.toISOString()} title={exact ?? time.toISOString()}>
       {DATE.format(time)}
     </time>
   );

@@ -116,6 +116,12 @@ export const versionOf = (header: Header): number =>
 /** Milliseconds since 1970. */
 export const timeOf = ({ timestamp }: Header): number => Number(timestamp / 1_000_000n);
 
+/** A block's time with all its digits. As `--at`, a shorter time would select the block before. */
+export function isoOf(nanoseconds: bigint): string {
+  const rest = String(nanoseconds % 1_000_000n).padStart(6, "0");
+  return new Date(Number(nanoseconds / 1_000_000n)).toISOString().replace("Z", `${rest}Z`);
+}
+
 /** What became of a trx in a block, as the API writes it. */
 export type TrxResult =
   | { status: "done" }

@@ -1,6 +1,6 @@
 /** What a file that holds says, for people. */
 import { itemText } from "./batch";
-import { describeResult, timeOf, type Header } from "./block";
+import { describeResult, isoOf, timeOf, type Header } from "./block";
 import { toBase64, toHex } from "./bytes";
 import { ownersOf, type Votes } from "./certificate";
 import type { Passage } from "./chained";
@@ -104,8 +104,6 @@ function aboutValues(values: KeyFact[], says: string): Finding {
   const covered = only && !other ? { map: only.map, key: toBase64(only.key) } : {};
   return { kind: "value", says, values, covered, facts: [] };
 }
-
-const isoOf = (nanoseconds: bigint): string => new Date(Number(nanoseconds / 1_000_000n)).toISOString();
 
 const someKeys = ([only, other]: KeyFact[], has: string, have: string): string =>
   other ? `keys ${have} these values` : `key ${has} ${only?.value ? "this" : "no"} value`;
