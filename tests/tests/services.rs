@@ -301,7 +301,7 @@ fn free_port() -> String {
 /// certificates are of another authority. `sink` is the command without `--ca`, `again` the option for a second copy.
 async fn copy_encrypted(place: &Path, sink: &[&str], again: [&str; 2], refused: &[&str]) {
     let mut cluster = bootstrapped(1, 0).await;
-    let group = cluster.group("poa", "encrypted", &["p1"]).await;
+    let group = cluster.group_in(Some(4), "poa", "encrypted", &["p1"]).await;
     let api = cluster.url("p1");
     for number in 0..3 {
         let post = serde_json::json!({ "n": number });

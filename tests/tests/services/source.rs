@@ -15,8 +15,9 @@ pub struct SourceNode {
 }
 
 impl SourceNode {
+    /// A group whose only events are those of the test. Format 5 would add writes of its own rows to block 1.
     pub async fn start(protocol: &str) -> Self {
-        Self::start_in(None, protocol).await
+        Self::start_in(Some(4), protocol).await
     }
 
     /// A group that has only what [`batches_ordered`] sends, and the ids of that.
