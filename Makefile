@@ -29,6 +29,8 @@ SEED := 1
 PASSES := 4
 RATE := 2
 LAST_RELEASE := 118f7181
+# Release 0.3.0, the last without batches.
+WITHOUT_BATCHES := target/release-38c8407/quorate
 # The last program that keeps all states in memory.
 IN_MEMORY := target/release-59bc64d9/quorate
 OLD := target/release-$(LAST_RELEASE)/quorate
@@ -56,7 +58,7 @@ help: ## Show this list.
 # so the demo keeps its own link.
 demo: ## Build quickly, and run a whole network on this machine (Ctrl-C ends it). DEMO has flags of `quorate dev`.
 	.ci/setup build
-	cargo build --locked --bin quorate
+	cargo build --locked --bin quorate --config .config/demo.toml
 	mkdir -p target/demo && ln -f target/debug/quorate target/demo/quorate
 	./target/demo/quorate dev $(DEMO)
 
@@ -268,12 +270,12 @@ fmt: $(LINTERS)/.installed ## Format the code.
 	$(LINTERS)/bin/ruff format
 	cargo fmt --all
 
-bench: program $(OLD) $(IN_MEMORY) ## The figures of docs/develop/benchmarks.md.
+bench: program $(WITHOUT_BATCHES) $(IN_MEMORY) ## The figures of docs/develop/benchmarks.md.
 	.ci/setup build etcd web postgres
-	$(PROGRAM) bench posts many single format4 --against $(OLD) --write docs/develop/benchmarks.md
-	$(PROGRAM) bench posts many single --protocol poa --against $(OLD) --write docs/develop/benchmarks.md
-	$(PROGRAM) bench posts light lone --against $(OLD) --write docs/develop/benchmarks.md
-	$(PROGRAM) bench posts maps --against $(OLD) --write docs/develop/benchmarks.md
+	$(PROGRAM) bench posts many single format4 --against $(WITHOUT_BATCHES) --write docs/develop/benchmarks.md
+	$(PROGRAM) bench posts many single --protocol poa --against $(WITHOUT_BATCHES) --write docs/develop/benchmarks.md
+	$(PROGRAM) bench posts light lone --against $(WITHOUT_BATCHES) --write docs/develop/benchmarks.md
+	$(PROGRAM) bench posts maps --against $(WITHOUT_BATCHES) --write docs/develop/benchmarks.md
 	$(PROGRAM) bench posts far overload killed --write docs/develop/benchmarks.md
 	$(PROGRAM) bench posts committee far overload killed --protocol poa --write docs/develop/benchmarks.md
 	$(PROGRAM) bench posts idle --protocol poa --write docs/develop/benchmarks.md
