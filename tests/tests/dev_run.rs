@@ -67,6 +67,15 @@ fn with_a_leader() {
     completes("bft", "4");
 }
 
+#[test]
+fn with_a_parallel_chain() {
+    let tmp = tempfile::tempdir().expect("a directory");
+    let mut command = dev(tmp.path(), &words("--protocol para --exit --output json"));
+    let value = json_of(&command.output().expect("quorate starts").succeeded());
+    let steps = value["steps"].as_array().expect("steps");
+    assert!(!steps.is_empty() && steps.iter().all(|step| step["ok"] == true), "{value}");
+}
+
 /// Processes whose command line names a directory.
 fn processes_in(dir: &Path) -> Vec<u32> {
     let dir = dir.to_str().expect("a path");

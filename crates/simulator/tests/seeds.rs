@@ -182,12 +182,13 @@ fn seeds_of_bugs_hold() {
 
 #[test]
 fn the_same_seed_gives_the_same_digest() {
-    assert_eq!(hold_led(4, 1, 7, 3).digest, hold_led(4, 1, 7, 3).digest);
+    let seeds = crate::share(3);
+    assert_eq!(hold_led(4, 1, 7, seeds).digest, hold_led(4, 1, 7, seeds).digest);
     for (nodes, faulty) in [(1, 0), (4, 1), (7, 2)] {
-        let (one, two) = (hold(nodes, faulty, 7, 3), hold(nodes, faulty, 7, 3));
+        let (one, two) = (hold(nodes, faulty, 7, seeds), hold(nodes, faulty, 7, seeds));
         assert_eq!(one.digest, two.digest);
         assert_eq!(one.faults, two.faults);
-        assert_ne!(one.digest, hold(nodes, faulty, 10, 3).digest, "another seed, another run");
+        assert_ne!(one.digest, hold(nodes, faulty, 10, seeds).digest, "another seed, another run");
     }
 }
 
