@@ -33,7 +33,7 @@ class Files(Trial):
         path = f"{Path(sys.executable).parent}:{ENVIRONMENT['PATH']}"
         printed = isolated(script, self.here, PATH=path, HOME=str(self.here))
         version = json.loads(file("*.cdx.json").read_text())["metadata"]["component"]["version"]
-        self.assertIn(f"quorate {version}\n", printed)
+        self.assertEqual(printed.splitlines()[-1].split()[:2], ["quorate", version])
 
     def test_the_list_of_dependencies_is_valid_and_each_has_its_licence(self) -> None:
         sbom = file("*.cdx.json").read_text()
