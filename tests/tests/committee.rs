@@ -55,11 +55,9 @@ async fn a_member_is_voted_in_takes_a_seat_and_the_history_verifies_offline() {
     let receipt = dir.path().join("receipt.json");
     let file = receipt.to_str().expect("a path");
     assert_eq!(at(&cluster, "u1", &["trx", "get", &id, &trx, "--receipt", file]), 0);
-    let (bundle, head) = (cluster.file("block.json"), group.level().await.expect("one head"));
-    assert_eq!(
-        at(&cluster, "u1", &["block", "get", &id, &head.to_string(), "--bundle", &bundle]),
-        0
-    );
+    let bundle = cluster.file("block.json");
+    let head = user.own(&id, "status").await.expect("a status")["head"].to_string();
+    assert_eq!(at(&cluster, "u1", &["block", "get", &id, &head, "--bundle", &bundle]), 0);
     let owner = cluster.url("p1");
     let change =
         ["consensus", "change", &id, "--protocol", "poa", "--api", &owner, "--output", "json"];

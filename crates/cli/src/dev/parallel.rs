@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_client::answers::own::{ChainChange, ChainDetails, ChainTrxResult};
 use quorate_client::answers::quorum::AcceptedTrx;
-use quorate_ledger::proofs::FinalFile;
+use quorate_ledger::proofs::{FinalHeight, ProofFile};
 use serde::Serialize;
 use serde_json::json;
 
@@ -162,7 +162,8 @@ async fn restart(cluster: &mut Cluster, group: &Group) -> Result<(u64, String)> 
 
 async fn prove(group: &Group, height: u64) -> Result<((), String)> {
     let (file, _) = para::proof(&group.member("p2").api, &group.id, CHAIN, height).await?;
-    let found = verify::typed::<FinalFile>(file)?.check(&seed::trust(&group.seed)?)?.height;
+    let proved = verify::typed::<ProofFile>(file)?.check(&seed::trust(&group.seed)?)?;
+    let found = FinalHeight::of_facts(&proved.facts)?;
     let (agreed, members) = (found.record.agreed.len(), found.record.members.len());
     Ok(((), format!("height {height} holds offline: {agreed} of {members} members agreed")))
 }
