@@ -67,6 +67,8 @@ describe("rum-sdk-browser", () => {
     const first = await chain.Trx.create({ groupId, data: post(1), privateKey });
     const signed = { groupId, data: post(2), aesKey: cache.Group.get(groupId).cipherKey, privateKey };
     const second = await chain.Trx.send(groupId, await utils.signTrx(signed));
+    // A draw orders the senders of one block, so the node's post needs a later block.
+    await done(second.trx_id);
     const third = await ask(`/api/v1/group/${groupId}/content`, { data: post(3) });
     const ids = [first, second, third].map((answer) => answer.trx_id);
     for (const id of ids) await done(id);
