@@ -36,10 +36,8 @@ describe("rum-fullnode-sdk", () => {
     group_id = created.group_id;
     const joined = await other.Group.join(created.seed);
     [ownerKey, otherKey] = [joined.owner_pubkey, joined.user_pubkey];
-    await waitFor(
-      "a post of the joiner",
-      async () => (await other.Content.create(group_id, { n: 0 })).trx_id,
-    );
+    // If this post shared a block with later ones, a draw could put it among them.
+    await done(await waitFor("a post of the joiner", () => other.Content.create(group_id, { n: 0 })));
   });
 
   it("knows the node and its network", async () => {
