@@ -1,7 +1,6 @@
 """Nodes and commands with the settings of the stored data, and how answers are compared."""
 
 import json
-import re
 import socket
 import tempfile
 from collections.abc import Callable, Sequence
@@ -74,7 +73,4 @@ def difference(want, have, path=""):
         if len(want) > len(have):
             return f"{path}: {len(have)} elements instead of {len(want)}"
         return next((f for i, w in enumerate(want) if (f := difference(w, have[i], f"{path}[{i}]"))), None)
-    if path.endswith((".block_time", ".since", "].time")) and isinstance(have, str) and "." not in str(want):
-        # Up to 0.4.0 these times were cut to the second, so `--at` with one of them found an earlier block.
-        have = re.sub(r"\.\d+Z$", "Z", have)
     return None if want == have else f"{path}: {str(have)[:80]!r} instead of {str(want)[:80]!r}"

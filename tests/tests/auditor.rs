@@ -30,7 +30,7 @@ async fn proofs_show_the_post_and_both_times_or_who_could_read_it() {
         }
         let found = report.pointer(pointer).expect("the trx");
         assert_eq!([text(found, "content"), text(found, "sender_time")], [post, &sent]);
-        assert_eq!(report["block_time"], made);
+        assert_eq!(report["block_time_exact"], made);
     }
 
     let created =

@@ -87,9 +87,9 @@ async fn each_printed_time_of_a_block_selects_that_block() {
     shown(&api, &format!("kv get m k --prove {proof}"));
     let mut times = Vec::new();
     for (line, field) in [
-        (format!("verify value {proof} {anchor}"), "/block_time"),
+        (format!("verify value {proof} {anchor}"), "/block_time_exact"),
         (format!("verify value {proof} {anchor}"), "/time"),
-        (format!("verify block {proof} {anchor}"), "/block_time"),
+        (format!("verify block {proof} {anchor}"), "/block_time_exact"),
         (format!("kv get m k {anchor}"), "/time"),
         (format!("kv history m k {anchor}"), "/changes/0/time"),
         (format!("block get {block}"), "/TimeStamp"),

@@ -6,7 +6,6 @@ mod source;
 use std::path::{Path, PathBuf};
 
 use quorate_client::answers::ledger::GroupKeys;
-use quorate_client::at::format_time;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::signature::is_signature;
 use quorate_ledger::cft::stamp::Stamp;
@@ -111,7 +110,8 @@ impl Comparison {
             let mut unsigned = Vec::new();
             let (_, passage) = witness.entries(|_, transaction| {
                 let since = || {
-                    Stamp::read(&transaction.claims, None).map(|stamp| format_time(stamp.time_ns()))
+                    Stamp::read(&transaction.claims, None)
+                        .map(|stamp| quorate_node::clock::utc(stamp.time_ms))
                 };
                 let rows = transaction.writes.iter().filter(|(map, ..)| *map == RECORDS);
                 let records = rows.filter_map(|(_, _, value)| read(value?));
@@ -125,7 +125,7 @@ impl Comparison {
             return Ok((found, passage));
         }
         let blocks = witness.blocks(|block, _, keys| {
-            let since = format_time(block.header.timestamp);
+            let since = crate::output::utc(block.header.timestamp);
             let posts = block.items().filter(|item| item.kind() == Some(TrxType::Post));
             let opened = posts.filter_map(|post| post.open(&keys.at(block.header.id)));
             for record in opened.filter_map(|post| read(&post)) {

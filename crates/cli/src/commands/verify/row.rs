@@ -107,7 +107,7 @@ pub(super) fn check(args: &VerifyArgs) -> Result<Report> {
     ));
     let events = revisions.iter().map(|Revision { write, event }| {
         let block = write.entry.version.map(|version| version.block);
-        json!({ "block": block, "time": format_time(write.time), "trx_id": write.item, "event": event })
+        json!({ "block": block, "time": crate::output::utc(write.time), "trx_id": write.item, "event": event })
     });
     let value = json!({
         "kind": "row",
