@@ -1,4 +1,4 @@
-"""docs/reference/clients.md names each public method of the Python packages, and tests call it."""
+"""docs/older/quorum.md names each public method of the Python packages, and tests call it."""
 
 import importlib.metadata
 import inspect
@@ -41,9 +41,9 @@ PACKAGES = {
 
 def table(package):
     """The names in the first column of the section of this package and version."""
-    text = (ROOT / "docs" / "reference" / "clients.md").read_text()
-    _, section = text.split(f"\n## {package} {importlib.metadata.version(package)}\n")
-    rows = re.findall(r"^\| (`.*?) \|", section.split("\n## ")[0], re.MULTILINE)
+    text = (ROOT / "docs" / "older" / "quorum.md").read_text()
+    _, section = text.split(f"\n### {package} {importlib.metadata.version(package)}\n")
+    rows = re.findall(r"^\| (`.*?) \|", section.split("\n#")[0], re.MULTILINE)
     return re.findall(r"`(\w+)`", " ".join(rows))
 
 

@@ -1,4 +1,4 @@
-/** docs/reference/clients.md has a row for each method of the JavaScript packages. */
+/** docs/older/quorum.md has a row for each method of the JavaScript packages. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -7,7 +7,7 @@ import { it } from "node:test";
 import { cache, chain, utils } from "./browser.js";
 
 const { RumFullNodeClient } = createRequire(import.meta.url)("rum-fullnode-sdk");
-const TEXT = readFileSync(new URL("../../../docs/reference/clients.md", import.meta.url), "utf8");
+const TEXT = readFileSync(new URL("../../../docs/older/quorum.md", import.meta.url), "utf8");
 const { devDependencies } = JSON.parse(readFileSync(new URL("package.json", import.meta.url), "utf8"));
 /** The functions in an object of functions and such objects, by their full names. */
 const methods = (object, path = "") =>
@@ -17,8 +17,8 @@ const methods = (object, path = "") =>
 
 /** The names in the first column of the section of this package and version. */
 const table = (name) => {
-  const [, section = ""] = TEXT.split(`\n## ${name} ${devDependencies[name]}\n`);
-  const rows = [...section.split("\n## ")[0].matchAll(/^\| (`.*?) \|/gm)];
+  const [, section = ""] = TEXT.split(`\n### ${name} ${devDependencies[name]}\n`);
+  const rows = [...section.split("\n#")[0].matchAll(/^\| (`.*?) \|/gm)];
   return rows.flatMap(([, first]) => [...first.matchAll(/`([\w.]+)`/g)].map(([, method]) => method));
 };
 

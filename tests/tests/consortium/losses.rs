@@ -1,4 +1,4 @@
-//! Follows docs/use/losses.md from top to bottom, with one consortium.
+//! Follows docs/govern/losses.md from top to bottom, with one consortium.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ struct Reader {
 
 /// The commands under a heading, each with its comment.
 fn commands(heading: &str) -> Vec<(String, String)> {
-    let page = std::fs::read_to_string(root().join("docs/use/losses.md")).expect("the page");
+    let page = std::fs::read_to_string(root().join("docs/govern/losses.md")).expect("the page");
     let section = page.split("\n## ").find(|section| section.starts_with(heading)).expect(heading);
     let lines = section.lines().filter_map(|line| line.strip_prefix("quorate ")?.split_once("# "));
     lines.map(|(line, comment)| (line.trim().replace('"', "'"), comment.to_owned())).collect()
