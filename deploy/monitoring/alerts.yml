@@ -11,7 +11,7 @@ groups:
           description: >-
             `quorate group status {{ $labels.group }}` names the missing members. Start their nodes, or repair the
             network to them. Restarting a node that runs does not help.
-          manual: docs/use/health.md#what-waiting_for-says
+          manual: docs/operate/health.md#a-group-stands-still
 
       - alert: QuorateGroupAtRisk
         expr: max by (group, chain) (quorate_at_risk) == 1
@@ -21,7 +21,7 @@ groups:
           summary: A voter of group {{ $labels.group }}{{ with $labels.chain }}, chain {{ . }},{{ end }} cannot vote
           description: >-
             Stop no other voter. `quorate group status {{ $labels.group }}` names the voter and the remedy.
-          manual: docs/use/health.md#a-group-at-risk
+          manual: docs/operate/health.md#a-group-at-risk
 
       - alert: QuorateGroupFailsOnNode
         expr: quorate_works == 0
@@ -32,7 +32,7 @@ groups:
             Group {{ $labels.group }}{{ with $labels.chain }}, chain {{ . }},{{ end }} does not work on
             {{ $labels.instance }}
           description: Run `quorate group status {{ $labels.group }}` on that node. It names the cause and the remedy.
-          manual: docs/use/health.md#states
+          manual: docs/operate/health.md#states
 
       - alert: QuorateQuotaFills
         expr: quorate_usage_bytes / quorate_quota_bytes > 0.8
@@ -43,7 +43,7 @@ groups:
             {{ $labels.group }}
           description: >-
             The group refuses writes above the quota. Delete values, or propose a larger one with `quorate group quota`.
-          manual: docs/use/consortium.md#quotas
+          manual: docs/govern/consortium.md#quotas
 
       - alert: QuorateProposalWaits
         expr: quorate_proposals_waiting > 0
@@ -52,7 +52,7 @@ groups:
         annotations:
           summary: A proposal in group {{ $labels.group }} has waited a day for the member of {{ $labels.instance }}
           description: Run `quorate proposal list {{ $labels.group }}` on that node, and approve or reject it.
-          manual: docs/use/consortium.md#proposals
+          manual: docs/govern/consortium.md#proposals
 
       - alert: QuorateFork
         expr: quorate_forks > 0
@@ -62,7 +62,7 @@ groups:
           description: >-
             Stop relying on the group's answers. Save the proof with
             `quorate witness fork {{ $labels.group }} --out fork.json`, and give it to the other members.
-          manual: docs/use/witnesses.md#proofs-of-forks
+          manual: docs/apps/witnesses.md#proofs-of-forks
 
       - alert: QuorateWitnessFails
         expr: max by (group, witness) (quorate_witness_failing) == 1
@@ -71,7 +71,7 @@ groups:
         annotations:
           summary: Witness {{ $labels.witness }} gets no records of group {{ $labels.group }}
           description: Run `quorate witness list` on the node that records the group, and remove the cause that it names.
-          manual: docs/use/witnesses.md#when-recording-fails
+          manual: docs/apps/witnesses.md#when-recording-fails
 
   - name: quorate-nodes
     rules:
@@ -85,7 +85,7 @@ groups:
           description: >-
             Start the node. If it runs, read the error on the targets page of Prometheus: 401 means that the token has
             expired or belongs to another node. If you have removed the node, silence this alert for a day.
-          manual: docs/use/monitoring.md#scrape-the-nodes
+          manual: docs/operate/health.md#a-node-is-down
 
       - alert: QuorateGroupUnopened
         expr: quorate_groups_unopened > 0
@@ -95,7 +95,7 @@ groups:
           summary: '{{ $labels.instance }} runs without one of its groups'
           description: >-
             `quorate group list` on that node gives the reason. For damaged files stop the node and run `quorate doctor`.
-          manual: docs/use/running-nodes.md#errors
+          manual: docs/operate/nodes.md#a-group-does-not-open
 
       - alert: QuorateLedgerDamaged
         expr: quorate_service_damaged == 1
@@ -104,7 +104,7 @@ groups:
           summary: The ledger of group {{ $labels.group }} is damaged on {{ $labels.instance }}
           description: >-
             Let a new node join, and run `quorate member replace` before you stop this one: it will not start again.
-          manual: docs/use/cft-groups.md#when-nodes-are-lost
+          manual: docs/govern/cft.md#when-nodes-are-lost
 
       - alert: QuorateMemoryLow
         expr: quorate_memory_low == 1
@@ -113,8 +113,8 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is low on memory, and will stop its largest group'
           description: >-
-            Give the node more memory, or delete keys. `quorate_state_memory_bytes` shows which group takes it.
-          manual: docs/use/memory.md#the-warning
+            Lower `memory.cache`, or give the node more memory. `quorate_state_memory_bytes` shows which group takes it.
+          manual: docs/operate/nodes.md#low-memory
 
       - alert: QuorateDiskFills
         expr: quorate_disk_low == 1 or predict_linear(quorate_disk_free_bytes[6h], 86400) < 0
@@ -123,7 +123,7 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is nearly full, or will be full within a day
           description: Enlarge the disk, or remove old blocks. `quorate_ledger_bytes` shows which group takes the space.
-          manual: docs/use/health.md#before-the-disk-is-full
+          manual: docs/operate/nodes.md#a-full-disk
 
       - alert: QuorateDiskStalled
         expr: quorate_stalled == 1
@@ -131,7 +131,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot write group {{ $labels.group }} to its disk'
           description: Make space, or repair the disk. The node then goes on by itself.
-          manual: docs/use/running-nodes.md#a-full-disk
+          manual: docs/operate/nodes.md#a-full-disk
 
       # Let's Encrypt's clients and cert-manager renew a certificate of 90 days when 30 are left.
       - alert: QuorateCertificateExpires
@@ -143,7 +143,7 @@ groups:
           description: >-
             Renew it and replace its files; the node needs no restart. If you have, the node's log says why it keeps
             the old one.
-          manual: docs/use/tls.md#renew-the-certificate
+          manual: docs/operate/access.md#renew-the-certificate
 
   - name: quorate-sources
     rules:
@@ -156,7 +156,7 @@ groups:
           description: >-
             Run `quorate group status {{ $labels.group }}`. If the group works, read the source's log for errors of
             the database.
-          manual: docs/use/postgres.md#keep-it-running
+          manual: docs/start/postgres.md#keep-it-running
 
       - alert: QuorateSourceRetainsWal
         expr: quorate_source_retained_wal_bytes > 2e9
@@ -167,7 +167,7 @@ groups:
           description: >-
             Get the source and its group running before that disk is full. If the record has ended, run
             `quorate source remove`.
-          manual: docs/use/postgres.md#keep-it-running
+          manual: docs/start/postgres.md#keep-it-running
 
       # A source mostly notices a gap right after its start, so Prometheus never sees the counter rise. Sources of
       # release 0.4.0 have only the counter, and for them a new series above 0 counts, too.
@@ -182,7 +182,7 @@ groups:
         annotations:
           summary: Source {{ $labels.source }} of group {{ $labels.group }} may have missed changes
           description: Run `quorate audit postgres`, which names the gap and the rows that differ.
-          manual: docs/use/postgres-audit.md#after-a-finding
+          manual: docs/apps/audit.md#after-a-finding
 
       - alert: QuorateSourceGone
         expr: last_over_time(quorate_source_up[1d]) unless quorate_source_up
@@ -193,4 +193,4 @@ groups:
           description: >-
             Start it, because its slot fills the database's disk meanwhile. If the record has ended, run
             `quorate source remove`, and silence this alert for a day.
-          manual: docs/use/postgres.md#keep-it-running
+          manual: docs/start/postgres.md#keep-it-running

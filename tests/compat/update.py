@@ -1,4 +1,4 @@
-"""Plays docs/use/update.md: four nodes with a group of each kind go from one release to another while writers write.
+"""Plays docs/operate/update.md: four nodes with a group of each kind go to another release while writers write.
 
   update.py OLD NEW     OLD is release 0.4.0, and NEW a later one; exit 1 and say what has failed
 
@@ -28,7 +28,7 @@ from quorate import Client, Post, Signer
 from torture.history import Entry, check
 from writers import MAP, PATIENCE, Group, Writers
 
-PAGE = (Path(__file__).parents[2] / "docs/use/update.md").read_text()
+PAGE = (Path(__file__).parents[2] / "docs/operate/update.md").read_text()
 COMMANDS = {line.partition("#")[0].strip() for line in PAGE.splitlines()}
 WRITES = 5
 """Writes of each kind that each group must take before the next step."""

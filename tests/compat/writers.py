@@ -1,4 +1,4 @@
-"""The writers that docs/use/update.md describes. Each writes unique tokens, and records what it was told."""
+"""The writers that docs/operate/update.md describes. Each writes unique tokens, and records what it was told."""
 
 import itertools
 import threading

@@ -52,7 +52,7 @@ class Chart(unittest.TestCase):
             self.assertIn(named, str(refusal.exception).split("Error:", 1)[1])
 
     def test_the_budget_is_that_of_the_manual(self) -> None:
-        page = (ROOT / "docs/use/kubernetes.md").read_text()
+        page = (ROOT / "docs/operate/containers.md").read_text()
         rows = re.findall(r"^\| `(\w+)` \| (\d+) \| (\d+) \| (\d+) \|$", page, re.M)
         cases = {f"group.consensus={kind},group.voters={total},replicas={own}": n for kind, total, own, n in rows}
         self.assertGreater(len(cases), 4)
@@ -62,7 +62,7 @@ class Chart(unittest.TestCase):
             self.assertEqual(render("--set", values)["PodDisruptionBudget"]["spec"]["maxUnavailable"], int(expected))
 
     def test_a_pod_without_a_quorum_lets_neither_a_drain_nor_an_update_go_on(self) -> None:
-        page = (ROOT / "docs/use/kubernetes.md").read_text()
+        page = (ROOT / "docs/operate/containers.md").read_text()
         [unaware] = map(int, re.findall(r"notices that only after (\d+) s", page))
         spec = render()["StatefulSet"]["spec"]
         probe = spec["template"]["spec"]["containers"][0]["readinessProbe"]

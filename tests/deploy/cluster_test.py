@@ -8,11 +8,13 @@ from collections.abc import Callable, Iterable
 import yaml
 
 from .cluster import Cluster, Pod
-from .common import DEPLOY, LAB, LONG, blocks, certify, request, run, shell, until
+from .common import DEPLOY, LAB, LONG, block, certify, request, run, shell, until
 from .containers import DATA, Container, exec_function, quorate_image, volume
 
 PODS = [f"ledger-{number}" for number in range(4)]
 CHART = DEPLOY / "helm"
+FOUND = block("containers.md", "kubectl exec")
+"""The commands that found the consortium. Their first line defines `on`."""
 cluster: Cluster
 
 
@@ -23,11 +25,11 @@ def setUpModule() -> None:
     certify(LAB / "tls", "DNS:*.ledger.default.svc,DNS:*.alice.example")
     files = ["tls.crt=fullchain.pem", "tls.key=privkey.pem", "ca.crt=authority.pem"]
     run("kubectl", "create", "secret", "generic", "ledger-tls", *(f"--from-file={it}" for it in files), cwd=LAB / "tls")
-    install, found, _ = blocks("kubernetes.md", "sh")
+    install = block("containers.md", "helm install")
     # Pods take 25 s to become ready, and the nodes work before.
     shell(install if LONG else install.replace(" --wait", ""), LAB)
     started(PODS)
-    on_pods(found)
+    on_pods(FOUND)
 
 
 def on_pods(script: str) -> None:
@@ -87,7 +89,7 @@ class Installed(unittest.TestCase):
             self.assertEqual([cluster.pods[name].probe(kind) for name in PODS], [200] * 4, kind)
 
     def test_another_firm_joins_through_the_load_balancer(self) -> None:
-        values = blocks("kubernetes.md", "yaml")[0]
+        values = block("containers.md", "external:")
         run("helm", "install", "firm", CHART, "--values=-", stdin=values)
         started(["firm-0"])
         self.addCleanup(run, "helm", "uninstall", "firm")
@@ -192,8 +194,8 @@ class Operated(unittest.TestCase):
         on("ledger-1", f"group list --api https://ledger-2.ledger.default.svc:8002 --token {token}")
 
         # Without the Operator the cluster refuses its objects, so the test scrapes as the PodMonitor says.
-        tokens, _ = blocks("kubernetes.md", "sh")[2].split("helm upgrade")
-        on_pods(blocks("kubernetes.md", "sh")[1].splitlines()[0] + "\n" + tokens)
+        tokens, _ = block("containers.md", "tokens.env").split("helm upgrade")
+        on_pods(FOUND.splitlines()[0] + "\n" + tokens)
         flags = ["--values=-", "--set=monitoring.tokenSecretName=ledger-monitor", "-s", "templates/monitoring.yaml"]
         monitor = run(
             "helm", "template", "ledger", CHART, *flags, stdin=run("helm", "get", "values", "ledger", "-oyaml")

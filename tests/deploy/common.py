@@ -74,8 +74,12 @@ def request(
         return answer.status, answer.read().decode()
 
 
-def blocks(page: str, language: str) -> list[str]:
-    return re.findall(rf"^```{language}\n(.*?)^```", (ROOT / "docs/use" / page).read_text(), re.S | re.M)
+def block(page: str, containing: str) -> str:
+    """Returns the only code block with this text on a page of docs/operate."""
+    blocks: list[str] = re.findall(r"^```\w+\n(.*?)^```", (ROOT / "docs/operate" / page).read_text(), re.S | re.M)
+    found = [text for text in blocks if containing in text]
+    assert len(found) == 1, f"{page} has {len(found)} code blocks with `{containing}`"
+    return found[0]
 
 
 def shell(script: str, cwd: Path) -> str:
@@ -85,5 +89,5 @@ def shell(script: str, cwd: Path) -> str:
 def certify(folder: Path, names: str) -> None:
     """Makes authority.pem, fullchain.pem and privkey.pem by the manual. `names` is like `DNS:a,DNS:b`."""
     folder.mkdir(exist_ok=True)
-    commands = next(block for block in blocks("tls.md", "sh") if block.startswith("openssl"))
+    commands = block("access.md", "openssl req")
     shell(commands.replace("DNS:ledger.example", f"'{names}'"), folder)

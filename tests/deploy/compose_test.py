@@ -12,7 +12,7 @@ from urllib.parse import urlencode
 
 import yaml
 
-from .common import DEPLOY, LAB, blocks, certify, request, run, shell, until
+from .common import DEPLOY, LAB, block, certify, request, run, shell, until
 from .containers import DATA, Container, Image, Network, exec_function, quorate_image, volume
 
 NODES = ["alice", "bob", "carol", "dave"]
@@ -62,14 +62,14 @@ class Compose(unittest.TestCase):
     def setUpClass(cls) -> None:
         cls.network = Network()
         shutil.copytree(DEPLOY, FOLDER.parent, ignore=shutil.ignore_patterns("secrets"))
-        prepare, found, tokens = blocks("compose.md", "sh")
+        prepare, found = block("containers.md", "compose up"), block("containers.md", "compose exec")
         shell(f"umask 077; docker() {{ :; }}\n{prepare}", FOLDER)
         cls.project = json.loads(run("docker-compose", "config", "--format", "json", cwd=FOLDER))
         cls.containers = {name: start(cls.network, cls.project, name) for name in [*NODES, "prometheus"]}
         for name in NODES:
             cls.wait_for_health(name)
         docker = 'docker() { [ "$1 $2 $3" = "compose exec -T" ] && inside "${@:4}"; }\n'
-        shell(f"umask 077; {exec_function(cls.containers)}{docker}{found}{tokens}", FOLDER)
+        shell(f"umask 077; {exec_function(cls.containers)}{docker}{found}", FOLDER)
 
     @classmethod
     def wait_for_health(cls, name: str) -> None:
@@ -179,7 +179,7 @@ class Compose(unittest.TestCase):
         node = self.troubled_node(folder)
         (folder / "node1.token").write_text(node.quorate("token create --name prometheus --role monitor"))
         shutil.copy(DEPLOY / "monitoring/alerts.yml", folder)
-        config = yaml.safe_load(blocks("monitoring.md", "yaml")[0])
+        config = yaml.safe_load(block("health.md", "scrape_configs"))
         config["scrape_configs"] += yaml.safe_load((FOLDER / "prometheus.yml").read_text())["scrape_configs"]
         config["global"] = {"scrape_interval": "1s"}
         (folder / "prometheus.yml").write_text(yaml.safe_dump(config))

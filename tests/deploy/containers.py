@@ -29,7 +29,7 @@ class Image:
 
 
 def quorate_image() -> Image:
-    """What docs/use/container.md promises of the image."""
+    """What docs/operate/containers.md promises of the image."""
     environment = {
         "TMPDIR": DATA,
         "QUORATE_DATA_DIR": f"{DATA}/data",

@@ -209,16 +209,16 @@ async fn a_posted_number_is_the_number_on_the_ledger() {
     cluster.stop().await;
 }
 
-/// nginx with the configuration of docs/use/proxy.md, on loopback. Ends when it is dropped.
+/// nginx with the configuration of docs/operate/access.md, on loopback. Ends when it is dropped.
 struct Proxy {
     _process: Process,
     port: u16,
     tls: TlsConnector,
 }
 
-/// The nginx configuration in docs/use/proxy.md, with other addresses and files.
+/// The nginx configuration in docs/operate/access.md, with other addresses and files.
 fn configuration(port: u16, node: &str, dir: &str) -> String {
-    let page = std::fs::read_to_string(root().join("docs/use/proxy.md")).expect("the page");
+    let page = std::fs::read_to_string(root().join("docs/operate/access.md")).expect("the page");
     let block = page.split("```nginx\n").nth(1).and_then(|rest| rest.split("```").next());
     let mut text = block.expect("the page has a configuration of nginx").to_owned();
     for (from, to) in [

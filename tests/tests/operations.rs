@@ -329,7 +329,7 @@ async fn a_node_takes_all_the_open_files_it_may_have_and_says_when_they_are_few(
     for kind in ["poa", "cft", "poa", "cft"] {
         api.create_group("many", "quorate_dev", kind, false).await.expect("a group");
     }
-    // docs/use/running-nodes.md promises that so many are enough for as many groups as a node may have.
+    // docs/operate/nodes.md promises that so many are enough for as many groups as a node may have.
     assert!(open() <= before + 4 * 8, "{} more for four groups", open() - before);
     net.stop().await;
     let text = log_of(&net);

@@ -1,4 +1,4 @@
-//! The API with TLS, with the certificates that docs/use/tls.md makes.
+//! The API with TLS, with the certificates that docs/operate/access.md makes.
 
 use std::sync::Arc;
 
@@ -18,8 +18,10 @@ struct Authority(tempfile::TempDir);
 
 impl Authority {
     fn new(days: u32) -> Self {
-        let page = std::fs::read_to_string(root().join("docs/use/tls.md")).expect("the page");
-        let block = page.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next());
+        let page =
+            std::fs::read_to_string(root().join("docs/operate/access.md")).expect("the page");
+        let block = page.split("```sh\n").find(|rest| rest.starts_with("openssl req"));
+        let block = block.and_then(|rest| rest.split("```").next());
         let script = block.expect("commands").replace("ledger.example", "localhost");
         let made = Self(tempfile::tempdir().expect("a directory"));
         made.shell(&script.replace("-days 365 ", &format!("-days {days} ")));
