@@ -65,10 +65,9 @@ fn every_stored_input_belongs_to_a_target() {
 }
 
 #[test]
-fn the_manual_has_a_row_for_every_target() {
-    let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/develop/fuzzing.md");
-    let manual = std::fs::read_to_string(manual).unwrap();
+fn the_table_of_targets_has_a_row_for_each() {
+    let table = include_str!("../src/targets/mod.rs");
     for target in TARGETS {
-        assert!(manual.contains(&format!("| `{}` |", target.name)), "{} is missing", target.name);
+        assert!(table.contains(&format!("| `{}` |", target.name)), "{} is missing", target.name);
     }
 }

@@ -1,4 +1,53 @@
-//! The list of targets.
+//! The list of targets. `crates/fuzz/dictionaries` gives the fuzzer further words for a target.
+//! The targets `web` and `python` lie with their verifiers.
+//!
+//! | target | input | further checks |
+//! |---|---|---|
+//! | `codec` | blocks, certificates, receipts, views, states, checkpoints, proposals, records of parallel chains | the encoder gives the same bytes; the quick readers of stored blocks agree with the decoder |
+//! | `messages` | messages of HoneyBadgerBFT, Mod-SMaRt, Raft and the consensus change | the encoder gives the same bytes |
+//! | `packets` | packets of all protocols, signed after the change; frames of streams; presence items | a signed packet with a changed bit is refused |
+//! | `group` | signed packets of one faulty member among four running replicas: epochs, a change of the leader, a consensus change, late joins | no two members commit different blocks |
+//! | `notes` | one note or secret in the journal from which a replica starts | |
+//! | `transactions` | payloads of all types, encrypted and signed after the change, then executed in each block format; in format 5 also batches, sums, versions and rules | a follower accepts the producer's block |
+//! | `proofs` | receipts, blocks, write sets, proofs of values, seeds, batch signatures; requests for a change, signed after the change | what verifies says what the golden file says |
+//! | `views` | links of the chain of views | the same |
+//! | `anchored` | proofs of block format 5, also of the past and of histories, and signed heads, for the anchors and seeds of `vectors/proofs-5.json` | one encoding; no other block is fixed, no key gets another value, no place another item, and no proof shows a fork |
+//! | `salted` | blocks, states, write records, certificates, links, charters, frontiers and tiles of block format 5 | as `codec` |
+//! | `batches` | envelopes of batches, their items, and blocks and receipts with them, from `vectors/batches.json` | as `codec`; no other envelope is valid, and no other receipt holds |
+//! | `govern` | GOVERN payloads, stored proposals and their files; proposals that the owner signs after the change | as `codec`; the words are printable ASCII and describe each act that takes effect; no proposal writes more than it reserves |
+//! | `cel` | expressions of rules, and stored values | a value reads as `serde_json` reads it; the units spent are exactly those needed, and nothing absorbs an exhausted budget |
+//! | `tlog` | signed notes, checkpoints, keys of witnesses, and their requests | what a value prints is read as that value; no other block is cosigned |
+//! | `service` | a stranger's packets and clients' commands for the leader of a `cft` group | an auditor accepts the ledger |
+//! | `ccf-formats` | entries, ledger files, snapshots, Merkle trees, receipts in JSON and COSE | round trips; what verifies is genuine |
+//! | `ccf-ledger` | changed entries, and write sets that the leader signs, for the auditor | no signature covers a changed entry |
+//! | `crypto` | age files, sealed values, key files, certificates, P-256 keys, erasure shards | what opens is the plaintext |
+//! | `threshold` | threshold keys, dealings, dealers' logs, shares, sealed proposals | shares combine only to the one signature |
+//! | `store` | any one file of a `poa` or `bft` group, with checksums computed again | after a repair the store opens |
+//! | `signed-log` | the same for a `cft` group, also for ledger files without a journal | only whole entries are read |
+//! | `backup` | backup files; items that are sealed after the change and then restored | a restore writes nothing outside its directory, and leaves nothing if it fails |
+//! | `archive` | lines of the manifest and parts, with the hash computed again | every walk over the manifest ends |
+//! | `text` | keys, ids, anchors, file names, seeds, JSON of posts, scenario files, network conditions, quorum's flags, PostgreSQL URLs, stream events, positions of sinks | what a value prints is read as that value |
+//! | `source` | PostgreSQL's replication messages; events, gaps, tables and positions of a source | names and keys fit the ledger's limits; no row gets the key of a truncation |
+//! | `node-files` | settings, variables, tokens (signed after the change), their register, the address book, descriptors | a token with another key is refused |
+//! | `verify-files` | the files of `quorate verify` | |
+//! | `witness` | witness records and proofs of forks, with the heads of correct groups | no proof accuses them; a head that verifies is genuine |
+//! | `incident` | incident files, with checksums computed again; images of members and of their inputs | what is loaded can be saved and loaded again |
+//! | `http` | parameters of paths, queries, headers and bodies, for a real node on loopback | the node answers, and never with 500 |
+//! | `websocket` | lines for `/app/stream` of that node | the socket still serves afterwards |
+//! | `web` | files and their parts for `web/src/verify` | it throws only `Refused`; what holds says what the golden file says |
+//! | `python` | the same for `quorate.verify` | it raises only `VerificationFailed`; the same |
+//!
+//! The targets leave these out:
+//! * **A member's own votes in its journal.** If one has a good checksum and cannot be read, the node stops with an assertion
+//!   on purpose, because it might contradict that vote.
+//! * **Routes that change the node:** those that name a peer, join or make a group, or change members, permissions or
+//!   tokens. `crates/fuzz/src/targets/http.rs` lists the writes that the fuzzer may call. None makes the node dial an address.
+//! * **Inner signatures** of Mod-SMaRt messages, votes and dealers' logs. The targets do not make them again, so a change
+//!   there reaches the decoder and the check, but not the code behind it.
+//! * **Turns on a changed image.** A replay checks no invariant of the memory in its file. It reports a panic as a wrong
+//!   file, but a forged image can make it run long or allocate much.
+//! * **scrypt at high cost**, which files may ask for up to a gigabyte.
+//! * **Dependencies.** They run without counters, so their branches do not guide the fuzzer.
 
 mod anchored;
 mod archive;
@@ -28,7 +77,7 @@ use crate::Target;
 
 macro_rules! targets {
     ($($name:literal: $check:path, $seeds:path;)*) => {
-        /// All targets. docs/develop/fuzzing.md has a row for each.
+        /// All targets. The table at the top of this file has a row for each.
         pub const TARGETS: &[Target] = &[$(Target { name: $name, check: $check, seeds: $seeds }),*];
     };
 }
