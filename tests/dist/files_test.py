@@ -29,7 +29,7 @@ class Files(Trial):
 
     def test_uvx_runs_the_program_of_the_wheel(self) -> None:
         self.fetch("quorate_cli-*.whl")
-        script = block("docs/use/install.md", "uvx").replace("quorate dev", "quorate --version")
+        script = block("docs/start/install.md", "uvx").replace("quorate dev", "quorate --version")
         path = f"{Path(sys.executable).parent}:{ENVIRONMENT['PATH']}"
         printed = isolated(script, self.here, PATH=path, HOME=str(self.here))
         version = json.loads(file("*.cdx.json").read_text())["metadata"]["component"]["version"]

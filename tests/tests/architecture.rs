@@ -128,7 +128,7 @@ fn the_oldest_rust_is_what_the_locked_dependencies_need_and_the_documents_say() 
         assert_eq!(needs(package), needs(newest), "{} and {}", package.name, newest.name);
     }
     let (major, minor) = needs(newest).expect("a dependency names a version");
-    for name in ["README.md", "docs/use/install.md", ".ci/setup"] {
+    for name in ["README.md", "docs/start/install.md", ".ci/setup"] {
         let text = std::fs::read_to_string(root().join(name)).expect("a file of the project");
         assert!(text.contains(&format!(" {major}.{minor} or later")), "{name}");
     }

@@ -1,4 +1,4 @@
-//! Runs the commands of docs/use/rules.md.
+//! Runs the commands of docs/start/rules.md.
 
 use quorate_tests::prelude::*;
 
@@ -34,7 +34,7 @@ pub(super) fn run_page(firms: &Consortium, path: &str) -> String {
 #[tokio::test]
 async fn no_firm_breaks_the_order_book_of_the_page() {
     let firms = Consortium::found(3, 3).await;
-    let printed = run_page(&firms, "docs/use/rules.md");
+    let printed = run_page(&firms, "docs/start/rules.md");
     assert!(
         printed.starts_with("false\n") && printed.ends_with("the draft refuses 1 of 1 entries\n"),
         "{printed}"
@@ -42,20 +42,20 @@ async fn no_firm_breaks_the_order_book_of_the_page() {
     firms.level(&[]).await;
     for (key, value) in [
         ("stock bolts", "70"),
-        ("orders 1001", "paid"),
-        ("payments 1001", "250"),
-        ("audit 0001", "order 1001 is paid"),
+        ("orders 2001", "paid"),
+        ("payments 2001", "250"),
+        ("audit 0001", "order 2001 is paid"),
     ] {
         assert_eq!(firms.read("p2", &format!("kv get {key}")).trim_end(), value);
     }
 
     // The founder's own node does not refuse this one, so the block does, and a receipt proves that.
-    let sent = firms.at("p1", "kv put orders 1001 cancelled --early");
+    let sent = firms.at("p1", "kv put orders 2001 cancelled --early");
     let id = field(&sent, "transaction_id");
     let status = firms.read("p1", &format!("tx status {id} --wait"));
     let waited = firms.refused("p1", &format!("trx get trade {id} --wait"));
     for said in [status, waited] {
-        assert!(said.contains(r#"the rule for map "orders" refuses key "1001""#), "{said}");
+        assert!(said.contains(r#"the rule for map "orders" refuses key "2001""#), "{said}");
     }
     let receipt =
         firms.net.api("p1").own(&firms.id, &format!("receipt/{id}")).await.expect("a receipt");
@@ -63,7 +63,7 @@ async fn no_firm_breaks_the_order_book_of_the_page() {
     let rule = json!({ "map": "orders", "prefix": "" });
     assert_eq!(
         receipt["refused"],
-        json!({ "map": "orders", "key": "1001", "rule": rule, "cause": "false" })
+        json!({ "map": "orders", "key": "2001", "rule": rule, "cause": "false" })
     );
     assert_eq!(firms.at("p1", &format!("trx get trade {id}"))["refused"], receipt["refused"]);
 }

@@ -1,4 +1,4 @@
-//! Runs the commands of docs/use/database.md and of the README's first screen, on free ports.
+//! Runs the commands of docs/start/database.md and of the README's first screen, on free ports.
 
 use quorate_client::calls::ledger::{Claimed, ProofRequest};
 use quorate_crypto::cipher::SymmetricKey;
@@ -25,7 +25,8 @@ struct Tutorial {
 
 impl Tutorial {
     async fn start() -> Self {
-        let page = std::fs::read_to_string(root().join("docs/use/database.md")).expect("the page");
+        let page =
+            std::fs::read_to_string(root().join("docs/start/database.md")).expect("the page");
         let apis =
             [listener(), listener(), listener()].map(|(_, port)| format!("127.0.0.1:{port}"));
         let page = page
@@ -134,10 +135,12 @@ async fn anchor_and_file_open_nothing_else(tutorial: &Tutorial) {
 }
 
 /// Whether a printed line is the shown one. A word with `…` stands for any, and so does a block's number.
+/// A `…` that ends the line stands for all further words.
 fn is_shown_as(printed: &str, shown: &str) -> bool {
     let [printed, shown] = [printed, shown].map(|line| line.split(' ').collect::<Vec<_>>());
     let is_free = |at: usize| shown[at].contains('…') || (at > 0 && shown[at - 1] == "block");
-    printed.len() == shown.len()
+    let is_cut = shown.last() == Some(&"…") && printed.len() > shown.len();
+    (is_cut || printed.len() == shown.len())
         && (0..shown.len()).all(|at| printed[at] == shown[at] || is_free(at))
 }
 

@@ -1,4 +1,4 @@
-//! Runs the commands of docs/use/postgres.md, on free ports.
+//! Runs the commands of docs/start/postgres.md, on free ports.
 
 use quorate_tests::prelude::*;
 
@@ -21,7 +21,7 @@ async fn the_commands_of_the_page_lead_to_a_named_secret_change() {
     let dir = tempfile::tempdir().expect("a folder");
     std::os::unix::fs::symlink(binary(), dir.path().join("quorate")).expect("a link");
     let read = |name| std::fs::read_to_string(root().join(name)).expect("a page");
-    let page = read("docs/use/postgres.md")
+    let page = read("docs/start/postgres.md")
         .replace("postgres://postgres@localhost/shop", &server.url())
         .replace("quorate node run", "exec quorate node run --listen /ip4/127.0.0.1/tcp/0")
         .replace("\nquorate source postgres", "\nexec quorate source postgres");
