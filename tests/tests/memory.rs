@@ -6,8 +6,11 @@ use quorate_client::KvApi;
 use quorate_client::calls::kv::WriteOptions;
 use quorate_tests::prelude::*;
 
-/// States may take 32 MiB of it, and no cache keeps them below that.
-const SMALL: [(&str, &str); 2] = [("memory.limit", "128MB"), ("memory.cache", "1GB")];
+/// States may take 45 MiB of it, and no cache keeps them below that.
+///
+/// This limit leaves the most beside the states, where a node under fast writes needs some 100 MiB. If the process
+/// filled first, the group would be stopped with a state that fits, and would open again.
+const SMALL: [(&str, &str); 2] = [("memory.limit", "180MB"), ("memory.cache", "1GB")];
 const LARGE: [(&str, &str); 1] = [("memory.limit", "2GB")];
 const MAP: &str = "m";
 const VALUE: usize = 256 << 10;
@@ -54,7 +57,7 @@ async fn a_group_outgrows_its_node(protocol: &str, format: Option<u8>) {
     }
 
     let why = reason(&api, &large).await;
-    assert!(why.starts_with("out of memory") && why.contains("128 MiB of `memory.limit`"), "{why}");
+    assert!(why.starts_with("out of memory") && why.contains("180 MiB of `memory.limit`"), "{why}");
     let log = log_with(cluster.node("p1"), &["ERROR", &large, "out of memory"]).await;
     assert!(
         log.split("out of memory").next().is_some_and(|it| it.contains("memory is low")),
@@ -120,14 +123,14 @@ async fn a_chain_outgrows_its_node_after_a_warning_and_its_main_group_goes_on() 
         }
     };
 
-    grow_to(26 << 20).await;
+    grow_to(37 << 20).await;
     let ready = async || get(&api, "/readyz").await;
     let warns = |(code, text): &(u16, String)| *code == 200 && text.contains("memory is low");
     wait_for("the warning", ready, warns).await;
     assert!(shown(&api, "node status").contains("warning: memory is low"));
     assert_eq!(gauge(&api, "quorate_memory_low").await, Some(1));
 
-    grow_to(33 << 20).await;
+    grow_to(46 << 20).await;
     let health = async || status_of(&api, &group).await["health"]["chains"]["store"].take();
     let health = wait_for("the stop", health, |health| health["state"] == "stopped").await;
     assert!(health.to_string().contains("out of memory"), "{health}");
