@@ -36,7 +36,7 @@ fn a_program_contains_a_node() {
 
 #[test]
 fn the_manual_quotes_each_program() {
-    let page = std::fs::read_to_string(root().join("docs/use/rust.md")).expect("the page");
+    let page = std::fs::read_to_string(root().join("docs/apps/clients.md")).expect("the page");
     for file in std::fs::read_dir(root().join("examples")).expect("the examples").flatten() {
         let text = std::fs::read_to_string(file.path()).expect("a file");
         if file.file_name() != "Cargo.toml" {

@@ -1,4 +1,4 @@
-//! Runs the commands of docs/use/history.md.
+//! Runs the commands of docs/apps/past.md.
 
 use quorate_tests::prelude::*;
 
@@ -8,7 +8,7 @@ use super::rules::run_page;
 #[tokio::test]
 async fn the_page_reads_and_proves_the_past_and_a_file_proves_no_other_time() {
     let firms = Consortium::found(1, 1).await;
-    let printed = run_page(&firms, "docs/use/history.md");
+    let printed = run_page(&firms, "docs/apps/past.md");
     for text in ["map \"orders\" has exactly 2 keys", "has had exactly 3 writes"] {
         assert!(printed.contains(text), "{text}: {printed}");
     }
