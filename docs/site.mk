@@ -1,5 +1,5 @@
-# The manual as a site, and the trial of its page on updates.
-.PHONY: docs docs-tools test-docs check-update
+# The manual as a site, its generated page, and the trial of its page on updates.
+.PHONY: docs docs-tools routes test-docs check-update
 
 DOCS_PYTHON := PATH="$(CURDIR)/target/mdbook/bin:$(CURDIR)/target/lychee/bin:$$PATH" python3 -B
 
@@ -9,9 +9,12 @@ docs-tools:
 docs: docs-tools ## Build the manual as a site in target/site, and check its links. Needs micromamba.
 	$(DOCS_PYTHON) docs/site/build.py . target/site
 
-test-docs: docs $(LINTERS)/.installed ## `make docs`, and that broken links and unlisted pages fail it.
-	$(LINTERS)/bin/mypy --strict docs/site/build.py
-	$(DOCS_PYTHON) -m unittest discover -s docs/site -p '*_test.py' -v
+routes: test-build ## Generate docs/reference/routes.md from a node's /openapi.json.
+	QUORATE_BIN=$(TESTED) PYTHONPATH=tests $(DOCS_PYTHON) docs/site/routes.py
+
+test-docs: docs test-build $(LINTERS)/.installed ## `make docs`; that broken links fail it; that routes.md is up to date.
+	$(LINTERS)/bin/mypy --strict docs/site/build.py docs/site/routes.py
+	QUORATE_BIN=$(TESTED) PYTHONPATH=tests $(DOCS_PYTHON) -m unittest discover -s docs/site -p '*_test.py' -v
 
 check-update: program $(OLD) $(HARNESS)/.installed ## Update four nodes from OLD to PROGRAM under load, by the manual's steps.
 	$(HARNESS_PYTHON) tests/compat/update.py $(OLD) $(PROGRAM)

@@ -1,1 +1,1 @@
-"""The limits of docs/reference, tried against a real node with capped memory: docs/develop/limits.md."""
+"""The limits of the manual, tried against a real node with capped memory: docs/develop/testing.md."""

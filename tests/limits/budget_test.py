@@ -32,8 +32,8 @@ class Budget(PeerCase):
         self.packets(self.peer()).send(self.head(PACKET, size) + LATER.ljust(size, b"\0"))
         self.reaches("rex_in_bytes_total", before + size)
 
-    @tries("api.md", "one budget of 160 MiB")
-    @tries("api.md", "a head, body or message of up to 16 KiB")
+    @tries("http.md", "one budget of 160 MiB")
+    @tries("http.md", "a head, body or message of up to 16 KiB")
     def test_uploads_that_hang(self, budget, small):
         hanging = [self.upload(MIB, MIB - 1) for _ in range(2 * budget // MIB)]
         self.reaches(CUT, budget // MIB)
@@ -49,14 +49,14 @@ class Budget(PeerCase):
         until("room for a large post", lambda: self.group.post(post_of(256 * KIB)))
 
     @slow
-    @tries("api.md", "a body pauses for 25 s, or stays slower than 1 KiB")
+    @tries("http.md", "a body pauses for 25 s, or stays slower than 1 KiB")
     def test_a_body_that_stops(self, _seconds, _rate):
         with self.assertRaises(Refused) as caught:
             answer_of(self.upload(10 * KIB, KIB))
         self.assertEqual(caught.exception.message, "the body has not arrived in time")
 
     @slow
-    @tries("api.md", "an answer of up to 256 KiB")
+    @tries("http.md", "an answer of up to 256 KiB")
     def test_streams_that_hang(self, small):
         for number in range(40):
             self.group.put(f"k{number}", b"x" * small)
@@ -72,7 +72,7 @@ class Budget(PeerCase):
         until("an empty budget", lambda: need(not self.used("answers"), self.used("answers")))
 
     @slow
-    @tries("wire-format.md", "| frames and gossip of all peers, until their check is over | 32 to 96 MiB")
+    @tries("wire.md", "| frames and gossip of all peers, until their check is over | 32 to 96 MiB")
     def test_frames_that_hang(self, limit):
         size = 16 * MIB
         for _ in range(3 * limit // size):

@@ -1,4 +1,4 @@
-"""Ties each case to the words of docs/reference that state its limit."""
+"""Ties each case to the words of the manual that state its limit."""
 
 import functools
 import os
@@ -8,9 +8,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
+DOCS = Path(__file__).parents[2] / "docs"
 TRIED: list[tuple[str, str]] = []
-"""Page and words of each limit that has a case."""
+"""File name of the page, and words of each limit that has a case."""
 
 KIB, MIB = 1 << 10, 1 << 20
 _NUMBER = re.compile(r"(?:(?<![\w^])\d+ to )?(?<![\w^])(\d+(?:,\d{3})*)(?:\^(\d+))?( KiB| MiB)?")

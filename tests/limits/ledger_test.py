@@ -49,8 +49,8 @@ class Posts(Case):
         return (self.api.get(f"/api/v1/block/{group.id}/{n}").get("Trxs", []) for n in range(1, head + 1))
 
     @slow
-    @tries("api.md", "20,000 transactions or 32 MiB wait")
-    @tries("ledger-format.md", "A block has at most 900 KiB and 8192 transactions")
+    @tries("http.md", "20,000 transactions or 32 MiB wait")
+    @tries("ledger.md", "A block has at most 900 KiB and 8192 transactions")
     def test_bytes_in_pool_and_block(self, _count, size, block_size, _block_count):
         group, resume = self.stopped_group()
         accepted = self.fill(group, post_of(LARGEST_POST), 10 * size // LARGEST_POST)
@@ -63,8 +63,8 @@ class Posts(Case):
         self.assertGreater(sum(sizes), accepted * LARGEST_POST)
 
     @slow
-    @tries("api.md", "20,000 transactions or 32 MiB wait")
-    @tries("ledger-format.md", "A block has at most 900 KiB and 8192 transactions")
+    @tries("http.md", "20,000 transactions or 32 MiB wait")
+    @tries("ledger.md", "A block has at most 900 KiB and 8192 transactions")
     def test_transactions_in_pool_and_block(self, count, _size, _block_size, block_count):
         group, resume = self.stopped_group()
         accepted = self.fill(group, b"{}", count + 1)
@@ -83,7 +83,7 @@ class Posts(Case):
         self.assertGreater(sum(counts), accepted)
 
     @slow
-    @tries("api-quorum.md", "the latest 1,000 that it has")
+    @tries("http.md", "the latest 1,000 that it has")
     def test_dropped_transactions(self, listed):
         """A denial that is ordered first makes the node drop the sender's posts that wait."""
         group, resume = self.stopped_group()
@@ -96,8 +96,8 @@ class Posts(Case):
         group.settle()
         self.assertEqual(len(self.api.get(f"{group.path}/pubqueue?status=FAIL")["Data"]), listed)
 
-    @tries("api-quorum.md", "`num` (20, at most 1000)")
-    @tries("api-quorum.md", "its latest 100 posts")
+    @tries("http.md", "`num` is 20 by default and at most 1000")
+    @tries("http.md", "the node's latest 100 posts")
     def test_lists(self, default, limit, latest):
         group = self.node.group()
         at_once(lambda _: until("room", lambda: group.post(b"{}")), limit + 1)
@@ -116,7 +116,7 @@ class Posts(Case):
                 self.assertCountEqual([trx["TrxId"] for trx in self.api.get(f"{path}?num=1000")], posts)
         self.assertEqual(len(self.api.get(f"{group.path}/pubqueue?status=SUCCESS")["Data"]), 100)
 
-    @tries("ledger-format.md", "2 to 64 transactions of one sender can")
+    @tries("ledger.md", "2 to 64 transactions of one sender can")
     def test_batch_signature(self, limit):
         group = self.node.group()
         client = LightClient(group.seed)
@@ -134,8 +134,8 @@ class Posts(Case):
         self.bounded(limit, post, "invalid_request")
 
     @slow
-    @tries("api.md", "`encoded`: up to 1 MiB of that state")
-    @tries("wire-format.md", "the segments, 1 MiB each")
+    @tries("http.md", "a segment has up to 1 MiB of a stored state")
+    @tries("wire.md", "the segments, 1 MiB each")
     def test_segments_of_a_state(self, limit, on_the_wire):
         self.assertEqual(limit, on_the_wire)
         group = self.node.group()
@@ -159,7 +159,7 @@ class Files(Case):
         loopback = ["--api-listen", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0", "--exit-with-parent"]
         return ["node", "run", "--data-dir", self.folder / "other", "--config", settings, *loopback]
 
-    @tries("api-cft.md", "for files up to 256 MiB")
+    @tries("http.md", "for files up to 256 MiB")
     def test_digest_of_a_file(self, limit):
         group = self.node.group("cft")
         name = "ledger_1000000-1000001.committed"
@@ -174,7 +174,7 @@ class Files(Case):
                 expected = f"sha-256=:{b64encode(zeros.digest()).decode()}:" if size == limit else None
                 self.assertEqual(answer.getheader("Repr-Digest"), expected)
 
-    @tries("ledger-format-cft.md", "At most 4 MiB")
+    @tries("cft.md", "At most 4 MiB")
     def test_entry_of_a_ledger_file(self, limit):
         """No request makes an entry of this size, so these are zeros, which fail a later check at the limit."""
         folder = self.folder / "ledger"
@@ -187,7 +187,7 @@ class Files(Case):
             self.assert_refused(result)
             self.assertEqual("longer than allowed" in result[1]["error"]["message"], size > limit, result)
 
-    @tries("ledger-format.md", "a list of at most 256 hashes")
+    @tries("older-formats.md", "a list of at most 256 hashes")
     def test_path_of_a_proof(self, limit):
         group = self.node.group()
         group.put("key", b"the value")
@@ -200,7 +200,7 @@ class Files(Case):
             self.assert_refused(result)
             self.assertEqual("damaged" in result[1]["error"]["message"], count > limit, result)
 
-    @tries("witness-format.md", "at most 256 MiB")
+    @tries("witnesses.md", "at most 256 MiB")
     def test_proof_of_a_fork(self, limit):
         """Only past the limit: the command reads a file whole, so one at the limit needs more than the cap."""
         seed = self.node.group().seed

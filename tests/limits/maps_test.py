@@ -30,13 +30,13 @@ class Maps(Case):
     def both(self):
         return [self.node.group(kind) for kind in ("cft", "bft")]
 
-    @tries("api-kv.md", "A key has at most 1,024 bytes, and the name of a map 1 to 128")
+    @tries("http.md", "a key has at most 1,024 bytes, and the name of a map 1 to 128")
     def test_names(self, key, name):
         for group in self.both():
             self.bounded(key, lambda size: group.put("k" * size, b"v"), *TOO_LARGE)
             self.bounded(name, lambda size: group.put("k", b"v", "m" * size), *TOO_LARGE)
 
-    @tries("api-kv.md", "1 MiB for a value | 300 KiB for a transaction's keys")
+    @tries("http.md", "1 MiB for a value in a `cft` group; in others 300 KiB for a transaction's keys")
     def test_sizes(self, value, transaction):
         service, blocks = self.both()
         self.bounded(value, lambda size: service.put("k", bytes(size), "m"), *TOO_LARGE)
@@ -46,7 +46,7 @@ class Maps(Case):
         for size in (transaction + 1, 10 * transaction):
             self.refused(lambda: blocks.put("k", bytes(size)), *TOO_LARGE)
 
-    @tries("api-kv.md", "answers 414 to a URL of 64 KiB")
+    @tries("http.md", "answers 414 to a URL of 64 KiB")
     def test_url(self, status, limit):
         group = self.node.group("cft")
         for size, expected in ((limit - 200, 412), (limit, status)):
@@ -54,7 +54,7 @@ class Maps(Case):
                 self.api.raw("PUT", f"{group.path}/app/kv/m/k?expected={'A' * size}", b"v")
             self.assertEqual(refused.exception.status, expected)
 
-    @tries("api-kv.md", "at most 3 MiB, and their names, keys, values and conditions at most 2,098,304 bytes")
+    @tries("http.md", "at most 3 MiB, and its names, keys, values and conditions at most 2,098,304 bytes")
     def test_size_of_a_batch(self, body, contents):
         group = self.node.group("cft")
         request = json.dumps({"ops": puts(1)}).encode()
@@ -71,7 +71,7 @@ class Maps(Case):
             attempt(limit)
             self.refused(lambda: attempt(limit + 1), *TOO_LARGE)
 
-    @tries("api-kv.md", "operations in a batch | 10,000 | 10,000, of them 1,024 writes")
+    @tries("http.md", "10,000 in a `cft` group; in others 10,000, of them 1,024 writes")
     def test_operations(self, in_service, in_blocks, writes):
         service, blocks = self.both()
         get = {"op": "get", "map": "m", "key": "k"}
@@ -79,7 +79,7 @@ class Maps(Case):
         self.bounded(in_blocks, lambda count: blocks.batch([get] * count), *TOO_LARGE)
         self.bounded(writes, lambda count: blocks.batch(puts(count)), *TOO_LARGE)
 
-    @tries("api-kv.md", "`Idempotency-Key`, 1 to 64 visible characters")
+    @tries("http.md", "`Idempotency-Key` | 1 to 64 visible characters")
     def test_idempotency_key(self, limit):
         for group in self.both():
 
@@ -88,7 +88,7 @@ class Maps(Case):
 
             self.bounded(limit, put, "InvalidHeaderValue")
 
-    @tries("api-kv.md", "remembers an idempotency key for 10 minutes at least")
+    @tries("http.md", "remembers a key for 10 minutes at least")
     def test_a_jump_of_the_clock_does_not_end_an_idempotency_key(self, minutes):
         build_clock(self.folder)
         clock = self.folder / "clock"
@@ -105,7 +105,7 @@ class Maps(Case):
         self.assertEqual(put("first"), first)
 
     @slow
-    @tries("api-kv.md", "never more than 100,000 keys")
+    @tries("http.md", "never more than 100,000 keys")
     def test_remembered_idempotency_keys(self, limit):
         group = self.node.group("cft")
         stream = self.websocket(f"{group.path}/app/stream")
@@ -124,7 +124,7 @@ class Maps(Case):
             write(first, 1000)
         self.assertFalse(write(0, 1))
 
-    @tries("api-kv.md", "at most 1000, in base64")
+    @tries("http.md", "at most 1000 entries")
     def test_list(self, limit):
         for group in self.both():
             for first in range(0, 2 * limit, limit):
@@ -136,7 +136,7 @@ class Maps(Case):
 
             self.bounded(limit, page, "InvalidQueryParameterValue")
 
-    @tries("api-kv.md", "these values exceed 4 MiB")
+    @tries("http.md", "their values exceed 4 MiB")
     def test_results(self, limit):
         size = 256 * KIB
         get = {"op": "get", "map": "m", "key": "k"}
@@ -150,7 +150,7 @@ class Maps(Case):
             answer = group.batch([*puts(1), *[get] * count])
             self.assertEqual((answer["status"], answer["results"]), ("Committed", []))
 
-    @tries("changes.md", "1 to 1000 changes, default 100. A page also ends after 2 MiB")
+    @tries("http.md", "1 to 1000 changes, default 100. A page also ends after 2 MiB")
     def test_history(self, limit, _default, size):
         for group in self.both():
             path = f"{group.path}/app/history/public:m/k"
@@ -160,7 +160,7 @@ class Maps(Case):
             self.bounded(limit, lambda count: self.api.get(f"{path}?limit={count}"), "InvalidQueryParameterValue")
 
     @slow
-    @tries("changes.md", "A block keeps up to 4 MiB of the values that it replaces")
+    @tries("http.md", "a block keeps up to 4 MiB of the values that it replaces")
     def test_replaced_values(self, limit):
         group, size = self.node.group(), 256 * KIB
         for count in (limit // size - 1, 10 * limit // size):
@@ -173,7 +173,7 @@ class Maps(Case):
             self.assertTrue(all(len(change.get("before", "")) in (0, size) for change in changes))
             self.assertGreaterEqual(sum("before" in change for change in changes), limit // size - 1)
 
-    @tries("api-kv.md", "at most 1,024 rules, each with 256 writers and a prefix of 128 bytes")
+    @tries("http.md", "at most 1,024 rules, each with 256 writers and a prefix of 128 bytes")
     def test_writers(self, rules, writers, prefix):
         group = self.node.group()
         keys = [Key().text for _ in range(10 * writers)]
@@ -191,7 +191,7 @@ class Maps(Case):
 
 
 class Streams(Case):
-    @tries("api-kv.md", "A message of more than 1 MiB closes the stream with 1009")
+    @tries("http.md", "A message of more than 1 MiB closes it with 1009")
     def test_message(self, limit, code):
         path = f"{self.node.group('cft').path}/app/stream"
         stream = self.websocket(path)
@@ -216,7 +216,7 @@ class Streams(Case):
                 stream.send(b'{"id":1,"ops":[{"op":"get","map":"m","key":"k"}]}\n' * count)
                 self.assertEqual(sum(len(line) > 256 * KIB for line in islice(stream.lines(), count)), count)
 
-    @tries("api-kv.md", "At most 4096 requests are under way")
+    @tries("http.md", "at most 4096 requests are under way")
     def test_requests_under_way(self, limit):
         stream = self.websocket(f"{self.node.group('cft').path}/app/stream")
 

@@ -72,7 +72,7 @@ class Peers(PeerCase):
         self.assertEqual(stream.read(1), b"")
         self.reaches(FAULTS, before + 1)
 
-    @tries("wire-format.md", "| payload of a frame | 16 MiB |")
+    @tries("wire.md", "| payload of a frame | 16 MiB |")
     def test_frame(self, limit):
         self.packets(self.peer()).send(self.packet(limit))
         self.reaches("rex_in_bytes_total", limit)
@@ -80,7 +80,7 @@ class Peers(PeerCase):
         for size in (limit + 1, 10 * limit):
             self.assert_closes(self.packets(self.peer()), self.head(PACKET, size))
 
-    @tries("wire-format.md", "| presence item | 8 KiB, 16 addresses of 256 bytes |")
+    @tries("wire.md", "| presence item | 8 KiB, 16 addresses of 256 bytes |")
     def test_presence_item(self, size, count, length):
         peer = self.peer()
         member, frame = self.item(peer, [b"\xff" * length] * count, size)
@@ -93,7 +93,7 @@ class Peers(PeerCase):
                 self.assert_closes(self.packets(peer), self.item(peer, addresses)[1])
 
     @slow
-    @tries("wire-format.md", "| members known for each group | 1024 |")
+    @tries("wire.md", "| members known for each group | 1024 |")
     def test_members(self, limit):
         peer = self.peer()
         # A node connects anew to a peer that has members and no subscription.
@@ -106,7 +106,7 @@ class Peers(PeerCase):
             until("the last member", lambda: need(member in self.members(), "it is not known"))
             self.assertEqual(len(self.members() - {self.group.key}), limit)
 
-    @tries("wire-format.md", "| incoming streams of a peer | 8 |")
+    @tries("wire.md", "| incoming streams of a peer | 8 |")
     def test_streams(self, limit):
         peer = self.peer()
         streams = []
@@ -118,15 +118,15 @@ class Peers(PeerCase):
         self.reaches("rex_in_bytes_total", KIB // 2)
 
     @slow
-    @tries("wire-format.md", "| a frame that has begun | 30 s |")
+    @tries("wire.md", "| a frame that has begun | 30 s |")
     def test_a_frame_that_does_not_end(self, _seconds):
         stream = self.packets(self.peer())
         stream.send(self.packet(KIB)[:-1])
         self.assertEqual(stream.read(1), b"")
 
     @slow
-    @tries("wire-format.md", "| packets being checked, of one peer | 4 MiB |")
-    @tries("wire-format.md", "| frames and gossip of all peers, until their check is over | 32 to 96 MiB")
+    @tries("wire.md", "| packets being checked, of one peer | 4 MiB |")
+    @tries("wire.md", "| frames and gossip of all peers, until their check is over | 32 to 96 MiB")
     def test_peers_that_send_without_pause(self, of_one, of_all):
         peers, packet = of_all // of_one, self.packet(MIB)
 
@@ -138,7 +138,7 @@ class Peers(PeerCase):
         at_once(send, peers, threads=peers)
         self.reaches("rex_in_bytes_total", 10 * of_all)
 
-    @tries("wire-format.md", "| connected peers (`network.max_peers`) | 50, with two connections each")
+    @tries("wire.md", "| connected peers (`network.max_peers`) | 50, with two connections each")
     def test_connections(self, limit):
         def connects(key):
             try:
@@ -150,8 +150,8 @@ class Peers(PeerCase):
         self.assertFalse(any(connects(Key()) for _ in range(9 * limit)))
         self.assertEqual(self.node.metric("quorate_peers"), limit)
 
-    @tries("wire-format.md", "counts 25 points against its sender")
-    @tries("wire-format.md", "At 100 points the node disconnects")
+    @tries("wire.md", "counts 25 points against its sender")
+    @tries("wire.md", "At 100 points the node disconnects")
     def test_faults(self, points, limit):
         peer = self.peer()
         for _ in range(limit // points - 1):
@@ -176,7 +176,7 @@ class Peers(PeerCase):
         self.reaches("pubsub_in_bytes_total", before + 1)
         return stream, topic
 
-    @tries("wire-format.md", "| topics of a peer | 1000 |")
+    @tries("wire.md", "| topics of a peer | 1000 |")
     def test_topics(self, limit):
         def subscribed():
             return self.api.get(f"{self.group.path}/status")["peers"]
@@ -187,7 +187,7 @@ class Peers(PeerCase):
         self.subscribe(self.peer(), limit - 1)
         until("a peer of the group", lambda: need(subscribed() == 1, "there is none"))
 
-    @tries("wire-format.md", "| gossip message | 1 MiB |")
+    @tries("wire.md", "| gossip message | 1 MiB |")
     def test_gossip(self, limit):
         stream, topic = self.subscribe(self.peer(), 0)
         rpc = field(2, field(2, (bytes(5) + LATER).ljust(limit, b"\0")) + field(4, topic))

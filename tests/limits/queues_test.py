@@ -74,21 +74,21 @@ class Queues(PeerCase):
             self.assertAlmostEqual(self.node.metric(DROPPED), expected, delta=2)
 
     @slow
-    @tries("wire-format.md", "| packets that wait for a group | 16384, and 64 MiB |")
+    @tries("wire.md", "| packets that wait for a group | 16384, and 64 MiB |")
     def test_packets_for_a_group(self, count, size):
         self.takes(self.frame(HEAD, bytes(48)), count)
         frame = self.frame(SEGMENT, struct.pack(">QII", 1, 0, 512 * KIB) + bytes(512 * KIB))
         self.takes(frame, size // (len(frame) - FRAME_HEAD))
 
     @slow
-    @tries("wire-format.md", "wait for a `poa` or `bft` group | 16384, and 16 MiB |")
+    @tries("wire.md", "wait for a `poa` or `bft` group | 16384, and 16 MiB |")
     def test_transactions_for_a_group(self, count, size):
         self.takes(self.trxs(1, 10), count)
         frame = self.trxs(1, 256 * KIB)
         self.takes(frame, size // (len(frame) - FRAME_HEAD))
 
     @slow
-    @tries("wire-format.md", "| packets with transactions that wait to be checked | 8 MiB |")
+    @tries("wire.md", "| packets with transactions that wait to be checked | 8 MiB |")
     def test_unchecked_transactions(self, size):
         # Small transactions take longest to check, and most memory afterwards.
         frame = self.trxs(256, 10)

@@ -31,8 +31,8 @@ class Bodies(Case):
             ("POST", f"{service.path}/node/members/plan", b"{}"),
         ]
 
-    @tries("api.md", "one JSON object of at most 1 MiB")
-    @tries("api.md", "the body is over 1 MiB")
+    @tries("http.md", "one JSON object of at most 1 MiB")
+    @tries("http.md", "a request's body is over 1 MiB")
     def test_size(self, limit, named_in_errors):
         self.assertEqual(limit, named_in_errors)
         for method, path, body in self.readers():
@@ -52,9 +52,9 @@ class Bodies(Case):
                 connection.sendall(body.ljust(limit + 1))
                 self.refused(lambda: answer_of(connection), *TOO_LARGE)
 
-    @tries("api-bulk.md", "| at most 4,096 |")
-    @tries("api-bulk.md", "| at most 1,024 |")
-    @tries("api-bulk.md", "more than 307,152 bytes")
+    @tries("http.md", "at most 4,096 lines")
+    @tries("http.md", "at most 1,024 lines")
+    @tries("http.md", "more than 307,152 bytes")
     def test_lines(self, posts, writes, size):
         blocks, service = self.node.group(), self.node.group("cft")
         write = b'{"ops":[{"op":"put","map":"m","key":"k","value":""}]}\n'
@@ -63,7 +63,7 @@ class Bodies(Case):
         path = f"{self.node.group().path}/posts"
         self.bounded(size, lambda n: self.api.raw("POST", path, post_of(n)), "invalid_body", *TOO_LARGE)
 
-    @tries("api.md", "at most 65,536 values")
+    @tries("http.md", "at most 65,536 values")
     def test_values(self, limit):
         """As a tree, JSON takes up to a hundred times the memory of its text."""
 
@@ -85,7 +85,7 @@ class Bodies(Case):
             at_once(lambda _: self.refused(lambda: self.api.post(path, values), "invalid_body"), 8)
         group.post(b'{"a":[%s0]}' % (b"0," * 2 * limit))
 
-    @tries("api-quorum.md", "has at most 128 levels")
+    @tries("http.md", "has at most 128 levels")
     def test_nesting(self, limit):
         group = self.node.group()
         self.bounded(limit, lambda levels: group.post(b'{"a":' * levels + b"0" + b"}" * levels), "invalid_body")
@@ -95,7 +95,7 @@ class Bodies(Case):
                     body = b'{"data":' + b"[" * (MIB // 2 - 8) + b"]" * (MIB // 2 - 8) + b"}"
                     self.refused(lambda: self.api.post(path, body), "invalid_body", "InvalidInput")
 
-    @tries("api.md", "reads and drops up to 16 MiB for up to 5 s")
+    @tries("http.md", "reads and drops up to 16 MiB for up to 5 s")
     def test_a_client_that_goes_on_sending(self, limit, _seconds):
         head = f"POST /api/v1/group HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: {10 * limit}\r\n\r\n".encode()
         with self.api.connect(PATIENCE) as connection:
@@ -106,7 +106,7 @@ class Bodies(Case):
 
 
 class Fields(Case):
-    @tries("api.md", "A text has at most 512 KiB")
+    @tries("http.md", "A text has at most 512 KiB")
     def test_text(self, limit):
 
         def create(size):
@@ -114,9 +114,9 @@ class Fields(Case):
 
         self.bounded(limit, create, "invalid_request", *TOO_LARGE)
 
-    @tries("api-quorum.md", "`block_format` + (up to 5")
-    @tries("api-quorum.md", "`app_key` (4 to 20 characters)")
-    @tries("api-quorum.md", "`group_name` (2 to 100 characters)")
+    @tries("http.md", "`block_format` (up to 5)")
+    @tries("http.md", "`app_key` (4 to 20 characters)")
+    @tries("http.md", "`group_name` (2 to 100 characters)")
     def test_group(self, block_format, app_key, name):
         def create(**fields):
             self.api.post("/api/v1/group", GROUP | fields)
@@ -125,7 +125,7 @@ class Fields(Case):
         self.bounded(app_key, lambda size: create(app_key="𝄞" * size), "invalid_request")
         self.bounded(block_format, lambda number: create(block_format=number), "invalid_request")
 
-    @tries("api-quorum.md", "`name` (1 to 100 characters), `role`, `allow_groups` (at most 20")
+    @tries("http.md", "`name` (1 to 100 characters), `allow_groups` (at most 20)")
     def test_token(self, name, groups):
         def create(size, count):
             request = {"name": "𝄞" * size, "role": "read", "expires_at": "2100-01-01T00:00:00Z"}
@@ -136,20 +136,20 @@ class Fields(Case):
         self.bounded(name, lambda size: create(size, groups), "invalid_request")
         self.bounded(groups, lambda count: create(1, count), "invalid_request")
 
-    @tries("api-quorum.md", "a JSON array of at most 64 multiaddresses")
-    @tries("api.md", "`addresses`: at most 64 multiaddresses")
+    @tries("http.md", "dials at most 64 multiaddresses")
+    @tries("http.md", "or keeps at most 64")
     def test_addresses(self, dialed, kept):
         address = self.start("other").address
         self.bounded(dialed, lambda n: self.api.post("/api/v1/network/peers", [address] * n), "invalid_request")
         self.bounded(kept, lambda n: self.api.post("/api/v1/peers", {"addresses": [address] * n}), "invalid_request")
 
-    @tries("api-quorum.md", "a JSON object of at most 307,172 bytes (300 KiB with the 28 bytes of its encryption)")
+    @tries("http.md", "a JSON object of at most 307,172 bytes (300 KiB with the 28 bytes of its encryption)")
     def test_post(self, limit, encrypted, overhead):
         self.assertEqual(limit + overhead, encrypted)
         group = self.node.group()
         self.bounded(limit, lambda size: group.ordered(group.post(post_of(size))), "invalid_request", *TOO_LARGE)
 
-    @tries("api-quorum.md", "`memo` (at most 4,096 bytes)")
+    @tries("http.md", "`memo` (at most 4,096 bytes)")
     def test_memo(self, limit):
         group = self.node.group()
         request = {"group_id": group.id, "action": "add", "type": "user"}
@@ -159,7 +159,7 @@ class Fields(Case):
 
         self.bounded(limit, announce, "invalid_request")
 
-    @tries("api.md", "`weight` (1 to 16)")
+    @tries("http.md", "`weight` (1 to 16)")
     def test_weight(self, limit):
         group = self.node.group()
         announcement = {"group_id": group.id, "action": "add", "type": "producer"}
@@ -167,9 +167,9 @@ class Fields(Case):
         vote = {"action": "add", "member": group.key}
         self.bounded(limit, lambda n: self.api.post(f"{group.path}/committee", vote | {"weight": n}), "invalid_request")
 
-    @tries("api-quorum.md", "`block_format must be from 1 to 5")
-    @tries("api-quorum.md", "at most 604,800,000 ms")
-    @tries("api-quorum.md", "`agreement_tick_count` is at most 1,000,000, and `start_from_epoch` at most 2^53")
+    @tries("http.md", "`block_format` goes from that in force up to 5")
+    @tries("http.md", "at most 604,800,000 ms")
+    @tries("http.md", "and at most 1,000,000, and `start_from_epoch` at most 2^53")
     def test_consensus_change(self, block_format, tick, count, epoch):
         usual = {"start_from_epoch": 1, "trx_epoch_tick": 500, "agreement_tick_length": 5000}
         for name, limit in {
@@ -189,7 +189,7 @@ class Fields(Case):
                 self.bounded(limit, change, "invalid_request")
 
     @slow
-    @tries("api.md", "A node has at most 256 witnesses")
+    @tries("http.md", "a node has at most 256 witnesses")
     def test_witnesses(self, limit):
         pairs = list(permutations([self.node.group().id for _ in range(math.isqrt(limit) + 1)], 2))
 
@@ -202,7 +202,7 @@ class Fields(Case):
             self.refused(lambda: add(pair), "invalid_request")
         self.assertEqual(len(self.api.get("/api/v1/witnesses")["witnesses"]), limit)
 
-    @tries("api.md", "`TITLE` has 1 to 32 lower-case letters")
+    @tries("http.md", "the title has 1 to 32 lower-case letters")
     def test_title(self, limit):
         group = self.node.group()
 
@@ -220,7 +220,7 @@ def is_closed(connection):
 
 class Connections(Case):
     @slow
-    @tries("api.md", "It keeps at most 4,096 connections")
+    @tries("http.md", "the node keeps at most 4,096 connections")
     def test_number(self, limit):
         held: deque[socket.socket] = deque()
         self.addCleanup(lambda: [connection.close() for connection in held])
@@ -235,8 +235,8 @@ class Connections(Case):
                     self.assertEqual(oldest.recv(1), b"", "the one that has been idle for longest gives way")
 
     @slow
-    @tries("api.md", "takes longer than 30 s, no request comes for 150 s")
-    @tries("api.md", "takes no byte of an answer for 30 s")
+    @tries("http.md", "takes longer than 30 s, no request comes for 150 s")
+    @tries("http.md", "takes no byte of an answer for 30 s")
     def test_clients_that_stop(self, *_seconds):
         group = self.node.group("cft")
         group.put("k", bytes(MIB))

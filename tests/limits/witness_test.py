@@ -37,14 +37,14 @@ class Records(Case):
         self.assertEqual(code, 0, report)
         return report["heads"]["invalid"]
 
-    @tries("witness-format.md", "It has at most 256 KiB")
+    @tries("witnesses.md", "It has at most 256 KiB")
     def test_size(self, limit):
         self.write(size=limit)
         self.write(size=limit + 1)
         self.refused(lambda: self.write(size=10 * limit), "RequestBodyTooLarge")
         self.assertEqual(self.heads_read(), 1)
 
-    @tries("witness-format.md", "1 to 8 certified headers")
+    @tries("witnesses.md", "1 to 8 certified headers")
     def test_heads(self, limit):
         for heads in (limit, limit + 1, 10 * limit):
             self.write(heads)
@@ -70,7 +70,7 @@ class Checkpoints(Case):
     def submit(self, note: str, proof: str = "", old: int = 0) -> bytes:
         return self.api.raw("POST", "/api/v1/witnesses/add-checkpoint", f"old {old}\n{proof}\n{note}".encode())
 
-    @tries("witness-format.md", "It has at most 128 KiB and 100 signatures")
+    @tries("witnesses.md", "It has at most 128 KiB and 100 signatures")
     def test_note(self, size: int, signatures: int) -> None:
         log = Log("log.example")
         self.name(log)
@@ -83,21 +83,21 @@ class Checkpoints(Case):
         self.bounded(signatures, submit, "invalid_body")
         self.bounded(size, lambda size: submit(2, size), "invalid_body", "body_too_large")
 
-    @tries("witness-format.md", "at most 63 lines with the hashes")
+    @tries("witnesses.md", "at most 63 lines with the hashes")
     def test_proof(self, limit: int) -> None:
         log = Log("log.example")
         self.name(log)
         self.refused(lambda: self.submit(log.note, f"{HASH}\n" * limit), "inconsistent")
         self.refused(lambda: self.submit(log.note, f"{HASH}\n" * (limit + 1)), "invalid_body")
 
-    @tries("api.md", "a log has at most 16 keys")
+    @tries("http.md", "a log has at most 16 keys")
     def test_keys(self, limit: int) -> None:
         for _ in range(limit):
             self.name(Log("log.example"))
         self.refused(lambda: self.name(Log("log.example")), "invalid_request")
 
     @slow
-    @tries("api.md", "A node remembers at most 1,024 logs")
+    @tries("http.md", "it remembers at most 1,024 logs")
     def test_logs(self, limit: int) -> None:
         logs = [Log(f"log.example/{number}") for number in range(limit)]
         for log in logs:

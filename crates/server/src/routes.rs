@@ -63,7 +63,7 @@ pub fn endpoints(kind: NodeKind) -> Vec<Endpoint> {
 fn of_the_node() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/node", Overview, network::node, "The node"),
-        endpoint!(GET "/api/v1/network", Operate, network::network, "Its place in the network"),
+        endpoint!(GET "/api/v1/network", Operate, network::network, "The node's place in the network"),
         endpoint!(POST "/api/v1/network/peers", Operate, network::add_peers,
             "Connects to the multiaddrs of a JSON array"; act("add peer").takes_texts()),
         endpoint!(POST "/api/v1/network/relay", Operate, network::reserve,
@@ -72,8 +72,7 @@ fn of_the_node() -> Vec<Endpoint> {
         endpoint!(GET "/metrics", Monitor, network::metrics, "Metrics"; gives(PlainText)),
         endpoint!(GET "/openapi.json", Everybody, network::openapi, "This document"),
         endpoint!(GET "/api/quit", Stop, network::quit, "Ends the node"; act("stop node")),
-        endpoint!(GET "/relay/quit", Stop, network::quit,
-            "Ends the node, at the path of quorum's relay nodes"; act("stop node")),
+        endpoint!(GET "/relay/quit", Stop, network::quit, "Ends the node"; act("stop node")),
         endpoint!(POST "/api/v1/tools/pubkeytoaddr", Operate, network::key_to_address,
             "Ethereum address of a public key", [must("encoded_pubkey", Text)]),
         endpoint!(POST "/api/v1/tools/seedurlextend", Operate, network::extend_seed,
@@ -83,19 +82,25 @@ fn of_the_node() -> Vec<Endpoint> {
 
 fn of_groups() -> Vec<Endpoint> {
     vec![
-        endpoint!(POST "/api/v1/group", Operate, groups::create, "Makes a group",
+        endpoint!(POST "/api/v1/group", Operate, groups::create,
+            "Makes a group. With `consensus_type` `bft`, `consortium` and `member_name` it founds a consortium \
+             whose only partner is this node's member, and answers when that is final. `para` founds a parallel \
+             chain of `main_group_id`. The seed has this node's URL and a token unless `include_chain_url` is \
+             false",
             [must("group_name", Text), must("consensus_type", OneOf(groups::CONSENSUS_TYPES)),
              may("main_group_id", Text), must("encryption_type", OneOf(groups::ENCRYPTION_TYPES)),
              must("app_key", Text), may("include_chain_url", Boolean), may("block_format", Integer),
              may("consortium", Boolean), may("member_name", Text), MEMO, EXPIRES_IN, DRAFT];
             act("create group")),
-        endpoint!(POST "/api/v2/group/join", Operate, groups::join, "Joins a group by its seed URL",
+        endpoint!(POST "/api/v2/group/join", Operate, groups::join,
+            "Joins a group by its seed or an invitation, also if no member answers yet. `from_checkpoint` begins \
+             with a stored state. With `take_over`, the owner's node begins a new ledger for a group of quorum",
             [must("seed", Text), may("from_checkpoint", Boolean), may("take_over", Boolean)];
             act("join group")),
         endpoint!(POST "/api/v1/group/leave", Operate, groups::leave, "Leaves a group; data stay",
             [must("group_id", Text)]; act("leave group")),
         endpoint!(POST "/api/v1/group/clear", Operate, groups::clear,
-            "Removes the data of a group that was left", [must("group_id", Text)]; act("clear group")),
+            "Removes the data of a group that was left; its keys stay", [must("group_id", Text)]; act("clear group")),
         endpoint!(POST "/api/v1/group/{gid}/prune", Operate, groups::prune,
             "Removes the old blocks that this node can do without"; act("prune group")),
         endpoint!(GET "/api/v1/groups", Overview, groups::list, "The groups of this node"),
@@ -109,7 +114,8 @@ fn of_groups() -> Vec<Endpoint> {
 
 fn of_posts() -> Vec<Endpoint> {
     vec![
-        endpoint!(POST "/api/v1/group/{gid}/content", Post, content::post, "Posts a JSON object",
+        endpoint!(POST "/api/v1/group/{gid}/content", Post, content::post,
+            "Posts a JSON object. The ledger gets its text as it was sent",
             [must("data", Object)];
             json::<AcceptedTrx>().post().obeys(&[Term::Session, Term::Idempotency]).refusals(&[409])
             .note("the trx is durable here and will be ordered")),
@@ -148,8 +154,12 @@ fn of_announcements() -> Vec<Endpoint> {
 
 fn of_ledgers() -> Vec<Endpoint> {
     vec![
-        endpoint!(GET "/api/v1/trx/{gid}/{trx_id}", Trx, ledger::trx, "One trx"),
-        endpoint!(GET "/api/v1/block/{gid}/{block_id}", Read, ledger::block, "One block"),
+        endpoint!(GET "/api/v1/trx/{gid}/{trx_id}", Trx, ledger::trx,
+            "One trx, with its `Result`, once it is in a block. Each item of a batch is a trx, too, but its \
+             `SenderSign` is the batch's and does not verify alone"),
+        endpoint!(GET "/api/v1/block/{gid}/{block_id}", Read, ledger::block,
+            "One block; 0 is the genesis block. `Quorate` proves it, and `ProducerPubkey` is only one of its \
+             signers"),
         endpoint!(GET "/api/v1/group/{gid}/certified/{block_id}", Read, own::ledger::certified,
             "One block in canonical bytes"; strict()),
         endpoint!(GET "/api/v1/group/{gid}/written/{block_id}", Read, own::ledger::written,
@@ -160,9 +170,13 @@ fn of_ledgers() -> Vec<Endpoint> {
             "A segment of a stored state", [may("segment", Integer)]),
         endpoint!(GET "/api/v1/group/{gid}/views", GroupKey, own::ledger::views, "The view chain"),
         endpoint!(GET "/api/v1/group/{gid}/keys", Generations, own::keys::keys,
-            "The generations of the group's key"; strict()),
+            "The generations of the group's key, with which a client seals transactions and opens blocks. Whoever \
+             has them reads the group until its next key. A token of no member or application gets 403, with \
+             `details.open_keys` if it can write with open idempotency keys"; strict()),
         endpoint!(POST "/api/v1/group/{gid}/keys", Post, own::keys::for_signer,
-            "The generations of the group's key, for a member or an application that signs the request",
+            "The generations of the group's key, for a member or an application that signs the request. `member` \
+             is its key. `signature`, in hexadecimal, covers the hash of the fields `quorate.keys-request.v1`, \
+             the group's id as text, and the token",
             [must("member", Text), must("signature", Text)]; strict()),
         endpoint!(GET "/api/v1/group/{gid}/receipt/{trx_id}", Read, own::ledger::receipt,
             "Proof that a trx is on the ledger"; strict()),
@@ -175,7 +189,9 @@ fn of_ledgers() -> Vec<Endpoint> {
 fn of_consensus() -> Vec<Endpoint> {
     vec![
         endpoint!(POST "/api/v1/group/updconsensus", Operate, consensus::update,
-            "The owners change the consensus",
+            "The owners change the consensus: all producers, which must have announced themselves unless they are \
+             owners or partners, and `protocol` (`poa` or `bft`; it stays if absent). Ticks are in milliseconds. \
+             The node answers at once, and `consensus/proof/history` gets the result",
             [must("group_id", Text), must("start_from_epoch", Integer),
              must("trx_epoch_tick", Integer), must("agreement_tick_length", Integer),
              must("agreement_tick_count", Integer), must("producer_pubkey", Texts), MEMO, EXPIRES_IN, DRAFT,
@@ -184,30 +200,37 @@ fn of_consensus() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/committee", Status, committee::show,
             "Who orders a bft group and who can be chosen"),
         endpoint!(POST "/api/v1/group/{gid}/committee", Operate, committee::vote,
-            "Votes about the committee of a bft group",
+            "Votes about the committee of a bft group. `settings` changes those of `faulty`, `rotate_after` and \
+             `admission` that are given",
             [must("action", OneOf(committee::ACTIONS)), may("member", Text), may("weight", Integer),
              may("faulty", Integer), may("rotate_after", Integer), may("admission", Text),
              MEMO, EXPIRES_IN, DRAFT];
             act("vote on committee")),
         endpoint!(GET "/api/v1/group/{gid}/consensus", Status, consensus::info, "Who orders, and how"),
         endpoint!(GET "/api/v1/group/{gid}/consensus/proof/last", Status, consensus::last,
-            "The latest proof"),
+            "The result of the latest consensus change"),
         endpoint!(GET "/api/v1/group/{gid}/consensus/proof/history", Status, consensus::history,
-            "All proofs in nonce order"),
+            "The results of all consensus changes, by nonce"),
         endpoint!(GET "/api/v1/group/{gid}/consensus/proof/{req_id}", Status, consensus::by_request,
-            "One proof"),
+            "The result of one consensus change"),
     ]
 }
 
 fn of_settings() -> Vec<Endpoint> {
     vec![
-        endpoint!(POST "/api/v1/group/chainconfig", Chain, config::chain, "The owner sets permissions",
+        endpoint!(POST "/api/v1/group/chainconfig", Chain, config::chain,
+            "The owner sets permissions for POST, ANNOUNCE, REQ_BLOCK, MAP_WRITE, COMMITTEE or PARALLEL. `config` \
+             is JSON as text: `trx_type` and `trx_auth_mode` (`follow_alw_list` or `follow_dny_list`), or \
+             `action` (`add` or `remove`), `pubkey` and a list `trx_type`. A list has one entry for each key, \
+             which `add` replaces and `remove` deletes",
             [must("group_id", Text), must("type", OneOf(config::CHAIN_TYPES)), must("config", Text),
              MEMO, EXPIRES_IN, DRAFT]; act("change permissions")),
         endpoint!(GET "/api/v1/group/{gid}/trx/auth/{trx_type}", Read, config::auth_mode,
             "Default permission of a trx type"),
-        endpoint!(GET "/api/v1/group/{gid}/trx/allowlist", Read, config::allow_list, "Who may"),
-        endpoint!(GET "/api/v1/group/{gid}/trx/denylist", Read, config::deny_list, "Who may not"),
+        endpoint!(GET "/api/v1/group/{gid}/trx/allowlist", Read, config::allow_list,
+            "The allow list: which keys may send which types of trxs"),
+        endpoint!(GET "/api/v1/group/{gid}/trx/denylist", Read, config::deny_list,
+            "The deny list: which keys may not send which types of trxs"),
         endpoint!(POST "/api/v1/group/appconfig", Chain, config::app,
             "The owner sets a setting of the application",
             [must("group_id", Text), must("action", OneOf(config::APP_ACTIONS)), must("name", Text),
@@ -221,7 +244,10 @@ fn of_settings() -> Vec<Endpoint> {
 
 fn of_light_nodes() -> Vec<Endpoint> {
     vec![
-        endpoint!(POST "/api/v1/node/{gid}/trx", Forward, light::send, "Sends a signed post or write",
+        endpoint!(POST "/api/v1/node/{gid}/trx", Forward, light::send,
+            "Sends a signed post, write or batch. `type` is `POST` or `MAP_WRITE`, `data` (encrypted) and \
+             `sender_sign` are in base64, and times are in nanoseconds. A client may send it again, also to other \
+             nodes, until the cause is `trx_id_taken`",
             [must("trx_id", Text), must("data", Text), must("timestamp", Text), must("version", Text),
              must("sender_pubkey", Text), must("sender_sign", Text), may("type", Unchecked),
              may("expired", Unchecked)]; post()),
@@ -237,8 +263,8 @@ fn of_light_nodes() -> Vec<Endpoint> {
             "Encryption keys of announced users"),
         endpoint!(GET "/api/v1/node/{gid}/auth/by/{trx_type}", Light, config::auth_mode,
             "Default permission of a trx type"),
-        endpoint!(GET "/api/v1/node/{gid}/auth/alwlist", Light, config::allow_list, "Who may"),
-        endpoint!(GET "/api/v1/node/{gid}/auth/denylist", Light, config::deny_list, "Who may not"),
+        endpoint!(GET "/api/v1/node/{gid}/auth/alwlist", Light, config::allow_list, "The allow list"),
+        endpoint!(GET "/api/v1/node/{gid}/auth/denylist", Light, config::deny_list, "The deny list"),
         endpoint!(GET "/api/v1/node/{gid}/appconfig/keylist", Light, config::app_keys,
             "Names of settings"),
         endpoint!(GET "/api/v1/node/{gid}/appconfig/by/{key}", Light, config::app_value, "One setting"),

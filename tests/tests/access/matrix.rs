@@ -1,4 +1,4 @@
-//! Every route of `/openapi.json` with every kind of caller, compared with the table in docs/reference/access.md.
+//! Every route of `/openapi.json` with every kind of caller, compared with the table in docs/reference/http.md.
 
 use std::collections::BTreeMap;
 
@@ -75,7 +75,7 @@ struct Route {
 
 /// All routes of a node, each with what the document says of its class.
 async fn routes(api: &Api) -> Vec<Route> {
-    let page = std::fs::read_to_string(root().join("docs/reference/access.md")).expect("the page");
+    let page = std::fs::read_to_string(root().join("docs/reference/http.md")).expect("the page");
     let classes: BTreeMap<String, Vec<String>> =
         toml::from_str(include_str!("routes.toml")).expect("lists");
     let mut unused: BTreeSet<&String> = classes.values().flatten().collect();

@@ -52,7 +52,8 @@ pub struct TransactionStatus {
     /// Only in the answer to a `PUT` in such a group: the version of the value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Why the transaction of such a group is invalid.
+    /// Why the transaction of such a group is invalid: `condition_failed`, `refused_by_rule`, `trx_dropped`,
+    /// `trx_expired`, or another reason of its block, such as `not_a_writer` or `not_a_number`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// With the reason `refused_by_rule`.
@@ -327,12 +328,14 @@ pub struct History {
     /// Blocks whose writes this node does not know.
     #[schema(required)]
     pub missing: Option<BlockRange>,
+    /// The last block that the node has searched. A watch from there misses nothing.
     pub head: u64,
 }
 
 /// A write to a key. Bytes that are not UTF-8 are in the members that end with _base64.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct Change {
+    /// Its place among the events of a stream.
     pub offset: String,
     pub block: u64,
     #[serde(flatten)]

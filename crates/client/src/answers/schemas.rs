@@ -232,6 +232,7 @@ pub struct Event {
 pub struct ChainWrite {
     pub map: String,
     pub key: String,
+    /// Without it the key is deleted. The object `{"add": AMOUNT}` in its place adds to a number.
     pub value: Option<String>,
     /// The value that the key must have; null: none.
     pub expected: Option<String>,

@@ -78,21 +78,21 @@ pub struct Write {
     pub origin: Option<Origin>,
 }
 
-/// Who has made a write, and when. `None` is what the ledger or the node has not recorded.
+/// Who has made a write, and when. Null is what the ledger or the node has not recorded.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct Origin {
     /// The transaction.
     pub trx_id: Option<String>,
-    /// The member or node that has sent it.
+    /// The member that has signed it. In a `cft` group, the beginning of the id of the node that has taken it.
     pub sender: Option<String>,
     /// The name of the sender, as the node says.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sender_name: Option<String>,
-    /// Who has called that node, in a `cft` group.
+    /// Who has called that node, in a `cft` group: `token:NAME`, or `local` without a token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub caller: Option<String>,
-    /// The time of the block or transaction.
+    /// The time of the block, or the clock of a `cft` leader, in nanoseconds since 1970.
     pub time: Option<String>,
 }
 

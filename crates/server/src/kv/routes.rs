@@ -99,7 +99,9 @@ const OF_FILES: &[Term] = &[Term::Session, Term::Consistency, Term::Version];
 
 fn of_applications() -> Vec<Endpoint> {
     vec![
-        endpoint!(PUT "/app/kv/{map}/{key}", Post, key, "Writes a key; the body is the value", WRITE;
+        endpoint!(PUT "/app/kv/{map}/{key}", Post, key,
+            "Writes a key; the body is the value. Only the group itself writes the maps `quorate.…`, \
+             `public:quorate.…` and `public:ccf.…`", WRITE;
             json::<TransactionStatus>().statuses(WRITTEN).handler_obeys(Policy::WRITE.obeyed)
             .ends_with_key()),
         endpoint!(DELETE "/app/kv/{map}/{key}", Post, key, "Removes a key", WRITE;
@@ -109,10 +111,12 @@ fn of_applications() -> Vec<Endpoint> {
         endpoint!(GET "/app/kv/{map}/{key}", KvRead, key, "Reads a key", READ;
             gives(Bytes).handler_obeys(Policy::READ.obeyed).query(&[CONSISTENCY, AT]).refusals(&[409])
             .ends_with_key()),
-        endpoint!(GET "/app/kv/{map}", KvRead, app::range, "Reads keys in order", RANGE;
+        endpoint!(GET "/app/kv/{map}", KvRead, app::range,
+            "Reads keys in order, in base64 unless `encoding` is `utf8`. `value_bytes` cuts the values and adds \
+             their `size`", RANGE;
             handler_obeys(Policy::READ.obeyed).refusals(&[409])),
         endpoint!(GET "/app/kv", KvRead, app::named,
-            "Reads a key, or keys in order, whatever the names", NAMED;
+            "Reads a key, or keys in order, whatever the names: a path cannot hold an empty key, `.` or `..`", NAMED;
             gives(Bytes).json::<Entries>().json::<ProvedValue>().handler_obeys(Policy::READ.obeyed)
             .refusals(&[409]).note("the value, raw; without key a page of the map")),
         endpoint!(PUT "/app/kv", Post, key, "Writes a key, whatever its name", NAMED_WRITE;
@@ -143,7 +147,9 @@ fn of_transactions() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/commit", KvStatus, tx::commit, "The last committed transaction", HISTORY),
         endpoint!(GET "/tx", KvStatus, tx::status, "Status of a transaction", TX; obeys(WAITS)),
-        endpoint!(GET "/receipt", KvRead, tx::receipt, "Receipt of a transaction", TX;
+        endpoint!(GET "/receipt", KvRead, tx::receipt,
+            "Receipt of a transaction of a cft group. One that is not there within `timeout_ms` gets 202, or \
+             without `wait` 404", TX;
             json::<ServiceReceipt>().obeys(WAITS)),
         endpoint!(GET "/receipt/cose", KvRead, tx::cose_receipt, "Receipt of a transaction in COSE",
             TX; gives(Cose).obeys(WAITS)),
@@ -154,7 +160,7 @@ fn of_nodes() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/node/consensus", KvStatus, state::consensus, "Consensus, as this node sees it"),
         endpoint!(GET "/node/network", KvStatus, state::network, "The service"),
-        endpoint!(GET "/node/network/nodes", KvStatus, state::nodes, "Its nodes", NODES),
+        endpoint!(GET "/node/network/nodes", KvStatus, state::nodes, "The nodes of the group", NODES),
         endpoint!(GET "/node/network/nodes/self", KvStatus, state::own_node, "This node"),
         endpoint!(GET "/node/network/nodes/primary", KvStatus, state::primary_node, "The leader"),
         endpoint!(GET "/node/network/nodes/{node}", KvStatus, state::one_node, "One node"),
@@ -188,13 +194,16 @@ fn of_nodes() -> Vec<Endpoint> {
 fn of_operators() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/node/members", KvStatus, members::list, "The members, for operators"),
-        endpoint!(POST "/node/members", Operate, members::start, "Changes the members", CHANGE;
+        endpoint!(POST "/node/members", Operate, members::start,
+            "Changes the members. A unique beginning of an id is enough, from 6 digits on. In a group with owners \
+             this makes a proposal", CHANGE;
             act("change members").statuses(&[202])),
         endpoint!(POST "/node/members/plan", Operate, members::plan, "What a change would mean",
             MEMBERS),
         endpoint!(GET "/node/members/change", KvStatus, members::change,
             "The change under way, or the last one"),
-        endpoint!(DELETE "/node/members/change", Operate, members::abort, "Gives the change up";
+        endpoint!(DELETE "/node/members/change", Operate, members::abort,
+            "Gives the change up while nodes catch up. In a group with owners this makes a proposal";
             act("abort change of members")),
         endpoint!(POST "/node/members/nominate", Operate, members::nominate, "The leader hands over";
             act("nominate leader").statuses(&[202])),

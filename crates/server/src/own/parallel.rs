@@ -68,7 +68,9 @@ pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/group/{gid}/parallel", Status, list, "The parallel chains of a group"),
         endpoint!(POST "/api/v1/group/{gid}/parallel", Chain, change,
-            "Founds a parallel chain, follows or unfollows it on this node, or changes its members",
+            "Founds a parallel chain with `members`, follows or unfollows it on this node, or changes its \
+             members. `vote` takes `proposal` and `approve`. `force` unfollows a chain that the node cannot \
+             derive again",
             [must("action", OneOf(CHAIN_ACTIONS)), must("title", Text), may("member", Text),
              may("members", Texts), may("empty_block_interval", Integer), may("proposal", Text),
              may("approve", Boolean), may("force", Boolean), MEMO, EXPIRES_IN, DRAFT];
@@ -76,10 +78,11 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}", Status, show, "One parallel chain";
             obeys(OF_CHAINS)),
         endpoint!(POST "/api/v1/group/{gid}/parallel/{title}/write", Post, write,
-            "Writes to the maps of a parallel chain, and of its main group if that is wanted",
+            "Writes `entries` to the maps of a parallel chain, and `main` to those of its main group",
             [must("entries", ListOf(schema::<ChainWrite>)), may("main", ListOf(schema::<ChainWrite>))]),
         endpoint!(POST "/api/v1/group/{gid}/assets", Chain, pay,
-            "Issues an asset, pays, or moves some to a parallel chain and back",
+            "Issues an asset, pays, or moves some to the parallel chain `title` and back. `to` is this node's \
+             member by default, except in a payment. A deposit can write `entries`",
             [must("action", OneOf(ASSET_ACTIONS)), must("asset", Text), must("amount", Integer),
              may("to", Text), may("title", Text), may("entries", ListOf(schema::<ChainWrite>)),
              MEMO, EXPIRES_IN, DRAFT]; act("move asset")),

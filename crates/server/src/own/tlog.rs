@@ -25,7 +25,8 @@ use crate::{ApiError, Context, blocking};
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/group/{gid}/tlog", Status, checkpoint,
-            "The group's head as a signed C2SP checkpoint, with proofs of consistency and inclusion",
+            "The group's head, or its first `size` blocks, as a signed C2SP checkpoint, with proofs of \
+             consistency with the size `old` and of the inclusion of `block_id`",
             [may("size", Integer), may("old", Integer), may("block_id", Integer)];
             strict().refusals(&[409])),
         endpoint!(POST "/api/v1/witnesses/logs", Operate, add,

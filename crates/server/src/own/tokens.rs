@@ -51,7 +51,8 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(DELETE "/app/api/v1/token", Chain, remove,
             "Revokes a token and takes it off the list", REVOKE; act("revoke token")),
         endpoint!(POST "/app/api/v1/token/revoke", Chain, revoke,
-            "Revokes a token, by itself, its id or its name, or those in all seeds of a group so far",
+            "Revokes a token and those made with it: by `token`, by `id` (or its name), or with `seeds_of` those \
+             in all seeds of a group so far",
             REVOKE; act("revoke token")),
         endpoint!(POST "/app/api/v1/token/refresh", Everybody, refresh,
             "A token as the one of this request, valid for 30 days but not beyond its end";

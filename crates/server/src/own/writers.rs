@@ -34,7 +34,8 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/writers", Read, list, "Which members may write which maps";
             strict()),
         endpoint!(POST "/api/v1/group/{gid}/writers", Chain, change,
-            "Sets or removes the writers of a map or prefix, or votes for that",
+            "Sets or removes the writers of a map or prefix, or votes for that. `set` needs `writers`, which may \
+             be empty, or `everyone`",
             [must("action", OneOf(ACTIONS)), must("map", Text), may("prefix", Text),
              may("writers", Texts), may("everyone", Boolean), MEMO, EXPIRES_IN, DRAFT]; act("change writers").strict()),
     ]

@@ -26,13 +26,17 @@ use crate::{ApiError, Context};
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
-        endpoint!(POST "/api/v1/node/trx/{gid}", Forward, send, "Older form of node/{gid}/trx",
+        endpoint!(POST "/api/v1/node/trx/{gid}", Forward, send,
+            "Older form of node/{gid}/trx. `TrxItem` is base64 of JSON that the seed's cipher key has encrypted; \
+             its `TrxBytes` is the signed protobuf trx in base64",
             [must("TrxItem", Text)]; id("post_node_trx_by_gid")),
         endpoint!(POST "/api/v1/node/groupctn/{gid}", Light, content,
-            "Older form of node/{gid}/groupctn", [must("Req", Text)];
+            "Older form of node/{gid}/groupctn. `Req` is base64 of JSON that the seed's cipher key has encrypted; \
+             its own `Req` has the parameters", [must("Req", Text)];
             list::<ShownTrx>().id("post_node_groupctn_by_gid")),
         endpoint!(POST "/api/v1/node/getchaindata/{gid}", Light, chain_data,
-            "Older form of the light-node reads", [must("ReqType", Text), must("Req", Text)];
+            "Older form of the light-node reads. `Req` is base64 of JSON that the seed's cipher key has \
+             encrypted, with `TrxType`, `Key` or `SignPubkey` as needed", [must("ReqType", Text), must("Req", Text)];
             id("post_node_getchaindata_by_gid").note("as the path that ReqType stands for")),
         endpoint!(POST "/api/v1/node/announce/{gid}", Forward, announce_alone,
             "Older form of node/{gid}/announce; says how it is done now", [must("Req", Text)];

@@ -36,7 +36,9 @@ use crate::{ApiError, Context};
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/group/{gid}/pubqueue", Read, list,
-            "Trxs of this node that wait for their block, and the latest ones that have arrived or failed",
+            "Trxs of this node that wait for their block, and the latest ones that have arrived or were dropped. \
+             `status` is `PENDING`, `SUCCESS` or `FAIL`. A trx that its block has refused is `FAIL` if `trx` \
+             names it, and one whose condition has failed is `SUCCESS`",
             [may("trx", Text), may("status", Text)]; json::<Queue>()),
         endpoint!(POST "/api/v1/trx/ack", Chain, acknowledge,
             "Takes trxs that have arrived or failed out of the list", [must("trx_ids", Texts)];

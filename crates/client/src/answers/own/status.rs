@@ -117,7 +117,8 @@ pub struct Admission {
     pub proposal_id: Option<String>,
 }
 
-/// The steps of a join in their order, and then the reasons for a failure.
+/// The steps of a join in their order, and from `rejected` on the reasons for a failure. They are the word of peers.
+/// The field `message` beside the state explains it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum AdmissionState {

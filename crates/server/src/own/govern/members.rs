@@ -35,28 +35,36 @@ const OF_APPLICATIONS: &[&str] = &["register", "remove"];
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/group/{gid}/owners", Status, owners, "The keys that own a group"),
-        endpoint!(POST "/api/v1/group/{gid}/owners", Chain, set_owners, "Proposes other owners",
+        endpoint!(POST "/api/v1/group/{gid}/owners", Chain, set_owners,
+            "Proposes other `owners`, by names or keys; `producers` adds all producers. Without `threshold`, more \
+             than half must always approve",
             [may("owners", Texts), may("producers", Boolean), may("threshold", Integer),
              MEMO, EXPIRES_IN, DRAFT]; act("change owners")),
         endpoint!(GET "/api/v1/group/{gid}/members", Status, list,
             "The members of a group, and its open invitations"),
         endpoint!(GET "/api/v1/group/{gid}/names", Status, names, "The names of the members"),
         endpoint!(POST "/api/v1/group/{gid}/members", Chain, change,
-            "Proposes to admit or remove a member, or to give it another role",
+            "Proposes to admit a key that has announced itself, to give a member another role, or to remove it. A \
+             removal also makes a new group key, so no member can propose its own. In a closed group, partners \
+             are the owners and producers",
             [must("action", OneOf(OF_MEMBERS)), must("member", Text), may("name", Text),
              may("role", OneOf(ROLES)), MEMO, EXPIRES_IN, DRAFT]; act("change members")),
-        endpoint!(POST "/api/v1/group/{gid}/invitations", Chain, invite, "Proposes an invitation",
+        endpoint!(POST "/api/v1/group/{gid}/invitations", Chain, invite,
+            "Proposes an invitation, which expires with its proposal. With `key`, only that key can use it",
             [must("name", Text), must("role", OneOf(ROLES)), may("key", Text),
              MEMO, EXPIRES_IN, DRAFT]; act("invite member")),
         endpoint!(POST "/api/v1/group/{gid}/close", Chain, close,
-            "Proposes to close a group to all but its members",
+            "Proposes to close a group to all but its members, and to admit `members`. Afterwards every producer \
+             must be a partner, and this node's member a member",
             [may("members", ListOf(schema::<NewMember>)), MEMO, EXPIRES_IN, DRAFT];
             act("close group")),
-        endpoint!(POST "/api/v1/group/{gid}/quotas", Chain, quota, "Proposes a quota of the state",
+        endpoint!(POST "/api/v1/group/{gid}/quotas", Chain, quota,
+            "Proposes how many `bytes` of the state a member may use; without `member`, the default",
             [must("action", OneOf(OF_QUOTAS)), may("member", Text), may("bytes", Integer),
              MEMO, EXPIRES_IN, DRAFT]; act("change quota")),
         endpoint!(POST "/api/v1/group/{gid}/applications", Chain, application,
-            "Registers or removes an application of this node's member",
+            "Registers or removes an application of this node's member. To register, it needs the application's \
+             `key` and its `signature` in hexadecimal",
             [must("action", OneOf(OF_APPLICATIONS)), must("name", Text), may("key", Text),
              may("signature", Text)]; act("change applications")),
     ]

@@ -31,17 +31,21 @@ const ENDED: usize = 100;
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/group/{gid}/proposals", Read, list,
-            "The proposals of the owners, also those that wait in the pool",
+            "The proposals of the owners, also those that wait in the pool, and `num` ended ones (default 100). \
+             The group keeps an ended one until its expiry",
             [may("status", OneOf(STATUSES)), may("num", Integer)]),
         endpoint!(POST "/api/v1/group/{gid}/proposals", Chain, hand_in,
-            "Hands in a proposal and votes that were signed offline", [must("file", Object)];
+            "Hands in a proposal and votes that were signed offline. This node's member does not vote",
+            [must("file", Object)];
             act("hand in proposal")),
         endpoint!(GET "/api/v1/group/{gid}/proposals/{proposal_id}", Read, show,
-            "One proposal, with its file; can wait for its end",
+            "One proposal, with its file. The node waits `until` it has ended, or until the ledger has stored it \
+             and all votes that this node knows",
             [may("until", OneOf(UNTIL)), may("timeout_ms", Integer)];
             obeys(&[Term::Session, Term::Consistency, Term::Wait])),
         endpoint!(POST "/api/v1/group/{gid}/proposals/{proposal_id}", Chain, vote,
-            "This node's member votes on a proposal", [must("action", OneOf(VERDICTS))];
+            "This node's member votes on a proposal. The id must have all its digits",
+            [must("action", OneOf(VERDICTS))];
             act("vote on proposal")),
     ]
 }

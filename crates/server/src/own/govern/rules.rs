@@ -33,7 +33,10 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/group/{gid}/rules", Chain, change, "Proposes to set or remove a rule for values",
             [must("action", OneOf(ACTIONS)), must("map", Text), may("prefix", Text), may("expression", Text),
              MEMO, EXPIRES_IN, DRAFT]; act("change rules")),
-        endpoint!(POST "/api/v1/group/{gid}/rules/test", Read, test, "What the rules, or a draft, would say to a write",
+        endpoint!(POST "/api/v1/group/{gid}/rules/test", Read, test,
+            "What the rules would say to a write of `value`, to `add` of a decimal amount, or without both to a \
+             delete. `expression` is a draft in place of the rule for `prefix`. The default `sender` is this \
+             node's member",
             [must("map", Text), may("key", Text), may("value", Text), may("add", Text), may("sender", Text),
              may("expression", Text), may("prefix", Text)]),
         endpoint!(POST "/api/v1/group/{gid}/rules/check", Read, check, "The entries that a draft of a rule would refuse",

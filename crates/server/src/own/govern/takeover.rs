@@ -23,7 +23,8 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/consensus/takeover", Read, show,
             "The takeover that waits on this node, with its file"),
         endpoint!(POST "/api/v1/group/{gid}/consensus/takeover", Chain, act,
-            "Hands in signatures for a takeover, or gives up this producer's vote",
+            "Hands in the `file` with signatures for a takeover, or gives up this producer's vote for \
+             `block_hash`. Giving up a vote can fork the ledger",
             [must("action", OneOf(ACTIONS)), may("file", Object), may("block_hash", Text)];
             act("take view over")),
     ]
