@@ -61,6 +61,49 @@ fn files_named_in_documents_exist() {
     assert!(checked > 20, "only {checked} files were found");
 }
 
+/// The anchor that a git host gives a heading.
+fn anchor_of(heading: &str) -> String {
+    let kept = heading.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-");
+    kept.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
+}
+
+#[test]
+fn pages_that_messages_alerts_and_comments_name_exist() {
+    let mut checked = 0;
+    for path in files(&["crates", "deploy", "packaging"], &["rs", "yml", "yaml", "toml"]) {
+        let text = std::fs::read_to_string(&path).expect("a file can be read");
+        for (at, _) in text.match_indices("docs/") {
+            let is_end = |c: char| !c.is_ascii_alphanumeric() && !"/.#_-".contains(c);
+            let name = text[at..].split(is_end).next().unwrap_or_default().trim_end_matches('.');
+            let (name, anchor) = name.split_once('#').unwrap_or((name, ""));
+            if Path::new(name).extension().is_some_and(|it| it == "md") {
+                let page = std::fs::read_to_string(root().join(name)).unwrap_or_default();
+                let mut headings = page.lines().filter(|line| line.starts_with('#'));
+                let exists = headings.any(|line| anchor.is_empty() || anchor_of(line) == anchor);
+                assert!(exists, "{} names {name}#{anchor}", path.display());
+                checked += 1;
+            }
+        }
+    }
+    assert!(checked > 50, "only {checked} pages were found");
+}
+
+/// The first of the words that a new user should not need.
+pub fn jargon_in(text: &str) -> Option<&str> {
+    let is_jargon = |word: &&str| {
+        ["format", "seed", "view"].contains(&word.to_lowercase().trim_end_matches('s'))
+    };
+    text.split(|c: char| !c.is_alphanumeric() && !"-_".contains(c)).find(is_jargon)
+}
+
+#[test]
+fn the_first_pages_need_no_words_of_the_protocols() {
+    for page in files(&["docs/start", "docs/concepts"], &["md"]) {
+        let text = std::fs::read_to_string(&page).expect("a page can be read");
+        assert!(page.parent() == Some(&root()) || jargon_in(&text).is_none(), "{}", page.display());
+    }
+}
+
 #[test]
 fn the_recipe_for_a_new_value_quotes_real_code() {
     let read = |path| std::fs::read_to_string(path).expect("a text");
@@ -92,38 +135,11 @@ fn commands(text: &str) -> Vec<Vec<String>> {
 #[test]
 fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
     let mut checked = std::collections::BTreeSet::new();
-    for name in [
-        "README.md",
-        "docs/reference/ledger-format.md",
-        "docs/use/backup.md",
-        "docs/use/bft-groups.md",
-        "docs/use/bulk.md",
-        "docs/use/cft-groups.md",
-        "docs/use/consortium.md",
-        "docs/use/database.md",
-        "docs/use/first-group.md",
-        "docs/use/from-quorum.md",
-        "docs/use/health.md",
-        "docs/use/history.md",
-        "docs/use/incidents.md",
-        "docs/use/losses.md",
-        "docs/use/memory.md",
-        "docs/use/monitoring.md",
-        "docs/use/parallel-chains.md",
-        "docs/use/postgres-audit.md",
-        "docs/use/postgres.md",
-        "docs/use/producers.md",
-        "docs/use/proxy.md",
-        "docs/use/choosing.md",
-        "docs/use/receipts.md",
-        "docs/use/running-nodes.md",
-        "docs/use/tls.md",
-        "docs/use/tokens.md",
-        "docs/use/two-machines.md",
-        "docs/use/update.md",
-        "docs/use/witnesses.md",
-    ] {
-        let text = std::fs::read_to_string(root().join(name)).expect("a document can be read");
+    for name in files(
+        &["docs/start", "docs/concepts", "docs/apps", "docs/govern", "docs/operate", "docs/older"],
+        &["md"],
+    ) {
+        let text = std::fs::read_to_string(&name).expect("a document can be read");
         for words in commands(&text) {
             let first = words[0].as_str();
             // A sentence may go on behind a command, so only as many words as name one.
@@ -135,7 +151,7 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
             let mut arguments: Vec<&str> = words[..count].iter().map(String::as_str).collect();
             arguments.push("--help");
             let output = quorate(&arguments);
-            assert!(output.status.success(), "{name} shows `quorate {}`", words.join(" "));
+            assert!(output.status.success(), "{name:?} shows `quorate {}`", words.join(" "));
         }
     }
     assert!(checked.len() > 10, "only {checked:?} were found");

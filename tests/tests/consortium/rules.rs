@@ -39,6 +39,7 @@ async fn no_firm_breaks_the_order_book_of_the_page() {
         printed.starts_with("false\n") && printed.ends_with("the draft refuses 1 of 1 entries\n"),
         "{printed}"
     );
+    assert_eq!(crate::documents::jargon_in(&printed), None, "{printed}");
     firms.level(&[]).await;
     for (key, value) in [
         ("stock bolts", "70"),

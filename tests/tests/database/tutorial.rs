@@ -13,6 +13,8 @@ use tokio::process::{Child, Command};
 
 use crate::strangers::{bytes_in, contains, signed_write};
 
+use crate::documents::jargon_in;
+
 /// The three nodes of the tutorial.
 struct Tutorial {
     nodes: Vec<Child>,
@@ -84,6 +86,7 @@ async fn the_commands_of_the_page_lead_to_a_proven_value() {
     let errors = output.errors();
     assert!(output.status.success(), "{errors}");
     assert!(errors.contains("comparison") && errors.contains("can allow it"), "{errors}");
+    assert_eq!(jargon_in(&(output.printed() + &errors)), None, "{output:?}");
     anchor_and_file_open_nothing_else(&tutorial).await;
     tutorial.stop_nodes().await;
     for (claim, holds) in
@@ -92,6 +95,7 @@ async fn the_commands_of_the_page_lead_to_a_proven_value() {
         let check = format!("ANCHOR=$(cat anchor)\n{}", check.replace("1001 --value paid", claim));
         let output = tutorial.output(&check).await;
         assert_eq!(output.status.success(), holds, "{output:?}");
+        assert_eq!(jargon_in(&(output.printed() + &output.errors())), None, "{output:?}");
     }
 }
 

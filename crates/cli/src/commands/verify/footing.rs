@@ -84,7 +84,7 @@ impl<'a> Origin<'a> {
                 "hashes lead from the anchor (block {head}) to it, so no party can have forged it"
             ),
             (Level::Extends, _) => {
-                format!("the signed ledger passes through the anchor (view {view}, block {head})")
+                format!("the signed ledger passes through the anchor (block {head})")
             }
             (Level::Signed, _) => {
                 format!(
@@ -140,9 +140,8 @@ impl<'a> Footing<'a> {
                 true => "the block".to_owned(),
                 false => format!("block {}, whose history has this block", certified.id),
             };
-            let (signed, producers, view) =
-                (standing.signers.len(), standing.producers, certified.view);
-            human += &format!("\n  {signed} of {producers} producers of view {view} signed {what}");
+            let (signed, producers) = (standing.signers.len(), standing.producers);
+            human += &format!("\n  {signed} of {producers} producers signed {what}");
             human.extend(standing.signers.iter().map(|signer| format!("\n    {signer}")));
         }
         let fields = json!({
