@@ -21,6 +21,7 @@ class Files(Trial):
     def test_the_archive_leads_to_a_proof_by_the_readme(self) -> None:
         self.fetch("*-linux-*.tar.gz")
         self.assertIn(PROVED, isolated(block("README.md", "tar -xzf") + consortium_and_proof(), self.here))
+        self.assertEqual(len(list(self.here.glob("quorate-*/share/doc/quorate/docs/reference/http.md"))), 1)
 
     def test_the_readme_shows_why_a_node_does_not_start(self) -> None:
         start = block("README.md", "--consortium").partition("ALICE=")[0]

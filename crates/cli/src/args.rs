@@ -80,6 +80,7 @@ pub use self::writers::{RuleArgs, WritersCommand};
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version = quorate_node::release::version_line(), propagate_version = true, max_term_width = 100)]
 #[command(mut_subcommands = omitted::describe)]
+#[command(after_help = "Pages that messages name (docs/...) are in share/doc/quorate of the archive or the installation.")]
 pub struct Cli {
     /// Flags of every command.
     #[command(flatten)]
