@@ -23,7 +23,7 @@ DESTDIR :=
 # The environment of tests/compat, tests/torture and tests/limits.
 HARNESS := target/harness
 HARNESS_PYTHON := PYTHONPATH=tests $(HARNESS)/bin/python
-# `make torture`: docs/develop/torture.md explains these.
+# `make torture`: docs/develop/testing.md#torture explains these.
 DURATION := 1h
 SEED := 1
 PASSES := 4
@@ -62,7 +62,7 @@ demo: ## Build quickly, and run a whole network on this machine (Ctrl-C ends it)
 	mkdir -p target/demo && ln -f target/debug/quorate target/demo/quorate
 	./target/demo/quorate dev $(DEMO)
 
-install: program ## Install the program, shell completions and man pages in PREFIX (/usr/local).
+install: program ## Install the program, shell completions, man pages and the manual in PREFIX (/usr/local).
 	packaging/install "$(PROGRAM)" "$(DESTDIR)$(PREFIX)"
 
 deb: program ## Make a Debian package with a systemd service, in target/.
@@ -153,7 +153,7 @@ test-web: test-build $(WEB_MODULES) ## The dashboard: lints, its checks of proof
 	cd web && npm run lint && npm run check-build && \
 	    QUORATE_BIN=$(TESTED) npm run test-all -- $(call if_short,tests/unit browser/maps browser/origins)
 
-# The folder with other projects' test files. docs/develop/raft-scenarios.md has its layout.
+# The folder with other projects' test files. docs/develop/testing.md has its layout.
 CONFORMANCE ?=
 test-conformance: test-build ## Other projects' Raft scenarios, age files and CEL cases, from the folder CONFORMANCE.
 	@[ -d "$(CONFORMANCE)" ] || { echo "name a folder: make test-conformance CONFORMANCE=DIR" >&2; exit 2; }
@@ -270,26 +270,26 @@ fmt: $(LINTERS)/.installed ## Format the code.
 	$(LINTERS)/bin/ruff format
 	cargo fmt --all
 
-bench: program $(WITHOUT_BATCHES) $(IN_MEMORY) ## The figures of docs/develop/benchmarks.md.
+bench: program $(WITHOUT_BATCHES) $(IN_MEMORY) ## Measure the figures of docs/develop/benchmarks.md, into target/benchmarks.md.
 	.ci/setup build etcd web postgres
-	$(PROGRAM) bench posts many single format4 --against $(WITHOUT_BATCHES) --write docs/develop/benchmarks.md
-	$(PROGRAM) bench posts many single --protocol poa --against $(WITHOUT_BATCHES) --write docs/develop/benchmarks.md
-	$(PROGRAM) bench posts light lone --against $(WITHOUT_BATCHES) --write docs/develop/benchmarks.md
-	$(PROGRAM) bench posts maps --against $(WITHOUT_BATCHES) --write docs/develop/benchmarks.md
-	$(PROGRAM) bench posts far overload killed --write docs/develop/benchmarks.md
-	$(PROGRAM) bench posts committee far overload killed --protocol poa --write docs/develop/benchmarks.md
-	$(PROGRAM) bench posts idle --protocol poa --write docs/develop/benchmarks.md
-	$(PROGRAM) bench kv --kill-leader --retire-leader --write docs/develop/benchmarks.md
-	$(PROGRAM) bench kv --packed --keys 1000000 --clients 1000 --seconds 4 --write docs/develop/benchmarks.md
-	$(PROGRAM) bench kv --wire http1 --clients 64,256 --write docs/develop/benchmarks.md
-	$(PROGRAM) bench rules throughput --write docs/develop/benchmarks.md
-	$(PROGRAM) bench rules block --write docs/develop/benchmarks.md
-	$(PROGRAM) bench rules history --write docs/develop/benchmarks.md
-	$(PROGRAM) bench source --write docs/develop/benchmarks.md
-	$(PROGRAM) bench memory speed --against $(IN_MEMORY) --write docs/develop/benchmarks.md
-	$(PROGRAM) bench memory speed --protocol cft --against $(IN_MEMORY) --write docs/develop/benchmarks.md
-	$(PROGRAM) bench memory large --write docs/develop/benchmarks.md
-	$(PROGRAM) bench memory large --protocol cft --write docs/develop/benchmarks.md
+	$(PROGRAM) bench posts many single format4 --against $(WITHOUT_BATCHES) --write target/benchmarks.md
+	$(PROGRAM) bench posts many single --protocol poa --against $(WITHOUT_BATCHES) --write target/benchmarks.md
+	$(PROGRAM) bench posts light lone --against $(WITHOUT_BATCHES) --write target/benchmarks.md
+	$(PROGRAM) bench posts maps --against $(WITHOUT_BATCHES) --write target/benchmarks.md
+	$(PROGRAM) bench posts far overload killed --write target/benchmarks.md
+	$(PROGRAM) bench posts committee far overload killed --protocol poa --write target/benchmarks.md
+	$(PROGRAM) bench posts idle --protocol poa --write target/benchmarks.md
+	$(PROGRAM) bench kv --kill-leader --retire-leader --write target/benchmarks.md
+	$(PROGRAM) bench kv --packed --keys 1000000 --clients 1000 --seconds 4 --write target/benchmarks.md
+	$(PROGRAM) bench kv --wire http1 --clients 64,256 --write target/benchmarks.md
+	$(PROGRAM) bench rules throughput --write target/benchmarks.md
+	$(PROGRAM) bench rules block --write target/benchmarks.md
+	$(PROGRAM) bench rules history --write target/benchmarks.md
+	$(PROGRAM) bench source --write target/benchmarks.md
+	$(PROGRAM) bench memory speed --against $(IN_MEMORY) --write target/benchmarks.md
+	$(PROGRAM) bench memory speed --protocol cft --against $(IN_MEMORY) --write target/benchmarks.md
+	$(PROGRAM) bench memory large --write target/benchmarks.md
+	$(PROGRAM) bench memory large --protocol cft --write target/benchmarks.md
 	$(PROGRAM) bench state --proof target/proof.json
 	cd web && npm ci && npm run bench -- ../target/proof.json --write ../docs/develop/benchmarks.md
 

@@ -1,4 +1,4 @@
-# The files of a release. docs/develop/releasing.md explains them.
+# The files of a release. docs/develop/building.md#releasing explains them.
 DIST := target/dist
 DIST_TOOLS := target/dist-tools
 DIST_ZIG := target/dist-zig

@@ -1,4 +1,4 @@
-# Makes and tries the files of a release for a tag, and attaches them to a draft. See docs/develop/releasing.md.
+# Makes and tries the files of a release for a tag, and attaches them to a draft. See docs/develop/building.md#releasing.
 name: release
 
 on:

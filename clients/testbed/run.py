@@ -39,7 +39,7 @@ def recovered(network):
 
 
 def certificates(folder):
-    """By the commands of docs/use/tls.md."""
+    """By the commands of docs/operate/access.md#tls."""
     new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 2"
     for options in (
         "-subj /CN=authority -addext keyUsage=critical,keyCertSign -keyout authority.key -out authority.pem",

@@ -1,4 +1,4 @@
-# Four nodes with Prometheus and Grafana, on one machine. docs/use/compose.md has the commands.
+# Four nodes with Prometheus and Grafana, on one machine. docs/operate/containers.md#compose has the commands.
 name: quorate
 
 x-container: &container

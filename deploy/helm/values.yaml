@@ -1,4 +1,4 @@
-# docs/use/kubernetes.md explains the chart. Its objects have the name of the release.
+# docs/operate/containers.md#kubernetes explains the chart. Its objects have the name of the release.
 
 image:
   # Required: the repository to which you have pushed the image.
@@ -66,7 +66,7 @@ monitoring:
   labels: {}
 
 # A node sizes the cache for its states by `limits.memory`, and keeps the rest of them on the disk: see
-# docs/use/memory.md. Without a limit it counts on the whole machine. Opening the keystore takes 256 MiB.
+# docs/operate/nodes.md#memory. Without a limit it counts on the whole machine. Opening the keystore takes 256 MiB.
 resources:
   requests:
     cpu: 500m

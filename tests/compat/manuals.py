@@ -3,7 +3,7 @@
   manuals.py make BINARY > manuals.json     what each command prints with that release: its fields and their types
   manuals.py check BINARY manuals.json      exit 1 and name each command that fails, and each field that is gone
 
-The commands are those of docs/use in 0.3.0 and 0.4.0, where such a group had format 4 or an earlier one.
+The commands are those of the manuals of 0.3.0 and 0.4.0, where such a group had format 4 or an earlier one.
 """
 
 import json

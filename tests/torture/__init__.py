@@ -1,1 +1,1 @@
-"""Real nodes under faults, with clients whose histories are checked: docs/develop/torture.md."""
+"""Real nodes under faults, with clients whose histories are checked: docs/develop/testing.md#torture."""

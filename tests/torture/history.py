@@ -1,4 +1,4 @@
-"""What the clients of one ledger have seen, and whether the ledger agrees (docs/reference/consistency.md).
+"""What the clients of one ledger have seen, and whether the ledger agrees (docs/concepts/consistency.md).
 
 Every submission carries a token that no other has, so the ledger's order decides all questions without a search.
 Times are seconds on one monotonic clock.

@@ -1,4 +1,4 @@
-"""The checker accepts what docs/reference/consistency.md allows, and names each kind of broken promise."""
+"""The checker accepts what docs/concepts/consistency.md allows, and names each kind of broken promise."""
 
 import unittest
 

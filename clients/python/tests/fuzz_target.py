@@ -1,4 +1,4 @@
-"""The fuzz target of the verifier; see docs/develop/fuzzing.md.
+"""The fuzz target of the verifier; see docs/develop/testing.md#fuzzing.
 
 The verifier may only raise VerificationFailed. The fuzzer has no key, so whatever holds must say what the golden file
 says.

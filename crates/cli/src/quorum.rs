@@ -233,7 +233,7 @@ where
 
 fn api_address(args: &QuorumArgs, kind: NodeKind) -> Result<SocketAddr> {
     let hint = "quorum serves HTTPS for a name. This node orders no certificate: give an IP address, and \
-                set api.tls.cert_file (docs/use/tls.md) or put a proxy in front";
+                set api.tls.cert_file (docs/operate/access.md#tls) or put a proxy in front";
     let ip = |flag: &str, host: &str| match host.trim_start_matches('[').trim_end_matches(']') {
         "" => Ok(IpAddr::from(Ipv4Addr::UNSPECIFIED)),
         "localhost" => Ok(IpAddr::from(Ipv4Addr::LOCALHOST)),

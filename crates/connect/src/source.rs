@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The ledger has all state. After any failure a source connects again, and goes on from the ledger's position.
-//! `docs/reference/source-format.md` describes what it writes.
+//! `docs/spec/source.md` describes what it writes.
 
 pub mod database;
 pub mod event;

@@ -1,4 +1,4 @@
-//! Fuzz targets for the decoders and parsers of this project; see docs/develop/fuzzing.md.
+//! Fuzz targets for the decoders and parsers of this project; see docs/develop/testing.md#fuzzing.
 //!
 //! A target is a function over bytes that calls production code and panics if a property fails.
 //! `src/main.rs` hands the targets to libFuzzer, and `tests/corpus.rs` replays stored inputs.

@@ -5,7 +5,7 @@
 //! trxs with a [`Message`] as payload. The leader of a `cft` group takes the same messages.
 //!
 //! This module has the encodings, the count of the votes and the readers of the system's [`maps`]. The replicas
-//! carry out the acts. `docs/reference/ledger-format-5.md` has the bytes.
+//! carry out the acts. `docs/spec/governance.md` has the bytes.
 
 /// The parts of [`Canonical`] that all values of this module share.
 macro_rules! of_format_5 {

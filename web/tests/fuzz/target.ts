@@ -1,5 +1,5 @@
 /**
- * The fuzz target of the verifier; see docs/develop/fuzzing.md. The verifier may only throw `Refused`. The fuzzer has
+ * The fuzz target of the verifier; see docs/develop/testing.md#fuzzing. The verifier may only throw `Refused`. The fuzzer has
  * no key, so whatever holds must say what the golden file says.
  */
 import { deepStrictEqual, ok } from "node:assert";

@@ -35,11 +35,11 @@ pub struct ErrorBody {
 /// The hints that only refer to the description of the API. They do not help the user of a command.
 pub mod see {
     /// For a request with a wrong field.
-    pub const FIELDS: &str = "GET /openapi.json describes the fields of this path, and docs/reference/api.md their values";
+    pub const FIELDS: &str = "GET /openapi.json describes the fields of this path, and docs/reference/http.md their values";
     /// For what the node does not support.
-    pub const INSTEAD: &str = "docs/reference/api.md says what there is instead";
+    pub const INSTEAD: &str = "docs/reference/http.md says what there is instead";
     /// For a code without a hint of its own.
-    pub const CODE: &str = "docs/reference/api.md explains this code";
+    pub const CODE: &str = "docs/reference/http.md explains this code";
 }
 
 /// A later release may name a cause that this one does not know, and a proxy has codes of its own.

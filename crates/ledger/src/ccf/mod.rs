@@ -1,5 +1,5 @@
 //! CCF's formats, byte for byte. `cft` groups keep their ledgers in them, so that third-party tools
-//! can read those. `docs/reference/ledger-format-cft.md` describes them.
+//! can read those. `docs/spec/cft.md` describes them.
 //!
 //! | module | what it holds |
 //! |---|---|

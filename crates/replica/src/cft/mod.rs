@@ -2,7 +2,7 @@
 //!
 //! The leader executes each transaction against its state, makes one entry of the ledger of its
 //! writes, and appends it. Followers receive entries, decode them and apply the writes.
-//! `docs/protocol/cft-service.md` explains more.
+//! `docs/spec/cft.md` explains more.
 //!
 //! | module | what it does |
 //! |---|---|

@@ -136,7 +136,7 @@ impl ApiError {
     /// The body is invalid.
     pub fn body(message: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "invalid_body", message)
-            .hint("send one JSON object; docs/reference/api.md names its fields")
+            .hint("send one JSON object; docs/reference/routes.md names its fields")
     }
 
     /// The body has more than `limit` bytes, which are whole MiB.

@@ -1,6 +1,6 @@
 //! Which path obeys which term of a request. A term is a parameter or header that changes what a
 //! request does, such as a condition. A path that cannot obey a term refuses the request, because the
-//! caller relies on it. docs/reference/api-kv.md has the same table.
+//! caller relies on it. docs/reference/http.md#which-path-obeys-what has the same table.
 
 use axum::http::request::Parts;
 use percent_encoding::percent_decode_str;

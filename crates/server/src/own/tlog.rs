@@ -56,9 +56,8 @@ impl From<CosignerError> for ApiError {
                 Self::new(StatusCode::UNPROCESSABLE_ENTITY, "inconsistent", message)
                     .hint("if the proof is made correctly, the log has two histories")
             }
-            CosignerError::Refused(Refusal::Malformed(_) | Refusal::Shrinks) => {
-                Self::body(message).hint("docs/reference/witness-format.md describes the request")
-            }
+            CosignerError::Refused(Refusal::Malformed(_) | Refusal::Shrinks) => Self::body(message)
+                .hint("docs/spec/witnesses.md#add-checkpoint describes the request"),
             CosignerError::Key(_)
             | CosignerError::Origin
             | CosignerError::TooManyLogs

@@ -91,5 +91,5 @@ async fn declare(State(ctx): State<Context>, input: JsonInput) -> Result<Infalli
          \"producer_pubkey\": {}",
         json!(producers)
     ));
-    Err(ApiError::from(error).hint("docs/use/producers.md explains the other fields"))
+    Err(ApiError::from(error).hint("docs/reference/routes.md explains the other fields"))
 }

@@ -35,7 +35,7 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "one_vote",
-        source: "docs/protocol/cft-service.md",
+        source: "docs/spec/cft.md",
         text: "no node votes for two candidates in one view, also after a restart",
         checker: "Checker::durable, Checker::says",
     },
@@ -102,13 +102,13 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "status",
-        source: "docs/protocol/cft-service.md",
+        source: "docs/spec/cft.md",
         text: "Committed and Invalid are true, everywhere and for ever",
         checker: "History::says, History::examine",
     },
     Property {
         name: "truthful_answers",
-        source: "docs/protocol/cft-service.md",
+        source: "docs/spec/cft.md",
         text: "a transaction that an answer names is the one asked for; what was refused is not \
                done; committed answers show what is committed",
         checker: "History::answer, History::examine",
@@ -121,13 +121,13 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "keeps_going",
-        source: "docs/protocol/cft-service.md",
+        source: "docs/spec/cft.md",
         text: "a node whose disk is whole never finds that it must not go on",
         checker: "CftWorld::notice",
     },
     Property {
         name: "recovery",
-        source: "docs/protocol/cft-service.md",
+        source: "docs/spec/cft.md",
         text: "from one ledger alone the group begins again two views later, with everything \
                committed that the ledger has; receipts from before lead to the new service; nothing \
                is said to the nodes of before",
@@ -135,7 +135,7 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "ledger_files",
-        source: "docs/protocol/cft-service.md",
+        source: "docs/spec/cft.md",
         text: "committed chunk files of one name are the same on all nodes",
         checker: "CftWorld::compare_files",
     },

@@ -1,4 +1,4 @@
-//! Checks the batches of a block by docs/reference/ledger-format-5.md, apart from the checks that nodes run.
+//! Checks the batches of a block by docs/spec/ledger.md, apart from the checks that nodes run.
 
 use prost::Message as _;
 use quorate_ledger::block::Block;

@@ -26,7 +26,7 @@ use quorate_ledger::view::View;
 pub use self::secrecy::Secrecy;
 use super::{Property, Violation};
 
-const SOURCE: &str = "docs/reference/ledger-format-5.md, Members, owners and proposals";
+const SOURCE: &str = "docs/spec/governance.md#members-owners-and-proposals";
 
 /// The properties that only consortia have.
 pub const PROPERTIES: &[Property] = &[
@@ -56,25 +56,25 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "removed_reads_nothing",
-        source: "docs/reference/ledger-format-5.md, Keys",
+        source: "docs/spec/governance.md#generations",
         text: "with all blocks and all wraps, a removed member opens nothing once enough producers hold the new key, and none is removed",
         checker: "Secrecy::ordered",
     },
     Property {
         name: "key_is_held",
-        source: "docs/reference/ledger-format-5.md, Keys",
+        source: "docs/spec/governance.md#generations",
         text: "no generation of the group's key is in force before enough producers have said that they hold it",
         checker: "ConsortiumModel::ordered",
     },
     Property {
         name: "usage_counted",
-        source: "docs/reference/ledger-format-5.md, Quotas",
+        source: "docs/spec/governance.md#quotas",
         text: "each account's usage is the sum of its entries, and a sponsor pays for its applications",
         checker: "usage::counted",
     },
     Property {
         name: "quota_holds",
-        source: "docs/reference/ledger-format-5.md, Quotas",
+        source: "docs/spec/governance.md#quotas",
         text: "no usage rises above its quota, and no quota refuses a deletion",
         checker: "usage::within, ConsortiumModel::ordered",
     },

@@ -1,5 +1,5 @@
 //! Checks the posts and reads of a group's clients against the order of the ledger. That order is
-//! known, so no check needs a search. `docs/reference/consistency.md` says what clients may rely
+//! known, so no check needs a search. `docs/concepts/consistency.md` says what clients may rely
 //! on.
 
 use std::collections::BTreeMap;

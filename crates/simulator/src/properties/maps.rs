@@ -23,7 +23,7 @@ pub const MAPS: [&str; 2] = ["public:a", "public:aa"];
 
 type Entries = BTreeMap<(String, Vec<u8>), Vec<u8>>;
 
-/// The root of a state, as docs/reference/ledger-format.md defines it.
+/// The root of a state, as docs/spec/ledger.md defines it.
 #[must_use]
 pub fn defined_root(state: &State) -> Digest {
     fn subtree(leaves: Vec<[Digest; 2]>, depth: usize) -> Digest {

@@ -15,7 +15,7 @@
 //! | [`history`] | clients' reads and posts match the ledger's order | every read, every final block |
 //! | [`linearizability`] | short histories, by search, against a model | the end |
 //!
-//! What clients may rely on is defined in `docs/reference/consistency.md`.
+//! What clients may rely on is defined in `docs/concepts/consistency.md`.
 
 pub mod auditor;
 pub mod batches;
@@ -86,7 +86,7 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "certificate",
-        source: "docs/reference/ledger-format.md, Certificate: 2f + 1 votes, in format 5 n - f",
+        source: "docs/spec/ledger.md#certificates-and-links: 2f + 1 votes, in format 5 n - f",
         text: "every final block has a certificate of its view's committee",
         checker: "LedgerChecker::committed",
     },
@@ -112,57 +112,57 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "state_root",
-        source: "docs/reference/ledger-format.md, The state tree",
+        source: "docs/spec/ledger.md#the-state-tree",
         text: "a header of format 4 has the root of the whole state after its block",
         checker: "States::ordered",
     },
     Property {
         name: "map_values",
-        source: "docs/reference/ledger-format.md, Block",
+        source: "docs/spec/ledger.md#results",
         text: "results, reads and proofs match a model that executes the ledger's writes in order",
         checker: "MapModel::ordered, MapModel::read",
     },
     Property {
         name: "proofs_hold",
-        source: "docs/reference/ledger-format.md, Proof of a value",
+        source: "docs/spec/proofs.md#values-and-maps",
         text: "a correct node proves each value or absence at its head, and the verifier agrees",
         checker: "MapModel::proven, auditor::honest",
     },
     Property {
         name: "proofs_bind",
-        source: "docs/reference/ledger-format.md, Proof of a value",
+        source: "docs/spec/proofs.md#values-and-maps",
         text: "the verifier refuses each proof that contradicts the state after its block",
         checker: "MapModel::proven, auditor::honest",
     },
     Property {
         name: "history_root",
-        source: "docs/reference/ledger-format-5.md, Header",
+        source: "docs/spec/ledger.md#header",
         text: "a header of format 5 has the root over the hashes of all earlier blocks",
         checker: "Truth::ordered",
     },
     Property {
         name: "batches_whole",
-        source: "docs/reference/ledger-format-5.md, Transactions",
+        source: "docs/spec/ledger.md#transactions",
         text: "a batch in a block has the id and the items that its sender has signed, under the key in \
                force, and its writes open",
         checker: "batches::whole",
     },
     Property {
         name: "items_recorded",
-        source: "docs/reference/ledger-format-5.md, State",
+        source: "docs/spec/ledger.md#state",
         text: "the record of a write has the id and the place of the item that has made it",
         checker: "batches::recorded",
     },
     Property {
         name: "forgeries_fail",
-        source: "docs/reference/ledger-format-5.md, Who can forge what",
+        source: "docs/concepts/threats.md",
         text: "founder, committees and owners forge exactly what the table admits, and nothing for \
                an anchor from after their time",
         checker: "auditor::forged",
     },
     Property {
         name: "fresh_heads",
-        source: "docs/reference/ledger-format-5.md, Fresh answers",
+        source: "docs/spec/proofs.md#fresh-answers",
         text: "a block that passes with heads for a nonce is no older than any that was final before it",
         checker: "World::check_freshness",
     },
@@ -180,25 +180,25 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "prefix_reads",
-        source: "docs/reference/consistency.md, Reads",
+        source: "docs/concepts/consistency.md#reads",
         text: "a read shows exactly the ledger up to the head of its node, all of it final",
         checker: "History::read",
     },
     Property {
         name: "session_order",
-        source: "docs/reference/consistency.md, Sessions; Terry et al., Session Guarantees, 1994",
+        source: "docs/concepts/consistency.md#sessions; Terry et al., Session Guarantees, 1994",
         text: "reads at one node never go back, and show what was final there before",
         checker: "History::read",
     },
     Property {
         name: "real_time_order",
-        source: "docs/reference/consistency.md, Submissions; Herlihy and Wing, Linearizability, 1990",
+        source: "docs/concepts/consistency.md#submissions; Herlihy and Wing, Linearizability, 1990",
         text: "a trx submitted after another was final anywhere is ordered after it",
         checker: "History::ordered",
     },
     Property {
         name: "linearizable",
-        source: "docs/reference/consistency.md, Submissions; Herlihy and Wing, 1990",
+        source: "docs/concepts/consistency.md#submissions; Herlihy and Wing, 1990",
         text: "submissions that end when they are final at their node are appends to one log",
         checker: "History::log, linearizability::check_log",
     },
@@ -216,7 +216,7 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "bounded_copies",
-        source: "docs/protocol/flow-control.md",
+        source: "docs/spec/wire.md#flow-control",
         text: "under overload, a post crosses a line between correct producers a bounded number of times",
         checker: "PoaWorld::overload",
     },
@@ -241,31 +241,31 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "trx_ends",
-        source: "docs/reference/consistency.md, How a transaction ends",
+        source: "docs/concepts/consistency.md#how-a-transaction-ends",
         text: "each accepted trx is in a block, or its node says why it has dropped it",
         checker: "World::await_ends",
     },
     Property {
         name: "dropped_stays_dropped",
-        source: "docs/reference/consistency.md, How a transaction ends",
+        source: "docs/concepts/consistency.md#how-a-transaction-ends",
         text: "without faults no block takes a dropped payment when its sender has money again",
         checker: "World::check_calm",
     },
     Property {
         name: "idle_stays_idle",
-        source: "docs/protocol/modsmart.md",
+        source: "docs/spec/modsmart.md",
         text: "a group without clients makes no blocks, and with a leader no epochs",
         checker: "World::check_idle",
     },
     Property {
         name: "leader_stays",
-        source: "docs/protocol/modsmart.md",
+        source: "docs/spec/modsmart.md",
         text: "a leader that orders everything that the rules allow is not replaced",
         checker: "World::check_calm",
     },
     Property {
         name: "timeouts_recover",
-        source: "docs/protocol/modsmart.md, Timeouts",
+        source: "docs/spec/modsmart.md#timeouts",
         text: "a few decisions after the last change of the leader no timeout is doubled",
         checker: "World::check_timeouts",
     },
@@ -277,25 +277,25 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "no_false_alarm",
-        source: "docs/use/health.md",
+        source: "docs/operate/health.md",
         text: "while everybody works, no node says that its group stands still",
         checker: "World::names_nobody",
     },
     Property {
         name: "epochs_rise",
-        source: "docs/protocol/honeybadger.md, Idle groups",
+        source: "docs/spec/honeybadger.md#idle-groups",
         text: "the epoch that a node shows never goes back in a view, also after a crash",
         checker: "World::check_number",
     },
     Property {
         name: "epochs_keep_time",
-        source: "docs/protocol/honeybadger.md, Idle groups",
+        source: "docs/spec/honeybadger.md#idle-groups",
         text: "false marks and proposals do not make the epoch race ahead of the clock",
         checker: "World::check_number",
     },
     Property {
         name: "idle_rests",
-        source: "docs/protocol/honeybadger.md, Idle groups",
+        source: "docs/spec/honeybadger.md#idle-groups",
         text: "an idle group counts epochs without writes, stands without its quorum, and orders a lone post at once",
         checker: "World::check_rest",
     },
@@ -326,7 +326,7 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "replay",
-        source: "docs/use/incidents.md",
+        source: "docs/operate/health.md#incidents",
         text: "a replay of a member's recording gives the same traces, records, packets and memory",
         checker: "check_replay",
     },

@@ -105,7 +105,7 @@ async fn a_new_snapshot_lets_a_strict_audit_pass_again_once_the_auditor_accepts_
     assert_eq!(record.report(&format!("--accept {block} --strict"), 0)["complete"], true);
 }
 
-/// A hash of docs/reference/source-format.md, computed from that page alone.
+/// A hash of docs/spec/source.md, computed from that page alone.
 fn hash(salt: &[u8], kind: &str, name: &str, text: &str) -> String {
     let fields = [&format!("quorate.source.{kind}.v1"), name, text];
     let fields =

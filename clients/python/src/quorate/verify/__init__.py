@@ -1,4 +1,4 @@
-"""Checks proofs, without I/O. docs/reference/ledger-format*.md describe the bytes.
+"""Checks proofs, without I/O. docs/spec describe the bytes.
 
 Every function raises `VerificationFailed` for input that does not hold.
 """

@@ -46,7 +46,7 @@ fn report(Received { answer, mut json }: Received<Takeovers>, group: &str, none:
     };
     if !now.other_votes.is_empty() {
         human += &format!(
-            "\nthese have voted for another block: {}. If that lasts, see docs/use/losses.md",
+            "\nthese have voted for another block: {}. If that lasts, see docs/govern/losses.md",
             listed(&now.other_votes)
         );
     }

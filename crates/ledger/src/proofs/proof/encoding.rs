@@ -1,4 +1,4 @@
-//! The bytes of a proof. docs/reference/ledger-format-5.md has the layout.
+//! The bytes of a proof. docs/spec/proofs.md has the layout.
 
 use quorate_crypto::hash::Digest;
 

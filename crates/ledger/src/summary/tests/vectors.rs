@@ -1,4 +1,4 @@
-//! Fixed bytes. A separate program has computed each digest from docs/reference/ledger-format-5.md.
+//! Fixed bytes. A separate program has computed each digest from docs/spec/ledger.md.
 
 use quorate_crypto::cipher::{SymmetricKey, commit};
 use quorate_crypto::hash::{Digest, sha256};

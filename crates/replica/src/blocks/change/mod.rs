@@ -3,7 +3,7 @@
 //!
 //! The *participants* of a change are the producers that its request lists, in that order. The
 //! owner is the last one, if the request does not list it. `n` is their number, `f = (n - 1) / 3`.
-//! `docs/protocol/consensus-change.md` explains the protocol and its reasons. Evidence names a
+//! `docs/spec/consensus-change.md` explains the protocol and its reasons. Evidence names a
 //! participant by its place in that list, which is not its place in the view in force; the detail
 //! has its key.
 //!

@@ -1,4 +1,4 @@
-//! Which role may use which class of paths. docs/reference/access.md has the same table, and a test compares it with
+//! Which role may use which class of paths. docs/reference/http.md#access has the same table, and a test compares it with
 //! the answers of a node.
 
 use quorate_node::tokens::Role::{self, Backup, Monitor, Node, Operate, Post, Read};

@@ -1,4 +1,4 @@
-//! Computes what each account uses, as docs/reference/ledger-format-5.md defines it.
+//! Computes what each account uses, as docs/spec/governance.md defines it.
 
 use std::collections::BTreeMap;
 

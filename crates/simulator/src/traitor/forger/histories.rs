@@ -1,5 +1,5 @@
 //! What each party can forge with its keys against one anchor, as "Who can forge what" in
-//! docs/reference/ledger-format-5.md says.
+//! docs/spec/proofs.md says.
 //!
 //! The forgeries that this table admits are made too, and must pass. So the others fail for the reason that they
 //! name, and not because the forger is clumsy.

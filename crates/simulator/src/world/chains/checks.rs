@@ -24,7 +24,7 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "chain_commits",
-        source: "docs/use/parallel-chains.md, Limits",
+        source: "docs/govern/chains.md#limits",
         text: "a member commits 1 to 20 heights at a time, and none before it has caught up",
         checker: "ChainWorld::check_commit",
     },
@@ -36,19 +36,19 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         name: "both_or_neither",
-        source: "docs/use/parallel-chains.md, Write to both ledgers",
+        source: "docs/govern/chains.md#write-to-both-ledgers",
         text: "the main group has its part of exactly the writes that have taken effect, in their order",
         checker: "ChainWorld::compare_with_model",
     },
     Property {
         name: "assets_conserved",
-        source: "docs/use/parallel-chains.md, Assets",
+        source: "docs/govern/chains.md#assets",
         text: "the total of an asset stays, and the group holds what the chain's users have",
         checker: "ChainWorld::check_assets",
     },
     Property {
         name: "chain_progress",
-        source: "docs/use/parallel-chains.md, Status",
+        source: "docs/govern/chains.md#status",
         text: "after the faults all blocks of the chain become final without further trxs",
         checker: "ChainWorld::finish",
     },
