@@ -125,7 +125,10 @@ fn commands(text: &str) -> Vec<Vec<String>> {
     starts
         .filter_map(|(at, _)| {
             let words = text[at..].split(['\n', '`', '"', '\'', '|']).next()?.split_whitespace();
-            let words = words.skip(1).take_while(|w| w.chars().all(|c| c.is_ascii_lowercase()));
+            // The service's user has the program's name.
+            let words = words
+                .skip_while(|w| *w == "quorate")
+                .take_while(|w| w.chars().all(|c| c.is_ascii_lowercase()));
             Some(words.map(str::to_owned).collect())
         })
         .filter(|words: &Vec<String>| !words.is_empty())

@@ -142,7 +142,8 @@ async fn anchor_and_file_open_nothing_else(tutorial: &Tutorial) {
 /// A `…` that ends the line stands for all further words.
 fn is_shown_as(printed: &str, shown: &str) -> bool {
     let [printed, shown] = [printed, shown].map(|line| line.split(' ').collect::<Vec<_>>());
-    let is_free = |at: usize| shown[at].contains('…') || (at > 0 && shown[at - 1] == "block");
+    let is_free =
+        |at: usize| shown[at].contains('…') || (at > 0 && shown[at - 1].ends_with("block"));
     let is_cut = shown.last() == Some(&"…") && printed.len() > shown.len();
     (is_cut || printed.len() == shown.len())
         && (0..shown.len()).all(|at| printed[at] == shown[at] || is_free(at))
