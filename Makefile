@@ -49,7 +49,7 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo install deb lab wheel npm-package program test-build test check-long test-compat test-clients test-python test-typescript test-web test-network test-conformance test-services test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
+.PHONY: help demo install deb lab wheel npm-package program test-build test check-long test-compat test-clients test-python test-typescript test-web test-network test-conformance test-services test-stories stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -97,7 +97,7 @@ test: test-build ## The Rust tests, those with real processes included, but for 
 	fi
 
 check-long: test-build ## The slow tests and the long forms, which CI leaves out. Needs root.
-	$(MAKE) --assume-old=test-build QUORATE_TEST_FORM=long test test-web test-services test-torture test-dist test-deploy lint
+	$(MAKE) --assume-old=test-build QUORATE_TEST_FORM=long test test-web test-services test-stories test-torture test-dist test-deploy lint
 	QUORATE_MEMORY_CACHE=4KB $(MAKE) --assume-old=test-build test-compat
 
 test-clients: test-build $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python, JavaScript and Go against real nodes.
@@ -166,6 +166,15 @@ test-services: test-build ## PostgreSQL, NATS and MinIO (needs micromamba) under
 	.ci/setup services sources buckets
 	cd tests && QUORATE_BIN=$(TESTED) $(SUITE) --ignored --test-threads 1 services:: \
 	    $(call if_short,$(addprefix --skip ,$(LONG_SERVICE_TESTS)))
+
+stories: program ## Generated stories of a PostgreSQL source for DURATION (1h), from SEED on.
+	.ci/setup python services sources
+	PYTHONPATH=tests python3 -m stories --program $(PROGRAM) --seed $(SEED) --duration $(DURATION)
+
+test-stories: test-build $(LINTERS)/.installed ## A few of these stories.
+	.ci/setup python services sources
+	$(LINTERS)/bin/mypy --strict tests/stories
+	PYTHONPATH=tests python3 -m stories --program $(TESTED) --stories $(if $(call if_short,1),4,40)
 
 # The long form loads fifteen nodes at once, which needs the optimised program and all cores.
 test-network: test-build ## Real nodes in network namespaces that are cut, moved and loaded. Needs root.

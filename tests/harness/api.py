@@ -74,6 +74,12 @@ def wait_for(what: str, look: Callable[[], T | None]) -> T:
     return until(what, true)
 
 
+def duration(text: str) -> float:
+    """Seconds of `90s`, `30m` or `8h`."""
+    unit = {"s": 1, "m": 60, "h": 3600}.get(text[-1:])
+    return float(text[:-1]) * unit if unit else float(text)
+
+
 def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as free:
         return int(free.getsockname()[1])

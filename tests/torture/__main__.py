@@ -14,7 +14,7 @@ from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
 
-from harness.api import NO_ANSWER, Failure, NotYet
+from harness.api import NO_ANSWER, Failure, NotYet, duration
 from harness.lab import Lab, isolate
 
 from . import audit
@@ -22,12 +22,6 @@ from .clients import Clients
 from .cluster import Cluster
 from .faults import Faults
 from .plan import KINDS, NODES, Round, plan
-
-
-def duration(text: str) -> float:
-    """Seconds of `90s`, `30m` or `8h`."""
-    unit = {"s": 1, "m": 60, "h": 3600}.get(text[-1:])
-    return float(text[:-1]) * unit if unit else float(text)
 
 
 def program(text: str) -> str:

@@ -1,0 +1,225 @@
+"""Plays a story on a real server and a real node, and checks the promises of source and audit."""
+
+import json
+import shlex
+import subprocess
+from collections import Counter
+from dataclasses import replace
+from pathlib import Path
+
+from harness.api import Failure, need, until
+from harness.node import Node, Program
+
+from .plot import Step, Story
+from .server import Server
+
+ALL = "publish = 'insert, update, delete, truncate'"
+SETTINGS = "select string_agg(name || setting, ' ' order by name) from pg_settings where source = 'session'"
+IDENTITIES = "select relname, relreplident from pg_class where relname ~ '^t\\d' and relkind in ('r', 'p') order by 1"
+
+
+class Broken(Failure):
+    """`promise` tells failures apart while a story shrinks."""
+
+    def __init__(self, promise: str, details: object) -> None:
+        super().__init__(f"{promise}: {details}")
+        self.promise = promise
+
+
+class Play:
+    """The databases `shop` and `twin` get the same statements, and only `shop` has a source."""
+
+    def __init__(self, story: Story, server: Server, node: Node, old: str | None) -> None:
+        self.story, self.server, self.node, self.setting = story, server, node, story.setting
+        self.program: Program = replace(node.client, path=old) if old and story.setting.begins_old else node.client
+        self.log = Path(f"{node.data}.source")
+        self.source: subprocess.Popen[bytes] | None = None
+        self.script: list[str] = []
+        self.victims: dict[int, int] = {}
+        """The id of the row for each secret transaction."""
+        self.changes: dict[int, tuple[int, Step]] = {}
+        """The number of events for each transaction."""
+        self.anchor = ""
+        is_own = self.setting.publication == "own"
+        role = "postgres" if self.setting.superuser else "keeper" if is_own else "ledger"
+        self.where = ["shop", server.url(role, "shop")]
+        tables = [word for table in story.tables for word in ("--table", table)]
+        self.flags = [*(tables if is_own else ["--publication", "given"]), *["--hashes"] * self.setting.hashes]
+
+    def sql(self, role: str, sql: str, database: str = "shop") -> str:
+        url = self.server.url(role, database, self.setting.pooler and role != "postgres")
+        if database == "shop":
+            self.script.append(shlex.join(["psql", url, "-c", sql]))
+        return self.server.ask(url, sql)
+
+    def both(self, sql: str, role: str = "app") -> str:
+        """Runs statements of the application. Only the part before a `|` must be the same."""
+        ours, twins = self.sql(role, sql), self.sql(role, sql, "twin")
+        if ours.partition("|")[0] != twins.partition("|")[0]:
+            raise Broken("a statement has another result because of the source", f"{sql}: {ours!r}, not {twins!r}")
+        return ours
+
+    def quorate(self, *words: str, codes: tuple[int, ...] = (0,)) -> str:
+        self.script.append(shlex.join(["quorate", *words]))
+        done = self.program.attempt(*words)
+        if done.returncode not in codes:
+            raise Broken(f"`{words[0]} {words[1]}` ends with {done.returncode}", (done.stdout + done.stderr)[-2000:])
+        return done.stdout
+
+    def prepare(self) -> None:
+        for database in ("shop", "twin"):
+            self.sql("postgres", f"drop database if exists {database} with (force)", "postgres")
+            self.sql("postgres", f"create database {database} owner app", "postgres")
+        self.reconnect()
+        if said := self.both(self.story.schema):
+            raise Failure(f"the story's schema is wrong: {said}")
+        if self.setting.publication != "own":
+            options = [f"publish_via_partition_root = {self.setting.publication == 'root'}"]
+            options += ["publish_generated_columns = stored"] * (self.setting.release >= 18)
+            self.both(f"create publication given for table {', '.join(self.story.tables)} with ({', '.join(options)})")
+        if self.setting.begins_old:
+            self.sql("postgres", "grant select on all tables in schema public to ledger")
+        if self.setting.hashes:
+            self.sql("postgres", "grant create on database shop to ledger")
+        self.quorate("group", "create", "--name", "shop", "--consensus", "bft", "--block-format", "5")
+        self.anchor = until("an anchor", lambda: self.node.client.text("group", "anchor", "shop")).strip()
+        self.catch_up()
+        if self.setting.hashes:
+            self.sql(
+                "postgres",
+                "grant usage on schema quorate to auditor, app; grant select on quorate.salts to auditor, app",
+            )
+        self.start()
+
+    def reconnect(self) -> None:
+        """pgbouncer learns only from an error that the server has ended a connection."""
+        for database in ("shop", "twin") * self.setting.pooler:
+            url = self.server.url("app", database, True)
+            until("the pooler", lambda url=url: need(self.server.ask(url, "select 1") == "1", "no answer"))  # type: ignore[misc]
+
+    def start(self) -> None:
+        if not self.source:
+            self.script.append(shlex.join(["quorate", "source", "postgres", *self.where, *self.flags]) + " &")
+            with self.log.open("ab") as log:
+                self.source = self.program.popen("source", "postgres", *self.where, *self.flags, stderr=log)
+
+    def stop(self) -> None:
+        if source := self.source:
+            has_ended, self.source = source.poll() is not None, None
+            source.kill()
+            source.wait()
+            self.script.append("kill -9 $!")
+            if has_ended:
+                raise Broken("the source has ended", self.log.read_text()[-2000:])
+        url, active = self.server.url("postgres", "postgres"), "select count(*) from pg_replication_slots where active"
+        until("the free slot", lambda: need(self.server.ask(url, active) == "0", "it is active"))
+
+    def catch_up(self) -> None:
+        self.stop()
+        self.quorate("source", "postgres", *self.where, *self.flags, "--once", "--timeout", "60")
+        self.stop()
+
+    def secretly(self, step: Step) -> None:
+        sql = step.sql
+        if step.way == "slot":
+            self.catch_up()
+        elif step.way == "publication":
+            name = self.sql("postgres", "select pubname from pg_publication where pubinsert")
+            sql = f"alter publication {name} set (publish = ''); {sql}; alter publication {name} set ({ALL})"
+        said = self.sql("postgres", f"{sql}; select txid_current()")
+        before = self.digest(step.victim)
+        self.sql("postgres", step.sql, "twin")
+        if self.digest(step.victim) != before:
+            self.victims[int(said)] = step.victim
+        if step.way == "slot":
+            self.sql(
+                "postgres",
+                "select pg_replication_slot_advance(slot_name, pg_current_wal_lsn()) from pg_replication_slots",
+            )
+
+    def digest(self, victim: int) -> str:
+        """The rows with this id in the twin, with each number in its shortest form."""
+        rows = f"query_to_xml(format('select * from %I where id = {victim}', tablename), false, true, '')::text"
+        tables = "pg_tables where schemaname = 'public'"
+        return self.sql("postgres", f"select distinct replace({rows}, '.00<', '<') from {tables} order by 1", "twin")
+
+    def take(self, step: Step) -> None:
+        if step.kind == "change":
+            said = self.both(f"with c as ({step.sql} returning 1) select count(*), txid_current() from c")
+            if "|" in said:
+                rows, transaction = map(int, said.split("|"))
+                self.changes[transaction] = (rows * step.events, step)
+        elif step.kind == "migrate":
+            self.both(step.sql)
+            if step.way == "quiet":
+                self.catch_up()
+        elif step.kind == "secret":
+            self.secretly(step)
+        elif step.kind == "crash":
+            self.script.append("pg_ctl restart --mode immediate")
+            self.server.crash()
+            self.reconnect()
+        elif step.kind == "update":
+            self.stop()
+            self.program = self.node.client
+            # The earlier release has not recorded which partitions a root has.
+            if self.setting.publication == "root":
+                self.catch_up()
+            self.start()
+        else:
+            {"stop": self.stop, "start": self.start, "check": self.check}[step.kind]()
+
+    def check(self) -> None:
+        self.start()
+        # Behind the pooler the audit shares the application's connections.
+        url = self.server.url("app" if self.setting.pooler else "auditor", "shop", self.setting.pooler)
+        if self.setting.publication == "own":
+            # A detached partition that the publication names is a table of its own.
+            self.sql("postgres", "grant select on all tables in schema public to auditor")
+        flags = ["--anchor", self.anchor, "--strict", "--timeout", "60", "--limit", "1000", "--output", "json"]
+        report = json.loads(self.quorate("audit", "postgres", "shop", url, *flags, codes=(0, 1)))
+        self.both(SETTINGS)
+        printed = self.quorate("source", "events", "shop", "--from", "genesis", "--once", "--output", "json")
+        recorded = Counter(json.loads(line).get("source", {}).get("txId") for line in printed.splitlines())
+        # PostgreSQL 14 can send the changes of a detached partition, and a crash can take back the advance of a slot.
+        victims = [victim for transaction, victim in self.victims.items() if not recorded[transaction]]
+        rows, findings = [json.dumps(row) for row in report["rows"]], report["problems"] + report["unchecked"]
+        if (
+            not victims
+            and not report["ok"]
+            and (rows or any(it.get("kind") != "gap" for it in findings) or not self.has_tried)
+        ):
+            raise Broken("the strict audit accuses honest data", f"{rows[:3]} {findings}")
+        if unnamed := [victim for victim in victims if not any(str(victim) in row for row in rows)]:
+            raise Broken("a secret change is not named", f"{unnamed}: {rows[:3]} {findings}")
+        # Through the root, a gap also casts doubt on the rows of dropped partitions.
+        honest = [row for row in rows if not any(str(victim) in row for victim in victims)]
+        if honest and self.setting.publication != "root":
+            raise Broken("the audit names an honest row", honest[:3])
+        for transaction, (events, step) in self.changes.items():
+            if recorded[transaction] > events or (recorded[transaction] < events and not step.may_precede_record):
+                raise Broken("a change is not on the ledger once", f"{recorded[transaction]} of {events}: {step.sql}")
+
+    @property
+    def has_tried(self) -> bool:
+        """Whether the story has a secret step. One that changes no row still leaves a gap."""
+        return any(step.kind == "secret" for step in self.story.steps)
+
+    def run(self) -> None:
+        try:
+            self.prepare()
+            for step in self.story.steps:
+                self.take(step)
+            self.check()
+            self.stop()
+            self.quorate("source", "remove", *self.where)
+            if not self.setting.begins_old:
+                self.both(f"select string_agg(it::text, ' ') from ({IDENTITIES}) it")
+            self.both("select count(*) from pg_publication")
+        finally:
+            if self.source:
+                self.source.kill()
+                self.source.wait()
+                self.source = None
+            self.stop()
+            self.sql("postgres", "select pg_drop_replication_slot(slot_name) from pg_replication_slots", "postgres")

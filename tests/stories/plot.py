@@ -1,0 +1,249 @@
+"""Makes a story from a seed: the schema, the transactions and migrations of an application, and secret changes.
+
+A story stays valid when steps are left out: a statement that then fails also fails on the twin database.
+"""
+
+import random
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+
+LARGE = "(select string_agg(md5(n::text), '') from generate_series(1, 200) n)"
+"""PostgreSQL cannot compress it, and so keeps it outside the row."""
+VICTIMS = 900_000
+"""Only secret changes touch the rows from this id on, because a later update could carry one onto the ledger."""
+TYPES = ["int", "bigint", "numeric", "numeric(12,2)", "text"]
+
+
+@dataclass(frozen=True)
+class Setting:
+    release: int
+    hashes: bool
+    publication: str
+    """`own` for --table, `given` for one of the user's, `root` if that publishes through the root."""
+    superuser: bool
+    pooler: bool
+    begins_old: bool
+    """Whether an earlier release begins the record."""
+
+
+@dataclass(frozen=True)
+class Step:
+    kind: str
+    """`change`, `migrate`, `secret`, `stop`, `start`, `crash`, `update` or `check`."""
+    sql: str = ""
+    events: int = 1
+    """The events for each row that a change returns."""
+    may_precede_record: bool = False
+    """Whether the row may be in a partition that has not joined yet."""
+    way: str = ""
+    """How a secret change gets around the source: `publication`, `slot`, or by its own statements."""
+    victim: int = 0
+
+
+@dataclass
+class Table:
+    name: str
+    key: str
+    is_partitioned: bool
+    is_full: bool
+    amount: str = "amount"
+    amount_type: str = "int"
+    others: list[str] = field(default_factory=list)
+    months: list[int] = field(default_factory=lambda: [0, 1])
+    victims: list[int] = field(default_factory=list)
+    has_secret: bool = False
+
+    def partition(self, month: int) -> str:
+        return f"{self.name.partition('_')[0]}_m{month}"
+
+
+@dataclass
+class Story:
+    seed: int
+    setting: Setting
+    tables: list[str]
+    schema: str
+    steps: list[Step]
+
+
+class Author:
+    def __init__(self, seed: int, has_old: bool) -> None:
+        self.random, self.count = random.Random(seed), 0
+        release = [18, 15, 14][seed % 3]
+        self.setting = Setting(
+            release=release,
+            hashes=self.chance(0.5),
+            publication=self.random.choice(["own", "own", "given", "root"]),
+            superuser=self.chance(0.4),
+            pooler=self.chance(0.4),
+            # Release 0.4.0 makes updates fail on PostgreSQL 18.
+            begins_old=self.chance(0.3) and has_old and release < 18,
+        )
+        if self.setting.hashes and self.setting.publication != "own":
+            # For this it demands REPLICA IDENTITY FULL.
+            self.setting = replace(self.setting, begins_old=False)
+        self.tables: list[Table] = []
+
+    def chance(self, share: float) -> bool:
+        return self.random.random() < share
+
+    def number(self) -> int:
+        self.count += 1
+        return self.count
+
+    def partition(self, table: Table, month: int) -> str:
+        name = table.partition(month)
+        sql = f"create table {name} partition of {table.name} for values in ({month});"
+        return sql + self.identity(table, name)
+
+    def identity(self, table: Table, name: str) -> str:
+        needs_full = not table.key and self.setting.publication != "own"
+        is_full = needs_full or (table.is_full and self.chance(0.8))
+        return f"alter table {name} replica identity full;" if is_full else ""
+
+    def create(self) -> str:
+        is_partitioned, key = self.chance(0.45), self.random.choice(["id", "id", "id, code", "index", ""])
+        if key == "index" and self.setting.begins_old and self.setting.hashes:
+            # Release 0.4.0 replaces such an identity, and so leaves the table without a key.
+            key = "id"
+        # Release 0.4.0 publishes such a table as a whole.
+        is_partitioned &= key != "index" and not (self.setting.begins_old and not key)
+        table = Table(f"t{self.number()}", key, is_partitioned, key != "index" and self.chance(0.3))
+        self.tables.append(table)
+        name, month = table.name, ", month" if is_partitioned else ""
+        sql = f"create table {name} (id int not null, code text not null default 'a/%', month int not null, "
+        sql += "amount int, body text" + (", twice int generated always as (id * 2) stored" if self.chance(0.4) else "")
+        sql += f", constraint {name}_key primary key ({key}{month})" if key.startswith("id") else ""
+        sql += ") partition by list (month);" if is_partitioned else ");"
+        if key == "index":
+            sql += f"create unique index {name}_key on {name} (id);"
+            sql += f"alter table {name} replica identity using index {name}_key;"
+        sql += self.identity(table, name) + f"grant select on {name} to ledger, auditor;"
+        sql += "".join(self.partition(table, month) for month in table.months if is_partitioned)
+        table.victims = [VICTIMS + self.number() for _ in range(3)]
+        rows = [f"({victim}, 0, 7)" for victim in table.victims] + [f"({self.number()}, 1, 5)" for _ in range(4)]
+        return sql + f"insert into {name} (id, month, amount) values {', '.join(rows)};"
+
+    def change(self, table: Table) -> Step:
+        name, amount, month = table.name, table.amount, self.random.choice(table.months)
+        some = f"id < {VICTIMS} and id % 3 = {self.random.randrange(3)}"
+        value = f"{self.random.randrange(100)}::{table.amount_type}"
+        rows = ", ".join(f"({self.number()}, {month}, {value}, {LARGE if self.chance(0.4) else 'null'})" for _ in "abc")
+        other = f"{self.random.choice(table.others)} = '{self.number()}'" if table.others else "body = 'short'"
+        sql, events = self.random.choice(
+            [
+                (f"insert into {name} (id, month, {amount}, body) values {rows}", 1),
+                (f"insert into {name} (id, month, {amount}, body) values {rows}", 1),
+                (f"update {name} set {amount} = {value} where {some}", 1),
+                (f"update {name} set {other} where {some}", 1),
+                (f"update {name} set id = -id - 1000 * {self.number()} where id > 0 and {some}", 2 if table.key else 1),
+                (f"delete from {name} where {some}", 1),
+            ]
+        )
+        is_late = table.is_partitioned and not table.key and self.setting.publication == "own"
+        return Step("change", sql, events, is_late)
+
+    def migration(self, table: Table) -> list[Step]:
+        alter, fresh = f"alter table {table.name}", f"c{self.number()}"
+        # One hash covers a row without a key, so the manual promises less there.
+        is_comparable = bool(table.key) or not self.setting.hashes
+
+        def add() -> str:
+            table.others.append(fresh)
+            defaults = ["", " default 'x'", " default random()::text"] if is_comparable else [""]
+            return f"{alter} add {fresh} text{self.random.choice(defaults)}"
+
+        def rename_amount() -> str:
+            old, table.amount = table.amount, fresh
+            return f"{alter} rename {old} to {fresh}"
+
+        def rename_key() -> str:
+            return f"{alter} rename code to {fresh}; {alter} rename {fresh} to {fresh}_code"
+
+        def rename() -> str:
+            table.name = f"{table.name.partition('_')[0]}_{fresh}"
+            return f"{alter} rename to {table.name}"
+
+        def retype() -> str:
+            table.amount_type = self.random.choice(TYPES)
+            return f"{alter} alter {table.amount} type {table.amount_type} using {table.amount}::numeric"
+
+        def new_partition() -> str:
+            table.months.append(self.number() + 1)
+            return self.partition(table, table.months[-1])
+
+        def end_partition() -> str:
+            name = table.partition(table.months.pop(1))
+            return self.random.choice([f"drop table {name}", f"{alter} detach partition {name}"])
+
+        def truncate() -> str:
+            table.victims.clear()
+            return f"truncate {table.name}"
+
+        choices: list[Callable[[], str]] = [add, add, rename_amount, rename_key, rename]
+        choices.append(lambda: f"vacuum full {table.name}")
+        if is_comparable:
+            choices += [retype, retype]
+        if is_comparable and table.others:
+            choices.append(lambda: f"{alter} drop {table.others.pop(self.random.randrange(len(table.others)))}")
+        if table.is_partitioned:
+            choices += [new_partition] * 3
+        if table.is_partitioned and len(table.months) > 1:
+            choices += [end_partition, end_partition, lambda: f"truncate {table.partition(table.months[1])}"]
+        if not table.has_secret:
+            choices.append(truncate)
+        if table.key == "id" and not (self.setting.hashes or table.is_partitioned) and self.chance(0.1):
+            table.key, key = "id, month", f"{table.name.partition('_')[0]}_key"
+            sql = f"{alter} drop constraint {key}, add constraint {key} primary key (id, month)"
+            # Without a change before its snapshot, the rows under both keys can be compared.
+            return [Step("migrate", sql, way="quiet")]
+        return [Step("migrate", self.random.choice(choices)())]
+
+    def secret(self, table: Table) -> list[Step]:
+        if not table.victims:
+            return []
+        table.has_secret = True
+        name, amount, victim, eight = table.name, table.amount, table.victims.pop(), f"8::{table.amount_type}"
+        way = self.random.choice(["publication", "slot", "rewrite", "partition"])
+        if way == "rewrite":
+            using = f"case id when {victim} then {eight} else {amount} end"
+            sql = f"alter table {name} alter {amount} type {table.amount_type} using {using}"
+            return [Step("secret", sql, victim=victim)]
+        if way == "partition" and table.is_partitioned and table.key and self.setting.publication != "root":
+            month, victim = self.number() + 1, VICTIMS + self.number()
+            part = table.partition(month)
+            sql = f"alter table {name} detach partition {part}; update {part} set {amount} = {eight};"
+            sql += f"alter table {name} attach partition {part} for values in ({month})"
+            insert = f"insert into {name} (id, month) values ({victim}, {month})"
+            steps = [Step("stop"), Step("migrate", self.partition(table, month)), Step("change", insert)]
+            return [*steps, Step("secret", sql, victim=victim)]
+        new = VICTIMS + self.number()
+        sql, victim = self.random.choice(
+            [
+                (f"update {name} set {amount} = {eight} where id = {victim}", victim),
+                (f"delete from {name} where id = {victim}", victim),
+                (f"insert into {name} (id, month) values ({new}, 0)", new),
+            ]
+        )
+        return [Step("secret", sql, way="slot" if way == "slot" else "publication", victim=victim)]
+
+
+def story(seed: int, length: int, has_old: bool) -> Story:
+    author = Author(seed, has_old)
+    schema = "".join(author.create() for _ in range(author.random.randint(1, 3)))
+    names, steps, is_honest = [table.name for table in author.tables], [], author.chance(0.5)
+    if author.setting.begins_old:
+        steps = [*(author.change(table) for table in author.tables * 2), Step("update")]
+    while len(steps) < length:
+        table = author.random.choice(author.tables)
+        weights = {"change": 45, "migration": 30, "secret": 0 if is_honest else 5, "stop": 6, "start": 4, "crash": 1}
+        (kind,) = author.random.choices([*weights, "check"], [*weights.values(), 8])
+        if kind == "change":
+            steps.append(author.change(table))
+        elif kind == "migration":
+            steps += author.migration(table)
+        elif kind == "secret":
+            steps += author.secret(table)
+        else:
+            steps.append(Step(kind))
+    return Story(seed, author.setting, names, schema, steps)
