@@ -67,7 +67,7 @@ pub use self::quorum::QuorumArgs;
 pub use self::rules::{CoveredArgs, DraftArgs, EvalArgs, RuleTestArgs, RulesCommand};
 pub use self::simulate::{DevArgs, PlanArgs, ScenarioArgs, SimArgs, SimCommand};
 pub use self::sink::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand};
-pub use self::source::{EventsArgs, RecordArgs, SourceArgs, SourceCommand};
+pub use self::source::{EraseArgs, EventsArgs, RecordArgs, SourceArgs, SourceCommand};
 pub use self::stream::{FollowFlags, HistoryArgs, Selection, StreamArgs, WatchArgs};
 pub use self::token::{
     CreateTokenArgs, ResumeTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace,
@@ -80,7 +80,9 @@ pub use self::writers::{RuleArgs, WritersCommand};
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version = quorate_node::release::version_line(), propagate_version = true, max_term_width = 100)]
 #[command(mut_subcommands = omitted::describe)]
-#[command(after_help = "Pages that messages name (docs/...) are in share/doc/quorate of the archive or the installation.")]
+#[command(
+    after_help = "Pages that messages name (docs/...) are in share/doc/quorate of the archive or the installation."
+)]
 pub struct Cli {
     /// Flags of every command.
     #[command(flatten)]

@@ -9,6 +9,7 @@
 mod compare;
 mod erasures;
 mod history;
+mod layouts;
 mod ledger;
 mod outcome;
 mod records;
@@ -22,16 +23,20 @@ use std::time::Duration;
 use quorate_client::stream::FollowError;
 use quorate_client::{Api, group};
 use quorate_ledger::anchor::Anchor;
+use tokio::time::Instant;
 
 use self::ledger::Ledger;
 pub use self::outcome::{
-    Difference, Kind, Outcome, Problem, ProblemKind, Stamp, Summary, Unchecked, Version,
+    Difference, Kind, Migration, Outcome, Problem, ProblemKind, Stamp, Summary, Unchecked, Version,
 };
 use self::snapshot::Snapshot;
 use crate::SinkError;
 use crate::limits::MAX_AUDIT_SNAPSHOTS;
 use crate::source::database::Database;
-use crate::source::record::About;
+use crate::source::record::{About, MESSAGE_PREFIX};
+
+/// How often the audit looks whether a snapshot of the source still waits. Each look costs a block.
+const POLL: Duration = Duration::from_millis(500);
 
 /// What to compare, and what to trust.
 pub struct Audit<'a> {
@@ -128,20 +133,27 @@ impl Audit<'_> {
         reader: &Database,
         ledger: &mut Ledger<'_>,
     ) -> Result<Snapshot> {
-        let (settled, mut mark) = (ledger.block(), snapshot::mark(database).await?);
+        let (settled, mut mark) = (ledger.block(), database.mark(MESSAGE_PREFIX).await?);
         ledger.require_before(mark);
         for _ in 0..MAX_AUDIT_SNAPSHOTS {
             // Waiting without a snapshot holds no locks.
             ledger.reach(mark).await?;
+            let deadline = Instant::now() + self.timeout;
+            while ledger.has_trouble() && Instant::now() < deadline {
+                tokio::time::sleep(POLL).await;
+                ledger.reach(database.mark(MESSAGE_PREFIX).await?).await?;
+            }
             let copies = ledger.copies();
             let snapshot = Snapshot::take(database, reader, &ledger.tables(), settled).await?;
-            mark = snapshot.end;
+            ledger.reach(snapshot.end).await?;
+            // That mark has made the source read the catalog. It records what it has found before it passes another.
+            mark = database.mark(MESSAGE_PREFIX).await?;
             ledger.reach(mark).await?;
             // A copy by the source has no transaction id, so nothing tells whether it is older than the snapshot.
             if ledger.copies() == copies {
                 return Ok(snapshot);
             }
-            reader.run("rollback").await?;
+            reader.end().await?;
         }
         Err(Error::Behind("the source keeps copying tables or recording gaps".to_owned()))
     }

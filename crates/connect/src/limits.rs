@@ -31,13 +31,17 @@ pub const MAX_QUEUED_BYTES: usize = MAX_BYTES_IN_FLIGHT + 2 * MAX_REQUEST_BYTES;
 pub const MAX_PENDING_STEPS: usize = 1000;
 /// Maximum number of long values of which a source remembers that the ledger has their pieces: 2 MiB of hashes.
 pub const MAX_REMEMBERED_VALUES: usize = 65_536;
+/// Digits after the point up to which a number is spelled after a change of its type. Each costs a hash in an event.
+pub const MAX_SPELLED_SCALE: usize = 6;
+/// Levels of JSON that are sorted for a comparison after such a change, which bounds the stack.
+pub const MAX_SPELLED_DEPTH: usize = 64;
 
 /// Bytes of records that a sorter of the audit keeps before it writes them to disk. An audit has up to three sorters.
 pub const MAX_SORTED_BYTES: usize = 16 * 1024 * 1024;
 /// Runs of one size that a sorter keeps before it merges them, which bounds its open files.
 pub const MAX_MERGED_RUNS: usize = 64;
 /// Snapshots that an audit takes while the source copies tables.
-pub const MAX_AUDIT_SNAPSHOTS: usize = 3;
+pub const MAX_AUDIT_SNAPSHOTS: usize = 5;
 /// Characters of a value that the report of an audit shows.
 pub const MAX_SHOWN_TEXT: usize = 1024;
 /// Bytes of the proofs in the file of a row's history. `quorate verify` reads files of up to 256 MiB.

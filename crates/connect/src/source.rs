@@ -2,28 +2,33 @@
 //!
 //! ```text
 //! replication -> pgoutput -> recorder -> packer -> ledger
-//!      ^         snapshot ------^                    |
+//!      ^         copy ----------^                    |
 //!      '------------------ final position -----------'
 //! ```
 //!
 //! The ledger has all state. After any failure a source connects again, and goes on from the ledger's position.
 //! `docs/spec/source.md` describes what it writes.
 
+pub mod catalog;
+pub mod charset;
 pub mod database;
+mod erase;
 pub mod event;
 mod group;
 pub mod hashes;
 mod ledger;
+mod migration;
 mod packer;
 pub mod pgoutput;
 pub mod prove;
+mod publication;
 pub mod reader;
 pub mod record;
 mod recorder;
 mod replication;
 mod session;
 mod setup;
-mod snapshot;
+pub mod spelling;
 
 use std::cell::Cell;
 use std::path::PathBuf;
@@ -33,10 +38,11 @@ use quorate_client::Api;
 use tokio::time::Instant;
 
 use self::database::Database;
+pub use self::erase::erase;
 pub use self::group::CREATE_GROUP;
 use self::group::Terms;
 use self::ledger::Ledger;
-use self::record::{ABOUT_KEY, About, Maps, Reason, quoted};
+use self::record::{ABOUT_KEY, About, Maps, Reason, Table};
 use self::recorder::Recorder;
 use crate::Error;
 use crate::error::{Result, SinkError, lasting};
@@ -68,6 +74,8 @@ pub struct Job<'a> {
     pub snapshot_again: bool,
     /// Whether to end when the ledger has all that was committed at the start.
     pub once: bool,
+    /// Whether the caller only wants to see the statements.
+    pub is_dry: bool,
     /// Timeout for the database's answers. With `once` it also limits how long the source retries.
     pub timeout: Duration,
     /// Gets what an operator should know.
@@ -139,6 +147,10 @@ impl Job<'_> {
         self.slot.clone().unwrap_or_else(|| self.default_slot())
     }
 
+    fn publication(&self) -> String {
+        self.publication.clone().unwrap_or_else(|| self.default_slot())
+    }
+
     async fn connect(&self) -> Result<Database> {
         Database::open(&self.url, self.ca.as_deref(), self.timeout, &|text| self.note(text)).await
     }
@@ -201,7 +213,29 @@ pub async fn record(job: &Job<'_>) -> Result<u64, Error> {
     }
 }
 
-/// Drops the slot and the source's own publication, and records that on the ledger. Returns a phrase for each step.
+/// The statements that [`record`] would run in the database now. It changes nothing.
+pub async fn statements(job: &Job<'_>) -> Result<Vec<String>, Error> {
+    job.check_names()?;
+    let plan = async {
+        let (database, ledger, maps) =
+            (job.connect().await?, Ledger::new(job, Terms::default()), Maps(&job.name));
+        let stored: Option<About> = ledger.get(&maps.source(), ABOUT_KEY).await?;
+        let state = State { copies_again: job.snapshot_again.into(), ..State::default() };
+        session::identify(job, &state, &database, stored.as_ref()).await?;
+        let mut statements =
+            setup::plan(job, &database, &ledger.list::<Table>(&maps.tables()).await?).await?;
+        if job.hashes {
+            statements.extend(hashes::creation(&database).await?);
+        }
+        if setup::slot(&database, &job.slot()).await?.is_none() {
+            statements.push(setup::slot_creation(&database, &job.slot()));
+        }
+        Ok(statements)
+    };
+    plan.await.map_err(|(SinkError::Lasting(error) | SinkError::Passing(error))| error)
+}
+
+/// Drops the slot, undoes what the source has altered, and records that on the ledger. Returns a phrase for each step.
 pub async fn remove(job: &Job<'_>) -> Result<Vec<String>, Error> {
     job.check_names()?;
     try_remove(job).await.map_err(|(SinkError::Lasting(error) | SinkError::Passing(error))| error)
@@ -233,15 +267,19 @@ async fn try_remove(job: &Job<'_>) -> Result<Vec<String>> {
         setup::drop_slot(&database, &name).await?;
         done.push(format!("dropped the slot {name}"));
     }
-    let (own, sql) = (job.default_slot(), "select from pg_publication where pubname = $1");
-    if !database.query(sql, &[(&own, tokio_postgres::types::Type::TEXT)]).await?.is_empty() {
-        let statement = format!("drop publication {};", quoted(&own));
-        match database.client.batch_execute(&statement).await {
-            Ok(()) => done.push(format!("dropped the publication {own}")),
-            Err(error) if error.code().is_some_and(|code| code.code() == "42501") => {
-                job.note(format!("the publication's owner runs: {statement}"));
+    let statements = publication::undoing(job, &database).await?;
+    if !statements.is_empty() {
+        match setup::alter(job, &database, &statements).await {
+            Ok(()) => done.push(format!("dropped the publication {}", job.default_slot())),
+            Err(SinkError::Lasting(Error::Failed { hint, .. })) => {
+                job.note(format!("to drop the publication, {hint}"))
             }
-            Err(error) => return Err(database::sort(error)),
+            Err(SinkError::Passing(error)) if !done.is_empty() => {
+                job.note(format!(
+                    "the publication stays until you run this command again: {error}"
+                ));
+            }
+            Err(error) => return Err(error),
         }
     }
     if done.is_empty() {
@@ -254,10 +292,10 @@ async fn try_remove(job: &Job<'_>) -> Result<Vec<String>> {
             return Err(lasting(format!("the server has no slot {name}"), hint));
         }
     } else if about.is_some() {
-        let mut recorder = Recorder::load(job, &ledger).await?;
+        let mut recorder = Recorder::load(job, &ledger, &database).await?;
         let gap = recorder.gap(Reason::Removed, None, None);
         recorder.commit(vec![gap]);
-        recorder.leave(None);
+        recorder.leave_all();
         let write = async {
             recorder.flush().await?;
             ledger.drain().await;

@@ -138,6 +138,18 @@ pub fn sha256(data: &[u8]) -> Digest {
     digest::digest(&SHA256, data).into()
 }
 
+/// SHA-384 of `data`, for other programs' protocols.
+#[must_use]
+pub fn sha384(data: &[u8]) -> Vec<u8> {
+    digest::digest(&digest::SHA384, data).as_ref().to_vec()
+}
+
+/// SHA-512 of `data`, for other programs' protocols.
+#[must_use]
+pub fn sha512(data: &[u8]) -> Vec<u8> {
+    digest::digest(&digest::SHA512, data).as_ref().to_vec()
+}
+
 /// SHA-256 of the parts written one after the other. Not injective: for formats fixed elsewhere.
 #[must_use]
 pub fn sha256_concat(parts: &[&[u8]]) -> Digest {

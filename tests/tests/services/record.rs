@@ -3,7 +3,9 @@
 mod audit;
 mod crashes;
 mod groups;
+mod guest;
 mod hashes;
+mod migrations;
 mod operation;
 mod readers;
 mod tables;

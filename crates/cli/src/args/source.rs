@@ -17,8 +17,31 @@ pub enum SourceCommand {
     Prove(ProveRowArgs),
     /// Print the recorded changes in the database's order, with Debezium's field names.
     Events(EventsArgs),
-    /// Drop the replication slot and the publication of a stopped source. The ledger keeps the record.
+    /// Erase a deleted row of a record with --hashes: delete its salts, so that no hash on the ledger confirms it.
+    Erase(EraseArgs),
+    /// Drop the replication slot of a stopped source, and undo what it has altered. The ledger keeps the record.
     Remove(SourceArgs),
+}
+
+/// `quorate source erase`.
+#[derive(Args, Clone, Debug)]
+pub struct EraseArgs {
+    /// Id or name of the group.
+    pub group: String,
+    /// The table, as SCHEMA.TABLE. The schema `public` can be left out.
+    pub table: String,
+    /// The row's key: one value for each of its columns, in the table's order.
+    #[arg(required = true, allow_negative_numbers = true)]
+    pub key: Vec<String>,
+    /// Name of the source.
+    #[arg(long, default_value = "pg")]
+    pub name: String,
+    /// The database, as for psql.
+    #[arg(long, env = "QUORATE_POSTGRES_URL", hide_env_values = true, value_name = "URL")]
+    pub url: String,
+    /// File with the certificate of the server's authority, or with the server's self-signed certificate.
+    #[arg(long, value_name = "FILE")]
+    pub ca: Option<PathBuf>,
 }
 
 /// `quorate source events`.
@@ -81,6 +104,9 @@ pub struct RecordArgs {
     /// End when the ledger has all that was committed at the start.
     #[arg(long)]
     pub once: bool,
+    /// Print the statements that the command would run in the database, and do nothing.
+    #[arg(long)]
+    pub dry_run: bool,
     /// Serve `/metrics` for Prometheus at this address, such as 127.0.0.1:9187.
     #[arg(long, value_name = "ADDRESS")]
     pub metrics: Option<SocketAddr>,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_client::Api;
 use quorate_client::group;
 use quorate_connect::SinkError;
-use quorate_connect::audit::{self, Audit, Difference, Kind, Outcome, Version};
+use quorate_connect::audit::{self, Audit, Difference, Kind, Migration, Outcome, Version};
 use quorate_connect::source::event::Row;
 use serde_json::{Value, json};
 
@@ -127,6 +127,9 @@ fn describe(outcome: &Outcome) -> String {
         lines.push(format!("not compared in {}: {}", unchecked.table, unchecked.text));
         lines.extend(unchecked.keys.iter().map(|key| format!("  row {key:?}")));
     }
+    for Migration { table, noticed, text } in &outcome.migrations {
+        lines.push(format!("{table}: {text} ({noticed})"));
+    }
     for table in &outcome.tables {
         let erased =
             if table.erased > 0 { format!(", {} erased", table.erased) } else { String::new() };
@@ -142,13 +145,25 @@ fn describe(outcome: &Outcome) -> String {
 }
 
 fn describe_row(difference: &Difference) -> Vec<String> {
-    let Difference { table, key, kind, count: rows, columns, recorded, found, noticed } =
-        difference;
+    let Difference {
+        table,
+        key,
+        kind,
+        count: rows,
+        columns,
+        recorded,
+        found,
+        noticed,
+        by_migration,
+    } = difference;
     let row = match key {
         Some(key) if *rows == 1 => format!("row {key:?}"),
         _ => count(*rows, "row"),
     };
     let verb = match kind {
+        Kind::Changed if *by_migration => {
+            format!("changed by a migration, in {}", columns.join(", "))
+        }
         Kind::Changed => format!("changed in secret, in {}", columns.join(", ")),
         Kind::Added => "added in secret".to_owned(),
         Kind::Deleted => "deleted in secret".to_owned(),

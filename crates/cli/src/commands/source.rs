@@ -12,12 +12,20 @@ use quorate_node::config::SourceConfig;
 use quorate_node::telemetry;
 use serde_json::json;
 
-use crate::args::{Command, Format, RecordArgs, SourceArgs, SourceCommand};
+use crate::args::{Command, EraseArgs, Format, RecordArgs, SourceArgs, SourceCommand};
 use crate::error::{CliError, Result};
-use crate::output::{Report, count, print_note, progress};
+use crate::output::{Report, count, inline, print_note, progress};
 
 /// Pause of a node's source after an error that an operator must mend.
 const NODE_PAUSE: Duration = Duration::from_secs(5);
+
+/// Timeout for the database where no flag gives one, in seconds.
+const TIMEOUT_S: u64 = 10;
+
+/// The name of a table, whose schema a user may leave out.
+pub(super) fn with_schema(table: &str) -> String {
+    if table.contains('.') { table.to_owned() } else { format!("public.{table}") }
+}
 
 /// Runs the command.
 pub async fn run(api: &Api, command: SourceCommand, format: Format) -> Result<Option<Report>> {
@@ -34,14 +42,30 @@ pub async fn run(api: &Api, command: SourceCommand, format: Format) -> Result<Op
                 hashes: args.hashes,
                 snapshot_again: args.snapshot_again,
                 once: args.once,
+                is_dry: args.dry_run,
                 ..job(api, args.source, &show)
             };
+            if job.is_dry {
+                let statements = source::statements(&job).await?;
+                let lines = Vec::from_iter(statements.iter().map(|statement| inline(statement)));
+                let human =
+                    if lines.is_empty() { "-- nothing to alter".into() } else { lines.join("\n") };
+                return Ok(Some(Report::new(json!({ "statements": statements }), human)));
+            }
             let seq = source::record(&job).await?;
             Report::new(json!({ "seq": seq }), format!("the ledger has {}", count(seq, "event")))
         }
         SourceCommand::Prove(args) => super::verify::prove_row(api, &args).await?,
         SourceCommand::Events(args) => {
             return super::source_events::run(api, args, format).await.map(|()| None);
+        }
+        SourceCommand::Erase(EraseArgs { group, table, key, name, url, ca }) => {
+            let source = SourceArgs { group, url, name, slot: None, ca, timeout: TIMEOUT_S };
+            let salts = source::erase(&job(api, source, &show), &with_schema(&table), &key).await?;
+            Report::new(
+                json!({ "salts": salts }),
+                format!("deleted {}", count(salts as u64, "salt")),
+            )
         }
         SourceCommand::Remove(source) => {
             let done = source::remove(&job(api, source, &show)).await?;
@@ -66,6 +90,7 @@ fn job<'a>(api: &'a Api, source: SourceArgs, progress: &'a (dyn Fn(Progress) + S
         hashes: false,
         snapshot_again: false,
         once: false,
+        is_dry: false,
         timeout: Duration::from_secs(timeout),
         progress,
     }
@@ -115,7 +140,7 @@ impl InNode {
         if publication.is_some() && !tables.is_empty() {
             return Err(CliError::usage("set source.tables or source.publication, not both"));
         }
-        let source = SourceArgs { group, url, name, slot: None, ca: None, timeout: 10 };
+        let source = SourceArgs { group, url, name, slot: None, ca: None, timeout: TIMEOUT_S };
         let (snapshot_again, once, metrics) = (false, false, None);
         let args = RecordArgs {
             source,
@@ -124,6 +149,7 @@ impl InNode {
             hashes,
             snapshot_again,
             once,
+            dry_run: false,
             metrics,
         };
         Ok(Self(Some((args, token.map(|token| token.expose().to_owned())))))

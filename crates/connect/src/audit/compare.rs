@@ -1,5 +1,7 @@
 //! Replays the events of each row, and compares each version with what the next event, snapshot or the table has.
 
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Bound::{Excluded, Included};
 
@@ -7,24 +9,29 @@ use serde_json::Value;
 
 use super::erasures::Erasures;
 use super::history::Reset;
+use super::layouts::Origin;
 use super::records::{Record, Tag};
 use super::scan::{Scanned, Subject};
 use super::snapshot::Snapshot;
 use super::sorter::Sorter;
 use super::{Difference, Kind, Outcome, Stamp, Summary, Version};
-use crate::source::event::{Event, Op, Row, is_same, unavailable};
+use crate::source::event::{Beside, Event, Op, Row, is_same, is_unavailable};
 use crate::source::hashes::Salt;
+use crate::source::record::Column;
+use crate::source::spelling::{plain, spellings};
 
 /// Adds all differences and the tables' summaries to `outcome`.
 pub fn all(scanned: Scanned, snapshot: &Snapshot, outcome: &mut Outcome) -> io::Result<()> {
     let Scanned { mut subjects, keyed, mut keyless } = scanned;
     replay(keyed, Some(&mut keyless), &mut subjects, snapshot, outcome)?;
     replay(keyless, None, &mut subjects, snapshot, outcome)?;
-    for Subject { name, rows, erased, erasures, unchecked, .. } in subjects.into_iter().flatten() {
+    for Subject { name, rows, erased, erasures, unchecked, .. } in
+        subjects.into_values().filter(|it| it.is_present)
+    {
         erasures.settle(&name, outcome);
         for (column, rows) in unchecked {
             let text = format!(
-                "rows whose column {column:?} only the table or only the ledger has, as after ALTER TABLE: {rows}"
+                "rows of which the ledger lacks the value of the column {column:?}: {rows}"
             );
             outcome.skip(&name, text);
         }
@@ -38,7 +45,7 @@ pub fn all(scanned: Scanned, snapshot: &Snapshot, outcome: &mut Outcome) -> io::
 fn replay(
     sorter: Sorter,
     mut keyless: Option<&mut Sorter>,
-    subjects: &mut [Option<Subject>],
+    subjects: &mut BTreeMap<u32, Subject>,
     snapshot: &Snapshot,
     outcome: &mut Outcome,
 ) -> io::Result<()> {
@@ -46,11 +53,11 @@ fn replay(
     let mut next = records.next().transpose()?;
     while let Some(first) = next.take() {
         let start = Record::read(&first)?;
-        let Some(subject) = &mut subjects[start.table as usize] else {
+        let Some(subject) = subjects.get_mut(&start.table) else {
             next = records.next().transpose()?;
             continue;
         };
-        if let Some(keyless) = keyless.as_mut().filter(|_| subject.key.is_empty()) {
+        if let Some(keyless) = keyless.as_mut().filter(|_| !subject.has_key) {
             by_content(&start, subject, keyless)?;
             next = records.next().transpose()?;
             continue;
@@ -78,7 +85,10 @@ fn by_content(record: &Record<'_>, subject: &Subject, keyless: &mut Sorter) -> i
     let deletion = Event { op: Op::Delete, after: None, ..event.clone() };
     for half in [deletion, Event { op, before: None, ..event }] {
         if let Some(row) = half.before.as_ref().or(half.after.as_ref()) {
-            let (key, body) = (subject.identity(row), serde_json::to_vec(&half)?);
+            let (key, body) = (
+                subject.identity(row, subject.history.layouts.at(record.seq)),
+                serde_json::to_vec(&half)?,
+            );
             Record { key: &key, body: &body, ..*record }.push(keyless)?;
         }
     }
@@ -99,6 +109,19 @@ struct Replay<'a> {
 struct Recorded {
     count: u64,
     last: Option<Version>,
+    /// The layout of `last`.
+    layout: usize,
+    beside: Beside,
+}
+
+/// The rows that an event, a snapshot or the database has found under a key.
+struct Found {
+    count: u64,
+    row: Option<Row>,
+    layout: usize,
+    beside: Beside,
+    /// The `seq` and the block that show them; `None` for the database, whose values are never hashes.
+    place: Option<(u64, Stamp)>,
 }
 
 #[derive(Default)]
@@ -109,7 +132,7 @@ struct State {
     seq: u64,
     recorded: Recorded,
     /// While the events of a further snapshot are read: the rows before it.
-    before_snapshot: Option<(Recorded, Stamp)>,
+    before_snapshot: Option<(Recorded, (u64, Stamp))>,
     /// Whether the ledger has ever had a row under this key.
     has_existed: bool,
     /// Whether the key's first event is an update that is later than the snapshot.
@@ -124,11 +147,15 @@ impl Replay<'_> {
             Tag::Salt => self.is.salt = Some(record.salt()?),
             Tag::Event => {
                 let event = record.event()?;
-                if !self.subject.history.counts(record.seq, event.op) {
+                if !self.subject.history.counts(&self.subject.span, record.seq, event.op) {
                     return Ok(());
                 }
                 if self.snapshot.contains(&event.source, record.stamp.block) {
-                    self.apply(event, record.stamp);
+                    let layout = self.subject.history.layouts.at(record.seq);
+                    let has_spellings = self.subject.is_salted
+                        && self.columns(layout).iter().any(|it| it.since > 0);
+                    let beside = if has_spellings { record.beside()? } else { Beside::default() };
+                    self.apply(event, record.stamp, layout, beside);
                 } else if self.is.seq == 0 && event.op == Op::Update {
                     self.is.begins_later = true;
                 }
@@ -136,30 +163,67 @@ impl Replay<'_> {
             Tag::Row => {
                 // Of several rows with one key, the report should show one that the ledger lacks.
                 let (count, row) = std::mem::take(&mut self.is.found);
-                let row = row.filter(|row| !self.changed(&self.is.recorded, row, true).is_empty());
-                self.is.found = (count + 1, Some(row.map_or_else(|| record.row(), Ok)?));
+                let earlier = self.in_database(1, row);
+                let differs = !self.changed(&self.is.recorded, &earlier).is_empty();
+                let row = earlier.row.filter(|_| differs).map_or_else(|| record.row(), Ok)?;
+                self.is.found = (count + 1, Some(row));
             }
         }
         Ok(())
     }
 
-    fn apply(&mut self, event: Event, stamp: Stamp) {
-        let Event { op, before, after, source, .. } = event;
+    fn columns(&self, layout: usize) -> &[Column] {
+        &self.subject.history.layouts.table(layout).columns
+    }
+
+    fn in_database(&self, count: u64, row: Option<Row>) -> Found {
+        Found {
+            count,
+            row,
+            layout: self.subject.span.layout,
+            beside: Beside::default(),
+            place: None,
+        }
+    }
+
+    fn apply(&mut self, event: Event, stamp: Stamp, layout: usize, beside: Beside) {
+        let Event { op, before, mut after, source, .. } = event;
         self.pass(source.seq);
         if op != Op::Read {
             self.end_snapshot();
         }
-        let (recorded, has_key) =
-            (std::mem::take(&mut self.is.recorded), !self.subject.key.is_empty());
+        let (recorded, has_key) = (std::mem::take(&mut self.is.recorded), self.subject.has_key);
+        let found = |count, row| Found {
+            count,
+            row,
+            layout,
+            beside: beside.clone(),
+            place: Some((source.seq, stamp)),
+        };
         match op {
-            Op::Create if has_key => self.compare(&recorded, (0, None), Some(stamp)),
+            Op::Create if has_key => self.compare(&recorded, found(0, None)),
+            // Before its first snapshot a table has rows without events.
+            Op::Update | Op::Delete
+                if recorded.count == 0
+                    && source.seq < self.subject.span.whole_from
+                    && !(has_key && recorded.last.is_some()) => {}
             Op::Update | Op::Delete if recorded.count == 0 => {
-                self.unknown(op, &recorded, before.or(after.clone()), stamp);
+                self.unknown(op, &recorded, found(1, before.or(after.clone())))
             }
-            Op::Update | Op::Delete => {
-                self.compare(&recorded, (recorded.count, before), Some(stamp))
-            }
+            Op::Update | Op::Delete => self.compare(&recorded, found(recorded.count, before)),
             _ => {}
+        }
+        if let Some(after) =
+            after.as_mut().filter(|row| op == Op::Update && row.values().any(is_unavailable))
+        {
+            for column in self.columns(layout) {
+                if let Some(value) = after.get_mut(&column.name).filter(|it| is_unavailable(it))
+                    && let Some((old, origin)) = self.recorded_value(&recorded, column, layout)
+                    && !origin.is_rewritten
+                {
+                    *value = old.into_owned();
+                }
+            }
         }
         let count = match op {
             Op::Delete => recorded.count.saturating_sub(1),
@@ -169,40 +233,60 @@ impl Replay<'_> {
         self.is.has_existed |= count > 0;
         // If equal rows remain, their version is still the last one.
         let kept = recorded.last.filter(|_| after.is_none() && count > 0);
-        self.is.recorded = Recorded { count, last: kept.or(Some(Version { stamp, row: after })) };
+        self.is.recorded =
+            Recorded { count, last: kept.or(Some(Version { stamp, row: after })), layout, beside };
     }
 
     /// Applies the resets up to this `seq`. After the first one no row is left, so only the last one matters besides.
     fn pass(&mut self, seq: u64) {
         let after = std::mem::replace(&mut self.is.seq, seq);
-        let mut resets = self.subject.history.resets.range((Excluded(after), Included(seq)));
-        for reset in
-            [resets.next(), resets.next_back()].map(|it| it.map(|it| *it.1)).into_iter().flatten()
-        {
+        let mut resets = self
+            .subject
+            .span
+            .resets
+            .range((Excluded(after), Included(seq)))
+            .map(|it| (*it.0, *it.1));
+        for (since, reset) in [resets.next(), resets.next_back()].into_iter().flatten() {
             self.end_snapshot();
             let recorded = std::mem::take(&mut self.is.recorded);
             if let Reset::Snapshot(stamp) = reset {
-                self.is.before_snapshot = Some((recorded, stamp));
+                self.is.before_snapshot = Some((recorded, (since, stamp)));
             }
         }
     }
 
     fn end_snapshot(&mut self) {
-        if let Some((before, stamp)) = self.is.before_snapshot.take() {
-            let Recorded { count, last } = self.is.recorded.clone();
-            self.compare(&before, (count, last.and_then(|last| last.row)), Some(stamp));
+        let Some((before, place)) = self.is.before_snapshot.take() else { return };
+        // The first snapshot also has the rows that have had no event.
+        let lacks_events = if self.subject.has_key {
+            before.last.is_none()
+        } else {
+            self.is.recorded.count > before.count
+        };
+        if place.0 > self.subject.span.whole_from || !lacks_events {
+            let Recorded { count, last, layout, beside } = self.is.recorded.clone();
+            self.compare(
+                &before,
+                Found {
+                    count,
+                    row: last.and_then(|last| last.row),
+                    layout,
+                    beside,
+                    place: Some(place),
+                },
+            );
         }
     }
 
     /// Reports an event that changes a row which the ledger lacks.
-    fn unknown(&mut self, op: Op, recorded: &Recorded, row: Option<Row>, stamp: Stamp) {
+    fn unknown(&mut self, op: Op, recorded: &Recorded, found: Found) {
         if !self.subject.is_salted || self.is.has_existed {
-            return self.compare(recorded, (1, row), Some(stamp));
+            return self.compare(recorded, found);
         }
         // It may continue an erased row. After a reset that row no longer counts.
         if self
             .subject
-            .history
+            .span
             .resets
             .range((Excluded(self.is.seq), Included(u64::MAX)))
             .next()
@@ -210,11 +294,11 @@ impl Replay<'_> {
         {
             return;
         }
-        if self.outcome.accepts(Some(stamp)) {
+        let noticed = found.place.map(|it| it.1);
+        if self.outcome.accepts(noticed) {
             self.subject.erasures.accepted += 1;
         } else {
-            let added =
-                Difference { found: row, noticed: Some(stamp), ..self.difference(Kind::Added) };
+            let added = Difference { found: found.row, noticed, ..self.difference(Kind::Added) };
             let Erasures { found, deleted, .. } = &mut self.subject.erasures;
             let rows = if op == Op::Delete { deleted } else { found };
             rows.add(added, self.outcome);
@@ -224,12 +308,15 @@ impl Replay<'_> {
     fn finish(mut self) {
         self.pass(u64::MAX);
         self.end_snapshot();
+        if !self.subject.is_present {
+            return;
+        }
         let (recorded, (count, found)) =
             (std::mem::take(&mut self.is.recorded), std::mem::take(&mut self.is.found));
         if self.subject.is_salted && self.is.salt.is_none() {
             self.subject.erased += u64::from(self.is.has_existed);
             if recorded.count > 0 {
-                let Recorded { count, last } = recorded;
+                let Recorded { count, last, .. } = recorded;
                 let deleted =
                     Difference { count, recorded: last, ..self.difference(Kind::Deleted) };
                 self.subject.erasures.recorded.add(deleted, self.outcome);
@@ -241,60 +328,95 @@ impl Replay<'_> {
                 self.subject.erasures.found.add(added, self.outcome);
             }
         } else {
-            if let (Some(old), Some(new)) = (self.row_of(&recorded), &found) {
-                let lacks = |row: &Row, column: &String| row.get(column).is_none_or(is_unavailable);
-                let dropped = old.keys().filter(|column| !new.contains_key(*column));
-                for column in new.keys().filter(|column| lacks(old, column)).chain(dropped) {
-                    *self.subject.unchecked.entry(column.clone()).or_default() += 1;
+            let layout = self.subject.span.layout;
+            if self.row_of(&recorded).is_some() && found.is_some() {
+                let lacking =
+                    self.columns(layout).iter().filter(|it| !self.has_value(&recorded, it, layout));
+                for column in Vec::from_iter(lacking.map(|it| it.name.clone())) {
+                    *self.subject.unchecked.entry(column).or_default() += 1;
                 }
             }
-            self.compare(&recorded, (count, found), None);
+            self.compare(&recorded, self.in_database(count, found));
         }
     }
 
     /// The recorded row, if it has columns to compare. Without a key, equal contents have brought the records together.
     fn row_of<'r>(&self, recorded: &'r Recorded) -> Option<&'r Row> {
-        recorded.last.as_ref().filter(|_| !self.subject.key.is_empty())?.row.as_ref()
+        recorded.last.as_ref().filter(|_| self.subject.has_key)?.row.as_ref()
     }
 
-    /// The columns that both rows have, with different values. `is_plain`: `found` is from the database.
-    fn changed(&self, recorded: &Recorded, found: &Row, is_plain: bool) -> Vec<String> {
-        let Some(old) = self.row_of(recorded) else { return Vec::new() };
-        let hashed = self.is.salt.as_ref().filter(|_| is_plain).map(|(_, salt)| salt.row(found));
-        let differs = |(column, new): &(&String, &Value)| {
-            let known = old.get(*column).filter(|old| !is_unavailable(old) && !is_unavailable(new));
-            known.is_some_and(|old| !is_same(old, new) && !is_same(new, old))
+    fn has_value(&self, recorded: &Recorded, column: &Column, layout: usize) -> bool {
+        let origin = self.subject.history.layouts.origin(column, recorded.layout, layout);
+        self.row_of(recorded)
+            .and_then(|row| origin.value(row))
+            .is_some_and(|it| !is_unavailable(it))
+    }
+
+    /// What an event would have for a recorded row in a column of a later layout.
+    fn recorded_value<'r>(
+        &'r self,
+        recorded: &'r Recorded,
+        column: &'r Column,
+        layout: usize,
+    ) -> Option<(Cow<'r, Value>, Origin<'r>)> {
+        let origin = self.subject.history.layouts.origin(column, recorded.layout, layout);
+        let value = origin.value(self.row_of(recorded)?).filter(|it| !is_unavailable(it))?;
+        let value = match origin.is_added && self.subject.is_salted {
+            true => Cow::Owned(self.is.salt.as_ref()?.1.value(column.id(), value).into()),
+            false => Cow::Borrowed(value),
         };
-        hashed.as_ref().unwrap_or(found).iter().filter(differs).map(|it| it.0.clone()).collect()
+        Some((value, origin))
     }
 
-    /// Reports if the rows that the database (`noticed` is `None`) or a block has found are not the recorded ones.
-    fn compare(
-        &mut self,
-        recorded: &Recorded,
-        (count, found): (u64, Option<Row>),
-        noticed: Option<Stamp>,
-    ) {
-        let changed = found.as_ref().map(|found| self.changed(recorded, found, noticed.is_none()));
-        let columns = changed.unwrap_or_default();
-        let kind = match count.cmp(&recorded.count) {
+    /// The columns that both rows have, with different values, and whether a migration has rewritten each.
+    fn changed(&self, recorded: &Recorded, found: &Found) -> Vec<(String, bool)> {
+        let Some(row) = &found.row else { return Vec::new() };
+        let salt = self.is.salt.as_ref().filter(|_| found.place.is_none()).map(|it| &it.1);
+        let differs = |column: &Column| {
+            let new = row.get(&column.name).filter(|it| !is_unavailable(it))?;
+            let (old, origin) = self.recorded_value(recorded, column, found.layout)?;
+            let is_kept = if let Some(salt) = salt {
+                let is_hashed = |it: &Value| *old == salt.value(column.id(), it);
+                is_hashed(new) || (origin.is_retyped && spellings(new).iter().any(is_hashed))
+            } else if self.subject.is_salted {
+                let others = found.beside.spellings.get(&column.name).filter(|_| origin.is_retyped);
+                *old == *new || others.into_iter().flatten().any(|hash| *old == *hash)
+            } else {
+                is_same(&old, new)
+                    || is_same(new, &old)
+                    || (origin.is_retyped && plain(&old) == plain(new))
+            };
+            (!is_kept).then(|| (column.name.clone(), origin.is_rewritten))
+        };
+        self.columns(found.layout).iter().filter_map(differs).collect()
+    }
+
+    /// Reports if the rows that were found are not the recorded ones.
+    fn compare(&mut self, recorded: &Recorded, found: Found) {
+        let mut changed = self.changed(recorded, &found);
+        let kind = match found.count.cmp(&recorded.count) {
             std::cmp::Ordering::Less => Kind::Deleted,
             std::cmp::Ordering::Greater => Kind::Added,
-            std::cmp::Ordering::Equal if columns.is_empty() => return,
+            std::cmp::Ordering::Equal if changed.is_empty() => return,
             std::cmp::Ordering::Equal => Kind::Changed,
         };
-        let (count, recorded) = (count.abs_diff(recorded.count).max(1), recorded.last.clone());
-        let found = found.filter(|_| kind != Kind::Deleted);
-        let difference =
-            Difference { count, columns, recorded, found, noticed, ..self.difference(kind) };
+        if found.place.is_some_and(|(seq, _)| self.subject.span.excuses(kind, seq)) {
+            return;
+        }
+        changed.sort();
+        let difference = Difference {
+            count: found.count.abs_diff(recorded.count).max(1),
+            by_migration: kind == Kind::Changed && changed.iter().all(|it| it.1),
+            columns: changed.into_iter().map(|it| it.0).collect(),
+            recorded: recorded.last.clone(),
+            found: found.row.filter(|_| kind != Kind::Deleted),
+            noticed: found.place.map(|it| it.1),
+            ..self.difference(kind)
+        };
         self.outcome.differ(difference);
     }
 
     fn difference(&self, kind: Kind) -> Difference {
         self.subject.difference(self.is.salt.as_ref().map_or(self.key, |(key, _)| key), kind)
     }
-}
-
-fn is_unavailable(value: &Value) -> bool {
-    value.is_object() && *value == unavailable()
 }

@@ -1,88 +1,246 @@
-//! The history of a table's record: its snapshots, truncations and columns.
+//! The history of a table's record: its snapshots, truncations, columns and keys.
+//!
+//! Within an *era* one thing identifies a row: the same key, or in a table without one the same columns. The first
+//! snapshot of an era is also compared with the rows that the era before has left.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
-use super::Stamp;
+use super::layouts::Layouts;
+use super::{Kind, Stamp};
 use crate::source::event::Op;
-use crate::source::record::{Table, TableName, TableState};
+use crate::source::record::{Reshaped, Table, TableState};
 
 /// An event after which no earlier event describes a row.
 #[derive(Clone, Copy, Debug)]
 pub enum Reset {
     Truncate,
-    /// A further snapshot, which should have the rows that the events before it have left.
+    /// A snapshot, which should have the rows that the events before it have left.
     Snapshot(Stamp),
 }
 
-/// What the ledger says about a table, besides the events of its rows.
+/// A snapshot that the source has finished.
+#[derive(Clone, Copy, Debug)]
+struct Whole {
+    stamp: Stamp,
+    reshaped: Reshaped,
+}
+
+/// A stretch of a table's events.
 #[derive(Clone, Debug)]
+pub struct Era {
+    /// Its events have this index in the sorter.
+    pub index: u32,
+    /// Its first `seq`.
+    pub start: u64,
+    pub stamp: Stamp,
+    /// Its first layout.
+    pub layout: usize,
+    /// The ids of its key's columns.
+    pub key: Vec<String>,
+    /// The `seq` of its first event that is not of a snapshot.
+    first_change: Option<u64>,
+}
+
+/// What the ledger says about a table, besides the events of its rows.
+#[derive(Clone, Default, Debug)]
 pub struct History {
-    pub name: TableName,
-    /// Its state, and the block in which it got that.
-    pub state: Option<(TableState, Stamp)>,
-    /// The columns of the key in its last whole snapshot; `None` before the first.
-    pub key: Option<Vec<String>>,
+    /// Its last entry.
+    pub entry: Table,
+    /// The block in which it got its state, and the one in which it or its root got its name.
+    pub stamps: [Stamp; 2],
+    pub layouts: Layouts,
+    pub eras: Vec<Era>,
+    /// The `seq` of each truncation.
+    pub truncations: BTreeSet<u64>,
+    /// The `seq` of each gap.
+    pub gaps: BTreeSet<u64>,
+    /// The truncations that stand for the end of a partition which has returned.
+    revoked: BTreeSet<u64>,
+    /// By their first `seq`.
+    snapshots: BTreeMap<u64, Option<Whole>>,
+    /// The last snapshot for which [`Self::split`] has decided.
+    decided: u64,
+}
+
+/// What the replay of an era needs.
+#[derive(Debug)]
+pub struct Span {
     /// By the first `seq` after them.
     pub resets: BTreeMap<u64, Reset>,
-    /// The columns that all events from `first` on have.
-    pub common: BTreeSet<String>,
-    /// Whether some of these events have further columns.
-    pub has_varied: bool,
-    /// Events before this `seq` have other keys than the present rows, or precede the first whole snapshot.
-    first: u64,
-    /// [`Table::since`] of the last entry.
-    since: u64,
-    /// For the first `seq` of each snapshot, whether the source has finished it.
-    snapshots: BTreeMap<u64, bool>,
+    /// The events of the era, without those of snapshots that were not finished.
+    seqs: Range<u64>,
+    /// Where its first snapshot begins. Before that the ledger has only the rows that have events.
+    pub whole_from: u64,
+    /// Where the first snapshot of the next era begins, if that can be compared with this one.
+    pub bridge: Option<u64>,
+    /// The layout of its last rows.
+    pub layout: usize,
+    /// Where partitions explain missing or further rows.
+    excuses: Vec<(Range<u64>, Reshaped)>,
+}
+
+impl Span {
+    /// Whether a partition explains what an event or a snapshot at this `seq` shows.
+    pub fn excuses(&self, kind: Kind, seq: u64) -> bool {
+        let explains = |by: &Reshaped| {
+            (kind == Kind::Deleted && by.lost) || (kind == Kind::Added && by.gained)
+        };
+        self.excuses.iter().any(|(seqs, by)| seqs.contains(&seq) && explains(by))
+    }
 }
 
 impl History {
-    pub const fn new(name: TableName) -> Self {
-        Self {
-            name,
-            state: None,
-            key: None,
-            resets: BTreeMap::new(),
-            common: BTreeSet::new(),
-            has_varied: false,
-            first: 0,
-            since: 0,
-            snapshots: BTreeMap::new(),
-        }
-    }
-
     pub fn is(&self, wanted: TableState) -> bool {
-        self.state.is_some_and(|(state, _)| state == wanted)
+        self.entry.state == wanted
     }
 
-    /// Whether the audit compares an event.
-    pub fn counts(&self, seq: u64, op: Op) -> bool {
-        let is_whole = || self.snapshots.range(..=seq).next_back().is_some_and(|it| *it.1);
-        seq >= self.first && (op != Op::Read || is_whole())
-    }
-
-    /// Takes the table's next entry, after the truncations of its block.
-    pub fn note(&mut self, table: Table, stamp: Stamp) {
-        let Table { key, columns, since, state, .. } = table;
-        let columns = BTreeSet::from_iter(columns.into_iter().map(|column| column.name));
-        self.has_varied |= columns != self.common;
-        self.common.retain(|column| columns.contains(column));
-        if std::mem::replace(&mut self.since, since) != since && state == TableState::Copying {
-            self.snapshots.entry(since).or_insert(false);
+    /// Takes the table's next entry, before the events of its block. `from` is the first `seq` of that block, and
+    /// `next` the next free index of the sorter.
+    pub fn note(
+        &mut self,
+        entry: Table,
+        (from, stamp): (u64, Stamp),
+        hashes: bool,
+        next: &mut u32,
+    ) {
+        let last = std::mem::replace(&mut self.entry, entry.clone());
+        let from = if entry.columns_since > 0 { entry.columns_since } else { from };
+        self.layouts.push(from, stamp, &entry);
+        if self.eras.last().is_none_or(|era| era.key != entry.key_ids()) {
+            self.begin_era(
+                if self.eras.is_empty() { 0 } else { from },
+                self.layouts.0.len() - 1,
+                stamp,
+                next,
+            );
         }
-        if self.is(TableState::Copying) && state == TableState::Recorded {
-            self.snapshots.insert(since, true);
-            // Without a key, all columns together identify a row.
-            if self.key.as_ref() == Some(&key) && !(key.is_empty() && self.has_varied) {
-                self.resets.entry(since).or_insert(Reset::Snapshot(stamp));
-            } else {
-                (self.first, self.key) = (since, Some(key));
-                (self.common, self.has_varied) = (columns, false);
-                self.resets.retain(|reset, _| *reset >= since);
+        if last.retired && !entry.retired {
+            self.revoked.insert(last.since);
+        }
+        if last.state == TableState::Copying && entry.state == TableState::Recorded {
+            self.split(entry.since, stamp, hashes, next);
+            self.snapshots.insert(entry.since, Some(Whole { stamp, reshaped: last.reshaped }));
+        } else if entry.state == TableState::Copying && entry.since != last.since {
+            self.snapshots.entry(entry.since).or_default();
+        }
+        if last.state != entry.state {
+            self.stamps[0] = stamp;
+        }
+        if last.former_names != entry.former_names {
+            self.stamps[1] = stamp;
+        }
+    }
+
+    fn begin_era(&mut self, start: u64, layout: usize, stamp: Stamp, next: &mut u32) {
+        let key = self.layouts.table(layout).key_ids();
+        self.eras.push(Era { index: *next, start, stamp, layout, key, first_change: None });
+        *next += 1;
+    }
+
+    /// Whether the columns that identify the rows of an era without a key are all that this layout has.
+    pub fn covers(&self, era: &Era, layout: usize, hashes: bool) -> bool {
+        match hashes {
+            _ if !era.key.is_empty() || layout < era.layout => true,
+            true => self.layouts.keep_hashes(era.layout, layout),
+            false => {
+                self.layouts.known(era.layout, layout).count()
+                    == self.layouts.table(layout).columns.len()
             }
         }
-        if !self.is(state) {
-            self.state = Some((state, stamp));
+    }
+
+    /// Begins an era with the snapshot at `since`, if the last one cannot identify its rows.
+    fn split(&mut self, since: u64, stamp: Stamp, hashes: bool, next: &mut u32) {
+        let layout = self.layouts.at(since);
+        if self
+            .eras
+            .last()
+            .is_some_and(|era| era.start <= since && !self.covers(era, layout, hashes))
+        {
+            self.begin_era(since, layout, stamp, next);
         }
+    }
+
+    /// Where the first whole snapshot of an era begins.
+    fn first_snapshot(&self, era: usize) -> Option<u64> {
+        let end = self.eras.get(era + 1).map_or(u64::MAX, |next| next.start);
+        let mut snapshots =
+            self.snapshots.range(self.eras[era].start..).take_while(|it| *it.0 < end);
+        snapshots.find(|it| it.1.is_some()).map(|it| *it.0)
+    }
+
+    /// Whether the last era has a whole snapshot.
+    pub fn is_whole(&self) -> bool {
+        self.first_snapshot(self.eras.len() - 1).is_some()
+    }
+
+    /// The era of an event, and the one before if the event belongs to the snapshot that ends that.
+    pub fn route(
+        &mut self,
+        (seq, stamp): (u64, Stamp),
+        op: Op,
+        hashes: bool,
+        next: &mut u32,
+    ) -> (&Era, Option<&Era>) {
+        let since = self.snapshots.range(..=seq).next_back().map_or(0, |it| *it.0);
+        if op == Op::Read && std::mem::replace(&mut self.decided, since) != since {
+            self.split(since, stamp, hashes, next);
+        }
+        let era = self.eras.partition_point(|it| it.start <= seq).saturating_sub(1);
+        if op != Op::Read {
+            self.eras[era].first_change.get_or_insert(seq);
+        }
+        let ends = |_: &usize| {
+            op == Op::Read && self.first_snapshot(era).is_none_or(|first| first == since)
+        };
+        (&self.eras[era], era.checked_sub(1).filter(ends).map(|before| &self.eras[before]))
+    }
+
+    /// Whether the audit compares an event of an era.
+    pub fn counts(&self, span: &Span, seq: u64, op: Op) -> bool {
+        let snapshot =
+            || self.snapshots.range(..=seq).next_back().filter(|it| it.1.is_some()).map(|it| *it.0);
+        match op {
+            Op::Read => snapshot()
+                .is_some_and(|since| span.seqs.contains(&since) || span.bridge == Some(since)),
+            _ => span.seqs.contains(&seq),
+        }
+    }
+
+    /// What the replay of an era needs, once all events are read.
+    pub fn span(&self, index: usize, hashes: bool) -> Span {
+        let (era, next) = (&self.eras[index], self.eras.get(index + 1));
+        let whole_from = self.first_snapshot(index).unwrap_or(u64::MAX);
+        let end = next.map_or(u64::MAX, |next| next.start);
+        // A later era begins with its snapshot, because its earlier events change rows that it does not have.
+        let seqs = if index == 0 { 0 } else { whole_from }..end;
+        let bridge = next.and_then(|next| {
+            let since = self.first_snapshot(index + 1)?;
+            let has_key =
+                |id: &String| self.layouts.table(self.layouts.at(since)).column_by_id(id).is_some();
+            let is_comparable = era.key.iter().all(has_key) && (!hashes || era.key == next.key);
+            (is_comparable && next.first_change.is_none_or(|seq| seq >= since)).then_some(since)
+        });
+        let (mut resets, mut excuses, mut before) = (BTreeMap::new(), Vec::new(), 0);
+        for (&since, whole) in &self.snapshots {
+            let Some(Whole { stamp, reshaped }) = *whole else { continue };
+            if seqs.contains(&since) || bridge == Some(since) {
+                resets.insert(since, Reset::Snapshot(stamp));
+            }
+            // After a gap nothing tells the rows of a partition from those that an administrator has changed.
+            if self.gaps.range(before..since).next().is_none() {
+                excuses.push((before + 1..since + 1, reshaped));
+            }
+            before = since;
+        }
+        let truncations =
+            self.truncations.difference(&self.revoked).filter(|seq| seqs.contains(seq));
+        resets.extend(truncations.map(|seq| (*seq, Reset::Truncate)));
+        let layout = match next {
+            None => self.layouts.0.len() - 1,
+            Some(next) => bridge.map_or(next.layout, |since| self.layouts.at(since)),
+        };
+        Span { resets, seqs, whole_from, bridge, layout, excuses }
     }
 }

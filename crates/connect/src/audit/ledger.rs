@@ -12,14 +12,15 @@ use quorate_ledger::seed::Seed;
 use tokio::time::{Instant, timeout_at};
 use tokio_postgres::types::PgLsn;
 
-use super::history::{History, Reset};
+use super::history::History;
+use super::layouts::migrations;
 use super::records::{Record, Tag};
 use super::sorter::Sorter;
-use super::{Audit, Error, Outcome, ProblemKind, Result, Stamp};
-use crate::source::event::{Event, Op};
+use super::{Audit, Error, Migration, Outcome, ProblemKind, Result, Stamp};
+use crate::source::event::{Event, Op, row_key};
 use crate::source::reader::PRIVATE;
 use crate::source::record::{
-    ABOUT_KEY, About, Gap, Maps, POSITIONS, Position, Table, TableName, TableState, VERSION,
+    ABOUT_KEY, About, Gap, Maps, POSITIONS, Position, Reason, Table, TableState, VERSION,
 };
 
 /// The ledger up to the end of a block.
@@ -29,10 +30,13 @@ pub struct Ledger<'a> {
     outcome: Outcome,
     about: Option<About>,
     position: Option<Position>,
-    tables: Vec<History>,
-    indexes: BTreeMap<TableName, u32>,
+    /// By their maps.
+    tables: BTreeMap<String, History>,
+    /// The number of their eras.
+    eras: u32,
+    gaps: Vec<(Gap, Stamp)>,
     events: Sorter,
-    /// Rises with each gap, and with each sign of a snapshot by the source.
+    /// Rises with each gap, each migration, and each sign of a snapshot by the source.
     copies: u64,
     block: Block,
 }
@@ -46,6 +50,17 @@ struct Block {
     /// Those of its events and gaps.
     seqs: Vec<u64>,
     entries: Vec<Table>,
+    /// They wait for the entries, which a block has after them.
+    events: Vec<Written>,
+}
+
+/// An event in a map.
+struct Written {
+    seq: u64,
+    op: Op,
+    map: String,
+    key: String,
+    value: String,
 }
 
 impl<'a> Ledger<'a> {
@@ -79,8 +94,9 @@ impl<'a> Ledger<'a> {
             outcome,
             about: None,
             position: None,
-            tables: Vec::new(),
-            indexes: BTreeMap::new(),
+            tables: BTreeMap::new(),
+            eras: 0,
+            gaps: Vec::new(),
             events: Sorter::default(),
             copies: 0,
             block: Block::default(),
@@ -122,9 +138,17 @@ impl<'a> Ledger<'a> {
     }
 
     /// The tables that the audit compares.
-    pub fn tables(&self) -> Vec<&TableName> {
-        let compared = self.tables.iter().filter(|table| is_compared(table, &self.outcome));
-        compared.map(|table| &table.name).collect()
+    pub fn tables(&self) -> Vec<&Table> {
+        let compared = self
+            .tables
+            .values()
+            .filter(|it| it.is_whole() && !it.entry.retired && counts(it, &self.outcome));
+        compared.map(|table| &table.entry).collect()
+    }
+
+    /// Whether a snapshot of the source waits for something.
+    pub fn has_trouble(&self) -> bool {
+        self.tables.values().any(|table| table.entry.trouble.is_some())
     }
 
     fn lsn(&self) -> u64 {
@@ -142,12 +166,13 @@ impl<'a> Ledger<'a> {
         }
     }
 
-    /// Reads on until the ledger has all transactions before this place in the WAL, and only whole snapshots.
+    /// Reads on until the ledger has all transactions before this place in the WAL, and no snapshot is under way.
     pub async fn reach(&mut self, lsn: u64) -> Result<()> {
         let place = |it: &Self| it.position.as_ref().map(|position| (position.lsn, position.seq));
-        let is_copying = |table: &History| table.is(TableState::Copying);
+        let is_copying =
+            |table: &History| table.is(TableState::Copying) && table.entry.trouble.is_none();
         let mut deadline = Instant::now() + self.audit.timeout;
-        while self.lsn() < lsn || self.tables.iter().any(is_copying) {
+        while self.lsn() < lsn || self.tables.values().any(is_copying) {
             let (before, lag) = (place(self), lsn.saturating_sub(self.lsn()));
             (self.audit.progress)(format!("waiting for the source, {lag} bytes of WAL behind"));
             if !self.next_block(deadline).await? {
@@ -164,19 +189,54 @@ impl<'a> Ledger<'a> {
         Ok(())
     }
 
-    /// What the ledger alone has shown, the tables by their indexes if they are compared, and the events.
-    pub fn finish(self) -> (Outcome, Vec<Option<History>>, Sorter) {
-        let Self { mut outcome, tables, events, .. } = self;
-        for History { name, state, .. } in &tables {
-            if let Some((TableState::Left, stamp)) = state {
+    /// What the ledger alone has shown, the tables that count, and the events.
+    pub fn finish(self) -> (Outcome, Vec<History>, Sorter) {
+        let hashes = self.hashes();
+        let Self { mut outcome, tables, events, gaps, .. } = self;
+        let mut tables =
+            BTreeMap::from_iter(tables.into_values().map(|it| (it.entry.name.to_string(), it)));
+        for (Gap { seq, reason, table, .. }, stamp) in gaps {
+            let mut history = table.as_ref().and_then(|name| tables.get_mut(name));
+            // The snapshot under the new key shows all that is missing, if it can be compared with the rows before.
+            let is_bridged = |it: &History| {
+                let before = it
+                    .eras
+                    .iter()
+                    .position(|era| era.start >= seq)
+                    .and_then(|era| era.checked_sub(1));
+                before.is_some_and(|era| {
+                    it.eras[era + 1].start == seq && it.span(era, hashes).bridge.is_some()
+                })
+            };
+            if reason == Reason::KeyChanged && history.as_deref().is_some_and(is_bridged) {
+                continue;
+            }
+            let name = history.as_ref().map(|it| it.entry.present_name().to_string()).or(table);
+            outcome.object(
+                ProblemKind::Gap,
+                name.clone(),
+                Some(stamp),
+                format!("changes may be missing: {reason}"),
+            );
+            history.iter_mut().for_each(|it| _ = it.gaps.insert(seq));
+            tables.values_mut().filter(|_| name.is_none()).for_each(|it| _ = it.gaps.insert(seq));
+        }
+        for table in tables.values() {
+            let name = table.entry.present_name().to_string();
+            if table.is(TableState::Left) && !table.entry.retired {
                 let text =
                     "the table is not in the publication, so the ledger gets none of its changes";
-                outcome.object(ProblemKind::TableLeft, Some(name.to_string()), Some(*stamp), text);
+                outcome.object(ProblemKind::TableLeft, Some(name), Some(table.stamps[0]), text);
+            } else if let Some(trouble) = &table.entry.trouble {
+                outcome.skip(&name, format!("the source's snapshot of the table waits: {trouble}"));
             }
         }
-        let tables = tables.into_iter().map(|table| is_compared(&table, &outcome).then_some(table));
-        let tables = tables.collect();
+        let tables = tables.into_values().filter(|table| counts(table, &outcome)).collect();
         (outcome, tables, events)
+    }
+
+    fn hashes(&self) -> bool {
+        self.about.as_ref().is_some_and(|about| about.hashes)
     }
 
     /// Reads one block; `false` if its end has not come in time.
@@ -190,7 +250,7 @@ impl<'a> Ledger<'a> {
             match event.kind {
                 EventKind::Write => self.write(event.read().unwrap_or_default(), block)?,
                 EventKind::Block => {
-                    self.end(block);
+                    self.end(block)?;
                     return Ok(true);
                 }
                 EventKind::Missing => {
@@ -225,7 +285,7 @@ impl<'a> Ledger<'a> {
         self.block.stamp = Stamp { block, time };
         let understood = match (&write.key, &write.value) {
             _ if map == Maps(name).values() => true,
-            (Some(key), Some(value)) => self.take(map, key, value)?,
+            (Some(key), Some(value)) => self.take(map, key, value),
             _ => false,
         };
         if !understood {
@@ -242,58 +302,88 @@ impl<'a> Ledger<'a> {
     }
 
     /// Takes a value of one of the source's maps; `false` if it does not have the source's format.
-    fn take(&mut self, map: &str, key: &str, value: &str) -> Result<bool> {
+    fn take(&mut self, map: &str, key: &str, value: &str) -> bool {
         let (maps, stamp) = (Maps(&self.audit.name), self.block.stamp);
         if map == POSITIONS {
-            return Ok(serde_json::from_str(value).map(|it| self.position = Some(it)).is_ok());
+            return serde_json::from_str(value).map(|it| self.position = Some(it)).is_ok();
         } else if map == maps.source() {
             let about = serde_json::from_str(value).ok().filter(|_| key == ABOUT_KEY);
-            return Ok(about.map(|about| self.about = Some(about)).is_some());
+            return about.map(|about| self.about = Some(about)).is_some();
         } else if map == maps.tables() {
-            return Ok(serde_json::from_str(value).map(|it| self.block.entries.push(it)).is_ok());
+            return serde_json::from_str(value).map(|it| self.block.entries.push(it)).is_ok();
         } else if map == maps.gaps() {
-            let Ok(Gap { seq, reason, table, .. }) = serde_json::from_str(value) else {
-                return Ok(false);
-            };
-            self.block.seqs.push(seq);
+            let Ok(gap) = serde_json::from_str::<Gap>(value) else { return false };
+            self.block.seqs.push(gap.seq);
             self.copies += 1;
-            let text = format!("changes may be missing: {reason}");
-            self.outcome.object(ProblemKind::Gap, table, Some(stamp), text);
-            return Ok(true);
+            self.gaps.push((gap, stamp));
+            return true;
         }
-        let Ok(Event { op, source, after, .. }) = serde_json::from_str(value) else {
-            return Ok(false);
-        };
-        let (name, seq) = (source.name(), source.seq);
-        if map != maps.rows(&name) || after.is_none() != matches!(op, Op::Delete | Op::Truncate) {
-            return Ok(false);
+        let Ok(Event { op, source, after, .. }) = serde_json::from_str(value) else { return false };
+        if after.is_none() != matches!(op, Op::Delete | Op::Truncate) {
+            return false;
         }
-        let table = self.index(name);
-        self.block.seqs.push(seq);
+        self.block.seqs.push(source.seq);
         self.copies += u64::from(op == Op::Read);
-        if op == Op::Truncate {
-            self.tables[table as usize].resets.insert(seq, Reset::Truncate);
+        self.block.events.push(Written {
+            seq: source.seq,
+            op,
+            map: map.into(),
+            key: key.into(),
+            value: value.into(),
+        });
+        true
+    }
+
+    fn note(&mut self, entry: Table) {
+        let (hashes, stamp) = (self.hashes(), self.block.stamp);
+        let history = self.tables.entry(Maps(&self.audit.name).rows(&entry.name)).or_default();
+        let texts =
+            if history.eras.is_empty() { Vec::new() } else { migrations(&history.entry, &entry) };
+        self.copies +=
+            u64::from(history.eras.is_empty() || !texts.is_empty() || !history.is(entry.state));
+        let room = if self.outcome.accepts(Some(stamp)) {
+            0
         } else {
-            let record = Record { table, key, tag: Tag::Event, seq, stamp, body: value.as_bytes() };
-            record.push(&mut self.events)?;
-        }
-        Ok(true)
+            self.outcome.limit - self.outcome.migrations.len()
+        };
+        let migration =
+            |text| Migration { table: entry.present_name().to_string(), noticed: stamp, text };
+        self.outcome.migrations.extend(texts.into_iter().take(room).map(migration));
+        history.note(entry, (self.block.after + 1, stamp), hashes, &mut self.eras);
     }
 
-    fn index(&mut self, name: TableName) -> u32 {
-        *self.indexes.entry(name).or_insert_with_key(|name| {
-            self.tables.push(History::new(name.clone()));
-            self.copies += 1;
-            self.tables.len() as u32 - 1
-        })
+    fn sort(&mut self, Written { seq, op, map, key, value }: &Written) -> Result<()> {
+        let (hashes, stamp) = (self.hashes(), self.block.stamp);
+        let Some(history) = self.tables.get_mut(map) else {
+            self.foreign(format!("the map {map:?} has an event, but no table has this map"));
+            return Ok(());
+        };
+        let (era, before) = history.route((*seq, stamp), *op, hashes, &mut self.eras);
+        let (table, before) = (era.index, before.map(|it| (it.index, it.key.clone())));
+        if *op == Op::Truncate {
+            history.truncations.insert(*seq);
+            return Ok(());
+        }
+        let record =
+            Record { table, key, tag: Tag::Event, seq: *seq, stamp, body: value.as_bytes() };
+        record.push(&mut self.events)?;
+        if let Some((table, ids)) = before {
+            let columns = history.layouts.table(history.layouts.at(*seq));
+            let names = Vec::from_iter(
+                ids.iter().filter_map(|id| Some(columns.column_by_id(id)?.name.clone())),
+            );
+            let earlier = record.event()?.after.and_then(|row| row_key(&names, &row));
+            Record { table, key: earlier.as_ref().unwrap_or(key), ..record }
+                .push(&mut self.events)?;
+        }
+        Ok(())
     }
 
-    fn end(&mut self, block: u64) {
-        for entry in std::mem::take(&mut self.block.entries) {
-            self.copies += u64::from(entry.state == TableState::Copying);
-            let table = self.index(entry.name.clone());
-            self.tables[table as usize].note(entry, self.block.stamp);
-        }
+    fn end(&mut self, block: u64) -> Result<()> {
+        std::mem::take(&mut self.block.entries).into_iter().for_each(|entry| self.note(entry));
+        let mut events = std::mem::take(&mut self.block.events);
+        events.sort_by_key(|event| event.seq);
+        events.iter().try_for_each(|event| self.sort(event))?;
         // A member that may write to the maps could otherwise slip in an event that passes for an old one.
         let (after, last) = (self.block.after, self.position.as_ref().map_or(0, |it| it.seq));
         self.block.seqs.sort_unstable();
@@ -309,13 +399,13 @@ impl<'a> Ledger<'a> {
                 self.outcome.warnings.push(warning);
             }
         }
+        Ok(())
     }
 }
 
-/// Whether the table has a whole snapshot, and a record whose end the auditor has not accepted.
-fn is_compared(table: &History, outcome: &Outcome) -> bool {
-    let has_ended = |(state, stamp)| state == TableState::Left && outcome.accepts(Some(stamp));
-    table.key.is_some() && !table.state.is_some_and(has_ended)
+/// Whether the auditor has not accepted the end of a table's record.
+fn counts(table: &History, outcome: &Outcome) -> bool {
+    !(table.is(TableState::Left) && outcome.accepts(Some(table.stamps[0])))
 }
 
 /// The ledger's last block. `outcome` gets what the blocks rest on, and the anchor of that block.

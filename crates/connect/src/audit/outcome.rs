@@ -31,6 +31,8 @@ pub struct Outcome {
     pub problems: Vec<Problem>,
     /// What the audit could not compare.
     pub unchecked: Vec<Unchecked>,
+    /// The migrations after the accepted blocks. They are no findings.
+    pub migrations: Vec<Migration>,
     /// The number of differences and problems in accepted blocks.
     pub accepted: u64,
     #[serde(skip)]
@@ -111,6 +113,19 @@ pub struct Difference {
     pub found: Option<Row>,
     /// The later event or snapshot that shows the change; `None` if the database does.
     pub noticed: Option<Stamp>,
+    /// Whether a migration has rewritten all columns that differ.
+    pub by_migration: bool,
+}
+
+/// A change of a table's name, columns, key or partitions.
+#[derive(Clone, Debug, Serialize)]
+pub struct Migration {
+    /// The table, by its name afterwards.
+    pub table: String,
+    /// The block that records it.
+    pub noticed: Stamp,
+    /// A sentence.
+    pub text: String,
 }
 
 /// The kind of a [`Problem`].
@@ -189,6 +204,15 @@ impl Outcome {
             self.accepted += 1;
         } else if self.problems.len() < self.limit.max(1) {
             self.problems.push(Problem { kind, table, noticed, text: text.into() });
+        }
+    }
+
+    /// As [`Self::skip`], for what the auditor can accept with the block that has caused it.
+    pub(super) fn skip_since(&mut self, stamp: Stamp, table: &str, text: String) {
+        if self.accepts(Some(stamp)) {
+            self.accepted += 1;
+        } else {
+            self.skip(table, text);
         }
     }
 

@@ -4,7 +4,7 @@ use std::io;
 
 use super::Stamp;
 use super::sorter::Sorter;
-use crate::source::event::{Event, Row};
+use crate::source::event::{Beside, Event, Row};
 use crate::source::hashes::Salt;
 
 /// What a record has. The records of a key come in this order.
@@ -21,7 +21,7 @@ pub enum Tag {
 /// One fact about one row.
 #[derive(Clone, Copy, Debug)]
 pub struct Record<'a> {
-    /// The index of the table.
+    /// The index of the table's era.
     pub table: u32,
     pub key: &'a str,
     pub tag: Tag,
@@ -80,6 +80,10 @@ impl<'a> Record<'a> {
     }
 
     pub fn event(&self) -> io::Result<Event> {
+        Ok(serde_json::from_slice(self.body)?)
+    }
+
+    pub fn beside(&self) -> io::Result<Beside> {
         Ok(serde_json::from_slice(self.body)?)
     }
 

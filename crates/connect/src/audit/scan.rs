@@ -1,8 +1,9 @@
 //! Reads the rows of a snapshot into the sorters, under the keys that the ledger has for them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::pin::pin;
+use std::sync::Arc;
 
 use futures::{Stream, TryStreamExt as _};
 use quorate_crypto::hash::{Hasher, sha256};
@@ -10,7 +11,7 @@ use serde_json::Value;
 use tokio_postgres::types::Type;
 
 use super::erasures::Erasures;
-use super::history::History;
+use super::history::{History, Span};
 use super::records::{Record, Tag};
 use super::snapshot::Snapshot;
 use super::sorter::Sorter;
@@ -18,31 +19,37 @@ use super::{Audit, Difference, Kind, Outcome, ProblemKind, Result};
 use crate::SinkError;
 use crate::error::within;
 use crate::postgres::session::SERVER;
-use crate::source::database::{Database, Described};
+use crate::source::catalog::Described;
+use crate::source::database::Database;
 use crate::source::event::{Row, row_key};
 use crate::source::hashes::{self, Salt, WHOLE_ROW, content_key};
+use crate::source::record::{Column, Table};
+use crate::source::spelling::plain;
 
-/// A table under comparison.
+/// An era of a table under comparison.
 pub struct Subject {
+    /// The table's present name.
     pub name: String,
-    pub history: History,
-    /// The columns of its key; empty if it has none.
-    pub key: Vec<String>,
-    /// Without a key, the columns that identify a row.
-    common: BTreeSet<String>,
+    pub history: Arc<History>,
+    pub span: Span,
+    pub has_key: bool,
+    /// Without a key, the columns that identify a row, and whether each has changed its type.
+    common: Vec<(Column, bool)>,
     /// Whether its rows are compared by their salted hashes.
     pub is_salted: bool,
+    /// Whether its last rows are compared with the database.
+    pub is_present: bool,
     pub rows: u64,
     pub erased: u64,
     pub erasures: Erasures,
-    /// For each column, the rows in which only one side has it.
+    /// For each column, the rows of which the ledger lacks its value.
     pub unchecked: BTreeMap<String, u64>,
 }
 
 /// Everything to compare.
 pub struct Scanned {
-    /// By their indexes; `None` for those that are not compared.
-    pub subjects: Vec<Option<Subject>>,
+    /// By the indexes of their eras.
+    pub subjects: BTreeMap<u32, Subject>,
     /// All events, and the rows and salts of tables with keys.
     pub keyed: Sorter,
     /// The rows and salts of the other tables.
@@ -50,47 +57,69 @@ pub struct Scanned {
 }
 
 impl Subject {
-    fn new(
-        history: History,
-        found: Option<&Described>,
-        hashes: bool,
-        outcome: &mut Outcome,
-    ) -> Self {
-        let name = history.name.to_string();
-        let mut key = history.key.clone().unwrap_or_default();
-        let (mut common, mut is_salted) = (history.common.clone(), hashes);
-        if let Some(found) = found {
-            let columns = BTreeSet::from_iter(found.columns.iter().map(|it| it.name.clone()));
-            // The source learns of a renamed column only with the table's next event.
-            if found.key.len() == key.len() && !key.iter().all(|column| columns.contains(column)) {
-                key.clone_from(&found.key);
+    fn new(history: &Arc<History>, era: usize, hashes: bool, outcome: &mut Outcome) -> Self {
+        let (name, span) = (history.entry.present_name().to_string(), history.span(era, hashes));
+        let (era, next, layouts) =
+            (&history.eras[era], history.eras.get(era + 1), &history.layouts);
+        let is_covered = history.covers(era, span.layout, hashes);
+        // One hash covers the whole row, so no part of it can be compared.
+        let known =
+            layouts.known(era.layout, span.layout).filter(|_| era.key.is_empty() && !hashes);
+        let common = Vec::from_iter(
+            known.map(|it| (it.clone(), layouts.origin(it, era.layout, span.layout).is_retyped)),
+        );
+        let what = match next {
+            _ if is_covered || (span.whole_from == u64::MAX && span.bridge.is_none()) => None,
+            Some(_) if span.bridge.is_none() => {
+                Some("the rows before and after that are not compared".to_owned())
             }
-            if key.is_empty() && (history.has_varied || columns != common) {
-                // One hash covers the whole row, so no part of it can be compared.
-                common.retain(|column| !hashes && columns.contains(column));
-                is_salted = false;
-                let text = format!(
-                    "the table has no key and its columns have changed, so only the number of rows and the columns \
-                     {:?} are compared",
-                    Vec::from_iter(&common)
-                );
-                outcome.skip(&name, text);
+            Some(_) if !hashes => None,
+            _ => Some(format!(
+                "only the number of rows and the columns {:?} are compared",
+                Vec::from_iter(common.iter().map(|it| &it.0.name))
+            )),
+        };
+        if let Some(text) =
+            what.map(|what| format!("the table has no key and its columns have changed, so {what}"))
+        {
+            match next {
+                Some(next) => outcome.skip_since(next.stamp, &name, text),
+                None => outcome.skip(&name, text),
             }
-        } else {
-            let text = "the database has no such table";
-            outcome.object(ProblemKind::TableMissing, Some(name.clone()), None, text);
         }
-        let (erasures, unchecked) = Default::default();
-        Self { name, history, key, common, is_salted, rows: 0, erased: 0, erasures, unchecked }
+        let is_present = next.is_none() && history.is_whole() && !history.entry.retired;
+        let (has_key, is_salted, history) =
+            (!era.key.is_empty(), hashes && is_covered, Arc::clone(history));
+        let (erasures, unchecked, rows, erased) = Default::default();
+        Self {
+            name,
+            history,
+            span,
+            has_key,
+            common,
+            is_salted,
+            is_present,
+            rows,
+            erased,
+            erasures,
+            unchecked,
+        }
     }
 
     /// What identifies a row of a table without a key, on the ledger and, unless it is salted, in the database.
-    pub fn identity(&self, row: &Row) -> String {
+    pub fn identity(&self, row: &Row, layout: usize) -> String {
         if self.is_salted {
             return row.get(WHOLE_ROW).and_then(Value::as_str).unwrap_or_default().to_owned();
         }
-        let add = |hasher: Hasher, column| {
-            let value = row.get(column).unwrap_or(&Value::Null);
+        let add = |hasher: Hasher, (column, is_retyped): &(Column, bool)| {
+            let value = self
+                .history
+                .layouts
+                .origin(column, layout, self.span.layout)
+                .value(row)
+                .unwrap_or(&Value::Null);
+            let respelled = is_retyped.then(|| plain(value));
+            let value = respelled.as_ref().unwrap_or(value);
             // An event may have only the hash of a long text.
             let text = match (value, value.get("sha256").and_then(Value::as_str)) {
                 (Value::String(text), _) => sha256(text.as_bytes()).to_string(),
@@ -106,13 +135,14 @@ impl Subject {
     pub fn difference(&self, key: &str, kind: Kind) -> Difference {
         Difference {
             table: self.name.clone(),
-            key: (self.is_salted || !self.key.is_empty()).then(|| key.to_owned()),
+            key: (self.is_salted || self.has_key).then(|| key.to_owned()),
             kind,
             count: 1,
             columns: Vec::new(),
             recorded: None,
             found: None,
             noticed: None,
+            by_migration: false,
         }
     }
 }
@@ -122,51 +152,123 @@ pub async fn all(
     audit: &Audit<'_>,
     (reader, salts): (&Database, Option<&Database>),
     snapshot: &Snapshot,
-    tables: Vec<Option<History>>,
+    tables: Vec<History>,
     events: Sorter,
     outcome: &mut Outcome,
 ) -> Result<Scanned> {
-    let subjects = tables.into_iter().map(|history| {
-        let found = snapshot.tables.get(&history.as_ref()?.name);
-        Some(Subject::new(history?, found, salts.is_some(), outcome))
-    });
     let mut scanned =
-        Scanned { subjects: subjects.collect(), keyed: events, keyless: Sorter::default() };
-    let (mut unsalted, mut indexes) = (Sorter::default(), BTreeMap::new());
-    for (index, subject) in (0..).zip(&mut scanned.subjects) {
-        let Some(subject) = subject else { continue };
-        if subject.is_salted {
-            indexes.insert(subject.name.clone(), index);
+        Scanned { subjects: BTreeMap::new(), keyed: events, keyless: Sorter::default() };
+    namesakes(reader, &tables, outcome).await?;
+    for mut history in tables {
+        if let Some(found) = snapshot.tables.get(&history.entry.name) {
+            catch_up(&mut history, found, outcome);
         }
-        let Some(table) = snapshot.tables.get(&subject.history.name) else { continue };
+        let history = Arc::new(history);
+        for (index, era) in history.eras.iter().enumerate() {
+            scanned
+                .subjects
+                .insert(era.index, Subject::new(&history, index, salts.is_some(), outcome));
+        }
+    }
+    let (mut unsalted, mut indexes) = (Sorter::default(), BTreeMap::<_, Vec<_>>::new());
+    for (&index, subject) in &mut scanned.subjects {
+        let history = Arc::clone(&subject.history);
+        if subject.is_salted {
+            indexes.entry(history.entry.name.to_string()).or_default().push(index);
+        }
+        let Some(table) = snapshot.tables.get(&history.entry.name).filter(|_| subject.is_present)
+        else {
+            if subject.is_present {
+                outcome.object(
+                    ProblemKind::TableMissing,
+                    Some(subject.name.clone()),
+                    None,
+                    "the database has no such table",
+                );
+            }
+            continue;
+        };
         (audit.progress)(format!("reading {}", subject.name));
-        each(audit, reader.rows(table).await?, |row| {
+        let layout = history.layouts.table(subject.span.layout);
+        each(audit, reader.rows(table, "true").await?, |row| {
             // Only a row whose constraints were dropped lacks its key. It matches no event.
-            let keyed = || row_key(&subject.key, &row).unwrap_or_else(|| "%null".to_owned());
-            let (key, sorter) = match (subject.key.is_empty(), subject.is_salted) {
-                (false, false) => (keyed(), &mut scanned.keyed),
-                (false, true) => (keyed(), &mut unsalted),
-                (true, false) => (subject.identity(&row), &mut scanned.keyless),
-                (true, true) => (content_key(&row), &mut unsalted),
+            let keyed = || row_key(&layout.key, &row).unwrap_or_else(|| "%null".to_owned());
+            let (key, sorter) = match (subject.has_key, subject.is_salted) {
+                (true, false) => (keyed(), &mut scanned.keyed),
+                (true, true) => (keyed(), &mut unsalted),
+                (false, false) => {
+                    (subject.identity(&row, subject.span.layout), &mut scanned.keyless)
+                }
+                (false, true) => (content_key(layout, &row), &mut unsalted),
             };
             subject.rows += 1;
             Record::new(index, &key, Tag::Row, &serde_json::to_vec(&row)?).push(sorter)
         })
         .await?;
     }
-    relatives(reader, snapshot, outcome).await?;
+    relatives(reader, snapshot, &scanned, outcome).await?;
     if let Some(database) = salts {
         (audit.progress)("reading the salts".to_owned());
+        database.begin("").await?;
         let stored = hashes::stored(database, (&audit.name, &audit.group), None).await?;
         each(audit, stored, |stored| {
-            let Some(index) = indexes.get(&stored.table) else { return Ok(()) };
             let body = serde_json::to_vec(&(&stored.key, stored.salt))?;
-            Record::new(*index, &stored.key, Tag::Salt, &body).push(&mut unsalted)
+            let mut eras = indexes.get(&stored.table).into_iter().flatten();
+            eras.try_for_each(|index| {
+                Record::new(*index, &stored.key, Tag::Salt, &body).push(&mut unsalted)
+            })
         })
         .await?;
         scanned.join(unsalted, outcome)?;
     }
     Ok(scanned)
+}
+
+/// Adds the columns of the database as a last layout: a source of release 0.4.0 records a migration only with the next
+/// event. Names the generated columns that stand in for recorded ones.
+fn catch_up(history: &mut History, found: &Described, outcome: &mut Outcome) {
+    let entry = &history.entry;
+    let mut present = entry.as_described(found, u64::MAX);
+    // The rows are compared under the recorded key. Without numbers, a renamed key is known only by its place.
+    let key = entry.key_ids().into_iter().map(|id| Some(present.column_by_id(&id)?.name.clone()));
+    present.key = key.collect::<Option<_>>().unwrap_or(present.key);
+    for name in &found.generated {
+        let layouts = &history.layouts.0;
+        if let Some(last) = layouts.iter().rposition(|it| it.table.column(name).is_some()) {
+            let text =
+                format!("queries show a generated column in place of the recorded column {name:?}");
+            match layouts.get(last + 1) {
+                Some(next) => outcome.skip_since(next.stamp, &found.name.to_string(), text),
+                None => outcome.skip(&found.name.to_string(), text),
+            }
+        }
+    }
+    history.layouts.push(u64::MAX, history.stamps[0], &present);
+}
+
+/// Names the unrecorded tables and views that have an earlier name of a recorded table, and so get its queries.
+async fn namesakes(reader: &Database, tables: &[History], outcome: &mut Outcome) -> Result<()> {
+    let oids = |entry: &Table| [entry.oid, entry.root.as_ref().map_or(0, |root| root.oid)];
+    let recorded =
+        Vec::from_iter(tables.iter().filter(|it| !it.entry.retired).flat_map(|it| oids(&it.entry)));
+    let former = tables
+        .iter()
+        .filter(|it| !it.entry.retired)
+        .flat_map(|it| it.entry.former_names.iter().map(|name| (name, it.stamps[1])));
+    for (name, stamp) in BTreeMap::from_iter(former) {
+        let sql = "select from pg_class c join pg_namespace n on n.oid = relnamespace \
+            where (nspname, relname) = ($1::name, $2::name) and c.oid <> all($3)";
+        let parameters = [
+            (&name.schema as _, Type::TEXT),
+            (&name.table as _, Type::TEXT),
+            (&recorded as _, Type::OID_ARRAY),
+        ];
+        if !reader.query(sql, &parameters).await?.is_empty() {
+            let text = "it is not recorded, and has the name that a recorded table had";
+            outcome.skip_since(stamp, &name.to_string(), text.to_owned());
+        }
+    }
+    Ok(())
 }
 
 async fn each<T>(
@@ -182,8 +284,17 @@ async fn each<T>(
 }
 
 /// Names the unrecorded tables whose rows a query shows together with recorded ones: children, and sibling partitions.
-async fn relatives(reader: &Database, snapshot: &Snapshot, outcome: &mut Outcome) -> Result<()> {
-    let oids = Vec::from_iter(snapshot.tables.values().map(|table| table.oid));
+async fn relatives(
+    reader: &Database,
+    snapshot: &Snapshot,
+    scanned: &Scanned,
+    outcome: &mut Outcome,
+) -> Result<()> {
+    let waiting =
+        scanned.subjects.values().map(|it| &it.history.entry).filter(|it| it.trouble.is_some());
+    let oids = Vec::from_iter(
+        snapshot.tables.values().map(|table| table.oid).chain(waiting.map(|it| it.oid)),
+    );
     let sql = "with recursive family (oid, is_covered) as (\
             select coalesce(pg_partition_root(o)::oid, o), coalesce(pg_partition_root(o)::oid, o) = o \
                 and pg_partition_root(o) is not null from unnest($1) o \
@@ -206,16 +317,19 @@ impl Scanned {
         for bytes in unsalted.finish()? {
             let bytes = bytes?;
             let record = Record::read(&bytes)?;
-            let Some(subject) = &mut self.subjects[record.table as usize] else { continue };
+            let Some(subject) = self.subjects.get_mut(&record.table) else { continue };
             if record.tag == Tag::Salt {
                 let (key, salt) = record.salt()?;
                 last = Some((record.table, key, salt));
             }
             match last.as_ref().filter(|it| it.0 == record.table && it.1 == record.key) {
                 Some((_, key, salt)) => {
-                    let sorter =
-                        if subject.key.is_empty() { &mut self.keyless } else { &mut self.keyed };
-                    Record { key: &salt.key(&subject.name, key), ..record }.push(sorter)?;
+                    let sorter = if subject.has_key { &mut self.keyed } else { &mut self.keyless };
+                    Record {
+                        key: &salt.key(&subject.history.entry.name.to_string(), key),
+                        ..record
+                    }
+                    .push(sorter)?;
                 }
                 None => {
                     let (found, added) =

@@ -1,87 +1,62 @@
-//! An ordinary connection to the recorded database: its settings, its catalog and its rows.
+//! An ordinary connection to the recorded database.
+//!
+//! It sets nothing for its session: each statement runs in a transaction with local settings. A pooler may therefore
+//! give the server's connection to the application between any two of them.
 
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::{Stream, TryStreamExt as _};
 use rustls::ClientConfig;
-use tokio::task::JoinHandle;
-use tokio_postgres::config::Host;
-use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{Client, Config, SimpleQueryMessage};
+use tokio::sync::OnceCell;
+use tokio::task::JoinSet;
+use tokio_postgres::config::{Host, TargetSessionAttrs};
+use tokio_postgres::types::{PgLsn, ToSql, Type};
+use tokio_postgres::{Client, Config};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::event::{self, Row};
-use super::record::{Column, TableName, quoted};
-use crate::error::{Error, Result, SinkError, first_of, lasting, within};
+use super::charset::Charset;
+use crate::error::{Error, Result, SinkError, first_of, lasting, passing, within};
 use crate::postgres::defaults;
 use crate::postgres::session::{SERVER, sort_with};
 
 /// Fixes the text of values, whatever the server, the database and the role have set. With `row_security` off a policy
 /// is an error, and cannot hide rows.
-pub(super) const SETTINGS: &str = "set timezone = 'UTC'; set datestyle = 'ISO, MDY'; set intervalstyle = 'postgres'; \
-    set extra_float_digits = 3; set bytea_output = 'hex'; set lc_monetary = 'C'; set search_path = pg_catalog; \
-    set quote_all_identifiers = off; set standard_conforming_strings = on; set row_security = off; \
-    set statement_timeout = 0; set idle_in_transaction_session_timeout = 0; \
-    select set_config(name, '0', false) from pg_settings where name in ('idle_session_timeout', 'transaction_timeout')";
-
-/// The columns of [`Described`] for the tables `c` in the schemas `n`. A key with a generated column counts as none,
-/// because the stream lacks that column.
-const DESCRIPTION: &str = "c.oid, n.nspname::text, c.relname::text, c.relkind = 'p', c.relreplident = 'f', \
-    c.reltoastrelid <> 0, greatest(c.reltuples, 0)::int8, \
-    array(select attname::text from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped \
-        and attgenerated = '' order by attnum), \
-    array(select atttypid from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped \
-        and attgenerated = '' order by attnum), \
-    coalesce((select array_agg(attname::text order by attnum) from pg_index i join pg_attribute on attrelid = c.oid \
-        and attnum = any((i.indkey::int2[])[0:i.indnkeyatts - 1]) where i.indrelid = c.oid and i.indimmediate \
-        and case c.relreplident when 'i' then i.indisreplident when 'n' then false else i.indisprimary end \
-        having bool_and(attgenerated = '')), '{}')";
+const SETTINGS: &str = "set local timezone = 'UTC'; set local datestyle = 'ISO, MDY'; \
+    set local intervalstyle = 'postgres'; set local extra_float_digits = 3; set local bytea_output = 'hex'; \
+    set local lc_monetary = 'C'; set local search_path = pg_catalog; set local quote_all_identifiers = off; \
+    set local standard_conforming_strings = on; set local row_security = off; set local jit = off; \
+    set local statement_timeout = 0; set local idle_in_transaction_session_timeout = 0;";
 
 /// A parameter of a statement, with its type.
 pub type Parameter<'a> = (&'a (dyn ToSql + Sync), Type);
 
-/// A table as the catalog has it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Described {
-    /// Its OID.
-    pub oid: u32,
-    /// Its name.
-    pub name: TableName,
-    /// Whether its rows are in partitions.
-    pub is_partitioned: bool,
-    /// Whether it has `REPLICA IDENTITY FULL`.
-    pub is_full: bool,
-    /// Whether it can have values that an update leaves out.
-    pub has_large_values: bool,
-    /// The planner's estimate of its rows.
-    pub estimated_rows: u64,
-    /// Its columns, without the generated ones.
-    pub columns: Vec<Column>,
-    /// The columns of its key, in the table's order; empty if it has none.
-    pub key: Vec<String>,
-}
+/// What the server has answered, before [`sort`].
+pub(crate) type Answer<T> = Result<T, tokio_postgres::Error>;
 
 /// A connection whose settings fix the text of values.
 pub struct Database {
-    /// For statements that the methods do not cover. [`sort`] classifies its errors.
-    pub client: Client,
-    connection: JoinHandle<Result<(), tokio_postgres::Error>>,
+    /// For streams of rows within [`Self::begin`].
+    pub(super) client: Arc<Client>,
+    /// They end with the connection.
+    _tasks: JoinSet<()>,
     /// The server that has accepted the connection.
     pub(super) config: Config,
     pub(super) tls: ClientConfig,
     /// How long the server may take for a small statement.
-    pub(super) limit: Duration,
-}
-
-impl Drop for Database {
-    fn drop(&mut self) {
-        self.connection.abort();
-    }
+    pub(crate) limit: Duration,
+    /// The server's `server_version_num`.
+    pub(super) version: i32,
+    /// The statements that begin each transaction.
+    pub(super) settings: String,
+    charset: Arc<OnceCell<Charset>>,
+    /// Whether a transaction of [`Self::begin`] is open.
+    has_begun: AtomicBool,
 }
 
 impl Database {
-    /// Connects to the first host of the URL that takes writes. `ca` replaces `sslrootcert`, `limit` is the timeout of
+    /// Connects to the first host of the URL that is no standby. `ca` replaces `sslrootcert`, `limit` is the timeout of
     /// small statements, and `note` gets warnings.
     pub async fn open(
         url: &str,
@@ -96,7 +71,8 @@ impl Database {
 
     /// Opens a further connection to the same server.
     pub async fn another(&self) -> Result<Self> {
-        Self::connect(&self.config, &self.tls, self.limit).await
+        let another = Self::connect(&self.config, &self.tls, self.limit).await?;
+        Ok(Self { charset: Arc::clone(&self.charset), ..another })
     }
 
     async fn connect(config: &Config, tls: &ClientConfig, limit: Duration) -> Result<Self> {
@@ -104,6 +80,8 @@ impl Database {
         if config.get_application_name() == Some("quorate sink") {
             config.application_name("quorate source");
         }
+        // The library would also refuse a primary whose transactions are read-only by default.
+        config.target_session_attrs(TargetSessionAttrs::Any);
         let patience = config.get_connect_timeout().copied().unwrap_or(limit);
         let connected =
             within(SERVER, patience, config.connect(MakeRustlsConnect::new(tls.clone()))).await?;
@@ -114,14 +92,107 @@ impl Database {
             ),
             other => other,
         })?;
-        let database = Self { client, connection: tokio::spawn(connection), config, tls, limit };
-        database.run(SETTINGS).await?;
-        Ok(database)
+        let (client, mut tasks) = (Arc::new(client), JoinSet::new());
+        tasks.spawn(async { drop(connection.await) });
+        let sql = "select pg_catalog.pg_is_in_recovery(), pg_catalog.current_setting('server_version_num')::int, \
+            coalesce((select setting::int from pg_catalog.pg_settings where name = 'idle_session_timeout'), 0)";
+        let facts = within(SERVER, limit, client.query_typed_one(sql, &[])).await?.map_err(sort)?;
+        if facts.get(0) {
+            return Err(passing(format!("{SERVER} at {} is a standby", place_of(&config))));
+        }
+        if let idle_ms @ 1.. = facts.get::<_, i32>(2) {
+            let (client, pause) =
+                (Arc::clone(&client), Duration::from_millis(idle_ms.unsigned_abs().into()) / 3);
+            tasks.spawn(async move {
+                while client.batch_execute("").await.is_ok() {
+                    tokio::time::sleep(pause).await;
+                }
+            });
+        }
+        let version = facts.get(1);
+        let later = if version >= 170_000 { " set local transaction_timeout = 0;" } else { "" };
+        let (settings, charset, has_begun) =
+            (format!("{SETTINGS}{later}"), Arc::default(), false.into());
+        Ok(Self {
+            client,
+            _tasks: tasks,
+            config,
+            tls,
+            limit,
+            version,
+            settings,
+            charset,
+            has_begun,
+        })
     }
 
-    /// Runs small statements without parameters.
+    /// Runs a request after the statements `first`, in a transaction of its own unless one has begun. It has no timeout.
+    ///
+    /// The first poll queues all three parts, so neither another future nor a cancellation comes between them.
+    pub(super) async fn framed<T>(
+        &self,
+        first: &str,
+        request: impl Future<Output = Answer<T>>,
+    ) -> Answer<T> {
+        let (begin, end) = match self.has_begun.load(Ordering::Relaxed) {
+            true => (first.to_owned(), ""),
+            false => (
+                format!(
+                    "begin isolation level read committed read write; {} {first}",
+                    self.settings
+                ),
+                "commit",
+            ),
+        };
+        let (begun, answer, ended) = futures::join!(
+            self.client.batch_execute(&begin),
+            request,
+            self.client.batch_execute(end)
+        );
+        begun.and(answer).and_then(|answer| ended.map(|()| answer))
+    }
+
+    /// Begins a read-only transaction with one snapshot, and runs these statements first.
+    pub async fn begin(&self, sql: &str) -> Result<()> {
+        self.charset().await?;
+        self.has_begun.store(true, Ordering::Relaxed);
+        self.run(&format!(
+            "begin isolation level repeatable read read only; {} {sql}",
+            self.settings
+        ))
+        .await
+    }
+
+    /// Ends the transaction of [`Self::begin`].
+    pub async fn end(&self) -> Result<()> {
+        self.run("rollback").await?;
+        self.has_begun.store(false, Ordering::Relaxed);
+        Ok(())
+    }
+
+    pub(super) async fn charset(&self) -> Result<&Charset> {
+        self.charset.get_or_try_init(|| Charset::of(self)).await
+    }
+
+    /// As [`Self::run`], for a caller that tells refusals apart.
+    pub(crate) async fn attempt(&self, sql: &str) -> Result<Answer<()>> {
+        within(SERVER, self.limit, self.framed("", self.client.batch_execute(sql))).await
+    }
+
+    /// Runs small statements without parameters, in one transaction.
     pub async fn run(&self, sql: &str) -> Result<()> {
-        within(SERVER, self.limit, self.client.batch_execute(sql)).await?.map_err(sort)
+        self.attempt(sql).await?.map_err(sort)
+    }
+
+    /// As [`Self::query`], after statements that change local settings.
+    pub(super) async fn query_after(
+        &self,
+        first: &str,
+        sql: &str,
+        parameters: &[Parameter<'_>],
+    ) -> Result<Vec<tokio_postgres::Row>> {
+        let request = self.framed(first, self.client.query_typed(sql, parameters));
+        within(SERVER, self.limit, request).await?.map_err(sort)
     }
 
     /// Runs one small statement, and returns its rows.
@@ -130,7 +201,7 @@ impl Database {
         sql: &str,
         parameters: &[Parameter<'_>],
     ) -> Result<Vec<tokio_postgres::Row>> {
-        within(SERVER, self.limit, self.client.query_typed(sql, parameters)).await?.map_err(sort)
+        self.query_after("", sql, parameters).await
     }
 
     /// Runs a small statement that returns one row.
@@ -139,75 +210,25 @@ impl Database {
         sql: &str,
         parameters: &[Parameter<'_>],
     ) -> Result<tokio_postgres::Row> {
-        let row = self.query(sql, parameters).await?.pop();
-        row.ok_or_else(|| lasting(format!("{SERVER}: no row for `{sql}`"), "check the URL"))
+        only(self.query(sql, parameters).await?)
     }
 
-    /// A table; `None` if there is none of this name.
-    pub async fn describe(&self, name: &TableName) -> Result<Option<Described>> {
-        let condition = "n.nspname = $1 and c.relname = $2";
-        let parameters: [Parameter<'_>; 2] =
-            [(&name.schema, Type::TEXT), (&name.table, Type::TEXT)];
-        Ok(self.describe_all(condition, &parameters).await?.pop())
-    }
-
-    /// The tables `c` in the schemas `n` that meet a condition, by name.
-    pub async fn describe_all(
-        &self,
-        condition: &str,
-        parameters: &[Parameter<'_>],
-    ) -> Result<Vec<Described>> {
-        let sql = format!(
-            "select {DESCRIPTION} from pg_class c join pg_namespace n on n.oid = c.relnamespace \
-             where c.relkind in ('r', 'p') and ({condition}) order by 2, 3"
+    /// Commits a logical message with this prefix, and returns its place in the WAL. That is after the commit of each
+    /// transaction that a statement has seen so far.
+    pub async fn mark(&self, prefix: &str) -> Result<u64> {
+        // The message must reach the disk to be decoded, but no standby.
+        let (first, sql) = (
+            "set local synchronous_commit = local",
+            "select pg_logical_emit_message(true, $1, ''::text)",
         );
-        let described = |row: &tokio_postgres::Row| {
-            let columns = row.get::<_, Vec<String>>(7).into_iter().zip(row.get::<_, Vec<u32>>(8));
-            Described {
-                oid: row.get(0),
-                name: TableName { schema: row.get(1), table: row.get(2) },
-                is_partitioned: row.get(3),
-                is_full: row.get(4),
-                has_large_values: row.get(5),
-                estimated_rows: row.get::<_, i64>(6).unsigned_abs(),
-                columns: columns.map(|(name, type_oid)| Column { name, type_oid }).collect(),
-                key: row.get(9),
-            }
-        };
-        Ok(self.query(&sql, parameters).await?.iter().map(described).collect())
+        Ok(only(self.query_after(first, sql, &[(&prefix, Type::TEXT)]).await?)?
+            .get::<_, PgLsn>(0)
+            .into())
     }
+}
 
-    /// All rows of a table, in any order and in bounded memory. Their values are those of events, but never hashes.
-    pub async fn rows<'a>(
-        &self,
-        table: &'a Described,
-    ) -> Result<impl Stream<Item = Result<Row>> + use<'a>> {
-        self.rows_where(table, "true").await
-    }
-
-    /// Those of the [`Self::rows`] that meet a condition in SQL.
-    pub async fn rows_where<'a>(
-        &self,
-        table: &'a Described,
-        condition: &str,
-    ) -> Result<impl Stream<Item = Result<Row>> + use<'a>> {
-        let names = Vec::from_iter(table.columns.iter().map(|column| quoted(&column.name)));
-        let only = if table.is_partitioned { "" } else { "only " };
-        let sql = format!(
-            "select {} from {only}{} where {condition}",
-            names.join(", "),
-            table.name.sql()
-        );
-        let messages = self.client.simple_query_raw(&sql).await.map_err(sort)?;
-        Ok(messages.map_err(sort).try_filter_map(move |message| {
-            std::future::ready(Ok(match message {
-                SimpleQueryMessage::Row(row) => {
-                    Some(event::row(&table.columns, (0..row.len()).map(|index| row.get(index))))
-                }
-                _ => None,
-            }))
-        }))
-    }
+fn only(mut rows: Vec<tokio_postgres::Row>) -> Result<tokio_postgres::Row> {
+    rows.pop().ok_or_else(|| lasting(format!("{SERVER}: an answer without a row"), "check the URL"))
 }
 
 /// The address that a connection has tried.

@@ -1,6 +1,8 @@
 //! The events of rows, their values and their keys.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use quorate_crypto::hash::sha256;
 use quorate_ledger::state::MAX_KEY;
@@ -8,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio_postgres::types::Type;
 
-use super::record::{Column, TableName};
+use super::record::{Column, Table, TableName};
 
 /// The key of the event that truncates a table. No row has it, because [`row_key`] escapes `%`.
 pub const TRUNCATE_KEY: &str = "%truncate";
@@ -74,6 +76,18 @@ pub struct Change {
     pub key: Option<String>,
     /// The event.
     pub event: Event,
+    /// The table's entry as of this event.
+    pub table: Arc<Table>,
+    /// What the ledger gets beside the event.
+    pub beside: Beside,
+}
+
+/// The fields that only an audit reads in the JSON of an event.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Beside {
+    /// For each stale column, the hashes of the other spellings of the value that the event has found.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub spellings: BTreeMap<String, Vec<String>>,
 }
 
 impl Origin {
@@ -97,8 +111,10 @@ pub fn value(type_oid: u32, text: Option<&str>) -> Value {
 }
 
 /// A row, from the texts of its values in the order of `columns`.
-pub fn row<'a>(columns: &[Column], texts: impl IntoIterator<Item = Option<&'a str>>) -> Row {
-    let pair = |(column, text): (&Column, _)| (column.name.clone(), value(column.type_oid, text));
+pub fn row<'a>(columns: &[Column], texts: impl IntoIterator<Item = Option<Cow<'a, str>>>) -> Row {
+    let pair = |(column, text): (&Column, Option<Cow<'a, str>>)| {
+        (column.name.clone(), value(column.type_oid, text.as_deref()))
+    };
     columns.iter().zip(texts).map(pair).collect()
 }
 
@@ -106,6 +122,12 @@ pub fn row<'a>(columns: &[Column], texts: impl IntoIterator<Item = Option<&'a st
 #[must_use]
 pub fn unavailable() -> Value {
     json!({ "unavailable": true })
+}
+
+/// Whether a value is [`unavailable`].
+#[must_use]
+pub fn is_unavailable(value: &Value) -> bool {
+    value.is_object() && *value == unavailable()
 }
 
 /// Whether an event's value is the one that [`value`] has made of the database's. The event may have only the hash of a
@@ -132,6 +154,25 @@ pub fn row_key(key: &[String], row: &Row) -> Option<String> {
         return Some(format!("%#{}", sha256(joined.as_bytes())));
     }
     (!key.is_empty()).then_some(joined)
+}
+
+/// The key of the row whose key has these texts, or a message and a hint.
+pub(super) fn key_of(table: &Table, texts: &[String]) -> Result<String, (String, &'static str)> {
+    let name = table.present_name();
+    if table.key.is_empty() {
+        return Err((
+            format!("{name} has no key, so nothing links the versions of a row"),
+            "give the table a primary key",
+        ));
+    }
+    let row =
+        Row::from_iter(table.key.iter().cloned().zip(texts.iter().map(|it| it.as_str().into())));
+    row_key(&table.key, &row).filter(|_| texts.len() == table.key.len()).ok_or_else(|| {
+        (
+            format!("the key of {name} has the columns {:?}", table.key),
+            "give one value for each, in this order",
+        )
+    })
 }
 
 /// The key of a gap, and of an event in a table without a key. Such keys sort as their numbers do.

@@ -3,7 +3,7 @@
 //! Each row has one salt for its whole life. So an audit can compare the versions of a row without their contents,
 //! and deleting one salt erases them all.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use futures::{Stream, TryStreamExt as _};
 use quorate_crypto::hash::{Digest, Hasher, sha256};
@@ -14,9 +14,10 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
 use super::database::{Database, Parameter, sort};
-use super::event::{Change, Op, Row, unavailable};
-use crate::error::{Result, lasting, passing, within};
-use crate::postgres::session::SERVER;
+use super::event::{Change, Event, Op, Row, is_unavailable};
+use super::record::Table;
+use super::spelling::spellings;
+use crate::error::{Result, lasting, passing};
 
 /// The only field of a hashed row of a table without a key. No column can have this name.
 pub const WHOLE_ROW: &str = "";
@@ -46,7 +47,7 @@ impl Salt {
         self.hash("quorate.source.key.v1", table, key)
     }
 
-    /// What the ledger has in place of a value of this column.
+    /// What the ledger has in place of a value of the column with this [id](super::record::Column::id).
     #[must_use]
     pub fn value(&self, column: &str, value: &serde_json::Value) -> String {
         self.hash("quorate.source.value.v1", column, &value.to_string())
@@ -54,22 +55,30 @@ impl Salt {
 
     /// What the ledger has in place of a row of a table with a key.
     #[must_use]
-    pub fn row(&self, row: &Row) -> Row {
-        let hidden = |(column, value): (&String, &serde_json::Value)| {
-            let is_known = *value != unavailable();
-            (
-                column.clone(),
-                if is_known { self.value(column, value).into() } else { value.clone() },
-            )
+    pub fn row(&self, table: &Table, row: &Row) -> Row {
+        let hidden = |(name, value): (&String, &serde_json::Value)| {
+            let hash = || self.value(table.id_of(name), value).into();
+            (name.clone(), if is_unavailable(value) { value.clone() } else { hash() })
         };
         row.iter().map(hidden).collect()
     }
+
+    /// The hashes of the other spellings of a value.
+    #[must_use]
+    pub fn spellings(&self, column: &str, value: &serde_json::Value) -> Vec<String> {
+        spellings(value).iter().map(|other| self.value(column, other)).collect()
+    }
 }
 
-/// The key under which a row of a table without a key has its salt: its JSON, or the hash of a long one.
+/// The key under which a row of a table without a key has its salt: its JSON, or the hash of a long one. Renaming a
+/// column or adding an empty one does not change it.
 #[must_use]
-pub fn content_key(row: &Row) -> String {
-    let text = json!(row).to_string();
+pub fn content_key(table: &Table, row: &Row) -> String {
+    let values = table.columns.iter().filter_map(|column| {
+        let value = row.get(&column.name).filter(|it| !(it.is_null() && column.began_empty()))?;
+        Some((column.id(), value))
+    });
+    let text = json!(BTreeMap::from_iter(values)).to_string();
     if text.len() > MAX_KEY { format!("%#{}", sha256(text.as_bytes())) } else { text }
 }
 
@@ -82,31 +91,31 @@ fn source_of(name: &str, group: &str) -> String {
 type Place = (String, String);
 
 /// The salts of one source.
-pub struct Hashes {
-    database: Database,
+pub struct Hashes<'a> {
+    database: &'a Database,
     source: String,
 }
 
-impl Hashes {
-    /// Opens a connection of its own, and creates the table of salts if there is none.
-    pub async fn open(database: &Database, name: &str, group: &str) -> Result<Self> {
-        let database = database.another().await?;
-        let durable = "select set_config('synchronous_commit', 'on', false) \
-            where current_setting('synchronous_commit') = 'off'; \
-            set default_transaction_isolation = 'read committed'";
-        database.run(durable).await?;
-        let found = "select to_regnamespace('quorate') is not null, quote_ident(current_user), \
-            exists (select from pg_tables where schemaname = 'quorate' and tablename = 'salts')";
-        let found = database.one(found, &[]).await?;
-        let (has_schema, role, has_table): (bool, &str, bool) =
-            (found.get(0), found.get(1), found.get(2));
-        // `if not exists` demands the right to create, also if there is nothing to do.
-        let mut sql = String::from(if has_schema { "" } else { "create schema quorate; " });
-        sql += if has_table { "" } else { TABLE };
-        sql += "; insert into quorate.salts select * from quorate.salts where false";
-        if let Err(error) =
-            within(SERVER, database.limit, database.client.batch_execute(&sql)).await?
-        {
+/// The statements that make the table of salts; none if it exists.
+pub(super) async fn creation(database: &Database) -> Result<Vec<String>> {
+    let found = "select to_regnamespace('quorate') is not null, \
+        exists (select from pg_tables where schemaname = 'quorate' and tablename = 'salts')";
+    let found = database.one(found, &[]).await?;
+    // `if not exists` demands the right to create, also if there is nothing to do.
+    let missing = ["create schema quorate", TABLE]
+        .into_iter()
+        .enumerate()
+        .filter(|it| !found.get::<_, bool>(it.0));
+    Ok(missing.map(|(_, statement)| format!("{statement};")).collect())
+}
+
+impl<'a> Hashes<'a> {
+    /// Creates the table of salts if there is none.
+    pub async fn open(database: &'a Database, name: &str, group: &str) -> Result<Self> {
+        let sql = creation(database).await?.concat()
+            + "insert into quorate.salts select * from quorate.salts where false";
+        if let Err(error) = database.attempt(&sql).await? {
+            let role: String = database.one("select quote_ident(current_user)", &[]).await?.get(0);
             let raced =
                 [SqlState::UNIQUE_VIOLATION, SqlState::DUPLICATE_SCHEMA, SqlState::DUPLICATE_TABLE];
             return Err(match error.code() {
@@ -127,7 +136,7 @@ impl Hashes {
     }
 
     /// Replaces keys and rows by their hashes. All salts that it has used for new rows are durable when it returns.
-    pub async fn conceal(&mut self, changes: &mut [&mut Change]) -> Result<()> {
+    pub async fn conceal(&self, changes: &mut [&mut Change]) -> Result<()> {
         let (mut all, mut kept) = (BTreeSet::new(), BTreeSet::new());
         for change in changes.iter() {
             let [before, after] = places(change);
@@ -147,16 +156,24 @@ impl Hashes {
         };
         for change in changes {
             let (places, is_keyless) = (places(change), change.key.is_none());
-            let rows = [&mut change.event.before, &mut change.event.after];
+            let Change { key, event: Event { before, after, op, .. }, table, beside } =
+                &mut **change;
             if is_keyless {
-                for (row, place) in rows.into_iter().zip(places) {
+                for (row, place) in [before, after].into_iter().zip(places) {
                     let hash = place.map(|place| salt_of(&place).key(&place.0, &place.1));
                     *row = hash.map(|hash| Row::from([(WHOLE_ROW.to_owned(), hash.into())]));
                 }
             } else if let Some(place) = places.iter().flatten().next() {
                 let salt = salt_of(place);
-                rows.into_iter().flatten().for_each(|row| *row = salt.row(row));
-                change.key = Some(salt.key(&place.0, &place.1));
+                let found = if *op == Op::Read { &*after } else { &*before };
+                for column in table.columns.iter().filter(|it| it.stale) {
+                    let value = found.as_ref().and_then(|row| row.get(&column.name));
+                    beside.spellings.extend(
+                        value.map(|it| (column.name.clone(), salt.spellings(column.id(), it))),
+                    );
+                }
+                [before, after].into_iter().flatten().for_each(|row| *row = salt.row(table, row));
+                *key = Some(salt.key(&place.0, &place.1));
             }
         }
         Ok(())
@@ -185,7 +202,8 @@ impl Hashes {
             (&keys, Type::TEXT_ARRAY),
             (&salts, Type::BYTEA_ARRAY),
         ];
-        self.database.query(sql, &parameters).await.map(drop)
+        let durable = "select set_config('synchronous_commit', 'on', true) where current_setting('synchronous_commit') = 'off'";
+        self.database.query_after(durable, sql, &parameters).await.map(drop)
     }
 }
 
@@ -195,10 +213,10 @@ fn columns(places: &BTreeSet<Place>) -> (Vec<&str>, Vec<&str>) {
 
 /// Where the salts of a change's old and new row are.
 fn places(change: &Change) -> [Option<Place>; 2] {
-    let (event, table) = (&change.event, change.event.source.name().to_string());
+    let (event, table) = (&change.event, change.table.name.to_string());
     let Some(key) = &change.key else {
         return [&event.before, &event.after]
-            .map(|row| row.as_ref().map(|row| (table.clone(), content_key(row))));
+            .map(|row| row.as_ref().map(|row| (table.clone(), content_key(&change.table, row))));
     };
     let place = Some((table, key.clone()));
     match event.op {
@@ -218,7 +236,8 @@ pub struct Stored {
     pub salt: Vec<u8>,
 }
 
-/// The salts of a source, in any order and in bounded memory: all, or only that of one table and key.
+/// The salts of a source, in any order and in bounded memory: all, or only that of one table and key. A
+/// transaction must have begun.
 pub async fn stored(
     database: &Database,
     (name, group): (&str, &str),
@@ -242,4 +261,24 @@ pub async fn stored(
         Ok(Stored { table: row.try_get(0)?, key: row.try_get(1)?, salt: row.try_get(2)? })
     };
     Ok(rows.and_then(move |row| std::future::ready(stored(row))).map_err(sort))
+}
+
+/// Deletes the salts of a key in these tables, and returns their number.
+pub(super) async fn delete(
+    database: &Database,
+    (name, group): (&str, &str),
+    tables: &[String],
+    key: &str,
+) -> Result<usize> {
+    let sql = "delete from quorate.salts where source = $1 and relation = any($2) and key = $3 returning 1";
+    let source = source_of(name, group);
+    let parameters: [Parameter<'_>; 3] =
+        [(&source, Type::TEXT), (&tables, Type::TEXT_ARRAY), (&key, Type::TEXT)];
+    match database.framed("", database.client.query_typed(sql, &parameters)).await {
+        Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => Err(lasting(
+            "this role cannot delete salts",
+            "an administrator runs: grant usage on schema quorate to ROLE; grant select, delete on quorate.salts to ROLE;",
+        )),
+        deleted => Ok(deleted.map_err(sort)?.len()),
+    }
 }

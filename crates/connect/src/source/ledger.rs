@@ -131,6 +131,22 @@ pub fn parse<T: DeserializeOwned>(map: &str, value: &[u8]) -> Result<T> {
     })
 }
 
+/// All final values of a map.
+pub async fn list<T: DeserializeOwned>(kv: &KvApi, map: &str) -> Result<Vec<T>> {
+    let (mut values, mut from) = (Vec::new(), None);
+    loop {
+        let range = KeyRange { from: from.as_deref(), ..KeyRange::default() };
+        let page = kv.list(map, range, 1000, Consistency::Committed).await.map_err(sort)?;
+        for (_, value) in page.entries {
+            values.push(parse(map, &value.unwrap_or_default())?);
+        }
+        from = page.token;
+        if from.is_none() {
+            return Ok(values);
+        }
+    }
+}
+
 impl<'a> Ledger<'a> {
     pub fn new(job: &'a Job<'a>, terms: Terms) -> Self {
         Self {
@@ -172,19 +188,7 @@ impl<'a> Ledger<'a> {
 
     /// All final values of a map.
     pub async fn list<T: DeserializeOwned>(&self, map: &str) -> Result<Vec<T>> {
-        let (mut values, mut from) = (Vec::new(), None);
-        loop {
-            let range = KeyRange { from: from.as_deref(), ..KeyRange::default() };
-            let page =
-                self.kv.list(map, range, 1000, Consistency::Committed).await.map_err(sort)?;
-            for (_, value) in page.entries {
-                values.push(parse(map, &value.unwrap_or_default())?);
-            }
-            from = page.token;
-            if from.is_none() {
-                return Ok(values);
-            }
-        }
+        list(&self.kv, map).await
     }
 
     async fn until(&self, holds: impl Fn(&Queue) -> bool) {

@@ -4,9 +4,10 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use quorate_crypto::hash::{Digest, sha256};
+use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::event::{Change, Row, seq_key};
+use super::event::{Beside, Change, Event, Row, seq_key};
 use super::ledger::{Line, Put};
 use super::record::{Maps, Open, Position};
 use crate::limits::{
@@ -32,6 +33,14 @@ pub struct Step {
     pub ts_ms: i64,
     /// Whether the transaction of the ledger ends with it.
     pub is_last: bool,
+}
+
+#[derive(Serialize)]
+struct Written<'a> {
+    #[serde(flatten)]
+    event: &'a Event,
+    #[serde(flatten)]
+    beside: &'a Beside,
 }
 
 /// Makes [`Line`]s of [`Step`]s.
@@ -81,12 +90,12 @@ impl Packer {
 
     pub fn add(&mut self, Step { changes, mut puts, mark, ts_ms, is_last }: Step) {
         self.ts_ms = ts_ms;
-        for (map, Change { key, mut event }) in changes {
+        for (map, Change { key, mut event, beside, .. }) in changes {
             let key = key.unwrap_or_else(|| seq_key(event.source.seq));
-            let mut put = Put::json(map, key, &event);
+            let mut put = Put::json(map, key, &Written { event: &event, beside: &beside });
             if put.value.len() > MAX_ROW_BYTES {
                 event.before.iter_mut().chain(&mut event.after).for_each(|row| self.shorten(row));
-                put = Put::json(put.map, put.key, &event);
+                put = Put::json(put.map, put.key, &Written { event: &event, beside: &beside });
             }
             puts.push(put);
         }
@@ -159,7 +168,7 @@ impl Packer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::source::event::{Event, Op, Origin, is_same};
+    use crate::source::event::{Op, Origin, is_same};
 
     /// The lines of a transaction that commits between 10 and 20.
     fn packed(rows: &[(&str, &str)]) -> Vec<Line> {
@@ -173,7 +182,9 @@ mod tests {
                 Origin { schema: "s".into(), table: "t".into(), tx_id: None, lsn: 10, seq };
             let after = Some(Row::from([("v".into(), (*text).into())]));
             let event = Event { before: None, after, op: Op::Create, ts_ms: 0, source };
-            let changes = vec![("pg:s.t".into(), Change { key: Some((*key).into()), event })];
+            let (table, beside) = Default::default();
+            let changes =
+                vec![("pg:s.t".into(), Change { key: Some((*key).into()), event, table, beside })];
             let mark = Mark { lsn: 0, seq, open: Some(Open { lsn: 10, changes: seq }) };
             packer.add(Step { changes, mark, ..Step::default() });
         }

@@ -1,5 +1,8 @@
 //! Decodes the messages of a logical replication stream: version 1 of `pgoutput`, with values as text.
 
+use std::borrow::Cow;
+
+use super::charset::Charset;
 use super::record::{Column, TableName};
 
 /// Microseconds from 1970 to 2000, where PostgreSQL's times begin.
@@ -11,10 +14,10 @@ const EPOCH_US: i64 = 946_684_800_000_000;
 pub struct Malformed(&'static str);
 
 /// A value of a row.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Cell<'a> {
     /// Its text; `None` for NULL.
-    Text(Option<&'a str>),
+    Text(Option<Cow<'a, str>>),
     /// A large value that an update has not changed.
     Unchanged,
 }
@@ -37,6 +40,8 @@ pub struct Relation {
     pub columns: Vec<Column>,
     /// For each column, whether it belongs to the replica identity.
     pub identity: Vec<bool>,
+    /// Whether that is `FULL`, which marks all columns and so does not show the key.
+    pub is_full: bool,
 }
 
 /// What the server sends.
@@ -61,7 +66,7 @@ pub enum Message<'a> {
     Name,
 }
 
-struct Input<'a>(&'a [u8]);
+struct Input<'a>(&'a [u8], &'a Charset);
 
 impl<'a> Input<'a> {
     fn take(&mut self, length: usize) -> Result<&'a [u8], Malformed> {
@@ -101,7 +106,12 @@ impl<'a> Input<'a> {
     }
 
     fn name(&mut self) -> Result<String, Malformed> {
-        text(self.terminated()?).map(str::to_owned)
+        let bytes = self.terminated()?;
+        self.text(bytes).map(Cow::into_owned)
+    }
+
+    fn text(&self, bytes: &'a [u8]) -> Result<Cow<'a, str>, Malformed> {
+        self.1.decode(bytes).ok_or(Malformed("a text that is not UTF-8"))
     }
 
     fn cells(&mut self) -> Result<Vec<Cell<'a>>, Malformed> {
@@ -109,7 +119,9 @@ impl<'a> Input<'a> {
         let cell = |_| match self.byte()? {
             b'n' => Ok(Cell::Text(None)),
             b'u' => Ok(Cell::Unchanged),
-            b't' => Ok(Cell::Text(Some(text(self.counted()?)?))),
+            b't' => {
+                self.counted().and_then(|bytes| self.text(bytes)).map(|it| Cell::Text(Some(it)))
+            }
             _ => Err(Malformed("a value of an unknown kind")),
         };
         (0..count).map(cell).collect()
@@ -117,14 +129,14 @@ impl<'a> Input<'a> {
 
     fn relation(&mut self) -> Result<Relation, Malformed> {
         let name = TableName { schema: self.name()?, table: self.name()? };
-        let (_kind_of_identity, count) = (self.byte()?, self.u16()?);
+        let (is_full, count) = (self.byte()? == b'f', self.u16()?);
         let (mut columns, mut identity) = (Vec::new(), Vec::new());
         for _ in 0..count {
             identity.push(self.byte()? & 1 == 1);
-            columns.push(Column { name: self.name()?, type_oid: self.u32()? });
-            let _modifier = self.u32()?;
+            let (name, type_oid, modifier) = (self.name()?, self.u32()?, self.u32()?.cast_signed());
+            columns.push(Column { name, type_oid, modifier: Some(modifier), ..Column::default() });
         }
-        Ok(Relation { name, columns, identity })
+        Ok(Relation { name, columns, identity, is_full })
     }
 
     fn row(&mut self, kind: u8) -> Result<Message<'a>, Malformed> {
@@ -180,13 +192,9 @@ impl<'a> Input<'a> {
     }
 }
 
-fn text(bytes: &[u8]) -> Result<&str, Malformed> {
-    std::str::from_utf8(bytes).map_err(|_| Malformed("a text that is not UTF-8"))
-}
-
 /// Decodes the content of a `CopyData` message.
-pub fn decode(bytes: &[u8]) -> Result<Message<'_>, Malformed> {
-    let mut input = Input(bytes);
+pub fn decode<'a>(bytes: &'a [u8], charset: &'a Charset) -> Result<Message<'a>, Malformed> {
+    let mut input = Input(bytes, charset);
     let message = match input.byte()? {
         b'k' => {
             let (lsn, _time, _wants_reply) = (input.u64()?, input.u64()?, input.byte()?);
@@ -205,6 +213,10 @@ pub fn decode(bytes: &[u8]) -> Result<Message<'_>, Malformed> {
 mod tests {
     use super::*;
 
+    fn decode(bytes: &[u8]) -> Result<Message<'_>, Malformed> {
+        super::decode(bytes, &Charset::Utf8)
+    }
+
     fn wal(parts: &[&[u8]]) -> Vec<u8> {
         [b"w", &[0; 24][..], &parts.concat()].concat()
     }
@@ -213,12 +225,18 @@ mod tests {
     fn each_message_is_decoded_and_none_with_a_byte_more_or_less() {
         let (oid, seven) = (&9_u32.to_be_bytes()[..], &7_u64.to_be_bytes()[..]);
         let cells = &b"\0\x03t\0\0\0\x02\xc3\xa4nu"[..];
-        let values = || vec![Cell::Text(Some("ä")), Cell::Text(None), Cell::Unchanged];
+        let values = || vec![Cell::Text(Some("ä".into())), Cell::Text(None), Cell::Unchanged];
         let old = |is_whole| Some(Old { is_whole, cells: values() });
         let row = |is_insert, old, new| Message::Row { oid: 9, is_insert, old, new };
         let relation = Relation {
             name: TableName { schema: "s".into(), table: "t".into() },
-            columns: vec![Column { name: "id".into(), type_oid: 9 }],
+            columns: vec![Column {
+                name: "id".into(),
+                type_oid: 9,
+                modifier: Some(-1),
+                ..Column::default()
+            }],
+            is_full: false,
             identity: vec![true],
         };
         for (bytes, expected) in [

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 
 use futures::TryStreamExt as _;
-use quorate_client::Api;
 use quorate_client::calls::ledger::{Claimed, Cosignatures, ProofRequest};
 use quorate_client::group::{self, begins_at, older};
+use quorate_client::{Api, KvApi};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::anchor::Anchor;
 use quorate_ledger::proofs::proof::{Facts, KeyFact, ProvedClaim, WriteFact};
@@ -18,9 +18,10 @@ use serde_json::Value;
 use tokio_postgres::types::Type;
 
 use super::database::Database;
-use super::event::{self, Event, Row, row_key};
+use super::event::{self, Event, key_of, row_key};
 use super::hashes::{self, Salt};
-use super::record::{ABOUT_KEY, About, Gap, Maps, Table, quoted};
+use super::ledger::list;
+use super::record::{ABOUT_KEY, About, Gap, Maps, Table, TableState, named};
 use crate::SinkError;
 use crate::limits::MAX_ROW_PROOF;
 
@@ -34,14 +35,14 @@ pub struct RowFile {
     pub kind: String,
     /// The source's name.
     pub source: String,
-    /// The text of the table's name.
+    /// The text of the record's name.
     pub table: String,
     /// The row's key, also if the ledger has only its hash.
     pub key: String,
     /// The row's salt, if the ledger has hashes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub salt: Option<Digest>,
-    /// Values that the row's columns may have had. One counts where the ledger has its hash.
+    /// Values that the columns with these ids may have had. One counts where the ledger has its hash.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<(String, Value)>,
     /// The writes to the row's key, newest first.
@@ -67,6 +68,9 @@ pub struct ProvedRow {
     pub is_swept: bool,
     /// Whether the key was written before block format 5, which no proof shows.
     pub has_earlier: bool,
+    /// Whether the history is that of one salt. The database's administrator chooses a row's salt, and so can have
+    /// changes recorded under another.
+    pub is_salted: bool,
 }
 
 /// One write to a row's key.
@@ -112,7 +116,7 @@ pub struct Request<'a> {
     pub group: &'a str,
     /// The source's name.
     pub name: &'a str,
-    /// The text of the table's name.
+    /// The text of the name of the table, or of its root.
     pub table: &'a str,
     /// The texts of the key's columns, in the table's order.
     pub key: &'a [String],
@@ -136,24 +140,42 @@ impl Request<'_> {
         let about: About = value_in(&about, &maps.source(), ABOUT_KEY)?.ok_or_else(|| {
             unfit(format!("the group has no source named {name:?}"), "give its --name")
         })?;
-        let entry = self.fetch(Claimed::Value(&maps.tables(), self.table.as_bytes())).await?.0;
-        let table: Table = value_in(&entry, &maps.tables(), self.table)?.ok_or_else(|| {
-            let hint =
-                format!("`quorate kv list {name}:tables --group {}` shows the tables", self.group);
-            unfit(format!("the source records no table {:?}", self.table), hint)
-        })?;
-        let key = self.key_in(&table)?;
-        let (salt, values) = match (about.hashes, self.database) {
-            (true, Some(database)) => self.disclose(database, &table, &key).await?,
+        let all = list(&KvApi::new(self.api.clone(), Some(self.group)), &maps.tables())
+            .await
+            .map_err(Error::Database)?;
+        let database = match (about.hashes, self.database) {
             (true, None) => {
                 return Err(unfit(
                     "the ledger has only hashes",
                     "give the database with the salts with --url",
                 ));
             }
-            (false, _) => (None, Vec::new()),
+            (hashes, database) => database.filter(|_| hashes),
         };
-        let (map, stored) = (maps.rows(&table.name), stored_key(self.table, &key, salt));
+        if let Some(database) = database {
+            database.begin("").await.map_err(Error::Database)?;
+        }
+        let hint =
+            format!("`quorate kv list {name}:tables --group {}` shows the tables", self.group);
+        let mut error = unfit(format!("the source records no table {:?}", self.table), hint);
+        for table in named(&all, self.table) {
+            match self.file_of(table, database).await {
+                // Another partition may have the row.
+                Err(unfit @ Error::Unfit { .. }) => error = unfit,
+                file => return file,
+            }
+        }
+        Err(error)
+    }
+
+    async fn file_of(&self, table: &Table, database: Option<&Database>) -> Result<RowFile, Error> {
+        let (maps, record) = (Maps(self.name), table.name.to_string());
+        let key = key_of(table, self.key).map_err(|(message, hint)| unfit(message, hint))?;
+        let (salt, values) = match database {
+            Some(database) => self.disclose(database, table, &key).await?,
+            None => (None, Vec::new()),
+        };
+        let (map, stored) = (maps.rows(&table.name), stored_key(&record, &key, salt));
         let (mut history, mut from, mut bytes) = (Vec::new(), None, 0);
         while history.is_empty() || from.is_some() {
             let claim = Claimed::History(&map, stored.as_bytes(), from, PAGE);
@@ -172,9 +194,9 @@ impl Request<'_> {
             history.push(file);
         }
         // These must be no older than the history.
-        let entry = self.fetch(Claimed::Value(&maps.tables(), self.table.as_bytes())).await?.1;
+        let entry = self.fetch(Claimed::Value(&maps.tables(), record.as_bytes())).await?.1;
         let gaps = self.fetch(Claimed::Map(&maps.gaps())).await?.1;
-        let (kind, source, table) = (RowFile::KIND.into(), name.into(), self.table.into());
+        let (kind, source, table) = (RowFile::KIND.into(), self.name.into(), record);
         Ok(RowFile { kind, source, table, key, salt, values, history, entry, gaps })
     }
 
@@ -194,21 +216,6 @@ impl Request<'_> {
         }
     }
 
-    fn key_in(&self, table: &Table) -> Result<String, Error> {
-        if table.key.is_empty() {
-            let message =
-                format!("{} has no key, so nothing links the versions of a row", self.table);
-            return Err(unfit(message, "give the table a primary key"));
-        }
-        let row = Row::from_iter(
-            table.key.iter().cloned().zip(self.key.iter().map(|it| it.as_str().into())),
-        );
-        row_key(&table.key, &row).filter(|_| self.key.len() == table.key.len()).ok_or_else(|| {
-            let message = format!("the key of {} has the columns {:?}", self.table, table.key);
-            unfit(message, "give one value for each, in this order")
-        })
-    }
-
     /// The row's salt, its present values and the requested ones.
     async fn disclose(
         &self,
@@ -217,7 +224,8 @@ impl Request<'_> {
         key: &str,
     ) -> Result<(Option<Digest>, Vec<(String, Value)>), Error> {
         let stored =
-            hashes::stored(database, (self.name, self.group), Some((self.table, key))).await;
+            hashes::stored(database, (self.name, self.group), Some((&table.name.to_string(), key)))
+                .await;
         let stored =
             pin!(stored.map_err(Error::Database)?).try_next().await.map_err(Error::Database)?;
         let salt = stored.and_then(|stored| Digest::from_slice(&stored.salt)).ok_or_else(|| {
@@ -226,22 +234,19 @@ impl Request<'_> {
         })?;
         let mut values = Vec::new();
         for (name, text) in self.values {
-            let column = table.columns.iter().find(|column| column.name == *name);
-            let type_oid = column.map_or(Type::TEXT.oid(), |column| column.type_oid);
-            values.push((name.clone(), event::value(type_oid, Some(text))));
+            let type_oid = table.column(name).map_or(Type::TEXT.oid(), |column| column.type_oid);
+            values.push((table.id_of(name).to_owned(), event::value(type_oid, Some(text))));
         }
-        if let Some(described) = database.describe(&table.name).await.map_err(Error::Database)? {
-            // A literal takes the type of its column, so the key's index serves.
-            let is = |(name, text): (&String, &String)| {
-                format!("{} = '{}'", quoted(name), text.replace('\'', "''"))
-            };
-            let condition = Vec::from_iter(table.key.iter().zip(self.key).map(is)).join(" and ");
-            let rows =
-                database.rows_where(&described, &condition).await.map_err(Error::Database)?;
-            let rows: Vec<Row> = rows.try_collect().await.map_err(Error::Database)?;
-            let own =
-                rows.into_iter().filter(|row| row_key(&table.key, row).as_deref() == Some(key));
-            values.extend(own.flatten());
+        for found in
+            database.describe_named(&[table.present_name()]).await.map_err(Error::Database)?
+        {
+            let row = database.row(&found, self.key).await.map_err(Error::Database)?;
+            let own = row.filter(|row| row_key(&found.key, row).as_deref() == Some(key));
+            values.extend(
+                own.into_iter()
+                    .flatten()
+                    .map(|(name, value)| (table.id_of(&name).to_owned(), value)),
+            );
         }
         Ok((Some(salt), values))
     }
@@ -312,22 +317,36 @@ impl RowFile {
             (from, has_earlier) = (older(&page), page.next != Version::NONE);
             writes.extend(page.writes);
         }
+        // Any salt or key leads to a true proof that nothing was written under it.
+        if writes.is_empty() || (table.hashes && self.salt.is_none()) {
+            return Err(group::Error::False("the file has no event of the row"));
+        }
         let salt = self.salt.map(|salt| Salt::new(&salt.0));
         let revision = |write: WriteFact| {
-            let event = json_of::<Event>(&write.entry).filter(|it| it.source.name() == table.name);
+            let event = json_of::<Event>(&write.entry)
+                .filter(|it| table.names().any(|name| *name == it.source.name()));
             Revision { write, event }
         };
         let mut revisions = Vec::from_iter(writes.into_iter().rev().map(revision));
         if let Some(salt) = salt {
-            self.reveal(&salt, &mut revisions);
+            self.reveal(&salt, &table, &mut revisions);
         }
         let last = revisions.last().and_then(|last| last.event.as_ref());
-        let is_swept = last.is_some_and(|it| it.after.is_some() && it.source.seq < table.since);
-        Ok(ProvedRow { claim, table, revisions, gaps, is_swept, has_earlier })
+        let is_swept = table.state != TableState::Copying
+            && last.is_some_and(|it| it.after.is_some() && it.source.seq < table.since);
+        Ok(ProvedRow {
+            claim,
+            table,
+            revisions,
+            gaps,
+            is_swept,
+            has_earlier,
+            is_salted: self.salt.is_some(),
+        })
     }
 
     /// Replaces each hash by the value that has it. Null and the booleans need no disclosure: the salt gives them away.
-    fn reveal(&self, salt: &Salt, revisions: &mut [Revision]) {
+    fn reveal(&self, salt: &Salt, table: &Table, revisions: &mut [Revision]) {
         let known = self.values.iter().map(|(column, value)| (salt.value(column, value), value));
         let known: BTreeMap<String, &Value> = known.collect();
         let events = revisions.iter_mut().filter_map(|revision| revision.event.as_mut());
@@ -336,7 +355,11 @@ impl RowFile {
                 let Some(hash) = value.as_str() else { continue };
                 let mut simple = [Value::Null, true.into(), false.into()].into_iter();
                 let plain = known.get(hash).map(|plain| (*plain).clone());
-                let plain = plain.or_else(|| simple.find(|it| salt.value(column, it) == hash));
+                let plain = plain.or_else(|| {
+                    simple.find(|it| {
+                        [column, table.id_of(column)].iter().any(|id| salt.value(id, it) == hash)
+                    })
+                });
                 *value = plain.unwrap_or_else(|| serde_json::json!({ "hash": hash }));
             }
         }

@@ -102,7 +102,7 @@ pub struct Open {
 }
 
 /// The name of a table. Its text is unambiguous, but no SQL.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct TableName {
     /// The schema.
     pub schema: String,
@@ -131,25 +131,93 @@ pub fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// A column of a table.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// A column of a table. Entries of release 0.4.0 have only its name and type.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Column {
     /// Its name.
     pub name: String,
     /// The OID of its type.
     #[serde(rename = "type")]
     pub type_oid: u32,
+    /// The modifier of its type, such as the scale of a number.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub modifier: Option<i32>,
+    /// Its number in the catalog; 0 if that is unknown.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub number: u16,
+    /// See [`Self::id`]; `None` while that is its name.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub id: Option<String>,
+    /// The first `seq` under its present name and type.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub since: u64,
+    /// Its value in the rows that are older than the column, if the catalog has that.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub missing: Option<Missing>,
+    /// Whether a migration has set values that the ledger lacks until the next snapshot.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stale: bool,
 }
 
-/// The state of a table's record.
+impl Column {
+    /// What identifies the column through renamings, and what hashes have in place of its name.
+    #[must_use]
+    pub fn id(&self) -> &str {
+        self.id.as_ref().unwrap_or(&self.name)
+    }
+}
+
+/// See [`Column::missing`]. Unlike an option, it can have null.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Missing {
+    /// As in an event.
+    pub value: serde_json::Value,
+}
+
+/// The topmost table of which a table is a partition.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Root {
+    /// Its OID.
+    pub oid: u32,
+    /// Its name.
+    pub name: TableName,
+}
+
+/// A partition of a table that is published through its root.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Part {
+    /// Its OID.
+    pub oid: u32,
+    /// As [`Table::file`].
+    pub file: u32,
+    /// Changes when it is attached again.
+    pub attached: u64,
+    /// Whether the transaction that has created it has also attached it.
+    pub born: bool,
+}
+
+/// How partitions have changed the rows of their root, without events, since its last snapshot.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Reshaped {
+    /// A partition was dropped, detached or truncated.
+    pub lost: bool,
+    /// An existing table was attached.
+    pub gained: bool,
+}
+
+/// The state of a table's record. Entries of release 0.4.0 end with `membership`.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Table {
-    /// The table.
+    /// The name of the record, which its map and its salts have: that of the table when the record began.
     #[serde(flatten)]
     pub name: TableName,
     /// The columns of its key, in the table's order; empty if it has none.
     pub key: Vec<String>,
-    /// Its columns as of its last event.
+    /// Its columns, without the generated ones.
     pub columns: Vec<Column>,
     /// Events with a lower `seq` describe no present row.
     pub since: u64,
@@ -157,13 +225,119 @@ pub struct Table {
     pub state: TableState,
     /// Changes when the table leaves the publication, and when the publication changes.
     pub membership: String,
+    /// The table's OID; 0 if that is unknown.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub oid: u32,
+    /// See [`Self::present_name`]; `None` while that is the record's.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub renamed: Option<TableName>,
+    /// The table of which it is or was a partition.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub root: Option<Root>,
+    /// The earlier names of the table and of its root.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub former_names: Vec<TableName>,
+    /// The first `seq` under the present columns and key.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub columns_since: u64,
+    /// The highest number of a column, with the dropped and the generated ones.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub attributes: u16,
+    /// The names of its generated columns.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub generated: Vec<String>,
+    /// The number of its file, which a rewrite changes.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub file: u32,
+    /// Its partitions, if it is published through its root.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub parts: Vec<Part>,
+    /// What has happened to these.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reshaped: Reshaped,
+    /// Whether it has left as a partition that was dropped or detached.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub retired: bool,
+    /// Why its snapshot waits.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub trouble: Option<String>,
+    /// As [`About::hashes`], which the proof of a row lacks.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hashes: bool,
+}
+
+impl Table {
+    /// The name of the table in the database.
+    #[must_use]
+    pub fn present_name(&self) -> &TableName {
+        self.renamed.as_ref().unwrap_or(&self.name)
+    }
+
+    /// The present names of the table and of its root.
+    pub fn present_names(&self) -> impl Iterator<Item = &TableName> {
+        std::iter::once(self.present_name()).chain(self.root.as_ref().map(|root| &root.name))
+    }
+
+    /// All names by which a user may know the table.
+    pub fn names(&self) -> impl Iterator<Item = &TableName> {
+        self.present_names().chain([&self.name]).chain(&self.former_names)
+    }
+
+    /// The column of this name.
+    #[must_use]
+    pub fn column(&self, name: &str) -> Option<&Column> {
+        self.columns.iter().find(|column| column.name == name)
+    }
+
+    /// The column with this [`Column::id`].
+    #[must_use]
+    pub fn column_by_id(&self, id: &str) -> Option<&Column> {
+        self.columns.iter().find(|column| column.id() == id)
+    }
+
+    /// The [`Column::id`] of a name in an event.
+    #[must_use]
+    pub fn id_of<'a>(&'a self, name: &'a str) -> &'a str {
+        self.column(name).map_or(name, Column::id)
+    }
+
+    /// The [`Column::id`] of each column of the key.
+    #[must_use]
+    pub fn key_ids(&self) -> Vec<String> {
+        self.key.iter().map(|name| self.id_of(name).to_owned()).collect()
+    }
+}
+
+/// The entries that the text of a name means, present tables first: a table, or all partitions of one. An earlier name
+/// counts only if no table has it now.
+#[must_use]
+pub fn named<'a>(tables: &'a [Table], name: &str) -> Vec<&'a Table> {
+    let is_meant = |known: &TableName| known.to_string() == name;
+    let mut found = Vec::from_iter(tables.iter().filter(|it| it.present_names().any(is_meant)));
+    if found.is_empty() {
+        found.extend(tables.iter().filter(|it| it.names().any(is_meant)));
+    }
+    // The entry of a dropped partition has the name that its root had then.
+    let root = found.iter().find_map(|it| it.root.as_ref().filter(|root| is_meant(&root.name)));
+    let is_sibling =
+        |it: &&Table| it.root.as_ref().zip(root).is_some_and(|(one, other)| one.oid == other.oid);
+    let siblings = Vec::from_iter(
+        tables
+            .iter()
+            .filter(is_sibling)
+            .filter(|it| found.iter().all(|known| known.name != it.name)),
+    );
+    found.extend(siblings);
+    found.sort_by_key(|it| (it.retired, std::cmp::Reverse(it.since)));
+    found
 }
 
 /// Whether the ledger has all rows of a table.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TableState {
     /// Its snapshot is not whole yet.
+    #[default]
     Copying,
     /// The ledger has its snapshot, and gets its changes.
     Recorded,
@@ -198,7 +372,7 @@ pub enum Reason {
     SlotAdvanced,
     /// The database has lost transactions that the ledger has.
     Diverged,
-    /// The table has left the publication, or was dropped or renamed.
+    /// The table has left the publication, or was dropped.
     TableLeft,
     /// The table has left and returned, or the publication was altered.
     PublicationChanged,

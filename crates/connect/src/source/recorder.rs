@@ -1,19 +1,22 @@
-//! Turns the stream's messages, snapshots and changes of the publication into events, gaps and states of tables.
+//! Turns the stream's messages and the rows of snapshots into events and gaps.
+
+mod tables;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use super::database::Described;
-use super::event::{self, Change, Event, Op, Origin, Row, TRUNCATE_KEY, row_key, seq_key};
+use super::catalog::{Catalog, OWN_SCHEMA, Visible};
+use super::database::Database;
+use super::event::{self, Beside, Change, Event, Op, Origin, Row, TRUNCATE_KEY, row_key, seq_key};
 use super::hashes::Hashes;
 use super::ledger::{Ledger, Put, parse};
 use super::packer::{Mark, Packer, Step};
 use super::pgoutput::{Cell, Message, Old, Relation};
 use super::record::{
-    Gap, MESSAGE_PREFIX, Maps, Open, POSITIONS, Position, Reason, Table, TableName, TableState,
+    Column, Gap, MESSAGE_PREFIX, Maps, Open, POSITIONS, Position, Reason, Table, TableName,
+    TableState,
 };
 use super::replication::unexpected;
-use super::setup::{OWN_SCHEMA, Published};
 use super::{Job, now_ms};
 use crate::error::{Result, lasting};
 use crate::limits::{MAX_LINE_BYTES, MAX_PENDING_STEPS};
@@ -28,30 +31,47 @@ struct Transaction {
     recorded: u64,
 }
 
+/// A table of the stream.
+struct Streamed {
+    relation: Arc<Relation>,
+    /// Its entry and its map, from its first change until the entry changes.
+    bound: Option<(Arc<Table>, Arc<str>)>,
+}
+
 /// The state of a source as of its last step.
 pub struct Recorder<'a> {
     job: &'a Job<'a>,
     ledger: &'a Ledger<'a>,
-    pub hashes: Option<Hashes>,
+    database: &'a Database,
+    pub hashes: Option<Hashes<'a>>,
     packer: Packer,
     pending: Vec<Step>,
     pending_bytes: usize,
     pub mark: Mark,
-    pub tables: BTreeMap<TableName, Table>,
-    /// Each table of the stream, with its map.
-    relations: HashMap<u32, Arc<(Relation, Arc<str>)>>,
+    /// By the names of their records.
+    pub tables: BTreeMap<TableName, Arc<Table>>,
+    /// These names by the tables' OIDs.
+    names: HashMap<u32, TableName>,
+    relations: HashMap<u32, Streamed>,
     transaction: Option<Transaction>,
     /// The stream has had every transaction before this place. It is after the mark while the tables are idle.
     pub reached: u64,
     /// Whether a message has asked for the position.
     pub is_asked: bool,
-    /// The keys of the publication's tables, for those that the stream shows first.
-    keys: BTreeMap<TableName, Vec<String>>,
+    pub catalog: Catalog,
+    /// The transactions that `catalog` has seen; `None` while it is that of a snapshot ahead of the stream.
+    pub visible: Option<Visible>,
+    /// How often the catalog was read.
+    pub observations: u64,
 }
 
 impl<'a> Recorder<'a> {
     /// Reads the state from the ledger. If that is outdated, the condition of the first line fails.
-    pub async fn load(job: &'a Job<'a>, ledger: &'a Ledger<'a>) -> Result<Self> {
+    pub async fn load(
+        job: &'a Job<'a>,
+        ledger: &'a Ledger<'a>,
+        database: &'a Database,
+    ) -> Result<Self> {
         let (maps, written) = (Maps(&job.name), ledger.position().await?);
         let position = written.as_ref().map(|text| parse(POSITIONS, text.as_bytes()));
         let mark =
@@ -68,7 +88,14 @@ impl<'a> Recorder<'a> {
                 hint,
             ));
         }
-        let tables: Vec<Table> = ledger.list(&maps.tables()).await?;
+        let mut tables: Vec<Table> = ledger.list(&maps.tables()).await?;
+        // Release 0.4.0 has written the OID only as the beginning of the membership.
+        for table in tables.iter_mut().filter(|it| it.oid == 0) {
+            table.oid =
+                table.membership.split('.').next().and_then(|it| it.parse().ok()).unwrap_or(0);
+        }
+        // It has also left the record of a renamed table, and begun another with the same OID.
+        tables.sort_by_key(|it| it.state != TableState::Left);
         Ok(Self {
             job,
             ledger,
@@ -77,12 +104,16 @@ impl<'a> Recorder<'a> {
             pending: Vec::new(),
             pending_bytes: 0,
             mark,
-            tables: tables.into_iter().map(|table| (table.name.clone(), table)).collect(),
+            database,
+            names: tables.iter().map(|table| (table.oid, table.name.clone())).collect(),
+            tables: tables.into_iter().map(|table| (table.name.clone(), Arc::new(table))).collect(),
             relations: HashMap::new(),
             transaction: None,
             reached: mark.lsn,
             is_asked: false,
-            keys: BTreeMap::new(),
+            catalog: Catalog::default(),
+            visible: None,
+            observations: 0,
         })
     }
 
@@ -109,7 +140,7 @@ impl<'a> Recorder<'a> {
     pub async fn flush(&mut self) -> Result<()> {
         let mut steps = std::mem::take(&mut self.pending);
         self.pending_bytes = 0;
-        if let Some(hashes) = &mut self.hashes {
+        if let Some(hashes) = &self.hashes {
             let changes = steps.iter_mut().flat_map(|step| &mut step.changes);
             let mut changes = Vec::from_iter(changes.map(|(_, change)| change));
             if !changes.is_empty() {
@@ -158,80 +189,23 @@ impl<'a> Recorder<'a> {
     /// The write that records a table's state. It must be in the next step.
     fn store(&mut self, table: Table) -> Put {
         let put = Put::json(self.maps().tables(), table.name.to_string(), &table);
-        self.tables.insert(table.name.clone(), table);
+        if let Some(streamed) = self.relations.get_mut(&table.oid) {
+            streamed.bound = None;
+        }
+        self.names.insert(table.oid, table.name.clone());
+        self.tables.insert(table.name.clone(), Arc::new(table));
         put
     }
 
-    fn change_table(&mut self, table: Table, gap: Option<Reason>) {
-        if self.tables.get(&table.name) != Some(&table) {
-            let mut puts = Vec::from_iter(gap.map(|why| self.gap(why, Some(&table.name), None)));
-            puts.push(self.store(table));
-            self.step(Vec::new(), puts, true);
-        }
-    }
-
-    /// Marks the tables as left that the last comparison has not found; before the first one, all.
-    pub fn leave(&mut self, gap: Option<Reason>) {
-        let has_left =
-            |it: &&Table| it.state != TableState::Left && !self.keys.contains_key(&it.name);
-        for mut table in Vec::from_iter(self.tables.values().filter(has_left).cloned()) {
-            if table.state == TableState::Copying {
-                table.since = 0;
-            }
-            self.change_table(Table { state: TableState::Left, ..table }, gap);
-        }
-    }
-
-    /// Records how the publication differs from the recorded tables. With `again` each needs a new snapshot.
-    pub fn reconcile(&mut self, published: &[Published], again: bool) {
-        self.keys =
-            published.iter().map(|it| (it.table.name.clone(), it.table.key.clone())).collect();
-        self.leave(Some(Reason::TableLeft));
-        for Published { table: Described { name, key, columns, .. }, membership } in published {
-            let mut table = self
-                .tables
-                .get(name)
-                .cloned()
-                .unwrap_or_else(|| Table { columns: columns.clone(), ..unrecorded(name, key) });
-            let gap = match table.state {
-                TableState::Copying => None,
-                _ if again => Some(Reason::SnapshotAgain),
-                _ if table.key != *key => Some(Reason::KeyChanged),
-                _ => (table.membership != *membership).then_some(Reason::PublicationChanged),
-            };
-            let is_whole = table.state != TableState::Copying && table.since > 0;
-            let stays = is_whole && matches!(gap, None | Some(Reason::PublicationChanged));
-            table.state = if stays { TableState::Recorded } else { TableState::Copying };
-            (table.key, table.membership) = (key.clone(), membership.clone());
-            self.change_table(table, gap);
-        }
-    }
-
-    /// The tables that need a snapshot.
-    pub fn uncopied(&self) -> impl Iterator<Item = &TableName> {
-        self.tables.values().filter(|it| it.state == TableState::Copying).map(|it| &it.name)
-    }
-
-    /// Begins the snapshot of a table, which replaces its earlier events. Returns its map.
-    pub fn begin_copy(&mut self, Described { name, key, columns, .. }: &Described) -> Arc<str> {
-        let (key, columns, since) = (key.clone(), columns.clone(), self.mark.seq + 1);
-        let put = self.store(Table { key, columns, since, ..self.tables[name].clone() });
-        self.commit(vec![put]);
-        self.maps().rows(name).into()
-    }
-
     /// Records a row of the snapshot at `lsn`.
-    pub fn copy(&mut self, map: &Arc<str>, table: &Described, (lsn, ts_ms): (u64, i64), row: Row) {
+    pub fn copy(&mut self, map: &Arc<str>, name: &TableName, (lsn, ts_ms): (u64, i64), row: Row) {
         self.pending_bytes += row.values().map(|it| it.as_str().map_or(8, str::len)).sum::<usize>();
-        let key = row_key(&table.key, &row);
-        let source = self.origin(&table.name, None, lsn);
+        let table = Arc::clone(&self.tables[name]);
+        let (key, source) =
+            (row_key(&table.key, &row), self.origin(table.present_name(), None, lsn));
         let event = Event { before: None, after: Some(row), op: Op::Read, ts_ms, source };
-        self.step(vec![(Arc::clone(map), Change { key, event })], Vec::new(), false);
-    }
-
-    /// Records that the snapshot of a table is whole.
-    pub fn end_copy(&mut self, name: &TableName) {
-        self.change_table(Table { state: TableState::Recorded, ..self.tables[name].clone() }, None);
+        let change = Change { key, event, table, beside: Beside::default() };
+        self.step(vec![(Arc::clone(map), change)], Vec::new(), false);
     }
 
     fn origin(&mut self, name: &TableName, tx_id: Option<u32>, lsn: u64) -> Origin {
@@ -273,8 +247,7 @@ impl<'a> Recorder<'a> {
                 }
             }
             Message::Relation { oid, relation } => {
-                let map = self.maps().rows(&relation.name).into();
-                self.relations.insert(oid, Arc::new((relation, map)));
+                self.relations.insert(oid, Streamed { relation: Arc::new(relation), bound: None });
             }
             Message::Row { oid, is_insert, old, new } => {
                 let op = match new {
@@ -308,8 +281,8 @@ impl<'a> Recorder<'a> {
         else {
             return Err(unexpected("a change without its transaction or table"));
         };
-        let known = Arc::clone(known);
-        let (relation @ Relation { name, columns, .. }, map) = &*known;
+        let (relation, bound) = (Arc::clone(&known.relation), known.bound.clone());
+        let Relation { name, columns, .. } = &*relation;
         transaction.changes += 1;
         let Transaction { lsn, xid, ts_ms, changes, recorded } = *transaction;
         if changes <= recorded || name.schema == OWN_SCHEMA {
@@ -319,28 +292,24 @@ impl<'a> Recorder<'a> {
         if lengths.any(|length| length != columns.len()) {
             return Err(unexpected(format!("a row that does not have the columns of {name}")));
         }
-        let mut altered = match self.tables.get(name) {
-            Some(table) if table.columns == *columns => None,
-            Some(table) => Some(Table { columns: columns.clone(), ..table.clone() }),
+        let (table, map) = match bound {
+            Some(bound) => bound,
             None => {
-                let key = self.keys.get(name).cloned().unwrap_or_else(|| identity(relation));
-                Some(Table { columns: columns.clone(), ..unrecorded(name, &key) })
+                let table = self.entry_for(oid, &relation, xid).await?;
+                let bound = (Arc::clone(&table), Arc::from(self.maps().rows(&table.name)));
+                self.relations.entry(oid).and_modify(|it| it.bound = Some(bound.clone()));
+                bound
             }
         };
-        let table = altered.as_ref().unwrap_or_else(|| &self.tables[name]);
-        let (key, since, state) = (table.key.clone(), table.since, table.state);
 
-        let is_whole = old.as_ref().is_some_and(|old| old.is_whole);
-        let before = old.map(|old| {
-            let cells = columns.iter().zip(old.cells).zip(&relation.identity);
-            row_of(cells.filter(|(_, is_key)| is_whole || **is_key).map(|(cell, _)| cell))
-        });
+        let (mut before, is_whole) =
+            old.map_or((None, false), |old| old_row(&table, &relation, old));
         let mut after = new.map(|cells| row_of(columns.iter().zip(cells)));
-        let old_key = before.as_ref().or(after.as_ref()).and_then(|row| row_key(&key, row));
+        let old_key = before.as_ref().or(after.as_ref()).and_then(|row| row_key(&table.key, row));
         if let Some(after) = after.as_mut().filter(|row| row.len() < columns.len()) {
             let last = match &old_key {
                 Some(key) if !is_whole && self.hashes.is_none() => {
-                    self.last_row(map, key, since).await?
+                    self.last_row(&table, &map, key).await?
                 }
                 _ => None,
             };
@@ -351,8 +320,33 @@ impl<'a> Recorder<'a> {
                 });
             }
         }
-        let new_key = after.as_ref().map_or_else(|| old_key.clone(), |row| row_key(&key, row));
-        let lacks_key = !key.is_empty() && op != Op::Truncate && old_key.is_none();
+        // The source's own publication has them only because `REPLICA IDENTITY FULL` demands that.
+        if !table.generated.is_empty() && self.job.publication.is_none() {
+            for row in before.iter_mut().chain(&mut after) {
+                row.retain(|name, _| !table.generated.contains(name));
+            }
+        }
+        let new_key =
+            after.as_ref().map_or_else(|| old_key.clone(), |row| row_key(&table.key, row));
+        let (mut altered, mut puts) = (None, Vec::new());
+        let is_recorded = table.state == TableState::Recorded;
+        let copying = || Some(Table { state: TableState::Copying, ..Table::clone(&table) });
+        if op == Op::Truncate {
+            altered = Some(Table { since: self.mark.seq + 1, ..Table::clone(&table) });
+        } else if is_recorded && !table.key.is_empty() && old_key.is_none() {
+            puts.push(self.gap(Reason::KeyChanged, Some(&table.name), None));
+            altered = copying();
+        } else if is_recorded
+            && old_key != new_key
+            && after.iter().flat_map(Row::values).any(event::is_unavailable)
+        {
+            self.job.note(format!(
+                "copying {name} again: an update has given a row another key, and PostgreSQL has left out its large \
+                 values. With REPLICA IDENTITY FULL it sends them"
+            ));
+            altered = copying();
+        }
+        puts.extend(altered.map(|table| self.store(table)));
         let events = match op {
             Op::Truncate => vec![(Some(TRUNCATE_KEY.to_owned()), op, None, None)],
             Op::Update if old_key != new_key => {
@@ -361,57 +355,67 @@ impl<'a> Recorder<'a> {
             Op::Update => vec![(new_key, op, before.filter(|_| is_whole), after)],
             _ => vec![(new_key, op, before, after)],
         };
-
-        let mut puts = Vec::new();
-        if lacks_key && state == TableState::Recorded {
-            puts.push(self.gap(Reason::KeyChanged, Some(name), None));
-            altered.get_or_insert_with(|| self.tables[name].clone()).state = TableState::Copying;
-        }
-        if op == Op::Truncate {
-            altered.get_or_insert_with(|| self.tables[name].clone()).since = self.mark.seq + 1;
-        }
-        puts.extend(altered.map(|table| self.store(table)));
         let mut made = Vec::new();
         for (key, op, before, after) in events {
             let source = self.origin(name, Some(xid), lsn);
-            let event = Event { before, after, op, ts_ms, source };
-            made.push((Arc::clone(map), Change { key, event }));
+            let (event, table) = (Event { before, after, op, ts_ms, source }, Arc::clone(&table));
+            made.push((Arc::clone(&map), Change { key, event, table, beside: Beside::default() }));
         }
         self.mark.open = Some(Open { lsn, changes });
         self.step(made, puts, false);
         Ok(())
     }
 
-    /// The row as its last event has it.
-    async fn last_row(&mut self, map: &str, key: &str, since: u64) -> Result<Option<Row>> {
+    /// The values that the last event of a row has of the present columns.
+    async fn last_row(&mut self, table: &Table, map: &str, key: &str) -> Result<Option<Row>> {
         self.flush().await?;
         let last: Option<Event> = match self.packer.get(map, key) {
             Some(value) => Some(parse(map, value.as_bytes())?),
             None => self.ledger.get(map, key).await?,
         };
-        Ok(last.filter(|event| event.source.seq >= since).and_then(|event| event.after))
+        let Some(Event { after: Some(row), source, .. }) =
+            last.filter(|it| it.source.seq >= table.since)
+        else {
+            return Ok(None);
+        };
+        let value = |column: &Column| {
+            let name = match source.seq >= column.since {
+                true => &column.name,
+                // A column had its id as its first name, unless another one has that now.
+                false
+                    if !column.stale && table.column(column.id()).is_none_or(|it| it == column) =>
+                {
+                    column.id()
+                }
+                false => return None,
+            };
+            Some((column.name.clone(), row.get(name)?.clone()))
+        };
+        Ok(Some(table.columns.iter().filter_map(value).collect()))
     }
 }
 
-/// A table of which the ledger has nothing yet.
-fn unrecorded(name: &TableName, key: &[String]) -> Table {
-    let (name, key, state) = (name.clone(), key.to_vec(), TableState::Copying);
-    Table { name, key, columns: Vec::new(), since: 0, state, membership: String::new() }
-}
-
-/// The key of a table as far as the stream shows it: `REPLICA IDENTITY FULL` marks all columns.
-fn identity(relation: &Relation) -> Vec<String> {
-    let is_key = relation.identity.contains(&false);
-    let marked = relation.columns.iter().zip(&relation.identity).filter(|(_, it)| is_key && **it);
-    marked.map(|(column, _)| column.name.clone()).collect()
+/// The columns of an old row that count, and whether these are all.
+fn old_row(table: &Table, relation: &Relation, old: Old<'_>) -> (Option<Row>, bool) {
+    let cells = relation.columns.iter().zip(old.cells).zip(&relation.identity);
+    let mut row =
+        row_of(cells.filter(|(_, is_key)| old.is_whole || **is_key).map(|(cell, _)| cell));
+    // Through a root with `REPLICA IDENTITY FULL`, a partition without it sends null in all columns but the key.
+    let is_only_key = !table.key.is_empty()
+        && (table.attributes == 0 || !table.parts.is_empty())
+        && row.iter().all(|(name, value)| value.is_null() || table.key.contains(name));
+    if is_only_key {
+        row.retain(|name, _| table.key.contains(name));
+    }
+    (Some(row), old.is_whole && !is_only_key)
 }
 
 /// A row without its unchanged large values.
-fn row_of<'a>(cells: impl Iterator<Item = (&'a super::record::Column, Cell<'a>)>) -> Row {
+fn row_of<'a>(cells: impl Iterator<Item = (&'a Column, Cell<'a>)>) -> Row {
     let mut row = Row::new();
     for (column, cell) in cells {
         if let Cell::Text(text) = cell {
-            row.insert(column.name.clone(), event::value(column.type_oid, text));
+            row.insert(column.name.clone(), event::value(column.type_oid, text.as_deref()));
         }
     }
     row

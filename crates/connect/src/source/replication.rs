@@ -7,7 +7,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use postgres_protocol::authentication::md5_hash;
 use postgres_protocol::authentication::sasl::{self, ScramSha256};
 use postgres_protocol::message::frontend;
-use rustls::crypto::hash::HashAlgorithm;
+use quorate_crypto::hash::{sha256, sha384, sha512};
 use rustls::pki_types::ServerName;
 use tokio::io::{
     AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf,
@@ -16,7 +16,8 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio_postgres::Config;
 use tokio_postgres::config::{ChannelBinding, Host, SslMode, SslNegotiation};
 
-use super::database::{Database, SETTINGS, hint};
+use super::charset::Charset;
+use super::database::{Database, hint};
 use crate::error::{Result, SinkError, lasting, passing, within};
 use crate::limits::MAX_REPLICATION_MESSAGE;
 use crate::postgres::session::{PASSWORD, SERVER, sort_refusal};
@@ -148,16 +149,18 @@ impl Writer {
 }
 
 impl Replication {
-    /// Connects to the server of `database`, as the same user.
-    pub async fn open(database: &Database) -> Result<Self> {
+    /// Connects to the server of `database`, as the same user. The server sends texts as `charset` reads them.
+    pub async fn open(database: &Database, charset: &Charset) -> Result<Self> {
         let names =
             database.one("select session_user::text, current_database()::text", &[]).await?;
-        let (user, config): (&str, _) = (names.get(0), &database.config);
+        let config = &database.config;
+        // A service may route by these names, and give the server others.
+        let user = config.get_user().unwrap_or_else(|| names.get(0));
         let mut parameters = vec![
             ("user", user),
-            ("database", names.get(1)),
+            ("database", config.get_dbname().unwrap_or_else(|| names.get(1))),
             ("replication", "database"),
-            ("client_encoding", "UTF8"),
+            ("client_encoding", charset.client_encoding()),
         ];
         parameters.extend(config.get_options().map(|options| ("options", options)));
         parameters.extend(config.get_application_name().map(|name| ("application_name", name)));
@@ -168,11 +171,19 @@ impl Replication {
             let mut this = Self { reader, writer: Writer(writer) };
             this.writer.send(|out| frontend::startup_message(parameters, out)).await?;
             this.authenticate(config, user, binding).await?;
-            while this.reader.next().await?.0 != b'Z' {}
-            this.command(SETTINGS).await?;
+            this.ready().await?;
+            // No pooler gives a connection in replication mode to another client.
+            let settings = database.settings.replace("set local", "set");
+            this.command(&format!("{settings} set idle_session_timeout = 0")).await?;
             Ok(this)
         };
         within(SERVER, database.limit, open).await?
+    }
+
+    /// Waits until the server takes a command.
+    pub async fn ready(&mut self) -> Result<()> {
+        while self.reader.next().await?.0 != b'Z' {}
+        Ok(())
     }
 
     /// `binding` is the hash of the server's certificate if the URL demands channel binding.
@@ -298,21 +309,24 @@ async fn connect(database: &Database) -> io::Result<(Box<dyn Socket>, Option<Vec
     let certificate = socket.get_ref().1.peer_certificates().and_then(<[_]>::first);
     let certificate =
         certificate.filter(|_| config.get_channel_binding() == ChannelBinding::Require);
-    let binding = certificate.and_then(|certificate| end_point(&database.tls, certificate));
+    let binding = certificate.map(|certificate| end_point(certificate));
     Ok((Box::new(socket), binding))
 }
 
 /// The binding `tls-server-end-point`: the certificate's hash by the function of its signature. A wrong guess of that
 /// function only fails the authentication.
-fn end_point(tls: &rustls::ClientConfig, certificate: &[u8]) -> Option<Vec<u8>> {
-    // The encoded OIDs of RSA and ECDSA with SHA-384.
-    let oids: [&[u8]; 2] = [
-        b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0c",
-        b"\x06\x08\x2a\x86\x48\xce\x3d\x04\x03\x03",
-    ];
-    let is_384 = oids.iter().any(|oid| certificate.windows(oid.len()).any(|part| part == *oid));
-    let wanted = if is_384 { HashAlgorithm::SHA384 } else { HashAlgorithm::SHA256 };
-    let suites = tls.crypto_provider().cipher_suites.iter().filter_map(|suite| suite.tls13());
-    let hash = suites.map(|suite| suite.common.hash_provider).find(|h| h.algorithm() == wanted)?;
-    Some(hash.hash(certificate).as_ref().to_vec())
+fn end_point(certificate: &[u8]) -> Vec<u8> {
+    // The encoded OIDs of RSA and ECDSA, whose last bytes name the function.
+    let is_signed_with = |rsa: u8, ecdsa: u8| {
+        let rsa = [&b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01"[..], &[rsa]].concat();
+        let ecdsa = [&b"\x06\x08\x2a\x86\x48\xce\x3d\x04\x03"[..], &[ecdsa]].concat();
+        [rsa, ecdsa].iter().any(|oid| certificate.windows(oid.len()).any(|part| part == oid))
+    };
+    if is_signed_with(13, 4) {
+        sha512(certificate)
+    } else if is_signed_with(12, 3) {
+        sha384(certificate)
+    } else {
+        sha256(certificate).0.to_vec()
+    }
 }

@@ -3,31 +3,36 @@
 //! The server lets one connection use a slot, so a second source waits. Only progress depends on that: the conditions of
 //! the ledger's transactions keep the record right in any case.
 
+mod copy;
+
+use std::collections::BTreeSet;
 use std::convert::Infallible;
-use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::TryStreamExt as _;
 use tokio::time::{Instant, sleep, timeout};
-use tokio_postgres::error::SqlState;
 
-use super::database::{Database, sort};
+use self::copy::Copies;
+use super::charset::Charset;
+use super::database::Database;
 use super::hashes::Hashes;
 use super::ledger::{Ledger, Put};
 use super::pgoutput::{self, Message};
-use super::record::{ABOUT_KEY, About, MESSAGE_PREFIX, Maps, Reason, VERSION, quoted};
+use super::publication::{self, Alteration};
+use super::record::{ABOUT_KEY, About, MESSAGE_PREFIX, Maps, Reason, Table, VERSION, quoted};
 use super::recorder::Recorder;
 use super::replication::{Reader, Replication, Writer, parse_lsn, unexpected};
-use super::{Job, Progress, State, group, now_ms, setup, snapshot};
+use super::{Job, State, group, setup};
 use crate::error::{Error, Result, SinkError, lasting, passing, within};
 use crate::postgres::session::SERVER;
 
+/// The prefix of the messages by which the source learns that its stream has passed a time.
+const PLACE_PREFIX: &str = "quorate.place";
 /// How often the source tells the server what is final.
 const CONFIRM_INTERVAL: Duration = Duration::from_millis(100);
 /// How often it measures the slot, and asks the server for a keepalive.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
-/// How often it compares the publication with the recorded tables.
+/// How often it compares the catalog with the recorded tables.
 const CATALOG_INTERVAL: Duration = Duration::from_secs(5);
 /// How often it writes the position of idle tables. Each time costs a block.
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
@@ -55,18 +60,27 @@ pub async fn run(job: &Job<'_>, state: &State) -> Result<()> {
     let ledger = Ledger::new(job, terms);
     let stored: Option<About> = ledger.get(&Maps(&job.name).source(), ABOUT_KEY).await?;
     let mut about = identify(job, state, &database, stored.as_ref()).await?;
+    let mut statements = Vec::new();
     if !state.is_prepared.get() {
-        setup::prepare(job, &database, &about).await?;
-        state.is_prepared.set(true);
+        statements =
+            setup::plan(job, &database, &ledger.list::<Table>(&Maps(&job.name).tables()).await?)
+                .await?;
     }
+    // The command that starts the stream has the publication's name in UTF-8.
+    let charset =
+        if about.publication.is_ascii() { database.charset().await? } else { &Charset::Utf8 };
+    // It comes before any change, because it fails behind a pooler.
+    let mut replication = Replication::open(&database, charset).await?;
+    setup::alter(job, &database, &statements).await?;
+    state.is_prepared.set(true);
 
     let mut hashes = None;
     if about.hashes {
         hashes = Some(Hashes::open(&database, &job.name, &job.group).await?);
     }
 
-    let mut replication = Replication::open(&database).await?;
-    let history = within(SERVER, job.timeout, history(&mut replication, &mut about)).await??;
+    let history = history(&mut replication, &mut about, stored.as_ref());
+    let history = within(SERVER, job.timeout, history).await??;
     if stored.as_ref().is_some_and(|it| it.system != about.system) && !state.copies_again.get() {
         return Err(another_database(job));
     }
@@ -97,7 +111,7 @@ pub async fn run(job: &Job<'_>, state: &State) -> Result<()> {
 
     let Replication { mut reader, mut writer } = replication;
     let work = async {
-        let mut recorder = Recorder::load(job, &ledger).await?;
+        let mut recorder = Recorder::load(job, &ledger, &database).await?;
         recorder.hashes = hashes;
         let slot = setup::slot(&database, &about.slot).await?;
         let confirmed = slot.ok_or_else(|| passing("the slot has gone"))?.confirmed;
@@ -109,9 +123,22 @@ pub async fn run(job: &Job<'_>, state: &State) -> Result<()> {
         let puts = resume(job, &mut recorder, stored.as_ref(), &about, &server);
         recorder.commit(puts);
         let (database, about, reader) = (&database, &about, &mut reader);
-        Session { job, state, database, about, ledger: &ledger, recorder, reader, held: None }
-            .run()
-            .await
+        let (held, copies, said) = Default::default();
+        Session {
+            job,
+            state,
+            database,
+            about,
+            ledger: &ledger,
+            recorder,
+            reader,
+            charset,
+            held,
+            copies,
+            said,
+        }
+        .run()
+        .await
     };
     let ended = tokio::select! {
         biased;
@@ -141,7 +168,7 @@ fn another_database(job: &Job<'_>) -> SinkError {
 }
 
 /// What the ledger is to say about the database, apart from the server's identity.
-async fn identify(
+pub async fn identify(
     job: &Job<'_>,
     state: &State,
     database: &Database,
@@ -150,7 +177,7 @@ async fn identify(
     let db: String = database.one("select current_database()::text", &[]).await?.get(0);
     // Other members may write to the ledger, so its names must not choose what the source reads from the database.
     let slot = job.slot();
-    let publication = job.publication.clone().unwrap_or_else(|| job.default_slot());
+    let publication = job.publication();
     let owns_publication = publication == job.default_slot();
     if let Some(stored) = stored {
         if stored.version != VERSION {
@@ -193,13 +220,23 @@ async fn identify(
     })
 }
 
-/// Adds the server's identity to `about`. Returns the timelines before the present one, each with its end.
-async fn history(replication: &mut Replication, about: &mut About) -> Result<Vec<(u32, u64)>> {
+/// Adds the server's identity to `about`. After a failover it returns the earlier timelines, each with its end.
+async fn history(
+    replication: &mut Replication,
+    about: &mut About,
+    stored: Option<&About>,
+) -> Result<Vec<(u32, u64)>> {
     let [system, timeline] = replication.row("IDENTIFY_SYSTEM").await?;
     (about.system, about.timeline) = (system, timeline.parse().map_err(unexpected)?);
     let mut history = Vec::new();
-    if about.timeline > 1 {
-        let [_, file] = replication.row(&format!("TIMELINE_HISTORY {timeline}")).await?;
+    if stored.is_some_and(|it| it.timeline < about.timeline) {
+        let [_, file] = match replication.row(&format!("TIMELINE_HISTORY {timeline}")).await {
+            // Without the file nothing shows that the server has the ledger's transactions, so a gap follows.
+            Err(_) if replication.reader.refusal == "58P01" => {
+                return replication.ready().await.map(|()| history);
+            }
+            file => file?,
+        };
         for mut words in file.lines().map(str::split_whitespace) {
             if let (Some(Ok(timeline)), Some(end)) = (words.next().map(str::parse), words.next()) {
                 history.push((timeline, parse_lsn(end)?));
@@ -226,7 +263,8 @@ fn resume(
         return puts;
     };
     // The end of the WAL that the server shares with the one that the ledger has recorded.
-    let shared = if stored.system != about.system {
+    let shared = if stored.system != about.system || stored.db != about.db {
+        recorder.forget_numbers();
         0
     } else if stored.timeline == about.timeline {
         server.flushed
@@ -303,6 +341,10 @@ struct Session<'a> {
     reader: &'a mut Reader,
     /// The beginning of the first transaction after a snapshot.
     held: Option<Bytes>,
+    charset: &'a Charset,
+    copies: Copies,
+    /// The warnings that the operator has got about the present schema.
+    said: BTreeSet<String>,
 }
 
 impl Session<'_> {
@@ -310,24 +352,22 @@ impl Session<'_> {
         self.reconcile(self.state.copies_again.get()).await?;
         self.settle().await?;
         self.state.copies_again.set(false);
-        let mut end = None;
-        if self.job.once {
-            let sql = format!("select pg_logical_emit_message(true, '{MESSAGE_PREFIX}', '')::text");
-            end = Some(parse_lsn(self.database.one(&sql, &[]).await?.get(0))?);
-        }
+        let end =
+            if self.job.once { Some(self.database.mark(MESSAGE_PREFIX).await?) } else { None };
         self.job.note(format!("recording the database {}", self.about.db));
         let (mut compared, mut written) =
             (Instant::now(), (Instant::now(), self.recorder.mark.lsn));
         loop {
-            if self.recorder.uncopied().next().is_some() {
-                self.copy().await?;
+            if self.copy().await? {
                 continue;
             }
             let pause = Instant::now() + MEASURE_INTERVAL;
+            let end = end.filter(|_| !self.waits_for_copy());
             let has_ended = |it: &Recorder<'_>| end.is_some_and(|end| it.reached >= end);
             self.follow(u64::MAX, |it| it.is_asked || has_ended(it) || Instant::now() >= pause)
                 .await?;
-            let is_asked = std::mem::take(&mut self.recorder.is_asked) || has_ended(&self.recorder);
+            let is_last = has_ended(&self.recorder);
+            let is_asked = std::mem::take(&mut self.recorder.is_asked) || is_last;
             if is_asked || compared.elapsed() >= CATALOG_INTERVAL {
                 self.reconcile(false).await?;
                 compared = Instant::now();
@@ -340,8 +380,9 @@ impl Session<'_> {
             {
                 self.recorder.commit(Vec::new());
             }
-            if has_ended(&self.recorder) && self.recorder.uncopied().next().is_none() {
-                return self.settle().await;
+            if is_last && !self.waits_for_copy() {
+                self.settle().await?;
+                return self.require_copies();
             }
             self.recorder.flush().await?;
         }
@@ -354,10 +395,61 @@ impl Session<'_> {
         Ok(())
     }
 
+    /// Records what the catalog shows now, after all transactions that precede it.
     async fn reconcile(&mut self, again: bool) -> Result<()> {
-        let published = setup::published(self.database, &self.about.publication).await?;
-        self.recorder.reconcile(&published, again);
+        self.recorder.observe().await?;
+        if self.tend().await? {
+            self.recorder.observe().await?;
+        }
+        while again || self.recorder.differs() {
+            let observations = self.recorder.observations;
+            self.catch_up().await?;
+            // Otherwise the stream has shown a later migration, and the catalog has been read again.
+            if self.recorder.observations == observations {
+                self.recorder.reconcile(again);
+                break;
+            }
+        }
         Ok(())
+    }
+
+    /// Records the transactions that are committed now. A new record begins with its snapshot instead.
+    async fn catch_up(&mut self) -> Result<()> {
+        if self.recorder.tables.is_empty() && self.recorder.mark.seq == 0 {
+            return Ok(());
+        }
+        let place = self.database.mark(PLACE_PREFIX).await?;
+        self.follow(place, |_| false).await
+    }
+
+    /// Keeps the application's statements working after a migration. Returns whether it has altered anything.
+    async fn tend(&mut self) -> Result<bool> {
+        let (alterations, _) =
+            publication::alterations(self.job, self.database, &self.recorder.catalog, &[]).await?;
+        let (mut has_altered, mut warnings) = (false, BTreeSet::new());
+        for alteration in alterations {
+            let warning = match alteration {
+                Alteration::Run(statements) => {
+                    match setup::alter(self.job, self.database, &statements).await {
+                        Ok(()) => {
+                            has_altered = true;
+                            continue;
+                        }
+                        Err(SinkError::Lasting(Error::Failed { hint, .. })) => {
+                            format!("after a migration, {hint}")
+                        }
+                        Err(SinkError::Lasting(error) | SinkError::Passing(error)) => {
+                            format!("{error}; trying again")
+                        }
+                    }
+                }
+                Alteration::Warn(text) | Alteration::Refuse(text) => text,
+            };
+            warnings.insert(warning);
+        }
+        warnings.difference(&self.said).for_each(|it| self.job.note(it));
+        self.said = warnings;
+        Ok(has_altered)
     }
 
     /// Records the transactions that commit before `limit`. Between two of them, `pauses` can end that earlier.
@@ -376,7 +468,7 @@ impl Session<'_> {
                 timeout(SILENCE, self.reader.fill()).await.map_err(silent)??;
                 continue;
             };
-            match pgoutput::decode(&bytes).map_err(unexpected)? {
+            match pgoutput::decode(&bytes, self.charset).map_err(unexpected)? {
                 Message::Begin { lsn, .. } if lsn >= limit && self.recorder.is_between() => {
                     (self.recorder.reached, self.held) = (limit, Some(bytes.clone()));
                 }
@@ -385,51 +477,6 @@ impl Session<'_> {
             if self.recorder.is_full() {
                 self.recorder.flush().await?;
             }
-        }
-        Ok(())
-    }
-
-    /// Records a snapshot of the tables that need one, at its place among the transactions.
-    async fn copy(&mut self) -> Result<()> {
-        self.recorder.flush().await?;
-        let snapshot::Snapshot { database, lsn } = snapshot::begin(self.database).await?;
-        let (ts_ms, mut tables) = (now_ms(), Vec::new());
-        let published = setup::published(&database, &self.about.publication).await?;
-        for name in self.recorder.uncopied() {
-            tables.extend(published.iter().map(|it| &it.table).find(|table| table.name == *name));
-        }
-        // An older snapshot sees a table as empty once a statement has rewritten it.
-        for table in &tables {
-            let lock = format!("lock table {} in access share mode", table.name.sql());
-            database.client.batch_execute(&lock).await.map_err(|error| match error.code() {
-                Some(&SqlState::UNDEFINED_TABLE) => passing(format!("{} has gone", table.name)),
-                _ => sort(error),
-            })?;
-        }
-        // A new record begins with its snapshot.
-        if self.recorder.mark.seq == 0 && tables.len() == self.recorder.tables.len() {
-            self.recorder.jump(lsn);
-        }
-        self.follow(lsn, |_| false).await?;
-        self.recorder.reconcile(&published, false);
-        for table in tables {
-            let (map, mut rows) = (self.recorder.begin_copy(table), 0);
-            let tell = |rows: u64, is_whole| {
-                let (of, table) = (table.estimated_rows.max(rows), table.name.to_string());
-                (self.job.progress)(Progress::Snapshot { table, rows, of, is_whole });
-            };
-            let mut stream = pin!(database.rows(table).await?);
-            while let Some(row) = stream.try_next().await? {
-                self.recorder.copy(&map, table, (lsn, ts_ms), row);
-                rows += 1;
-                if self.recorder.is_full() {
-                    self.recorder.flush().await?;
-                    tell(rows, false);
-                }
-            }
-            self.recorder.end_copy(&table.name);
-            self.recorder.flush().await?;
-            tell(rows, true);
         }
         Ok(())
     }

@@ -1,27 +1,18 @@
-//! Checks the database's settings and the role's rights, and keeps the publication and the slot.
-
-use std::collections::BTreeMap;
+//! Checks the database's settings and the role's rights, and keeps the slot.
 
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
 use super::Job;
-use super::database::{Database, Described, sort};
-use super::record::{About, quoted};
+use super::catalog::{Described, OWN_SCHEMA};
+use super::database::{Database, sort};
+use super::publication::{self, Alteration};
+use super::record::{Table, quoted};
 use super::replication::parse_lsn;
 use crate::error::{Result, SinkError, lasting, passing};
 
-/// The schema of sinks and salts. A source that recorded it would record its own output.
-pub const OWN_SCHEMA: &str = "quorate";
 /// The oldest `server_version_num` whose `pgoutput` sends logical messages.
 const OLDEST_VERSION: i32 = 140_000;
-
-/// A table of the publication.
-pub struct Published {
-    pub table: Described,
-    /// See [`super::record::Table::membership`].
-    pub membership: String,
-}
 
 /// The state of a replication slot.
 pub struct Slot {
@@ -34,60 +25,33 @@ pub struct Slot {
     pub behind: f64,
 }
 
-async fn version(database: &Database) -> Result<i32> {
-    Ok(database.one("select current_setting('server_version_num')::int", &[]).await?.get(0))
-}
-
-/// The tables of a publication; none if it does not exist.
-pub async fn published(database: &Database, publication: &str) -> Result<Vec<Published>> {
-    // A row of these catalogs gets a new OID when its table or schema returns, and a new `xmin` when the publication is
-    // altered or a partition is attached again.
-    let schemas = match version(database).await? {
-        ..150_000 => "null",
-        _ => {
-            "(select min(s.oid) from pg_publication_namespace s join pg_class c on c.relnamespace = s.pnnspid \
-              where s.pnpubid = p.oid and c.oid = t.relid)"
-        }
-    };
-    let sql = format!(
-        "select t.relid, concat_ws('.', t.relid, p.oid, p.xmin, {schemas}, \
-         (select min(oid) from pg_publication_rel where prpubid = p.oid and prrelid = any(line)), \
-         (select sum(xmin::text::int8) from pg_inherits where inhrelid = any(line))) \
-         from pg_publication p, pg_get_publication_tables(p.pubname::text) t, \
-         lateral (select array(select pg_partition_ancestors(t.relid)::oid) || t.relid) as a(line) where p.pubname = $1"
-    );
-    let rows = database.query(&sql, &[(&publication, Type::TEXT)]).await?;
-    let mut found: BTreeMap<u32, String> =
-        rows.iter().map(|row| (row.get(0), row.get(1))).collect();
-    let tables = describe(database, &Vec::from_iter(found.keys().copied())).await?;
-    let with = |table: Described| Some(Published { membership: found.remove(&table.oid)?, table });
-    Ok(tables.into_iter().filter(|it| it.name.schema != OWN_SCHEMA).filter_map(with).collect())
-}
-
-async fn describe(database: &Database, oids: &[u32]) -> Result<Vec<Described>> {
-    database.describe_all("c.oid = any($1)", &[(&oids, Type::OID_ARRAY)]).await
-}
-
-/// The tables of `--table`, found by the role's own search path.
-async fn chosen(job: &Job<'_>, database: &Database) -> Result<Vec<Described>> {
-    let mut oids = Vec::new();
-    database.run("set search_path to default").await?;
+/// The tables of `--table`, found by the role's own search path, apart from recorded ones that have lost that name.
+async fn chosen(job: &Job<'_>, database: &Database, recorded: &[Table]) -> Result<Vec<Described>> {
+    let mut tables = Vec::new();
     for name in &job.tables {
         // `to_regclass` would need the right to use the schema, which the role may still lack.
-        let sql = "select c.oid from pg_class c join pg_namespace n on n.oid = relnamespace, parse_ident($1) as parts \
+        let sql = "select parts, array(select c.oid from pg_class c join pg_namespace n on n.oid = relnamespace \
             where relpersistence = 'p' and (array[nspname, relname] = parts::name[] \
-            or array[relname] = parts::name[] and pg_table_is_visible(c.oid))";
-        let found = match database.query(sql, &[(name, Type::TEXT)]).await {
+            or array[relname] = parts::name[] and pg_table_is_visible(c.oid))) from parse_ident($1) as parts";
+        let (parts, oids): (Vec<String>, Vec<u32>) = match database
+            .query_after("set local search_path to default", sql, &[(name, Type::TEXT)])
+            .await
+        {
             // The text is no name.
-            Err(SinkError::Lasting(_)) => Vec::new(),
-            found => found?,
+            Err(SinkError::Lasting(_)) => Default::default(),
+            found => found?.first().map(|row| (row.get(0), row.get(1))).unwrap_or_default(),
         };
-        oids.push(found.first().map(|row| row.get::<_, u32>(0)));
-    }
-    database.run("set search_path = pg_catalog").await?;
-    let tables = describe(database, &Vec::from_iter(oids.iter().copied().flatten())).await?;
-    for (name, oid) in job.tables.iter().zip(oids) {
-        if !tables.iter().any(|it| Some(it.oid) == oid && it.name.schema != OWN_SCHEMA) {
+        let found = database.describe(&oids).await?.pop().filter(|it| it.name.schema != OWN_SCHEMA);
+        let mut names = recorded.iter().flat_map(Table::names);
+        if let Some(found) = found {
+            tables.push(found);
+        } else if !parts.is_empty()
+            && names.any(|it| [it.schema.clone(), it.table.clone()].ends_with(&parts))
+        {
+            job.note(format!(
+                "the table {name} was renamed or dropped; the source needs no --table for it"
+            ));
+        } else {
             let hint = format!(
                 "name it as in SQL: SCHEMA.TABLE, with double quotes around capitals, and repeat --table for each. Views, \
                  unlogged tables and the schema {OWN_SCHEMA} cannot be recorded"
@@ -98,8 +62,11 @@ async fn chosen(job: &Job<'_>, database: &Database) -> Result<Vec<Described>> {
     Ok(tables)
 }
 
-/// The statements that the server's settings and the role's rights lack.
-async fn rights(database: &Database, slot: &str, oids: &[u32]) -> Result<Vec<String>> {
+/// The statements that the server's settings lack, and the role's rights for these tables.
+pub async fn rights(database: &Database, slot: &str, tables: &[&Described]) -> Result<Vec<String>> {
+    // A right on the root also covers later partitions.
+    let lacking = tables.iter().filter(|it| !it.is_readable && !it.is_root_readable);
+    let oids = Vec::from_iter(lacking.map(|it| it.root.as_ref().map_or(it.oid, |root| root.oid)));
     let sql = "with me as (select quote_ident(rolname) as name, * from pg_roles where rolname = current_user), \
         t as (select oid, relnamespace from pg_class where oid = any($2)) \
         select 'alter system set wal_level = logical;' \
@@ -127,31 +94,24 @@ fn for_administrator(statements: &[String]) -> SinkError {
     lasting("the database is not ready for a source", hint)
 }
 
-/// Checks all that a source needs. With `--table` it makes the publication, or adds the tables to it.
-pub async fn prepare(job: &Job<'_>, database: &Database, about: &About) -> Result<()> {
-    let version = version(database).await?;
-    if version < OLDEST_VERSION {
+/// Checks all that a source needs, and changes nothing. Returns the statements that make its own publication right.
+pub async fn plan(job: &Job<'_>, database: &Database, recorded: &[Table]) -> Result<Vec<String>> {
+    if database.version < OLDEST_VERSION {
         return Err(lasting("a source needs PostgreSQL 14 or later", "upgrade the server"));
     }
-    let (name, publication) = (&about.publication, quoted(&about.publication));
-    let sql = "select pubinsert and pubupdate and pubdelete and pubtruncate, \
-        array(select prrelid from pg_publication_rel where prpubid = p.oid), \
+    let name = job.publication();
+    let sql = "select pubinsert and pubupdate and pubdelete and pubtruncate, pubviaroot, \
         exists(select from pg_publication_rel r where prpubid = p.oid \
             and coalesce(to_jsonb(r) ->> 'prqual', to_jsonb(r) ->> 'prattrs') is not null) \
         from pg_publication p where pubname = $1";
-    let found = database.query(sql, &[(name, Type::TEXT)]).await?.pop();
-    let chosen = chosen(job, database).await?;
-    let (mut missing, mut ours) = (Vec::new(), Vec::new());
-    let members: Vec<u32> = found.as_ref().map(|row| row.get(1)).unwrap_or_default();
-    let added = chosen.iter().filter(|table| !members.contains(&table.oid));
-    let added = Vec::from_iter(added.map(|table| format!("only {}", table.name.sql()))).join(", ");
+    let found = database.query(sql, &[(&name, Type::TEXT)]).await?.pop();
+    let (chosen, mut missing) = (chosen(job, database, recorded).await?, Vec::new());
     match &found {
         None if chosen.is_empty() => {
             let hint =
                 "name the tables with --table, or an existing publication with --publication";
             return Err(lasting(format!("the database has no publication {name}"), hint));
         }
-        None => ours.push(format!("create publication {publication} for table {added};")),
         Some(row) if row.get(2) => {
             let message = format!("the publication {name} leaves out rows or columns");
             return Err(lasting(
@@ -159,49 +119,41 @@ pub async fn prepare(job: &Job<'_>, database: &Database, about: &About) -> Resul
                 "use one without filters and lists of columns, or --table",
             ));
         }
-        Some(row) => {
-            if !row.get::<_, bool>(0) {
-                let all = "publish = 'insert, update, delete, truncate'";
-                missing.push(format!("alter publication {publication} set ({all});"));
-            }
-            if !added.is_empty() {
-                ours.push(format!("alter publication {publication} add table {added};"));
-            }
+        Some(row) if !row.get::<_, bool>(0) => {
+            let all = "publish = 'insert, update, delete, truncate'";
+            missing.push(format!("alter publication {} set ({all});", quoted(&name)));
+        }
+        _ => {}
+    }
+    if found.is_some_and(|row| row.get(1)) {
+        job.note(
+            "warning: with publish_via_partition_root PostgreSQL reports no partition that is attached, dropped or \
+             truncated, so the source copies the whole table again after each",
+        );
+    }
+    let catalog = database.catalog(&name, &[]).await?;
+    let (alterations, joining) = publication::alterations(job, database, &catalog, &chosen).await?;
+    let mut ours = Vec::new();
+    for alteration in alterations {
+        match alteration {
+            Alteration::Run(statements) => ours.extend(statements),
+            Alteration::Warn(text) if job.is_dry => job.note(text),
+            // A running source gives it at each change of the schema.
+            Alteration::Warn(_) => {}
+            Alteration::Refuse(text) => return Err(lasting(text, publication::REMEDY)),
         }
     }
-
     let roots = Vec::from_iter(chosen.iter().map(|table| table.oid));
-    let leaves = "c.relkind = 'r' and (c.oid = any($1) \
-        or c.oid in (select relid::oid from unnest($1) as root, pg_partition_tree(root::regclass)))";
-    let mut tables = database.describe_all(leaves, &[(&roots, Type::OID_ARRAY)]).await?;
-    if chosen.is_empty() {
-        tables.extend(published(database, name).await?.into_iter().map(|it| it.table));
-    }
-    for table in tables.iter().filter(|table| !table.is_full) {
-        let statement = format!("alter table {} replica identity full;", table.name.sql());
-        let hides_values = about.hashes && table.has_large_values;
-        if !chosen.is_empty() && (table.key.is_empty() || hides_values) {
-            // Without an identity, PostgreSQL refuses the application's updates of a published table.
-            ours.insert(0, statement);
-        } else if hides_values {
-            missing.push(statement);
-        } else if table.key.is_empty() {
-            let name = &table.name;
-            job.note(format!(
-                "{name} has no key, so PostgreSQL refuses updates and deletes until: {statement}"
-            ));
-        }
-    }
     let heirs = "not c.relispartition and c.oid <> all($1) \
         and c.oid in (select inhrelid from pg_inherits where inhparent = any($1))";
-    for heir in database.describe_all(heirs, &[(&roots, Type::OID_ARRAY)]).await? {
-        job.note(format!(
-            "{} inherits from a recorded table, and needs a --table of its own",
-            heir.name
-        ));
+    for Described { name, .. } in database.describe_all(heirs, &[(&roots, Type::OID_ARRAY)]).await?
+    {
+        job.note(format!("{name} inherits from a recorded table, and needs a --table of its own"));
     }
-    let oids = Vec::from_iter(tables.iter().map(|table| table.oid));
-    missing.extend(rights(database, &about.slot, &oids).await?);
+    // Once a record has begun, a table that the role cannot read must not stop the others.
+    let published = catalog.tables.values().filter(|_| recorded.is_empty());
+    missing
+        .extend(rights(database, &job.slot(), &Vec::from_iter(published.chain(&joining))).await?);
     if !missing.is_empty() {
         return Err(for_administrator(&[ours, missing].concat()));
     }
@@ -209,18 +161,22 @@ pub async fn prepare(job: &Job<'_>, database: &Database, about: &About) -> Resul
     if database.one(any_standby, &[]).await?.get(0) {
         job.note("warning: with `*` in synchronous_standby_names, commits can wait for the source; name the standbys");
     }
-    if ours.is_empty() {
-        return Ok(());
-    }
-    // The application's statements queue behind a statement that waits for a lock.
-    let sql = format!("set local lock_timeout = '2s'; {}", ours.join(" "));
-    match database.client.batch_execute(&sql).await {
+    Ok(ours)
+}
+
+/// Runs statements in one transaction. The application's statements queue behind one that waits for a lock, so it
+/// gives up after a moment.
+pub async fn alter(job: &Job<'_>, database: &Database, statements: &[String]) -> Result<()> {
+    match database
+        .attempt(&format!("set local lock_timeout = '200ms'; {}", statements.join(" ")))
+        .await?
+    {
         Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
-            Err(for_administrator(&ours))
+            Err(for_administrator(statements))
         }
         Err(error) => Err(sort_creation(error)),
         Ok(()) => {
-            ours.iter().for_each(|statement| job.note(format!("ran: {statement}")));
+            statements.iter().for_each(|statement| job.note(format!("ran: {statement}")));
             Ok(())
         }
     }
@@ -253,13 +209,17 @@ pub async fn slot(database: &Database, name: &str) -> Result<Option<Slot>> {
     Ok(Some(Slot { confirmed, is_lost, is_active, retained: row.get(4), behind: row.get(5) }))
 }
 
+/// The statement that makes a slot, whose name needs no quoting.
+pub fn slot_creation(database: &Database, name: &str) -> String {
+    // From PostgreSQL 17 on, standbys can keep a copy of the slot.
+    let failover = if database.version >= 170_000 { ", failover => true" } else { "" };
+    format!("select pg_create_logical_replication_slot('{name}', 'pgoutput'{failover});")
+}
+
 /// Makes a slot. That waits for the transactions that are writing.
 pub async fn create_slot(database: &Database, name: &str) -> Result<()> {
-    // From PostgreSQL 17 on, standbys can keep a copy of the slot.
-    let failover = if version(database).await? >= 170_000 { ", failover => true" } else { "" };
-    let sql =
-        format!("select from pg_create_logical_replication_slot($1::name, 'pgoutput'{failover})");
-    database.client.query_typed(&sql, &[(&name, Type::TEXT)]).await.map(drop).map_err(sort_creation)
+    let sql = slot_creation(database, name);
+    database.framed("", database.client.batch_execute(&sql)).await.map_err(sort_creation)
 }
 
 /// Drops a slot if it exists.

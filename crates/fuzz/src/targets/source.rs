@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 
+use quorate_connect::source::charset::Charset;
 use quorate_connect::source::event::{self, Event, TRUNCATE_KEY, row_key};
 use quorate_connect::source::pgoutput::{self, Cell, Message};
 use quorate_connect::source::record::{About, Gap, Maps, Position, Table};
@@ -16,7 +17,7 @@ pub fn check(input: &[u8]) {
 }
 
 fn message(bytes: &[u8]) {
-    match pgoutput::decode(bytes) {
+    match pgoutput::decode(bytes, &Charset::Utf8) {
         Ok(Message::Relation { relation, .. }) => {
             assert_eq!(relation.columns.len(), relation.identity.len());
             assert!(Maps("pg").rows(&relation.name).len() <= MAX_MAP_NAME);
@@ -25,7 +26,9 @@ fn message(bytes: &[u8]) {
             for cell in old.into_iter().flat_map(|old| old.cells).chain(new.into_iter().flatten()) {
                 let Cell::Text(text) = cell else { continue };
                 // `boolean`, `bigint` and `text`. An object would pass for a long or unavailable value.
-                assert!([16, 20, 25].iter().all(|oid| !event::value(*oid, text).is_object()));
+                assert!(
+                    [16, 20, 25].iter().all(|oid| !event::value(*oid, text.as_deref()).is_object())
+                );
             }
         }
         _ => {}

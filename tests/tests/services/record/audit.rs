@@ -186,14 +186,17 @@ async fn audits_pass_while_clients_insert_update_delete_and_truncate() {
 async fn what_cannot_be_compared_is_named_and_fails_only_a_strict_audit() {
     let (record, _source) = Record::of_two_tables("").await;
     record.server.execute(
-        "alter table t add column x int default 3, drop column w; update t set x = 4 where id = 1; \
-         alter table log add column at int default 1; delete from log where line = 'b'; create table child () inherits (t)",
+        "alter table t drop w, add w int generated always as (1) stored; delete from log where line = 'b'; \
+         create table child () inherits (t); alter table log rename to lines; create view log as table lines",
     );
     let unchecked = record.report("", 0)["unchecked"].to_string();
-    for text in [r#"\"x\" only"#, r#"\"w\" only"#, "has no key", "public.child"] {
+    for text in
+        ["generated column in place of", "public.child", "the name that a recorded table had"]
+    {
         assert!(unchecked.contains(text), "{text}: {unchecked}");
     }
     record.report("--strict", 1);
+    record.server.execute("drop view log; alter table lines rename to log");
 
     record.secretly("update log set line = 'z'");
     record.server.execute("set client_min_messages = warning; drop table t cascade");

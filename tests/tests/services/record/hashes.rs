@@ -268,3 +268,58 @@ async fn with_hashes_a_proof_shows_the_values_that_the_owner_discloses_and_no_fa
     );
     assert!(record.net.try_at("p1", &words(&line)).printed().contains("erased"));
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn no_salt_turns_a_proof_into_a_denial_and_a_salted_one_claims_only_its_salt() {
+    let (record, _source) = Record::of_two_tables("").await;
+    let key = hash(&[0; 32], "key", "public.t", "1");
+    let path = format!(
+        "/api/v1/group/{}/proof?map=pg:public.t&key={key}&history=true&anchor={}",
+        record.group, record.anchor
+    );
+    let nothing: Value = record.net.api("p1").get(&path).await.expect("a proof");
+    let mut file = prove(&record, "1", "");
+    assert_eq!(verify(&record, &file).1["complete"], true);
+    (file["salt"], file["history"]) = (json!("00".repeat(32)), json!([nothing]));
+    assert_eq!(verify(&record, &file).0, 1);
+
+    let (record, _source) = Record::of_two_tables("--hashes").await;
+    let mut file = prove(&record, "1", &format!("--url {}", record.url));
+    assert_eq!(verify(&record, &file).1["complete"], false);
+    // Without the salt, the hashes would pass for the row's key and values.
+    let salt = hex::decode(file["salt"].take().as_str().expect("a salt")).expect("hex");
+    file["key"] = json!(hash(&salt, "key", "public.t", "1"));
+    assert_eq!(verify(&record, &file).0, 1);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_partitioned_table_is_one_table_for_proofs_and_erasures_also_under_a_new_name() {
+    let sql = "create table people (id int primary key, name text) partition by range (id); \
+        create table low partition of people for values from (0) to (10); \
+        create table high partition of people for values from (10) to (20); insert into people values (7, 'a'), (17, 'b')";
+    let record = Record::start(Release::Debian, sql).await;
+    record.once("--table people --hashes");
+    record
+        .server
+        .execute("drop table low; alter table people rename to t; alter table t rename name to v");
+    record.server.execute("update t set v = 'c'");
+    record.once("--table people --hashes");
+    let _source = record.keep_recording("--hashes");
+    let proved =
+        verify(&record, &prove(&record, "17", &format!("--url {} --value v=b", record.url))).1;
+    let afters = [0, 1].map(|index| proved["events"][index]["event"]["after"].clone());
+    assert_eq!(afters, [json!({ "id": 17, "name": "b" }), json!({ "id": 17, "v": "c" })]);
+
+    let erase = |key| {
+        record.net.try_at("p1", &["source", "erase", &record.group, "t", key, "--url", &record.url])
+    };
+    assert!(erase("17").printed().contains("still has the row"));
+    record.server.execute("delete from t");
+    for key in ["7", "17"] {
+        erase(key).succeeded();
+    }
+    assert_eq!(record.server.ask("select count(*) from quorate.salts"), "0");
+    record.report("--strict", 0);
+}

@@ -7,14 +7,14 @@ use quorate_ledger::anchor::Anchor;
 use crate::args::{
     AnnounceArgs, ApplicationCommand, AuditArgs, AuditCommand, BlockCommand, ChangeArgs,
     ChangeFlags, CloseArgs, Command, CommitteeCommand, CommitteeSettings, ConsensusCommand,
-    CoveredArgs, CreateTokenArgs, EventsArgs, GroupCommand, GroupFlag, HistoryArgs, ImportCommand,
-    ImportPostsArgs, IncidentArgs, KvCommand, KvImportArgs, LedgerCommand, MemberCommand,
-    MembersCommand, NatsArgs, OwnersArgs, OwnersCommand, ParaAmount, ParaAsset, ParaCommand,
-    ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject, PostgresArgs, ProposalCommand,
-    ProveRowArgs, RecordArgs, RecoverArgs, RestoreArgs, RevokeTokenArgs, RuleArgs, RuleTestArgs,
-    RulesCommand, ShowArgs, SinkArgs, SinkCommand, SourceArgs, SourceCommand, StreamArgs,
-    TakeoverArgs, TokenCommand, TokenPlace, TrxCommand, TrxListArgs, TxCommand, UserArgs,
-    UserCommand, VerifyCommand, VerifyHistoryArgs, VoteArgs, WatchArgs, WitnessCommand,
+    CoveredArgs, CreateTokenArgs, EraseArgs, EventsArgs, GroupCommand, GroupFlag, HistoryArgs,
+    ImportCommand, ImportPostsArgs, IncidentArgs, KvCommand, KvImportArgs, LedgerCommand,
+    MemberCommand, MembersCommand, NatsArgs, OwnersArgs, OwnersCommand, ParaAmount, ParaAsset,
+    ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject, PostgresArgs,
+    ProposalCommand, ProveRowArgs, RecordArgs, RecoverArgs, RestoreArgs, RevokeTokenArgs, RuleArgs,
+    RuleTestArgs, RulesCommand, ShowArgs, SinkArgs, SinkCommand, SourceArgs, SourceCommand,
+    StreamArgs, TakeoverArgs, TokenCommand, TokenPlace, TrxCommand, TrxListArgs, TxCommand,
+    UserArgs, UserCommand, VerifyCommand, VerifyHistoryArgs, VoteArgs, WatchArgs, WitnessCommand,
     WitnessPair, WriteFlags, WritersCommand,
 };
 
@@ -132,7 +132,10 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
             SinkCommand::Postgres(PostgresArgs { sink: SinkArgs { group, .. }, .. })
             | SinkCommand::Nats(NatsArgs { sink: SinkArgs { group, .. }, .. }),
         )
-        | Command::Source(SourceCommand::Prove(ProveRowArgs { group, .. }))
+        | Command::Source(
+            SourceCommand::Prove(ProveRowArgs { group, .. })
+            | SourceCommand::Erase(EraseArgs { group, .. }),
+        )
         | Command::Audit(AuditCommand::Postgres(AuditArgs { group, .. }))
         | Command::Witness(WitnessCommand::Fork { group, .. })
         | Command::Announce(AnnounceArgs { group, .. }) => vec![group],

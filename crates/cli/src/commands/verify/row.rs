@@ -15,6 +15,7 @@ use super::footing::Footing;
 use super::{read, trust, typed};
 use crate::args::{ProveRowArgs, VerifyArgs};
 use crate::commands::audit::{of_database, values};
+use crate::commands::source::with_schema;
 use crate::commands::trx::write_json;
 use crate::error::{CliError, Result};
 use crate::output::{Report, count, inline, print_note, utc};
@@ -31,12 +32,11 @@ pub async fn prove(api: &Api, args: &ProveRowArgs) -> Result<Report> {
         ),
         None => None,
     };
-    let schema = if args.table.contains('.') { "" } else { "public." };
     let request = Request {
         api,
         group: &args.group,
         name: &args.name,
-        table: &format!("{schema}{}", args.table),
+        table: &with_schema(&args.table),
         key: &args.key,
         anchor: args.proof.anchor,
         cosigned: args.proof.cosigned,
@@ -82,29 +82,37 @@ pub(super) fn check(args: &VerifyArgs) -> Result<Report> {
             .hint("write it with `quorate source prove`"));
     }
     let file: RowFile = typed(file)?;
-    let ProvedRow { claim, table, revisions, gaps, is_swept, has_earlier } =
+    let ProvedRow { claim, table, revisions, gaps, is_swept, has_earlier, is_salted } =
         file.check(&trust).map_err(failure)?;
     let RowFile { source, table: name, key, .. } = &file;
     let number = count(revisions.len() as u64, "event");
     let mut lines =
         vec![format!("row {key:?} of {name} in the source {source:?} has had {number}")];
+    lines.extend(table.renamed.iter().map(|present| format!("the table is now called {present}")));
+    lines.extend(
+        table.root.iter().map(|root| format!("the table is or was a partition of {}", root.name)),
+    );
     lines.extend(has_earlier.then(|| "the file lacks those before block format 5".to_owned()));
     lines.extend(revisions.iter().map(describe));
-    lines.extend(
-        is_swept
-            .then(|| "then the table was truncated, or copied again without the row".to_owned()),
-    );
+    lines.extend(is_swept.then(|| {
+        "then the table was truncated, dropped or detached, or copied again without the row"
+            .to_owned()
+    }));
     lines.extend(gaps.iter().map(|gap| {
         let time = utc(gap.ts_ms.saturating_mul(1_000_000));
         format!("warning: changes before {time} may be missing: {}", gap.reason)
     }));
-    if table.state != TableState::Recorded {
+    if table.state != TableState::Recorded && !table.retired {
         lines.push("warning: the table is being copied, or is not in the publication".to_owned());
     }
+    let under = if is_salted { " under this salt" } else { "" };
     lines.push(format!(
-        "no later event up to block {} of group {}",
+        "no later event{under} up to block {} of group {}",
         claim.block.id, claim.block.group
     ));
+    lines.extend(is_salted.then(|| {
+        "the file cannot exclude changes under another salt, which the database's administrator can set; an audit does".to_owned()
+    }));
     let events = revisions.iter().map(|Revision { write, event }| {
         let block = write.entry.version.map(|version| version.block);
         json!({ "block": block, "time": crate::output::utc(write.time), "trx_id": write.item, "event": event })
@@ -115,7 +123,8 @@ pub(super) fn check(args: &VerifyArgs) -> Result<Report> {
         "table": name,
         "key": key,
         "events": Vec::from_iter(events),
-        "complete": !has_earlier,
+        "complete": !has_earlier && !is_salted,
+        "salted": is_salted,
         "swept": is_swept,
         "state": table.state,
         "gaps": gaps,

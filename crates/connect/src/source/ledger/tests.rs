@@ -155,6 +155,7 @@ async fn send(node: Node, (lines, bytes): (u64, usize)) -> Result<(u64, Node)> {
         slot: None,
         hashes: false,
         snapshot_again: false,
+        is_dry: false,
         once: true,
         timeout: DECISION_TIME,
         progress: &|_| (),

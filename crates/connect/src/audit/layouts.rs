@@ -1,0 +1,139 @@
+//! The columns that a table has had, and how a row of one time reads at a later one.
+
+use serde_json::Value;
+
+use super::Stamp;
+use crate::source::event::Row;
+use crate::source::record::{Column, Table};
+
+/// The table's entry for a stretch of events.
+#[derive(Clone, Debug)]
+pub struct Layout {
+    /// The first `seq`.
+    pub from: u64,
+    pub stamp: Stamp,
+    pub table: Table,
+}
+
+/// In the order of time. A layout is known by its index.
+#[derive(Clone, Default, Debug)]
+pub struct Layouts(pub Vec<Layout>);
+
+/// What a column of a later layout was in an earlier one.
+pub struct Origin<'a> {
+    /// The column as the earlier layout has it, or as it was added afterwards.
+    column: &'a Column,
+    pub is_added: bool,
+    pub is_retyped: bool,
+    /// Whether a migration has set its values meanwhile.
+    pub is_rewritten: bool,
+}
+
+impl<'a> Origin<'a> {
+    /// Its value in a row of the earlier layout. That of an added column is never a hash.
+    pub fn value(&self, row: &'a Row) -> Option<&'a Value> {
+        if self.is_added {
+            self.column.missing.as_ref().map(|it| &it.value)
+        } else {
+            row.get(&self.column.name)
+        }
+    }
+
+    /// Whether the ledger has its value in the rows of the earlier layout.
+    pub const fn is_known(&self) -> bool {
+        !self.is_added || self.column.missing.is_some()
+    }
+}
+
+impl Layouts {
+    /// The layout of an event.
+    pub fn at(&self, seq: u64) -> usize {
+        self.0.partition_point(|it| it.from <= seq).saturating_sub(1)
+    }
+
+    pub fn table(&self, index: usize) -> &Table {
+        &self.0[index].table
+    }
+
+    /// Adds a layout, unless the last one has the same columns and key.
+    pub fn push(&mut self, from: u64, stamp: Stamp, table: &Table) {
+        let last = self.0.last();
+        if last.is_none_or(|it| it.table.columns != table.columns || it.table.key != table.key) {
+            let from = last.map_or(0, |it| it.from.max(from));
+            // The other fields can be long.
+            let table = Table {
+                key: table.key.clone(),
+                columns: table.columns.clone(),
+                ..Table::default()
+            };
+            self.0.push(Layout { from, stamp, table });
+        }
+    }
+
+    /// Follows a column of the layout `to` back to the layout `from`.
+    pub fn origin<'a>(&'a self, column: &'a Column, from: usize, to: usize) -> Origin<'a> {
+        let mut origin = Origin { column, is_added: false, is_retyped: false, is_rewritten: false };
+        for index in (from..to).rev() {
+            origin.is_rewritten |= origin.column.stale;
+            let Some(earlier) = self.table(index).column_by_id(column.id()) else {
+                origin.is_added = true;
+                break;
+            };
+            origin.is_retyped |= !earlier.has_type_of(origin.column);
+            origin.column = earlier;
+        }
+        origin
+    }
+
+    /// Whether a row without a key has the same hash in all these layouts.
+    pub fn keep_hashes(&self, from: usize, to: usize) -> bool {
+        self.0[from..=to].windows(2).all(|pair| {
+            let (old, new) = (&pair[0].table, &pair[1].table);
+            old.columns.iter().all(|it| new.column_by_id(it.id()).is_some())
+                && new.columns.iter().all(|it| {
+                    old.column_by_id(it.id()).map_or(it.began_empty(), |was| was.stale || !it.stale)
+                })
+        })
+    }
+
+    /// The columns of the layout `to` whose values the ledger has in all rows from the layout `from` on.
+    pub fn known(&self, from: usize, to: usize) -> impl Iterator<Item = &Column> {
+        self.table(to).columns.iter().filter(move |column| self.origin(column, from, to).is_known())
+    }
+}
+
+/// A phrase for each migration between two entries of a table.
+pub fn migrations(old: &Table, new: &Table) -> Vec<String> {
+    let mut texts = Vec::new();
+    if old.present_name() != new.present_name() {
+        texts.push(format!("the table {} was renamed", old.present_name()));
+    }
+    for column in old.columns.iter().filter(|it| new.column_by_id(it.id()).is_none()) {
+        texts.push(format!("the column {:?} was dropped", column.name));
+    }
+    for column @ Column { name, .. } in &new.columns {
+        let Some(was) = old.column_by_id(column.id()) else {
+            texts.push(format!("the column {name:?} was added"));
+            continue;
+        };
+        texts.extend(
+            (was.name != *name)
+                .then(|| format!("the column {:?} was renamed to {name:?}", was.name)),
+        );
+        texts.extend(
+            (!was.has_type_of(column)).then(|| format!("the column {name:?} has got another type")),
+        );
+    }
+    for (has_happened, text) in [
+        (old.key_ids() != new.key_ids(), "the table has got another key"),
+        (new.retired && !old.retired, "the table was dropped or detached, with its rows"),
+        (
+            new.reshaped.lost && !old.reshaped.lost,
+            "a partition was dropped, detached, truncated or rewritten",
+        ),
+        (new.reshaped.gained && !old.reshaped.gained, "a table was attached as a partition"),
+    ] {
+        texts.extend(has_happened.then(|| text.to_owned()));
+    }
+    texts
+}

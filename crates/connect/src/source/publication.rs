@@ -1,0 +1,227 @@
+//! What the source alters in the application's database, and how it undoes that.
+//!
+//! PostgreSQL refuses the updates and deletes of a published table that has no replica identity, and from release 18 on
+//! also if that identity has a generated column which the publication lacks. So a table joins the source's publication
+//! only together with what it needs. The source changes no other publication, and no table of one.
+//!
+//! A second publication, which publishes nothing, is the source's memory in the database. It has the tables to which
+//! the source has given `REPLICA IDENTITY FULL`, and the partitioned tables whose partitions it adds one by one. Unlike
+//! a list of names or OIDs, it outlasts both renamings and dumps.
+
+use std::collections::BTreeSet;
+
+use tokio_postgres::types::Type;
+
+use super::Job;
+use super::catalog::{Catalog, Described, OWN_SCHEMA};
+use super::database::Database;
+use super::record::quoted;
+use crate::error::Result;
+
+/// The first `server_version_num` that checks the generated columns of a replica identity.
+const CHECKS_GENERATED: i32 = 180_000;
+
+/// The hint for [`Alteration::Refuse`].
+pub const REMEDY: &str =
+    "give the table a primary key and REPLICA IDENTITY DEFAULT, or make the column STORED";
+
+/// One consequence of the present schema.
+pub enum Alteration {
+    /// Statements that belong into one transaction.
+    Run(Vec<String>),
+    Warn(String),
+    /// Why a table cannot join.
+    Refuse(String),
+}
+
+/// A publication, if it exists.
+#[derive(Default)]
+struct Found {
+    name: String,
+    exists: bool,
+    has_generated: bool,
+    members: BTreeSet<u32>,
+}
+
+impl Found {
+    async fn of(database: &Database, name: &str) -> Result<Self> {
+        let sql = "select coalesce(to_jsonb(p) ->> 'pubgencols' = 's', false), \
+            array(select prrelid from pg_publication_rel where prpubid = p.oid) from pg_publication p where pubname = $1";
+        let found = database.query(sql, &[(&name, Type::TEXT)]).await?.pop();
+        let (has_generated, members) =
+            found.as_ref().map(|row| (row.get(0), row.get::<_, Vec<u32>>(1))).unwrap_or_default();
+        Ok(Self {
+            name: quoted(name),
+            exists: found.is_some(),
+            has_generated,
+            members: members.into_iter().collect(),
+        })
+    }
+
+    async fn memory(job: &Job<'_>, database: &Database) -> Result<Self> {
+        Self::of(database, &format!("{}_notes", job.default_slot())).await
+    }
+
+    /// The statements that add a table. `options` are for a publication that they must create.
+    fn add(&mut self, table: &Described, options: &str) -> Vec<String> {
+        let mut statements = self.create(options);
+        if self.members.insert(table.oid) {
+            statements.push(format!(
+                "alter publication {} add table only {};",
+                self.name,
+                table.name.sql()
+            ));
+        }
+        statements
+    }
+
+    fn create(&mut self, options: &str) -> Vec<String> {
+        let is_missing = !std::mem::replace(&mut self.exists, true);
+        Vec::from_iter(is_missing.then(|| format!("create publication {}{options};", self.name)))
+    }
+}
+
+fn full(table: &Described) -> String {
+    format!("alter table {} replica identity full;", table.name.sql())
+}
+
+/// What the publication and its tables need, and which tables then join it. `chosen` are those of `--table`.
+pub async fn alterations(
+    job: &Job<'_>,
+    database: &Database,
+    catalog: &Catalog,
+    chosen: &[Described],
+) -> Result<(Vec<Alteration>, Vec<Described>)> {
+    let published = catalog.published.keys().map(|oid| &catalog.tables[oid]);
+    if job.publication() != job.default_slot() {
+        let warning = |table: &Described| {
+            let (name, full) = (&table.name, full(table));
+            Alteration::Warn(format!(
+                "{name} has no key, so PostgreSQL refuses updates and deletes until: {full}"
+            ))
+        };
+        return Ok((
+            published.filter(|it| it.key.is_empty() && !it.is_full).map(warning).collect(),
+            Vec::new(),
+        ));
+    }
+    const NOTHING: &str = " with (publish = '')";
+    let (mut own, mut memory) =
+        (Found::of(database, &job.default_slot()).await?, Found::memory(job, database).await?);
+    let checks_generated = database.version >= CHECKS_GENERATED;
+    let generated =
+        if checks_generated { " with (publish_generated_columns = stored)" } else { "" };
+    own.has_generated |= !own.exists;
+    let (mut first, mut all, mut last) = (Vec::new(), Vec::new(), Vec::new());
+    if !chosen.is_empty() {
+        first.extend(own.create(generated));
+    }
+    let mut roots = Vec::new();
+    for root in chosen.iter().filter(|it| it.is_partitioned) {
+        if root.key.is_empty() && !own.members.contains(&root.oid) {
+            // As a member of the publication, its next partition would refuse updates until the source has seen it.
+            first.extend(memory.add(root, NOTHING));
+            job.note(format!(
+                "{} has no key, so the record of a new partition begins with a snapshot, some seconds after its creation",
+                root.name
+            ));
+        } else {
+            last.extend(own.add(root, generated));
+            roots.push(root.oid);
+        }
+    }
+    let plain = Vec::from_iter(chosen.iter().filter(|it| !it.is_partitioned).map(|it| it.oid));
+    let followed = Vec::from_iter(memory.members.iter().chain(&roots).copied());
+    let mut joining = Vec::new();
+    if own.exists && (!followed.is_empty() || !plain.is_empty()) {
+        let condition = "c.relkind = 'r' and c.relpersistence = 'p' and c.oid <> all($3) \
+            and (c.oid = any($1) or c.relispartition and line[2:] && $2)";
+        let known = Vec::from_iter(catalog.published.keys().copied());
+        let parameters = [&plain, &followed, &known].map(|oids| (oids as _, Type::OID_ARRAY));
+        joining = database.describe_all(condition, &parameters).await?;
+        joining.retain(|it| it.name.schema != OWN_SCHEMA);
+    }
+    let below_roots = BTreeSet::from_iter(
+        chosen
+            .iter()
+            .filter(|it| roots.contains(&it.oid))
+            .flat_map(|it| &it.parts)
+            .map(|it| it.oid),
+    );
+    for (table, joins) in published.map(|it| (it, false)).chain(joining.iter().map(|it| (it, true)))
+    {
+        let (name, mut statements) = (&table.name, Vec::new());
+        let identity_has_generated = checks_generated
+            && !table.generated.is_empty()
+            && (table.is_full || table.key.is_empty());
+        if identity_has_generated && table.has_virtual {
+            let why = format!(
+                "{name} has a virtual column in its replica identity, so PostgreSQL refuses its updates while it is published"
+            );
+            if joins {
+                all.push(Alteration::Refuse(why));
+                continue;
+            }
+            all.push(Alteration::Warn(format!("warning: {why}; {REMEDY}")));
+            if own.members.contains(&table.oid) {
+                all.push(Alteration::Run(vec![format!(
+                    "alter publication {} drop table only {};",
+                    own.name,
+                    name.sql()
+                )]));
+            }
+            continue;
+        }
+        if identity_has_generated && !std::mem::replace(&mut own.has_generated, true) {
+            statements.push(format!(
+                "alter publication {} set (publish_generated_columns = stored);",
+                own.name
+            ));
+        }
+        if table.key.is_empty() && !table.is_full {
+            statements.push(full(table));
+            statements.extend(memory.add(table, NOTHING));
+            if !joins && !own.members.contains(&table.oid) {
+                all.push(Alteration::Warn(
+                    "warning: a new partition without a key refuses updates until the source has seen it; create it with \
+                     REPLICA IDENTITY FULL, or give its table a primary key"
+                        .to_owned(),
+                ));
+            }
+        }
+        if joins && !below_roots.contains(&table.oid) {
+            statements.extend(own.add(table, generated));
+        }
+        all.extend((!statements.is_empty()).then_some(Alteration::Run(statements)));
+    }
+    let [first, last] = [first, last]
+        .map(|statements| (!statements.is_empty()).then_some(Alteration::Run(statements)));
+    Ok((first.into_iter().chain(all).chain(last).collect(), joining))
+}
+
+/// The statements that drop the source's publications, and take back the replica identities that it has set.
+pub async fn undoing(job: &Job<'_>, database: &Database) -> Result<Vec<String>> {
+    let (own, memory) =
+        (Found::of(database, &job.default_slot()).await?, Found::memory(job, database).await?);
+    let existing = [&own, &memory].into_iter().filter(|it| it.exists);
+    let mut statements =
+        Vec::from_iter(existing.map(|it| format!("drop publication {};", it.name)));
+    let sql =
+        "select pubname::text from pg_publication where (pubupdate or pubdelete) and pubname <> $1";
+    let mut needed = BTreeSet::new();
+    for other in database.query(sql, &[(&job.default_slot(), Type::TEXT)]).await? {
+        needed.extend(database.catalog(other.get(0), &[]).await?.published.into_keys());
+    }
+    for table in database.describe(&Vec::from_iter(memory.members)).await? {
+        let root = table.root.as_ref().map(|root| root.oid);
+        if needed.contains(&table.oid) || root.is_some_and(|root| needed.contains(&root)) {
+            job.note(format!(
+                "{} keeps its replica identity, because another publication has it",
+                table.name
+            ));
+        } else if table.is_full && !table.is_partitioned {
+            statements.push(format!("alter table {} replica identity default;", table.name.sql()));
+        }
+    }
+    Ok(statements)
+}

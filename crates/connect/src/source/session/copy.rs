@@ -1,0 +1,228 @@
+//! Takes snapshots of the tables that need one, each at its place among the transactions.
+//!
+//! The stream must not pass that place before the source knows it, and the server names it only after the transactions
+//! that are writing have ended. So the source pauses the stream for a moment. If that is too short, it records on, and
+//! tries again with twice the pause when those transactions are over.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::TryStreamExt as _;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use super::Session;
+use crate::Error;
+use crate::error::{Result, SinkError, lasting, passing};
+use crate::source::catalog::Described;
+use crate::source::charset::Charset;
+use crate::source::database::Database;
+use crate::source::record::TableName;
+use crate::source::replication::{Replication, parse_lsn};
+use crate::source::{Progress, now_ms, setup};
+
+/// The first and the longest pause of the stream for a snapshot.
+const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(64)];
+/// When the source tries a table again that was locked or has changed, and one that the role may not read.
+const SOON: Duration = Duration::from_secs(1);
+/// When it tries a table again whose rows the server has refused. Each attempt writes rows to the ledger.
+const LATE: Duration = Duration::from_secs(600);
+
+/// An open transaction that sees exactly the transactions whose commit records begin before `lsn`.
+struct Snapshot {
+    database: Database,
+    lsn: u64,
+}
+
+/// What the attempts remember.
+#[derive(Default)]
+pub struct Copies {
+    /// At most one snapshot, which waits for transactions.
+    pending: JoinSet<Result<Snapshot>>,
+    /// The snapshots in a row that have come too late.
+    misses: u32,
+    /// When a table may be tried again, and whether an operator must do something first.
+    postponed: BTreeMap<TableName, (Instant, bool)>,
+}
+
+/// That needs a free replication slot for a moment.
+async fn take(mut exporter: Replication, database: Database) -> Result<Snapshot> {
+    let slot = format!("quorate_snapshot_{:016x}", rand::random::<u64>());
+    let create =
+        format!("CREATE_REPLICATION_SLOT {slot} TEMPORARY LOGICAL pgoutput EXPORT_SNAPSHOT");
+    let [_, lsn, name] = exporter.row(&create).await?;
+    database.begin(&format!("set transaction snapshot '{}'", name.replace('\'', "''"))).await?;
+    exporter.command(&format!("DROP_REPLICATION_SLOT {slot}")).await?;
+    Ok(Snapshot { database, lsn: parse_lsn(&lsn)? })
+}
+
+impl Session<'_> {
+    /// Whether a table needs a snapshot that will come without an operator.
+    pub(super) fn waits_for_copy(&self) -> bool {
+        self.recorder
+            .uncopied()
+            .any(|it| self.copies.postponed.get(&it.name).is_none_or(|it| !it.1))
+    }
+
+    /// The error for a table that is left without its snapshot.
+    pub(super) fn require_copies(&self) -> Result<()> {
+        self.recorder.uncopied().next().map_or(Ok(()), |table| {
+            let message = format!(
+                "the ledger has the changes of all tables, but no snapshot of {}",
+                table.present_name()
+            );
+            Err(lasting(message, table.trouble.clone().unwrap_or_default()))
+        })
+    }
+
+    fn postpone(&mut self, name: &TableName, trouble: &str, pause: Duration, lasts: bool) {
+        self.recorder.postpone(name, trouble);
+        self.copies.postponed.insert(name.clone(), (Instant::now() + pause, lasts));
+    }
+
+    /// The tables that need a snapshot, and are not postponed.
+    fn due(&self) -> Vec<TableName> {
+        let is_due = |name: &TableName| {
+            self.copies.postponed.get(name).is_none_or(|it| it.0 <= Instant::now())
+        };
+        self.recorder.uncopied().map(|it| it.name.clone()).filter(is_due).collect()
+    }
+
+    /// Those of the due tables that the role can read.
+    async fn readable(&mut self) -> Result<Vec<TableName>> {
+        let mut readable = Vec::new();
+        for name in self.due() {
+            match self.recorder.catalog.tables.get(&self.recorder.tables[&name].oid) {
+                Some(found) if !found.is_readable && !found.is_root_readable => {
+                    let statements =
+                        setup::rights(self.database, &self.about.slot, &[found]).await?;
+                    if statements.is_empty() {
+                        readable.push(name);
+                    } else {
+                        self.postpone(
+                            &name,
+                            &format!("an administrator runs: {}", statements.join(" ")),
+                            SOON,
+                            true,
+                        );
+                    }
+                }
+                _ => readable.push(name),
+            }
+        }
+        Ok(readable)
+    }
+
+    /// Records a snapshot of the due tables, if the server gives one in time. Returns whether it has.
+    pub(super) async fn copy(&mut self) -> Result<bool> {
+        self.copies.pending.try_join_next();
+        let names = self.readable().await?;
+        if names.is_empty() || !self.copies.pending.is_empty() {
+            return Ok(false);
+        }
+        let is_new =
+            self.recorder.mark.seq == 0 && self.recorder.tables.values().all(|it| it.since == 0);
+        if !is_new {
+            // The snapshot holds locks while the stream comes up to it.
+            self.catch_up().await?;
+        }
+        self.recorder.flush().await?;
+        let (exporter, reader) = (
+            Replication::open(self.database, &Charset::Utf8).await?,
+            self.database.another().await?,
+        );
+        self.copies.pending.spawn(take(exporter, reader));
+        let pause = if is_new {
+            Duration::MAX
+        } else {
+            PAUSES[1].min(PAUSES[0] * (1 << self.copies.misses.min(8)))
+        };
+        let Ok(Some(taken)) = timeout(pause, self.copies.pending.join_next()).await else {
+            self.copies.misses += 1;
+            for name in names {
+                self.recorder
+                    .postpone(&name, "transactions that are writing, to any table, must end first");
+            }
+            return Ok(false);
+        };
+        self.copies.misses = 0;
+        let Snapshot { database, lsn } = taken.map_err(|error| passing(error.to_string()))??;
+        let (ts_ms, catalog) =
+            (now_ms(), database.catalog(&self.about.publication, &self.recorder.oids()).await?);
+        let mut locked = Vec::new();
+        for name in names {
+            let oid = self.recorder.tables[&name].oid;
+            let Some(table) =
+                catalog.tables.get(&oid).filter(|_| catalog.published.contains_key(&oid))
+            else {
+                continue;
+            };
+            if self.lock(&database, table).await? {
+                locked.push((name, table.clone()));
+            } else {
+                self.postpone(&name, "a migration or TRUNCATE is changing the table", SOON, false);
+            }
+        }
+        // A new record begins with its snapshot.
+        if is_new && locked.len() == self.recorder.tables.len() {
+            self.recorder.jump(lsn);
+        }
+        (self.recorder.catalog, self.recorder.visible) = (catalog, None);
+        self.follow(lsn, |_| false).await?;
+        self.recorder.reconcile(false);
+        self.recorder.observe().await?;
+        for (name, table) in &locked {
+            match self.copy_rows(&database, name, table, (lsn, ts_ms)).await {
+                Err(SinkError::Lasting(Error::Failed { message, hint })) => {
+                    self.postpone(name, &format!("{message}; {hint}"), LATE, true);
+                    // The error has ended the snapshot.
+                    break;
+                }
+                copied => copied?,
+            }
+            self.copies.postponed.remove(name);
+        }
+        Ok(true)
+    }
+
+    /// Keeps migrations away from a table. `false` if one is under way, or has come since the snapshot, which sees a
+    /// rewritten table as empty. Waiting for the lock could make the migration the victim of a deadlock.
+    async fn lock(&self, snapshot: &Database, table: &Described) -> Result<bool> {
+        let entrance = table.entrance().sql();
+        let sql =
+            format!("savepoint s; lock table {entrance} in access share mode nowait; release s");
+        if snapshot.attempt(&sql).await?.is_err() {
+            snapshot.run("rollback to s; release s").await?;
+            return Ok(false);
+        }
+        Ok(self.database.describe(&[table.oid]).await?.first().is_some_and(|now| now.is_as(table)))
+    }
+
+    async fn copy_rows(
+        &mut self,
+        snapshot: &Database,
+        name: &TableName,
+        table: &Described,
+        place: (u64, i64),
+    ) -> Result<()> {
+        let (map, mut rows) = (self.recorder.begin_copy(name), 0);
+        let tell = |rows: u64, is_whole| {
+            let (of, table) = (table.estimated_rows.max(rows), table.name.to_string());
+            (self.job.progress)(Progress::Snapshot { table, rows, of, is_whole });
+        };
+        let mut stream = pin!(snapshot.rows(table, "true").await?);
+        while let Some(row) = stream.try_next().await? {
+            self.recorder.copy(&map, name, place, row);
+            rows += 1;
+            if self.recorder.is_full() {
+                self.recorder.flush().await?;
+                tell(rows, false);
+            }
+        }
+        self.recorder.end_copy(name);
+        self.recorder.flush().await?;
+        tell(rows, true);
+        Ok(())
+    }
+}

@@ -1,0 +1,128 @@
+//! What the source alters in a database, and the servers on which it must work.
+
+use quorate_tests::prelude::*;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::{NOTES, Record, Release};
+use crate::services::source::{becomes, fails};
+
+const ALTERED: &str = "select relname from pg_class where relreplident = 'f' \
+    union all select 'publication' from pg_publication union all select 'slot' from pg_replication_slots";
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_dry_run_prints_the_statements_and_a_removal_undoes_them_on_a_read_only_server() {
+    let record = Record::start(Release::Newest, NOTES).await;
+    record.server.execute(
+        "create table log (line text); create table own (line text); alter table own replica identity full; \
+         create table odd (n int, twice int generated always as (n * 2) virtual)",
+    );
+    fails(&record.try_once("--table notes --table odd"), "virtual column");
+    let flags = "--table notes --table log --table own";
+    let planned = record.once(&format!("{flags} --dry-run")).printed();
+    assert_eq!(record.server.ask(ALTERED), "own");
+    let ran = record.once(flags).errors();
+    let ran = Vec::from_iter(ran.lines().filter_map(|line| line.strip_prefix("ran: ")));
+    assert_eq!(
+        Vec::from_iter(planned.lines().filter(|line| !line.contains("replication_slot"))),
+        ran
+    );
+    assert!(planned.contains(r#"alter table "public"."log" replica identity full;"#), "{planned}");
+
+    record.server.execute("alter table log rename to lines");
+    record.server.set("default_transaction_read_only", "on").await;
+    becomes("f", async || record.server.ask("select active from pg_replication_slots")).await;
+    record.command("source remove", "").output().expect("it starts").succeeded();
+    assert_eq!(record.server.ask(ALTERED), "own");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_table_that_loses_its_key_gets_an_identity() {
+    let record = Record::start(Release::Debian, NOTES).await;
+    record.once("--table notes");
+    record.server.execute("alter table notes drop constraint notes_pkey");
+    let _source = record.keep_recording("");
+    record.report("--strict", 0);
+    record.server.execute("update notes set id = 2");
+    record.report("--strict", 0);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_byte_without_a_character_is_recorded_and_audited() {
+    let mut record = Record::start(Release::Debian, "").await;
+    for (encoding, text) in [("win1252", "â€\u{f79d}"), ("sql_ascii", "\u{f7ff}é")] {
+        record.server.execute(&format!(
+            "create database {encoding} encoding '{encoding}' locale 'C' template template0"
+        ));
+        let execute =
+            |sql: &str| assert_eq!(record.server.ask_at(&record.server.port, encoding, sql), "");
+        execute("create table notes (id int primary key, body text, empty text)");
+        record.url = format!("{}?dbname={encoding}", record.server.url());
+        let flags = format!("--name {encoding}");
+        record.once(&format!("{flags} --table notes"));
+        let bytes = if encoding == "win1252" { "e2809d" } else { "ffc3a9" };
+        execute(&format!("insert into notes values (1, convert_from('\\x{bytes}', '{encoding}'))"));
+        let _source = record.keep_recording(&flags);
+        record.report(&format!("{flags} --strict"), 0);
+        assert_eq!(
+            record.all_of(encoding)[0]["after"],
+            json!({ "id": 1, "body": text, "empty": null })
+        );
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_promoted_server_needs_no_history_file_and_may_bind_the_channel_with_sha_512() {
+    let primary = super::Server::start().await;
+    primary.execute(&format!("{NOTES}; create role ledger superuser login password 'secret'"));
+    let server = primary.lagging_standby().await;
+    assert_eq!(server.ask("select pg_promote()"), "t");
+    let file = |name: &str| server.dir.path().join("data").join(name);
+    std::fs::remove_file(file("pg_wal/00000002.history")).expect("removed");
+    let request = "req -x509 -newkey rsa:2048 -sha512 -nodes -subj /CN=localhost -addext subjectAltName=IP:127.0.0.1 \
+        -keyout server.key -out server.crt";
+    says(Command::new("openssl").args(request.split_whitespace()).current_dir(file("")));
+    server.give(&file("server.key"));
+    let rules =
+        "hostssl all ledger 127.0.0.1/32 scram-sha-256\nhost all postgres 127.0.0.1/32 trust\n";
+    std::fs::write(file("pg_hba.conf"), rules).expect("written");
+    server.set("ssl", "on").await;
+    let ca = file("server.crt");
+    let mut record = Record::of(server, "--consensus bft").await;
+    record.url = record.url.replace("postgres@", "ledger:secret@") + "?channel_binding=require";
+    record.once(&format!("--table notes --ca {}", ca.display()));
+    assert_eq!(record.outline(), "r1");
+}
+
+/// Passes a connection on if its user is `postgres.branch`, and takes that suffix off.
+async fn route(mut client: TcpStream, port: String) -> std::io::Result<()> {
+    let mut startup = vec![0; client.read_u32().await? as usize - 4];
+    client.read_exact(&mut startup).await?;
+    let Some(at) = startup.windows(8).position(|part| part == b".branch\0") else { return Ok(()) };
+    startup.drain(at..at + 7);
+    let mut server = TcpStream::connect(format!("127.0.0.1:{port}")).await?;
+    server.write_u32(startup.len() as u32 + 4).await?;
+    server.write_all(&startup).await?;
+    tokio::io::copy_bidirectional(&mut client, &mut server).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_service_that_routes_by_the_users_name_gets_it_on_every_connection() {
+    let mut record = Record::start(Release::Debian, NOTES).await;
+    let gate = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    record.url =
+        format!("postgres://postgres.branch@{}/postgres", gate.local_addr().expect("bound"));
+    let port = record.server.port.clone();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = gate.accept().await {
+            tokio::spawn(route(client, port.clone()));
+        }
+    });
+    record.once("--table notes");
+    assert_eq!(record.outline(), "r1");
+}
