@@ -20,6 +20,9 @@ use crate::error::Result;
 /// The schema of sinks and salts. A source that recorded it would record its own output.
 pub const OWN_SCHEMA: &str = "quorate";
 
+/// With the statistics from before a migration, the planner would scan a catalog once for each of a thousand partitions.
+const BY_INDEX: &str = "set local enable_seqscan = off; set local enable_hashjoin = off; set local enable_mergejoin = off";
+
 /// Gives the table `c` its `line`: its own OID, and those of the tables of which it is a partition, upwards.
 const LINE: &str = "lateral (select array(with recursive up (o) as (select c.oid union all select inhparent from up \
     join pg_inherits on inhrelid = o join pg_class k on k.oid = o and k.relispartition) select o from up)) as l (line)";
@@ -228,7 +231,12 @@ impl Database {
             let text = attached.map_or_else(|| start.clone(), |sum| format!("{start}.{sum}"));
             (row.get(0), Membership { text, direct: row.get::<_, bool>(3).then_some(start) })
         };
-        Ok(self.query(&sql, &[(&publication, Type::TEXT)]).await?.iter().map(membership).collect())
+        Ok(self
+            .query_after(BY_INDEX, &sql, &[(&publication, Type::TEXT)])
+            .await?
+            .iter()
+            .map(membership)
+            .collect())
     }
 
     /// The tables with these OIDs, by name.
@@ -257,7 +265,7 @@ impl Database {
              lateral (select * from pg_class where oid = line[cardinality(line)] limit 1) r \
              where c.relkind in ('r', 'p') and ({condition}) order by n.nspname, c.relname"
         );
-        let rows = self.query(&sql, parameters).await?;
+        let rows = self.query_after(BY_INDEX, &sql, parameters).await?;
         rows.iter().map(|row| Described::parse(row.get(0)).map_err(unexpected)).collect()
     }
 

@@ -4,7 +4,7 @@
 //! that are writing have ended. So the source pauses the stream for a moment. If that is too short, it records on, and
 //! tries again with twice the pause when those transactions are over.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 use super::Session;
 use crate::Error;
 use crate::error::{Result, SinkError, lasting, passing};
-use crate::source::catalog::Described;
+use crate::source::catalog::{Catalog, Described};
 use crate::source::charset::Charset;
 use crate::source::database::Database;
 use crate::source::record::TableName;
@@ -150,16 +150,14 @@ impl Session<'_> {
         let Snapshot { database, lsn } = taken.map_err(|error| passing(error.to_string()))??;
         let (ts_ms, catalog) =
             (now_ms(), database.catalog(&self.about.publication, &self.recorder.oids()).await?);
+        let oids = Vec::from_iter(names.iter().map(|name| self.recorder.tables[name].oid));
+        let unchanged = self.lock(&database, &catalog, &oids).await?;
         let mut locked = Vec::new();
-        for name in names {
-            let oid = self.recorder.tables[&name].oid;
-            let Some(table) =
-                catalog.tables.get(&oid).filter(|_| catalog.published.contains_key(&oid))
-            else {
-                continue;
-            };
-            if self.lock(&database, table).await? {
-                locked.push((name, table.clone()));
+        for (name, oid) in
+            names.into_iter().zip(oids).filter(|it| catalog.published.contains_key(&it.1))
+        {
+            if unchanged.contains(&oid) {
+                locked.push((name, catalog.tables[&oid].clone()));
             } else {
                 self.postpone(&name, "a migration or TRUNCATE is changing the table", SOON, false);
             }
@@ -186,17 +184,31 @@ impl Session<'_> {
         Ok(true)
     }
 
-    /// Keeps migrations away from a table. `false` if one is under way, or has come since the snapshot, which sees a
-    /// rewritten table as empty. Waiting for the lock could make the migration the victim of a deadlock.
-    async fn lock(&self, snapshot: &Database, table: &Described) -> Result<bool> {
-        let entrance = table.entrance().sql();
-        let sql =
-            format!("savepoint s; lock table {entrance} in access share mode nowait; release s");
-        if snapshot.attempt(&sql).await?.is_err() {
-            snapshot.run("rollback to s; release s").await?;
-            return Ok(false);
+    /// Keeps migrations away from these tables. Returns those without one under way or since the snapshot, which sees
+    /// a rewritten table as empty. Waiting for a lock could make a migration the victim of a deadlock.
+    async fn lock(
+        &self,
+        snapshot: &Database,
+        catalog: &Catalog,
+        oids: &[u32],
+    ) -> Result<BTreeSet<u32>> {
+        let mut locked = Vec::new();
+        for table in oids.iter().filter_map(|oid| catalog.tables.get(oid)) {
+            let entrance = table.entrance().sql();
+            let sql = format!(
+                "savepoint s; lock table {entrance} in access share mode nowait; release s"
+            );
+            match snapshot.attempt(&sql).await? {
+                Ok(()) => locked.push(table.oid),
+                Err(_) => snapshot.run("rollback to s; release s").await?,
+            }
         }
-        Ok(self.database.describe(&[table.oid]).await?.first().is_some_and(|now| now.is_as(table)))
+        let present = self.database.describe(&locked).await?;
+        Ok(present
+            .iter()
+            .filter(|now| now.is_as(&catalog.tables[&now.oid]))
+            .map(|it| it.oid)
+            .collect())
     }
 
     async fn copy_rows(
