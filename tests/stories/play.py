@@ -162,8 +162,8 @@ class Play:
         elif step.kind == "update":
             self.stop()
             self.program = self.node.client
-            # The earlier release has not recorded which partitions a root has.
-            if self.setting.publication == "root":
+            # The earlier release has not recorded which partitions belong to which table.
+            if "partition by" in self.story.schema:
                 self.catch_up()
             self.start()
         else:

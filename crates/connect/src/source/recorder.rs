@@ -89,11 +89,12 @@ impl<'a> Recorder<'a> {
             ));
         }
         let mut tables: Vec<Table> = ledger.list(&maps.tables()).await?;
-        // Release 0.4.0 has written the OID only as the beginning of the membership.
+        // Release 0.4.0 has written the OID only as the beginning of the membership, and no `hashes`.
         for table in tables.iter_mut().filter(|it| it.oid == 0) {
             table.oid =
                 table.membership.split('.').next().and_then(|it| it.parse().ok()).unwrap_or(0);
         }
+        tables.iter_mut().for_each(|table| table.hashes |= job.hashes);
         // It has also left the record of a renamed table, and begun another with the same OID.
         tables.sort_by_key(|it| it.state != TableState::Left);
         Ok(Self {

@@ -123,7 +123,8 @@ pub(super) fn check(args: &VerifyArgs) -> Result<Report> {
         "table": name,
         "key": key,
         "events": Vec::from_iter(events),
-        "complete": !has_earlier && !is_salted,
+        // A file of release 0.4.0, whose entry lacks `hashes`, keeps its result.
+        "complete": !has_earlier && !table.hashes,
         "salted": is_salted,
         "swept": is_swept,
         "state": table.state,

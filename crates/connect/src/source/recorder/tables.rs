@@ -168,8 +168,7 @@ impl Recorder<'_> {
         let is_whole = last.state != TableState::Copying && last.since > 0 && !last.retired;
         let stays = is_whole && !again && !table.needs_snapshot_after(&last);
         table.state = if stays { TableState::Recorded } else { TableState::Copying };
-        (table.membership, table.retired, table.hashes) =
-            (membership.text.clone(), false, self.job.hashes);
+        (table.membership, table.retired) = (membership.text.clone(), false);
         Finding { table, gap }
     }
 
