@@ -146,7 +146,8 @@ class Play:
     def take(self, step: Step) -> None:
         if step.kind == "change":
             said = self.both(f"with c as ({step.sql} returning 1) select count(*), txid_current() from c")
-            if "|" in said:
+            # A transaction without rows is not in the WAL, so a crash can give its id to another.
+            if "|" in said and not said.startswith("0|"):
                 rows, transaction = map(int, said.split("|"))
                 self.changes[transaction] = (rows * step.events, step)
         elif step.kind == "migrate":
