@@ -70,6 +70,7 @@ impl Subject {
         );
         let what = match next {
             _ if is_covered || (span.whole_from == u64::MAX && span.bridge.is_none()) => None,
+            None if history.entry.retired => None,
             Some(_) if span.bridge.is_none() => {
                 Some("the rows before and after that are not compared".to_owned())
             }
