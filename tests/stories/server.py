@@ -61,8 +61,9 @@ class Server:
         return self
 
     def __exit__(self, *_: object) -> None:
-        for process in self.processes:
-            process.send_signal(signal.SIGQUIT)
+        # pgbouncer ignores SIGQUIT if the shell that has started the test does.
+        for process, number in zip(self.processes, (signal.SIGQUIT, signal.SIGKILL), strict=False):
+            process.send_signal(number)
             process.wait()
 
     def crash(self) -> None:
