@@ -32,7 +32,7 @@ struct Model(Vec<(WriteSet, State, StateTree)>);
 impl Model {
     /// The state grows and shrinks by turns, so that pages split and merge.
     fn new(rng: &mut ChaCha8Rng, blocks: usize) -> Self {
-        let mut all = vec![(WriteSet::new(), State::new(), StateTree::of(&State::new()))];
+        let mut model = Self(vec![(WriteSet::new(), State::new(), StateTree::of(&State::new()))]);
         for block in 0..blocks {
             let (mut writes, grows) = (WriteSet::new(), block % 40 < 25);
             for _ in 0..rng.random_range(0..if grows { 120 } else { 600 }) {
@@ -44,11 +44,16 @@ impl Model {
                 };
                 written.expect("it is within the limits");
             }
-            let (mut state, tree) = (all[block].1.clone(), all[block].2.after(&writes));
-            state.apply(&writes);
-            all.push((writes, state, tree));
+            model.push(writes);
         }
-        Self(all)
+        model
+    }
+
+    fn push(&mut self, writes: WriteSet) {
+        let (_, state, tree) = self.0.last().expect("the empty state is the first");
+        let (mut state, tree) = (state.clone(), tree.after(&writes));
+        state.apply(&writes);
+        self.0.push((writes, state, tree));
     }
 }
 
@@ -153,6 +158,33 @@ fn a_start_after_a_power_loss_finds_a_recent_whole_state() {
             disk.crash();
         }
         assert!(losses > 5, "seed {seed}: {losses}");
+    }
+}
+
+/// redb refuses a file that is shorter than its header says, or that ends within a page.
+#[test]
+fn a_power_loss_while_the_file_grows_keeps_the_last_commit() {
+    let (mut model, mut large) =
+        (Model::new(&mut ChaCha8Rng::seed_from_u64(3), 10), WriteSet::new());
+    for key in 0..1000u16 {
+        large.put("large", key.to_be_bytes(), vec![1; 3000]).expect("it is within the limits");
+    }
+    model.push(large);
+    for seed in 0..24 {
+        let disk = FaultyDisk::new(seed);
+        let mut member = Member::open(&disk, &model);
+        while member.head < 10 {
+            assert!(member.step(&model));
+        }
+        let before = disk.used();
+        disk.light_fuse(1500);
+        keeps_its_file(|| _ = member.step(&model));
+        assert!(disk.is_dead() && disk.used() > before, "seed {seed}: {before}, {}", disk.used());
+        drop(member);
+        disk.crash();
+        let member = Member::open(&disk, &model);
+        assert!(member.head > 0, "seed {seed}");
+        member.compare(&model);
     }
 }
 

@@ -258,7 +258,11 @@ impl redb::StorageBackend for Backend {
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
-        self.0.call(Call::SetLength(length))
+        let grows = length > self.len()?;
+        self.0.call(Call::SetLength(length))?;
+        // redb syncs a new length only together with the header and the pages that need it. A power loss could keep
+        // these and lose the length, and redb cannot open such a file.
+        if grows { self.0.call(Call::SyncPages) } else { Ok(()) }
     }
 
     fn sync_data(&self) -> io::Result<()> {
