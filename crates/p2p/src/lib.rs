@@ -332,18 +332,22 @@ impl Network {
         let runtime = threads::runtime("network", settings.threads).map_err(setup)?;
         let thread = std::thread::Builder::new().name("network".to_owned());
         let run = move || {
-            runtime.block_on(async move {
-                match Self::begin(settings, &keypair).await {
+            match runtime.block_on(Self::begin(settings, &keypair)) {
+                Err(error) => {
+                    threads::end(runtime);
                     // The caller may not wait any more.
-                    Err(error) => drop(started.send(Err(error))),
-                    Ok((network, task, end)) => {
+                    drop(started.send(Err(error)));
+                }
+                Ok((network, task, end)) => {
+                    runtime.block_on(async {
                         if started.send(Ok(network)).is_ok() {
                             task.run().await;
                         }
-                        end.send_replace(true);
-                    }
+                    });
+                    threads::end(runtime);
+                    end.send_replace(true);
                 }
-            });
+            }
         };
         thread.spawn(run).map_err(setup)?;
         result.await.map_err(|_| NetworkError::Stopped)?
@@ -631,7 +635,7 @@ impl Network {
         wait.await.map_err(|_| NetworkError::Stopped)?
     }
 
-    /// Closes all connections, and waits until the network's thread has ended.
+    /// Closes all connections, and waits until the network's ports are free.
     pub async fn stop(&self) {
         self.shared.stopped.send_replace(true);
         self.links.close();

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
 
@@ -21,4 +22,10 @@ pub fn runtime(name: &'static str, count: usize) -> io::Result<Runtime> {
         _ => "blocking".to_owned(),
     };
     Builder::new_multi_thread().worker_threads(count).thread_name_fn(next_name).enable_all().build()
+}
+
+/// Ends the tasks of a runtime, and so closes their sockets. Only a blocking call, such as the look-up of a host name
+/// without a name server, can outlast the wait.
+pub(crate) fn end(runtime: Runtime) {
+    runtime.shutdown_timeout(Duration::from_secs(2));
 }
