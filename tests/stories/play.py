@@ -152,8 +152,10 @@ class Play:
                 self.changes[transaction] = (rows * step.events, step)
         elif step.kind == "migrate":
             self.both(step.sql)
-            if step.way == "quiet":
-                self.catch_up()
+            # A partition that ends before the source has copied it leaves no trace.
+            self.changes = {
+                key: it for key, it in self.changes.items() if not step.family or it[1].family != step.family
+            }
         elif step.kind == "secret":
             self.secretly(step)
         elif step.kind == "crash":
@@ -181,7 +183,8 @@ class Play:
         report = json.loads(self.quorate("audit", "postgres", "shop", url, *flags, codes=(0, 1)))
         self.both(SETTINGS)
         printed = self.quorate("source", "events", "shop", "--from", "genesis", "--once", "--output", "json")
-        recorded = Counter(json.loads(line).get("source", {}).get("txId") for line in printed.splitlines())
+        events = [json.loads(line) for line in printed.splitlines()]
+        recorded = Counter(event.get("source", {}).get("txId") for event in events)
         # PostgreSQL 14 can send the changes of a detached partition, and a crash can take back the advance of a slot.
         victims = [victim for transaction, victim in self.victims.items() if not recorded[transaction]]
         rows, findings = [json.dumps(row) for row in report["rows"]], report["problems"] + report["unchecked"]
@@ -197,9 +200,11 @@ class Play:
         honest = [row for row in rows if not any(str(victim) in row for victim in victims)]
         if honest and self.setting.publication != "root":
             raise Broken("the audit names an honest row", honest[:3])
-        for transaction, (events, step) in self.changes.items():
-            if recorded[transaction] > events or (recorded[transaction] < events and not step.may_precede_record):
-                raise Broken("a change is not on the ledger once", f"{recorded[transaction]} of {events}: {step.sql}")
+        gaps = [event.get("table") or "" for event in events if "reason" in event]
+        for transaction, (count, step) in self.changes.items():
+            has_gap = step.family and any(table.startswith(f"public.{step.family}_m") for table in gaps)
+            if recorded[transaction] > count or (recorded[transaction] < count and not has_gap):
+                raise Broken("a change is not on the ledger once", f"{recorded[transaction]} of {count}: {step.sql}")
 
     @property
     def has_tried(self) -> bool:

@@ -33,8 +33,8 @@ class Step:
     sql: str = ""
     events: int = 1
     """The events for each row that a change returns."""
-    may_precede_record: bool = False
-    """Whether the row may be in a partition that has not joined yet."""
+    family: str = ""
+    """The first name of a table whose new partitions join late, if the step changes or removes its rows."""
     way: str = ""
     """How a secret change gets around the source: `publication`, `slot`, or by its own statements."""
     victim: int = 0
@@ -53,8 +53,12 @@ class Table:
     victims: list[int] = field(default_factory=list)
     has_secret: bool = False
 
+    @property
+    def first_name(self) -> str:
+        return self.name.partition("_")[0]
+
     def partition(self, month: int) -> str:
-        return f"{self.name.partition('_')[0]}_m{month}"
+        return f"{self.first_name}_m{month}"
 
 
 @dataclass
@@ -120,6 +124,9 @@ class Author:
             sql += f"alter table {name} replica identity using index {name}_key;"
         sql += self.identity(table, name) + f"grant select on {name} to ledger, auditor;"
         sql += "".join(self.partition(table, month) for month in table.months if is_partitioned)
+        if self.chance(0.2):
+            # Its snapshots then last long enough to meet changes of the rows that follow.
+            sql += f"insert into {name} (id, month) select {2 * VICTIMS} + n, n % 2 from generate_series(1, 2000) n;"
         table.victims = [VICTIMS + self.number() for _ in range(3)]
         rows = [f"({victim}, 0, 7)" for victim in table.victims] + [f"({self.number()}, 1, 5)" for _ in range(4)]
         return sql + f"insert into {name} (id, month, amount) values {', '.join(rows)};"
@@ -140,8 +147,11 @@ class Author:
                 (f"delete from {name} where {some}", 1),
             ]
         )
+        return Step("change", sql, events, self.family(table))
+
+    def family(self, table: Table) -> str:
         is_late = table.is_partitioned and not table.key and self.setting.publication == "own"
-        return Step("change", sql, events, is_late)
+        return table.first_name if is_late else ""
 
     def migration(self, table: Table) -> list[Step]:
         alter, fresh = f"alter table {table.name}", f"c{self.number()}"
@@ -161,7 +171,7 @@ class Author:
             return f"{alter} rename code to {fresh}; {alter} rename {fresh} to {fresh}_code"
 
         def rename() -> str:
-            table.name = f"{table.name.partition('_')[0]}_{fresh}"
+            table.name = f"{table.first_name}_{fresh}"
             return f"{alter} rename to {table.name}"
 
         def retype() -> str:
@@ -192,12 +202,12 @@ class Author:
             choices += [end_partition, end_partition, lambda: f"truncate {table.partition(table.months[1])}"]
         if not table.has_secret:
             choices.append(truncate)
-        if table.key == "id" and not (self.setting.hashes or table.is_partitioned) and self.chance(0.1):
-            table.key, key = "id, month", f"{table.name.partition('_')[0]}_key"
-            sql = f"{alter} drop constraint {key}, add constraint {key} primary key (id, month)"
-            # Without a change before its snapshot, the rows under both keys can be compared.
-            return [Step("migrate", sql, way="quiet")]
-        return [Step("migrate", self.random.choice(choices)())]
+        if table.key == "id" and not (self.setting.hashes or table.is_partitioned) and self.chance(0.3):
+            table.key, key = "id, month", f"{table.first_name}_key"
+            return [Step("migrate", f"{alter} drop constraint {key}, add constraint {key} primary key (id, month)")]
+        sql = self.random.choice(choices)()
+        removes_rows = sql.startswith(("drop table", "truncate")) or "detach" in sql
+        return [Step("migrate", sql, family=self.family(table) if removes_rows else "")]
 
     def secret(self, table: Table) -> list[Step]:
         if not table.victims:

@@ -29,6 +29,10 @@ pub const MAX_BYTES_IN_FLIGHT: usize = 4 * MAX_REQUEST_BYTES;
 pub const MAX_QUEUED_BYTES: usize = MAX_BYTES_IN_FLIGHT + 2 * MAX_REQUEST_BYTES;
 /// Maximum number of changes that a source collects before it packs them.
 pub const MAX_PENDING_STEPS: usize = 1000;
+/// Pages of a table that a source copies between two turns of the stream. They hold some thousand small rows.
+pub const MAX_COPIED_PAGES: u64 = 32;
+/// Rows of a table that changes may bring forward in its snapshot at one time: 8 MiB of hashes.
+pub const MAX_EARLY_ROWS: usize = 262_144;
 /// Maximum number of long values of which a source remembers that the ledger has their pieces: 2 MiB of hashes.
 pub const MAX_REMEMBERED_VALUES: usize = 65_536;
 /// Digits after the point up to which a number is spelled after a change of its type. Each costs a hash in an event.

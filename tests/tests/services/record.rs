@@ -8,6 +8,7 @@ mod hashes;
 mod migrations;
 mod operation;
 mod readers;
+mod snapshots;
 mod tables;
 mod tutorial;
 

@@ -189,8 +189,11 @@ impl Replay<'_> {
     fn apply(&mut self, event: Event, stamp: Stamp, layout: usize, beside: Beside) {
         let Event { op, before, mut after, source, .. } = event;
         self.pass(source.seq);
-        if op != Op::Read {
-            self.end_snapshot();
+        match &mut self.is.before_snapshot {
+            // Without a key, an equal row can be inserted between the rows of a snapshot.
+            Some((before, _)) if op == Op::Create && !self.subject.has_key => before.count += 1,
+            _ if op != Op::Read => self.end_snapshot(),
+            _ => {}
         }
         let (recorded, has_key) = (std::mem::take(&mut self.is.recorded), self.subject.has_key);
         let found = |count, row| Found {

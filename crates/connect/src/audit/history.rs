@@ -38,8 +38,8 @@ pub struct Era {
     pub layout: usize,
     /// The ids of its key's columns.
     pub key: Vec<String>,
-    /// The `seq` of its first event that is not of a snapshot.
-    first_change: Option<u64>,
+    /// The `seq` of its first change that does not show which row of the era before it has changed.
+    first_unclear: Option<u64>,
 }
 
 /// What the ledger says about a table, besides the events of its rows.
@@ -134,7 +134,7 @@ impl History {
 
     fn begin_era(&mut self, start: u64, layout: usize, stamp: Stamp, next: &mut u32) {
         let key = self.layouts.table(layout).key_ids();
-        self.eras.push(Era { index: *next, start, stamp, layout, key, first_change: None });
+        self.eras.push(Era { index: *next, start, stamp, layout, key, first_unclear: None });
         *next += 1;
     }
 
@@ -175,7 +175,7 @@ impl History {
         self.first_snapshot(self.eras.len() - 1).is_some()
     }
 
-    /// The era of an event, and the one before if the event belongs to the snapshot that ends that.
+    /// The era of an event, and the one before if the event precedes or belongs to the snapshot that ends that.
     pub fn route(
         &mut self,
         (seq, stamp): (u64, Stamp),
@@ -187,14 +187,25 @@ impl History {
         if op == Op::Read && std::mem::replace(&mut self.decided, since) != since {
             self.split(since, stamp, hashes, next);
         }
-        let era = self.eras.partition_point(|it| it.start <= seq).saturating_sub(1);
-        if op != Op::Read {
-            self.eras[era].first_change.get_or_insert(seq);
-        }
-        let ends = |_: &usize| {
-            op == Op::Read && self.first_snapshot(era).is_none_or(|first| first == since)
-        };
-        (&self.eras[era], era.checked_sub(1).filter(ends).map(|before| &self.eras[before]))
+        let era = self.era_at(seq);
+        let precedes = |first| if op == Op::Read { first == since } else { seq < first };
+        let before = era.checked_sub(1).filter(|_| self.first_snapshot(era).is_none_or(precedes));
+        (&self.eras[era], before.map(|before| &self.eras[before]))
+    }
+
+    fn era_at(&self, seq: u64) -> usize {
+        self.eras.partition_point(|it| it.start <= seq).saturating_sub(1)
+    }
+
+    /// Takes a change that does not show which row of the era before it has changed.
+    pub fn note_unclear(&mut self, seq: u64) {
+        let era = self.era_at(seq);
+        self.eras[era].first_unclear.get_or_insert(seq);
+    }
+
+    /// Whether the table's first snapshot follows this `seq` at once.
+    pub fn begins_after(&self, seq: u64) -> bool {
+        self.snapshots.keys().next().is_some_and(|since| since.checked_sub(1) == Some(seq))
     }
 
     /// Whether the audit compares an event of an era.
@@ -212,16 +223,16 @@ impl History {
     pub fn span(&self, index: usize, hashes: bool) -> Span {
         let (era, next) = (&self.eras[index], self.eras.get(index + 1));
         let whole_from = self.first_snapshot(index).unwrap_or(u64::MAX);
-        let end = next.map_or(u64::MAX, |next| next.start);
-        // A later era begins with its snapshot, because its earlier events change rows that it does not have.
-        let seqs = if index == 0 { 0 } else { whole_from }..end;
         let bridge = next.and_then(|next| {
             let since = self.first_snapshot(index + 1)?;
             let has_key =
                 |id: &String| self.layouts.table(self.layouts.at(since)).column_by_id(id).is_some();
             let is_comparable = era.key.iter().all(has_key) && (!hashes || era.key == next.key);
-            (is_comparable && next.first_change.is_none_or(|seq| seq >= since)).then_some(since)
+            (is_comparable && next.first_unclear.is_none_or(|seq| seq >= since)).then_some(since)
         });
+        let end = bridge.or(next.map(|next| next.start)).unwrap_or(u64::MAX);
+        // A later era begins with its snapshot, because its earlier events change rows that it does not have.
+        let seqs = if index == 0 { 0 } else { whole_from }..end;
         let (mut resets, mut excuses, mut before) = (BTreeMap::new(), Vec::new(), 0);
         for (&since, whole) in &self.snapshots {
             let Some(Whole { stamp, reshaped }) = *whole else { continue };

@@ -16,7 +16,7 @@ use super::history::History;
 use super::layouts::migrations;
 use super::records::{Record, Tag};
 use super::sorter::Sorter;
-use super::{Audit, Error, Migration, Outcome, ProblemKind, Result, Stamp};
+use super::{Audit, Error, Outcome, ProblemKind, Result, Stamp};
 use crate::source::event::{Event, Op, row_key};
 use crate::source::reader::PRIVATE;
 use crate::source::record::{
@@ -212,6 +212,14 @@ impl<'a> Ledger<'a> {
                 continue;
             }
             let name = history.as_ref().map(|it| it.entry.present_name().to_string()).or(table);
+            // No recorded row precedes such a gap, so it hides no change of one.
+            if reason == Reason::PublicationChanged
+                && history.as_ref().is_some_and(|it| it.begins_after(seq))
+            {
+                let text = "the partition may have had changes before its record began";
+                outcome.migrate(name.unwrap_or_default(), stamp, text.to_owned());
+                continue;
+            }
             outcome.object(
                 ProblemKind::Gap,
                 name.clone(),
@@ -341,14 +349,9 @@ impl<'a> Ledger<'a> {
             if history.eras.is_empty() { Vec::new() } else { migrations(&history.entry, &entry) };
         self.copies +=
             u64::from(history.eras.is_empty() || !texts.is_empty() || !history.is(entry.state));
-        let room = if self.outcome.accepts(Some(stamp)) {
-            0
-        } else {
-            self.outcome.limit - self.outcome.migrations.len()
-        };
-        let migration =
-            |text| Migration { table: entry.present_name().to_string(), noticed: stamp, text };
-        self.outcome.migrations.extend(texts.into_iter().take(room).map(migration));
+        for text in texts {
+            self.outcome.migrate(entry.present_name().to_string(), stamp, text);
+        }
         history.note(entry, (self.block.after + 1, stamp), hashes, &mut self.eras);
     }
 
@@ -372,7 +375,17 @@ impl<'a> Ledger<'a> {
             let names = Vec::from_iter(
                 ids.iter().filter_map(|id| Some(columns.column_by_id(id)?.name.clone())),
             );
-            let earlier = record.event()?.after.and_then(|row| row_key(&names, &row));
+            let Event { before, after, .. } = record.event()?;
+            let is_whole = before.as_ref().is_some_and(|row| row.len() == columns.columns.len());
+            let keys = Vec::from_iter(before.iter().chain(&after).map(|row| row_key(&names, row)));
+            let earlier = keys.last().cloned().flatten();
+            let is_clear = match ids.is_empty() {
+                true => is_whole || *op == Op::Create,
+                false => earlier.is_some() && keys.iter().all(|it| *it == earlier),
+            };
+            if !is_clear && *op != Op::Read {
+                history.note_unclear(*seq);
+            }
             Record { table, key: earlier.as_ref().unwrap_or(key), ..record }
                 .push(&mut self.events)?;
         }

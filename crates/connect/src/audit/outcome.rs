@@ -207,6 +207,12 @@ impl Outcome {
         }
     }
 
+    pub(super) fn migrate(&mut self, table: String, noticed: Stamp, text: String) {
+        if !self.accepts(Some(noticed)) && self.migrations.len() < self.limit {
+            self.migrations.push(Migration { table, noticed, text });
+        }
+    }
+
     /// As [`Self::skip`], for what the auditor can accept with the block that has caused it.
     pub(super) fn skip_since(&mut self, stamp: Stamp, table: &str, text: String) {
         if self.accepts(Some(stamp)) {

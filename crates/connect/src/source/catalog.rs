@@ -134,6 +134,16 @@ impl Described {
         root.map_or(&self.name, |root| &root.name)
     }
 
+    /// The condition in SQL for the row whose key has these texts.
+    pub(super) fn key_condition(&self, texts: &[String]) -> Option<String> {
+        // A literal takes the type of its column, so the key's index serves.
+        let is = |(name, text): (&String, &String)| {
+            format!("{} = '{}'", quoted(name), text.replace('\'', "''"))
+        };
+        (!self.key.is_empty() && self.key.len() == texts.len())
+            .then(|| Vec::from_iter(self.key.iter().zip(texts).map(is)).join(" and "))
+    }
+
     /// Whether a snapshot that has seen `earlier` still reads the rows of that time.
     #[must_use]
     pub fn is_as(&self, earlier: &Self) -> bool {
@@ -269,16 +279,16 @@ impl Database {
         rows.iter().map(|row| Described::parse(row.get(0)).map_err(unexpected)).collect()
     }
 
+    /// The number of pages of a locked table, or of its largest partition.
+    pub(super) async fn pages(&self, table: &Described) -> Result<u64> {
+        let oids = Vec::from_iter(table.parts.iter().map(|it| it.oid).chain([table.oid]));
+        let sql = "select coalesce(max(pg_relation_size(o)), 0) / current_setting('block_size')::int from unnest($1) o";
+        Ok(self.one(sql, &[(&oids, Type::OID_ARRAY)]).await?.get::<_, i64>(0).unsigned_abs())
+    }
+
     /// The row whose key has these texts. A transaction must have begun.
     pub async fn row(&self, table: &Described, key: &[String]) -> Result<Option<Row>> {
-        if table.key.is_empty() || table.key.len() != key.len() {
-            return Ok(None);
-        }
-        // A literal takes the type of its column, so the key's index serves.
-        let is = |(name, text): (&String, &String)| {
-            format!("{} = '{}'", quoted(name), text.replace('\'', "''"))
-        };
-        let condition = Vec::from_iter(table.key.iter().zip(key).map(is)).join(" and ");
+        let Some(condition) = table.key_condition(key) else { return Ok(None) };
         Ok(self.rows(table, &condition).await?.try_collect::<Vec<_>>().await?.pop())
     }
 

@@ -1,10 +1,15 @@
 //! Turns the stream's messages and the rows of snapshots into events and gaps.
 
+mod copying;
 mod tables;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use tokio::time::Instant;
+
+use self::copying::Cursor;
+pub use self::copying::Snapshot;
 use super::catalog::{Catalog, OWN_SCHEMA, Visible};
 use super::database::Database;
 use super::event::{self, Beside, Change, Event, Op, Origin, Row, TRUNCATE_KEY, row_key, seq_key};
@@ -63,6 +68,12 @@ pub struct Recorder<'a> {
     pub visible: Option<Visible>,
     /// How often the catalog was read.
     pub observations: u64,
+    /// The tables of the snapshot that is under way.
+    cursors: BTreeMap<TableName, Cursor>,
+    /// When that snapshot goes on at the latest.
+    turn: Instant,
+    /// The table whose rows the server has refused, and why.
+    pub refused: Option<(TableName, String)>,
 }
 
 impl<'a> Recorder<'a> {
@@ -115,6 +126,9 @@ impl<'a> Recorder<'a> {
             catalog: Catalog::default(),
             visible: None,
             observations: 0,
+            cursors: BTreeMap::new(),
+            turn: Instant::now(),
+            refused: None,
         })
     }
 
@@ -187,8 +201,10 @@ impl<'a> Recorder<'a> {
         Put::json(self.maps().gaps(), seq_key(seq), &gap)
     }
 
-    /// The write that records a table's state. It must be in the next step.
+    /// The write that records a table's state. It must be in the next step. It ends a snapshot of the table, which
+    /// would show an earlier state.
     fn store(&mut self, table: Table) -> Put {
+        self.cursors.remove(&table.name);
         let put = Put::json(self.maps().tables(), table.name.to_string(), &table);
         if let Some(streamed) = self.relations.get_mut(&table.oid) {
             streamed.bound = None;
@@ -196,17 +212,6 @@ impl<'a> Recorder<'a> {
         self.names.insert(table.oid, table.name.clone());
         self.tables.insert(table.name.clone(), Arc::new(table));
         put
-    }
-
-    /// Records a row of the snapshot at `lsn`.
-    pub fn copy(&mut self, map: &Arc<str>, name: &TableName, (lsn, ts_ms): (u64, i64), row: Row) {
-        self.pending_bytes += row.values().map(|it| it.as_str().map_or(8, str::len)).sum::<usize>();
-        let table = Arc::clone(&self.tables[name]);
-        let (key, source) =
-            (row_key(&table.key, &row), self.origin(table.present_name(), None, lsn));
-        let event = Event { before: None, after: Some(row), op: Op::Read, ts_ms, source };
-        let change = Change { key, event, table, beside: Beside::default() };
-        self.step(vec![(Arc::clone(map), change)], Vec::new(), false);
     }
 
     fn origin(&mut self, name: &TableName, tx_id: Option<u32>, lsn: u64) -> Origin {
@@ -293,7 +298,7 @@ impl<'a> Recorder<'a> {
         if lengths.any(|length| length != columns.len()) {
             return Err(unexpected(format!("a row that does not have the columns of {name}")));
         }
-        let (table, map) = match bound {
+        let (mut table, map) = match bound {
             Some(bound) => bound,
             None => {
                 let table = self.entry_for(oid, &relation, xid).await?;
@@ -307,6 +312,13 @@ impl<'a> Recorder<'a> {
             old.map_or((None, false), |old| old_row(&table, &relation, old));
         let mut after = new.map(|cells| row_of(columns.iter().zip(cells)));
         let old_key = before.as_ref().or(after.as_ref()).and_then(|row| row_key(&table.key, row));
+        if let Some(row) = before.as_ref().or(after.as_ref())
+            && op != Op::Create
+            && self.cursors.contains_key(&table.name)
+        {
+            self.copy_ahead(&table, row).await?;
+            table = Arc::clone(&self.tables[&table.name]);
+        }
         if let Some(after) = after.as_mut().filter(|row| row.len() < columns.len()) {
             let last = match &old_key {
                 Some(key) if !is_whole && self.hashes.is_none() => {
@@ -330,7 +342,8 @@ impl<'a> Recorder<'a> {
         let new_key =
             after.as_ref().map_or_else(|| old_key.clone(), |row| row_key(&table.key, row));
         let (mut altered, mut puts) = (None, Vec::new());
-        let is_recorded = table.state == TableState::Recorded;
+        let is_recorded =
+            table.state == TableState::Recorded || self.cursors.contains_key(&table.name);
         let copying = || Some(Table { state: TableState::Copying, ..Table::clone(&table) });
         if op == Op::Truncate {
             altered = Some(Table { since: self.mark.seq + 1, ..Table::clone(&table) });

@@ -10,6 +10,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::copy::Copies;
@@ -364,8 +365,14 @@ impl Session<'_> {
             let pause = Instant::now() + MEASURE_INTERVAL;
             let end = end.filter(|_| !self.waits_for_copy());
             let has_ended = |it: &Recorder<'_>| end.is_some_and(|end| it.reached >= end);
-            self.follow(u64::MAX, |it| it.is_asked || has_ended(it) || Instant::now() >= pause)
-                .await?;
+            let was_copying = self.recorder.is_copying();
+            self.follow(u64::MAX, |it| {
+                it.is_asked
+                    || has_ended(it)
+                    || it.is_copying() != was_copying
+                    || Instant::now() >= pause
+            })
+            .await?;
             let is_last = has_ended(&self.recorder);
             let is_asked = std::mem::take(&mut self.recorder.is_asked) || is_last;
             if is_asked || compared.elapsed() >= CATALOG_INTERVAL {
@@ -452,7 +459,8 @@ impl Session<'_> {
         Ok(has_altered)
     }
 
-    /// Records the transactions that commit before `limit`. Between two of them, `pauses` can end that earlier.
+    /// Records the transactions that commit before `limit`, by turns with the rows of a snapshot. Between two
+    /// transactions, `pauses` can end that earlier.
     async fn follow(&mut self, limit: u64, pauses: impl Fn(&Recorder<'_>) -> bool) -> Result<()> {
         while !(self.recorder.is_between()
             && (self.recorder.reached >= limit || pauses(&self.recorder)))
@@ -463,6 +471,13 @@ impl Session<'_> {
             };
             let Some(bytes) = next else {
                 self.recorder.flush().await?;
+                if self.recorder.is_turn_of_copy(true) {
+                    match self.reader.fill().now_or_never() {
+                        Some(filled) => filled?,
+                        None => self.recorder.copy_on().await?,
+                    }
+                    continue;
+                }
                 let silent =
                     |_| passing(format!("{SERVER} has been silent for {} s", SILENCE.as_secs()));
                 timeout(SILENCE, self.reader.fill()).await.map_err(silent)??;
@@ -474,7 +489,9 @@ impl Session<'_> {
                 }
                 message => self.recorder.take(message, bytes.len()).await?,
             }
-            if self.recorder.is_full() {
+            if self.recorder.is_turn_of_copy(false) {
+                self.recorder.copy_on().await?;
+            } else if self.recorder.is_full() {
                 self.recorder.flush().await?;
             }
         }

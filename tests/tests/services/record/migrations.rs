@@ -82,7 +82,11 @@ async fn a_migration_that_changes_values_is_named_and_no_later_one_hides_that() 
 #[ignore = "needs PostgreSQL: make test-services"]
 async fn a_new_key_needs_no_acceptance_and_hides_no_change() {
     let (record, _source) = Record::of_two_tables("").await;
-    record.server.execute("alter table t drop constraint t_pkey, add primary key (id, v)");
+    record.server.execute(
+        "alter table t replica identity default, drop constraint t_pkey, add primary key (id, v); \
+         update t set w = 0; delete from t where id = 1; insert into t values (1, 'new', 0); \
+         alter table log add id serial primary key; update log set line = 'c' where id = 1",
+    );
     record.report("--strict", 0);
     record.server.execute(
         "alter table t drop constraint t_pkey, add primary key (id), alter w type int using id / 5",

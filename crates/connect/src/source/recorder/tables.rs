@@ -11,7 +11,7 @@ use crate::error::Result;
 use crate::source::catalog::{Described, Membership};
 use crate::source::event::{Change, Event, Op, TRUNCATE_KEY};
 use crate::source::pgoutput::Relation;
-use crate::source::record::{Reason, Reshaped, Table, TableName, TableState};
+use crate::source::record::{Reason, Table, TableName, TableState};
 
 /// How often, and after which pause, the source looks whether others see a transaction that the stream has sent. That
 /// takes longer only while a synchronous standby does not answer.
@@ -239,27 +239,6 @@ impl Recorder<'_> {
             self.job.note(format!("the snapshot of {} waits: {trouble}", table.present_name()));
             self.change_table(Table { trouble: Some(trouble.to_owned()), ..table }, None);
         }
-    }
-
-    /// Begins the snapshot of a table, which replaces its earlier events. Returns its map.
-    pub fn begin_copy(&mut self, name: &TableName) -> Arc<str> {
-        let put = self.store(Table {
-            since: self.mark.seq + 1,
-            trouble: None,
-            ..Table::clone(&self.tables[name])
-        });
-        self.commit(vec![put]);
-        self.maps().rows(name).into()
-    }
-
-    /// Records that the snapshot of a table is whole.
-    pub fn end_copy(&mut self, name: &TableName) {
-        let mut table = Table::clone(&self.tables[name]);
-        table.columns.iter_mut().for_each(|column| column.stale = false);
-        self.change_table(
-            Table { state: TableState::Recorded, reshaped: Reshaped::default(), ..table },
-            None,
-        );
     }
 }
 

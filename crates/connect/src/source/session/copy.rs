@@ -5,22 +5,20 @@
 //! tries again with twice the pause when those transactions are over.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::pin::pin;
 use std::time::Duration;
 
-use futures::TryStreamExt as _;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::Session;
-use crate::Error;
-use crate::error::{Result, SinkError, lasting, passing};
-use crate::source::catalog::{Catalog, Described};
+use crate::error::{Result, lasting, passing};
+use crate::source::catalog::Catalog;
 use crate::source::charset::Charset;
 use crate::source::database::Database;
 use crate::source::record::TableName;
+use crate::source::recorder::Snapshot;
 use crate::source::replication::{Replication, parse_lsn};
-use crate::source::{Progress, now_ms, setup};
+use crate::source::{now_ms, setup};
 
 /// The first and the longest pause of the stream for a snapshot.
 const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(64)];
@@ -28,12 +26,6 @@ const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(64)];
 const SOON: Duration = Duration::from_secs(1);
 /// When it tries a table again whose rows the server has refused. Each attempt writes rows to the ledger.
 const LATE: Duration = Duration::from_secs(600);
-
-/// An open transaction that sees exactly the transactions whose commit records begin before `lsn`.
-struct Snapshot {
-    database: Database,
-    lsn: u64,
-}
 
 /// What the attempts remember.
 #[derive(Default)]
@@ -54,7 +46,7 @@ async fn take(mut exporter: Replication, database: Database) -> Result<Snapshot>
     let [_, lsn, name] = exporter.row(&create).await?;
     database.begin(&format!("set transaction snapshot '{}'", name.replace('\'', "''"))).await?;
     exporter.command(&format!("DROP_REPLICATION_SLOT {slot}")).await?;
-    Ok(Snapshot { database, lsn: parse_lsn(&lsn)? })
+    Ok(Snapshot { database, lsn: parse_lsn(&lsn)?, ts_ms: now_ms() })
 }
 
 impl Session<'_> {
@@ -114,8 +106,14 @@ impl Session<'_> {
         Ok(readable)
     }
 
-    /// Records a snapshot of the due tables, if the server gives one in time. Returns whether it has.
+    /// Begins a snapshot of the due tables, if none is under way and the server gives one in time. Returns whether it has.
     pub(super) async fn copy(&mut self) -> Result<bool> {
+        if let Some((name, why)) = self.recorder.refused.take() {
+            self.postpone(&name, &why, LATE, true);
+        }
+        if self.recorder.is_copying() {
+            return Ok(false);
+        }
         self.copies.pending.try_join_next();
         let names = self.readable().await?;
         if names.is_empty() || !self.copies.pending.is_empty() {
@@ -147,11 +145,11 @@ impl Session<'_> {
             return Ok(false);
         };
         self.copies.misses = 0;
-        let Snapshot { database, lsn } = taken.map_err(|error| passing(error.to_string()))??;
-        let (ts_ms, catalog) =
-            (now_ms(), database.catalog(&self.about.publication, &self.recorder.oids()).await?);
+        let snapshot = taken.map_err(|error| passing(error.to_string()))??;
+        let (database, lsn) = (&snapshot.database, snapshot.lsn);
+        let catalog = database.catalog(&self.about.publication, &self.recorder.oids()).await?;
         let oids = Vec::from_iter(names.iter().map(|name| self.recorder.tables[name].oid));
-        let unchanged = self.lock(&database, &catalog, &oids).await?;
+        let unchanged = self.lock(database, &catalog, &oids).await?;
         let mut locked = Vec::new();
         for (name, oid) in
             names.into_iter().zip(oids).filter(|it| catalog.published.contains_key(&it.1))
@@ -170,17 +168,8 @@ impl Session<'_> {
         self.follow(lsn, |_| false).await?;
         self.recorder.reconcile(false);
         self.recorder.observe().await?;
-        for (name, table) in &locked {
-            match self.copy_rows(&database, name, table, (lsn, ts_ms)).await {
-                Err(SinkError::Lasting(Error::Failed { message, hint })) => {
-                    self.postpone(name, &format!("{message}; {hint}"), LATE, true);
-                    // The error has ended the snapshot.
-                    break;
-                }
-                copied => copied?,
-            }
-            self.copies.postponed.remove(name);
-        }
+        locked.iter().for_each(|(name, _)| _ = self.copies.postponed.remove(name));
+        self.recorder.begin_copies(snapshot, locked).await?;
         Ok(true)
     }
 
@@ -209,32 +198,5 @@ impl Session<'_> {
             .filter(|now| now.is_as(&catalog.tables[&now.oid]))
             .map(|it| it.oid)
             .collect())
-    }
-
-    async fn copy_rows(
-        &mut self,
-        snapshot: &Database,
-        name: &TableName,
-        table: &Described,
-        place: (u64, i64),
-    ) -> Result<()> {
-        let (map, mut rows) = (self.recorder.begin_copy(name), 0);
-        let tell = |rows: u64, is_whole| {
-            let (of, table) = (table.estimated_rows.max(rows), table.name.to_string());
-            (self.job.progress)(Progress::Snapshot { table, rows, of, is_whole });
-        };
-        let mut stream = pin!(snapshot.rows(table, "true").await?);
-        while let Some(row) = stream.try_next().await? {
-            self.recorder.copy(&map, name, place, row);
-            rows += 1;
-            if self.recorder.is_full() {
-                self.recorder.flush().await?;
-                tell(rows, false);
-            }
-        }
-        self.recorder.end_copy(name);
-        self.recorder.flush().await?;
-        tell(rows, true);
-        Ok(())
     }
 }
