@@ -219,7 +219,11 @@ impl Canonical for BlockWrites {
         });
         let replaced = self.keys.iter().map(|change| change.before.size());
         let authors = self.authors.iter().map(|author| 8 + author.trx.len() + author.sender.len());
-        written.chain(replaced).chain(authors).sum()
+        // Each of these stands in a record, too.
+        let overwritten = self.keys.iter().flat_map(|change| &change.overwritten);
+        let overwritten =
+            overwritten.map(|it| FRAMING + 2 * it.value.as_ref().map_or(0, |value| value.len()));
+        written.chain(replaced).chain(overwritten).chain(authors).sum()
     }
 
     fn write(&self, writer: &mut Writer) {

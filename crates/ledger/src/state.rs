@@ -131,6 +131,10 @@ impl Maps for State {
     }
 
     fn range<'a>(&'a self, map: &str, from: &[u8]) -> Box<dyn Iterator<Item = (Key, Value)> + 'a> {
+        // Each trx asks whether several system maps are empty, and the iterator over memory and file is large.
+        if self.len(map) == 0 {
+            return Box::new(std::iter::empty());
+        }
         Box::new(self.iter_from(map, from))
     }
 }
@@ -528,6 +532,9 @@ impl Maps for StateView<'_> {
     }
 
     fn range<'a>(&'a self, map: &str, from: &[u8]) -> Box<dyn Iterator<Item = (Key, Value)> + 'a> {
+        if self.writes.maps.get(map).is_none() {
+            return self.base.range(map, from);
+        }
         Box::new(self.iter_from(map, from))
     }
 }
