@@ -179,7 +179,7 @@ class Play:
         if self.setting.publication == "own":
             # A detached partition that the publication names is a table of its own.
             self.sql("postgres", "grant select on all tables in schema public to auditor")
-        flags = ["--anchor", self.anchor, "--strict", "--timeout", "60", "--limit", "1000", "--output", "json"]
+        flags = ["--anchor", self.anchor, "--strict", "--timeout", "60", "--limit", "9999", "--output", "json"]
         report = json.loads(self.quorate("audit", "postgres", "shop", url, *flags, codes=(0, 1)))
         self.both(SETTINGS)
         printed = self.quorate("source", "events", "shop", "--from", "genesis", "--once", "--output", "json")
