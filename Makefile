@@ -40,6 +40,8 @@ PROGRAM := target/release/quorate
 # Tests run in their short form, as in CI. `make check-long` runs the long forms.
 export QUORATE_TEST_FORM ?= short
 if_short = $(if $(filter short,$(QUORATE_TEST_FORM)),$(1))
+# The short form repeats its cases of the property tests, and the long form draws new ones.
+WITH_SEED = $(call if_short,PROPTEST_RNG_SEED=1)
 
 # Tests are built once and whole. While you edit, plain cargo commands build incrementally.
 export CARGO_INCREMENTAL ?= 0
@@ -90,10 +92,10 @@ test-build:
 test: test-build ## The Rust tests, those with real processes included, but for the slowest.
 	.ci/setup proxy age git deb:openssl
 	@if cargo nextest --version >/dev/null 2>&1; then \
-	    QUORATE_BIN=$(TESTED) $(TEST_CARGO) nextest run --locked --workspace --tests \
+	    QUORATE_BIN=$(TESTED) $(WITH_SEED) $(TEST_CARGO) nextest run --locked --workspace --tests \
 	        --profile $(QUORATE_TEST_FORM) --test-threads $$(($$(nproc) + 1)); \
 	else \
-	    QUORATE_BIN=$(TESTED) $(TEST_CARGO) test --locked --workspace --tests; \
+	    QUORATE_BIN=$(TESTED) $(WITH_SEED) $(TEST_CARGO) test --locked --workspace --tests; \
 	fi
 
 check-long: test-build ## The slow tests and the long forms, which CI leaves out. Needs root.
