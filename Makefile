@@ -51,7 +51,7 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo install deb lab wheel npm-package program test-build test check-long test-compat test-clients test-python test-typescript test-web test-network test-conformance test-services test-stories stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
+.PHONY: help demo install deb lab wheel npm-package program test-build test test-slow check-long test-compat test-clients test-python test-typescript test-web test-network test-conformance test-services test-stories stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -88,18 +88,27 @@ test-build:
 	    sed -nE '/quorate-tests@.*"name":"suite"/s/.*"executable":"([^"]+)".*/\1/p' | \
 	    xargs -d '\n' -I {} ln -sf {} $(SUITE)
 
-# One test more than there are cores, because many tests wait for timers.
-test: test-build ## The Rust tests, those with real processes included, but for the slowest.
+# Runs the Rust tests with these arguments of libtest. One more runs at a time than there are cores, because many
+# tests wait for timers.
+define rust_tests
 	.ci/setup proxy age git deb:openssl
 	@if cargo nextest --version >/dev/null 2>&1; then \
 	    QUORATE_BIN=$(TESTED) $(WITH_SEED) $(TEST_CARGO) nextest run --locked --workspace --tests \
-	        --profile $(QUORATE_TEST_FORM) --test-threads $$(($$(nproc) + 1)); \
+	        --profile $(QUORATE_TEST_FORM) --test-threads $$(($$(nproc) + 1)) -- --exact $(1); \
 	else \
-	    QUORATE_BIN=$(TESTED) $(WITH_SEED) $(TEST_CARGO) test --locked --workspace --tests; \
+	    QUORATE_BIN=$(TESTED) $(WITH_SEED) $(TEST_CARGO) test --locked --workspace --tests -- --exact $(1); \
 	fi
+endef
+SLOW_TESTS = $(shell sed -n '/^[a-z]/p' .config/slow-tests)
 
-check-long: test-build ## The slow tests and the long forms, which CI leaves out. Needs root.
-	$(MAKE) --assume-old=test-build QUORATE_TEST_FORM=long test test-web test-services test-stories test-torture test-dist test-deploy lint
+test: test-build ## The Rust tests, those with real processes included, but for the slow ones.
+	$(call rust_tests,$(addprefix --skip ,$(SLOW_TESTS)))
+
+test-slow: test-build ## The slow Rust tests.
+	$(call rust_tests,$(SLOW_TESTS))
+
+check-long: test-build ## The slowest tests and the long forms, which CI leaves out. Needs root.
+	$(MAKE) --assume-old=test-build QUORATE_TEST_FORM=long test test-slow test-web test-services test-stories test-torture test-dist test-deploy lint
 	QUORATE_MEMORY_CACHE=4KB $(MAKE) --assume-old=test-build test-compat
 
 test-clients: test-build $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python, JavaScript and Go against real nodes.

@@ -1,10 +1,11 @@
-//! `.config/nextest.toml` selects tests by name, and nextest does not notice a name that fits no test.
+//! `nextest.toml` and `slow-tests` in `.config` select tests by name, and nextest does not notice a
+//! name that fits no test.
 
 use std::collections::BTreeSet;
 
 use quorate_tests::prelude::*;
 
-/// Tests of the promises, which the short form must not leave out.
+/// Tests of the promises, which `make test` must not leave out.
 const GUARDS: [&str; 13] = [
     "audit::faulty_producers_change_nothing",
     "cft::the_same_seed_gives_the_same_digest",
@@ -64,11 +65,13 @@ fn names() -> BTreeSet<String> {
     names
 }
 
-/// The arguments of all `test(...)` in the file.
+/// The arguments of all `test(...)` in `nextest.toml`, and the slow tests in the same notation.
 fn filters() -> Vec<String> {
-    let text = std::fs::read_to_string(root().join(".config/nextest.toml")).expect("the file");
+    let read = |name| std::fs::read_to_string(root().join(".config").join(name)).expect("the file");
+    let (profiles, slow) = (read("nextest.toml"), read("slow-tests"));
+    let slow = slow.lines().filter(|line| !line.starts_with('#')).map(|name| format!("={name}"));
     let argument = |rest: &str| rest.split_once(')').expect("a bracket").0.to_owned();
-    text.split("test(").skip(1).map(argument).collect()
+    profiles.split("test(").skip(1).map(argument).chain(slow).collect()
 }
 
 #[test]
@@ -86,7 +89,7 @@ fn each_filter_fits_a_test() {
 }
 
 #[test]
-fn the_short_form_leaves_out_no_guard_of_a_promise() {
+fn every_run_has_the_guards_of_the_promises() {
     let (names, filters) = (names(), filters());
     for guard in GUARDS {
         assert!(names.contains(guard), "{guard} is gone: name the test that replaces it");
