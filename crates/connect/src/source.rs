@@ -15,6 +15,7 @@ pub mod database;
 mod erase;
 pub mod event;
 mod group;
+mod guard;
 pub mod hashes;
 mod ledger;
 mod migration;
@@ -267,7 +268,8 @@ async fn try_remove(job: &Job<'_>) -> Result<Vec<String>> {
         setup::drop_slot(&database, &name).await?;
         done.push(format!("dropped the slot {name}"));
     }
-    let statements = publication::undoing(job, &database).await?;
+    let mut statements = guard::undoing(job, &database).await?;
+    statements.extend(publication::undoing(job, &database).await?);
     if !statements.is_empty() {
         match setup::alter(job, &database, &statements).await {
             Ok(()) => done.push(format!("dropped the publication {}", job.default_slot())),

@@ -7,6 +7,8 @@
 //! A second publication, which publishes nothing, is the source's memory in the database. It has the tables to which
 //! the source has given `REPLICA IDENTITY FULL`, and the partitioned tables whose partitions it adds one by one. Unlike
 //! a list of names or OIDs, it outlasts both renamings and dumps.
+//!
+//! `guard.sql` follows the same rules within a migration, where a superuser has installed it.
 
 use std::collections::BTreeSet;
 
@@ -184,7 +186,7 @@ pub async fn alterations(
             if !joins && !own.members.contains(&table.oid) {
                 all.push(Alteration::Warn(
                     "warning: a new partition without a key refuses updates until the source has seen it; create it with \
-                     REPLICA IDENTITY FULL, or give its table a primary key"
+                     REPLICA IDENTITY FULL, or run the source once as a superuser"
                         .to_owned(),
                 ));
             }

@@ -3,12 +3,12 @@
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
-use super::Job;
 use super::catalog::{Described, OWN_SCHEMA};
 use super::database::{Database, sort};
 use super::publication::{self, Alteration};
 use super::record::{Table, quoted};
 use super::replication::parse_lsn;
+use super::{Job, guard};
 use crate::error::{Result, SinkError, lasting, passing};
 
 /// The oldest `server_version_num` whose `pgoutput` sends logical messages.
@@ -161,6 +161,9 @@ pub async fn plan(job: &Job<'_>, database: &Database, recorded: &[Table]) -> Res
     if database.one(any_standby, &[]).await?.get(0) {
         job.note("warning: with `*` in synchronous_standby_names, commits can wait for the source; name the standbys");
     }
+    if name == job.default_slot() {
+        ours.extend(guard::creation(job, database, recorded.is_empty()).await?);
+    }
     Ok(ours)
 }
 
@@ -176,7 +179,11 @@ pub async fn alter(job: &Job<'_>, database: &Database, statements: &[String]) ->
         }
         Err(error) => Err(sort_creation(error)),
         Ok(()) => {
-            statements.iter().for_each(|statement| job.note(format!("ran: {statement}")));
+            for statement in statements {
+                let begun =
+                    statement.split_once(" language plpgsql ").map(|it| format!("{} …", it.0));
+                job.note(format!("ran: {}", begun.as_ref().unwrap_or(statement)));
+            }
             Ok(())
         }
     }
@@ -184,10 +191,10 @@ pub async fn alter(job: &Job<'_>, database: &Database, statements: &[String]) ->
 
 /// Another source may have made the same object a moment ago.
 fn sort_creation(error: tokio_postgres::Error) -> SinkError {
+    let raced =
+        [SqlState::DUPLICATE_OBJECT, SqlState::DUPLICATE_SCHEMA, SqlState::UNIQUE_VIOLATION];
     match error.code() {
-        Some(code) if [SqlState::DUPLICATE_OBJECT, SqlState::UNIQUE_VIOLATION].contains(code) => {
-            passing("another source prepares the database")
-        }
+        Some(code) if raced.contains(code) => passing("another source prepares the database"),
         _ => sort(error),
     }
 }

@@ -7,7 +7,11 @@ use tokio::net::{TcpListener, TcpStream};
 use super::{NOTES, Record, Release};
 use crate::services::source::{becomes, fails};
 
+/// A role that may record its own tables.
+const OWNER: &str = "create role app login replication; alter database postgres owner to app; \
+    alter table notes owner to app";
 const ALTERED: &str = "select relname from pg_class where relreplident = 'f' \
+    union all select 'trigger' from pg_event_trigger union all select 'schema' from pg_namespace where nspname ~ 'quorate' \
     union all select 'publication' from pg_publication union all select 'slot' from pg_replication_slots";
 
 #[tokio::test]
@@ -24,10 +28,11 @@ async fn a_dry_run_prints_the_statements_and_a_removal_undoes_them_on_a_read_onl
     assert_eq!(record.server.ask(ALTERED), "own");
     let ran = record.once(flags).errors();
     let ran = Vec::from_iter(ran.lines().filter_map(|line| line.strip_prefix("ran: ")));
-    assert_eq!(
-        Vec::from_iter(planned.lines().filter(|line| !line.contains("replication_slot"))),
-        ran
-    );
+    let statements = Vec::from_iter(planned.lines().filter(|it| !it.contains("replication_slot")));
+    assert_eq!(statements.len(), ran.len());
+    for (statement, ran) in statements.iter().zip(ran) {
+        assert!(statement.starts_with(ran.trim_end_matches('…')), "{statement}, but {ran}");
+    }
     assert!(planned.contains(r#"alter table "public"."log" replica identity full;"#), "{planned}");
 
     record.server.execute("alter table log rename to lines");
@@ -40,13 +45,49 @@ async fn a_dry_run_prints_the_statements_and_a_removal_undoes_them_on_a_read_onl
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
 async fn a_table_that_loses_its_key_gets_an_identity() {
-    let record = Record::start(Release::Debian, NOTES).await;
-    record.once("--table notes");
+    let mut record = Record::start(Release::Debian, NOTES).await;
+    record.server.execute(OWNER);
+    record.url = record.url.replace("postgres@", "app@");
+    assert!(record.once("--table notes").errors().contains("once as a superuser"));
     record.server.execute("alter table notes drop constraint notes_pkey");
     let _source = record.keep_recording("");
     record.report("--strict", 0);
     record.server.execute("update notes set id = 2");
     record.report("--strict", 0);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn once_a_superuser_has_run_the_source_no_migration_makes_an_update_fail() {
+    let mut record = Record::start(Release::Newest, NOTES).await;
+    record.server.execute(&format!(
+        "{OWNER}; set role app; create table log (id int) partition by list (id); create table odd (id int); \
+         create table codes (id int not null); create unique index code on codes (id); \
+         alter table codes replica identity using index code"
+    ));
+    let (superuser, owner) = (record.url.clone(), record.url.replace("postgres@", "app@"));
+    for url in [&owner, &superuser] {
+        record.url.clone_from(url);
+        record.once("--table notes --table log --table odd --table codes");
+    }
+    for migration in [
+        "alter table notes drop constraint notes_pkey; update notes set id = 2",
+        "drop index code; delete from codes",
+        "alter table odd add twice int generated always as (id * 2) virtual; delete from odd",
+        "create table log_1 partition of log default; insert into log values (7); delete from log; drop table log_1",
+    ] {
+        record.server.execute(&format!("set role app; {migration}"));
+    }
+    record.url = owner;
+    record.once("");
+    assert!(record.outline().starts_with("r1 d1 c2 c7 d7 "), "{}", record.outline());
+
+    becomes("f", async || record.server.ask("select active from pg_replication_slots")).await;
+    let said =
+        record.command("source remove", "").output().expect("it starts").succeeded().errors();
+    let advice = said.lines().find_map(|line| line.split_once("a superuser runs: "));
+    record.server.execute(advice.expect("statements").1);
+    assert_eq!(record.server.ask(ALTERED), "");
 }
 
 #[tokio::test]
