@@ -14,6 +14,7 @@ pub mod charset;
 pub mod database;
 mod erase;
 pub mod event;
+mod former;
 mod group;
 mod guard;
 pub mod hashes;

@@ -150,6 +150,11 @@ impl History {
         }
     }
 
+    /// Whether the events of a layout also have their hashes under the identity of an era.
+    pub fn has_former(&self, era: &Era, layout: usize) -> bool {
+        self.layouts.table(layout).as_formerly().is_some_and(|it| it.key_ids() == era.key)
+    }
+
     /// Begins an era with the snapshot at `since`, if the last one cannot identify its rows.
     fn split(&mut self, since: u64, stamp: Stamp, hashes: bool, next: &mut u32) {
         let layout = self.layouts.at(since);
@@ -225,9 +230,10 @@ impl History {
         let whole_from = self.first_snapshot(index).unwrap_or(u64::MAX);
         let bridge = next.and_then(|next| {
             let since = self.first_snapshot(index + 1)?;
-            let has_key =
-                |id: &String| self.layouts.table(self.layouts.at(since)).column_by_id(id).is_some();
-            let is_comparable = era.key.iter().all(has_key) && (!hashes || era.key == next.key);
+            let layout = self.layouts.at(since);
+            let has_key = |id: &String| self.layouts.table(layout).column_by_id(id).is_some();
+            let is_comparable = era.key.iter().all(has_key)
+                && (!hashes || era.key == next.key || self.has_former(era, layout));
             (is_comparable && next.first_unclear.is_none_or(|seq| seq >= since)).then_some(since)
         });
         let end = bridge.or(next.map(|next| next.start)).unwrap_or(u64::MAX);

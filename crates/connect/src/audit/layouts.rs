@@ -60,10 +60,13 @@ impl Layouts {
         let last = self.0.last();
         if last.is_none_or(|it| it.table.columns != table.columns || it.table.key != table.key) {
             let from = last.map_or(0, |it| it.from.max(from));
+            // The end of a snapshot makes a layout that also has the events of that snapshot.
+            let former = last.filter(|it| it.from == from).and_then(|it| it.table.former.clone());
             // The other fields can be long.
             let table = Table {
                 key: table.key.clone(),
                 columns: table.columns.clone(),
+                former: table.former.clone().or(former),
                 ..Table::default()
             };
             self.0.push(Layout { from, stamp, table });
@@ -87,13 +90,7 @@ impl Layouts {
 
     /// Whether a row without a key has the same hash in all these layouts.
     pub fn keep_hashes(&self, from: usize, to: usize) -> bool {
-        self.0[from..=to].windows(2).all(|pair| {
-            let (old, new) = (&pair[0].table, &pair[1].table);
-            old.columns.iter().all(|it| new.column_by_id(it.id()).is_some())
-                && new.columns.iter().all(|it| {
-                    old.column_by_id(it.id()).map_or(it.began_empty(), |was| was.stale || !it.stale)
-                })
-        })
+        self.0[from..=to].windows(2).all(|pair| pair[1].table.keeps_hashes_of(&pair[0].table))
     }
 
     /// The columns of the layout `to` whose values the ledger has in all rows from the layout `from` on.

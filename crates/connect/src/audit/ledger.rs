@@ -17,7 +17,7 @@ use super::layouts::migrations;
 use super::records::{Record, Tag};
 use super::sorter::Sorter;
 use super::{Audit, Error, Outcome, ProblemKind, Result, Stamp};
-use crate::source::event::{Event, Op, row_key};
+use crate::source::event::{Event, Op};
 use crate::source::reader::PRIVATE;
 use crate::source::record::{
     ABOUT_KEY, About, Gap, Maps, POSITIONS, Position, Reason, Table, TableState, VERSION,
@@ -362,34 +362,44 @@ impl<'a> Ledger<'a> {
             return Ok(());
         };
         let (era, before) = history.route((*seq, stamp), *op, hashes, &mut self.eras);
-        let (table, before) = (era.index, before.map(|it| (it.index, it.key.clone())));
+        let (era, before) = (era.clone(), before.cloned());
         if *op == Op::Truncate {
             history.truncations.insert(*seq);
             return Ok(());
         }
-        let record =
-            Record { table, key, tag: Tag::Event, seq: *seq, stamp, body: value.as_bytes() };
-        record.push(&mut self.events)?;
-        if let Some((table, ids)) = before {
-            let columns = history.layouts.table(history.layouts.at(*seq));
-            let names = Vec::from_iter(
-                ids.iter().filter_map(|id| Some(columns.column_by_id(id)?.name.clone())),
-            );
-            let Event { before, after, .. } = record.event()?;
-            let is_whole = before.as_ref().is_some_and(|row| row.len() == columns.columns.len());
-            let keys = Vec::from_iter(before.iter().chain(&after).map(|row| row_key(&names, row)));
-            let earlier = keys.last().cloned().flatten();
-            let is_clear = match ids.is_empty() {
-                true => is_whole || *op == Op::Create,
-                false => earlier.is_some() && keys.iter().all(|it| *it == earlier),
-            };
-            if !is_clear && *op != Op::Read {
-                history.note_unclear(*seq);
-            }
-            Record { table, key: earlier.as_ref().unwrap_or(key), ..record }
-                .push(&mut self.events)?;
+        let layout = history.layouts.at(*seq);
+        let (table, body) = (era.index, value.as_bytes());
+        let record = Record { table, key, tag: Tag::Event, seq: *seq, stamp, body };
+        // Without a key, the events between a migration and its snapshot still belong to the era before the migration.
+        if hashes
+            && !history.covers(&era, layout, hashes)
+            && history.has_former(&era, layout)
+            && let Some((_, body)) = record.formerly()?
+        {
+            Record { body: &body, ..record }.push(&mut self.events)?;
+        } else {
+            record.push(&mut self.events)?;
         }
-        Ok(())
+        let Some(before) = before else { return Ok(()) };
+        let record = Record { table: before.index, ..record };
+        let (earlier, body, is_clear) = if hashes
+            && history.has_former(&before, layout)
+            && let Some((earlier, body)) = record.formerly()?
+        {
+            (earlier, body, true)
+        } else {
+            let (columns, event) = (history.layouts.table(layout), record.event()?);
+            let names = before.key.iter().filter_map(|id| columns.column_by_id(id));
+            let names = Vec::from_iter(names.map(|it| it.name.clone()));
+            let is_clear = names.len() == before.key.len()
+                && event.identifies_by(&names, columns.columns.len());
+            (event.key_by(&names), body.to_vec(), is_clear)
+        };
+        if !is_clear && *op != Op::Read {
+            history.note_unclear(*seq);
+        }
+        let key = earlier.as_ref().unwrap_or(key);
+        Ok(Record { key, body: &body, ..record }.push(&mut self.events)?)
     }
 
     fn end(&mut self, block: u64) -> Result<()> {

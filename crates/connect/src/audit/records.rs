@@ -4,7 +4,7 @@ use std::io;
 
 use super::Stamp;
 use super::sorter::Sorter;
-use crate::source::event::{Beside, Event, Row};
+use crate::source::event::{Beside, Event, Formerly, Row, Written};
 use crate::source::hashes::Salt;
 
 /// What a record has. The records of a key come in this order.
@@ -85,6 +85,15 @@ impl<'a> Record<'a> {
 
     pub fn beside(&self) -> io::Result<Beside> {
         Ok(serde_json::from_slice(self.body)?)
+    }
+
+    /// The key and the JSON of an event under the former identity of its row, if it has that form.
+    pub fn formerly(&self) -> io::Result<Option<(Option<String>, Vec<u8>)>> {
+        let Some(former) = self.beside()?.former else { return Ok(None) };
+        let Formerly { key, before, after, spellings } = *former;
+        let event = &Event { before, after, ..self.event()? };
+        let beside = &Beside { spellings, former: None };
+        Ok(Some((key, serde_json::to_vec(&Written { event, beside })?)))
     }
 
     pub fn row(&self) -> io::Result<Row> {

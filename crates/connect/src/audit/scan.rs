@@ -61,7 +61,8 @@ impl Subject {
         let (name, span) = (history.entry.present_name().to_string(), history.span(era, hashes));
         let (era, next, layouts) =
             (&history.eras[era], history.eras.get(era + 1), &history.layouts);
-        let is_covered = history.covers(era, span.layout, hashes);
+        let is_covered = history.covers(era, span.layout, hashes)
+            || (span.bridge.is_some() && history.has_former(era, span.layout));
         // One hash covers the whole row, so no part of it can be compared.
         let known =
             layouts.known(era.layout, span.layout).filter(|_| era.key.is_empty() && !hashes);

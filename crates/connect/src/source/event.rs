@@ -88,6 +88,32 @@ pub struct Beside {
     /// For each stale column, the hashes of the other spellings of the value that the event has found.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub spellings: BTreeMap<String, Vec<String>>,
+    /// The event under the salt of the row's [former identity](super::record::Table::former).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former: Option<Box<Formerly>>,
+}
+
+/// The hashes of an event under another salt.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Formerly {
+    /// The key on the ledger; `None` if the table had no key.
+    pub key: Option<String>,
+    /// As [`Event::before`].
+    pub before: Option<Row>,
+    /// As [`Event::after`].
+    pub after: Option<Row>,
+    /// As [`Beside::spellings`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub spellings: BTreeMap<String, Vec<String>>,
+}
+
+/// The JSON of an event on the ledger.
+#[derive(Serialize)]
+pub(crate) struct Written<'a> {
+    #[serde(flatten)]
+    pub event: &'a Event,
+    #[serde(flatten)]
+    pub beside: &'a Beside,
 }
 
 impl Origin {

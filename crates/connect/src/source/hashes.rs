@@ -14,7 +14,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
 use super::database::{Database, Parameter, sort};
-use super::event::{Change, Event, Op, Row, is_unavailable};
+use super::event::{Change, Event, Formerly, Op, Row, is_unavailable};
 use super::record::Table;
 use super::spelling::spellings;
 use crate::error::{Result, lasting, passing};
@@ -137,6 +137,19 @@ impl<'a> Hashes<'a> {
 
     /// Replaces keys and rows by their hashes. All salts that it has used for new rows are durable when it returns.
     pub async fn conceal(&self, changes: &mut [&mut Change]) -> Result<()> {
+        let mut formers = Vec::from_iter(changes.iter().map(|it| it.as_formerly()));
+        let all = changes.iter_mut().map(|it| &mut **it).chain(formers.iter_mut().flatten());
+        self.hash(&mut Vec::from_iter(all)).await?;
+        for (change, former) in changes.iter_mut().zip(formers) {
+            change.beside.former = former.map(|Change { key, event, beside, .. }| {
+                let Event { before, after, .. } = event;
+                Box::new(Formerly { key, before, after, spellings: beside.spellings })
+            });
+        }
+        Ok(())
+    }
+
+    async fn hash(&self, changes: &mut [&mut Change]) -> Result<()> {
         let (mut all, mut kept) = (BTreeSet::new(), BTreeSet::new());
         for change in changes.iter() {
             let [before, after] = places(change);

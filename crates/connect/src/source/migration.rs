@@ -89,12 +89,10 @@ impl Table {
 
     /// Whether the ledger lacks values that a migration has set, or rows that it has moved.
     pub(super) fn needs_snapshot_after(&self, last: &Self) -> bool {
-        // One hash covers a whole row of a table without a key.
-        let has_lost_column = || last.columns.iter().any(|it| self.column_by_id(it.id()).is_none());
         self.columns.iter().any(|column| column.stale)
             || self.reshaped != Reshaped::default()
             || self.key_ids() != last.key_ids()
-            || (self.hashes && self.key.is_empty() && has_lost_column())
+            || self.former.is_some()
     }
 
     /// Whether a partition has left this table and returned since `last`.
@@ -121,6 +119,7 @@ impl Table {
         {
             self.columns_since = seq;
         }
+        self.former = self.former_after(last);
         self
     }
 

@@ -4,10 +4,9 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use quorate_crypto::hash::{Digest, sha256};
-use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::event::{Beside, Change, Event, Row, seq_key};
+use super::event::{Change, Row, Written, seq_key};
 use super::ledger::{Line, Put};
 use super::record::{Maps, Open, Position};
 use crate::limits::{
@@ -33,14 +32,6 @@ pub struct Step {
     pub ts_ms: i64,
     /// Whether the transaction of the ledger ends with it.
     pub is_last: bool,
-}
-
-#[derive(Serialize)]
-struct Written<'a> {
-    #[serde(flatten)]
-    event: &'a Event,
-    #[serde(flatten)]
-    beside: &'a Beside,
 }
 
 /// Makes [`Line`]s of [`Step`]s.
@@ -168,7 +159,7 @@ impl Packer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::source::event::{Op, Origin, is_same};
+    use crate::source::event::{Event, Op, Origin, is_same};
 
     /// The lines of a transaction that commits between 10 and 20.
     fn packed(rows: &[(&str, &str)]) -> Vec<Line> {

@@ -209,6 +209,17 @@ pub struct Reshaped {
     pub gained: bool,
 }
 
+/// What has identified the rows of a record with hashes before a migration.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Former {
+    /// The [`Column::id`] of each column of the key, or of all columns if the table had no key.
+    pub ids: Vec<String>,
+    /// Whether these were a key.
+    pub is_key: bool,
+    /// Whether one of them has been dropped, or has got a type that writes its values otherwise.
+    pub is_lost: bool,
+}
+
 /// The state of a table's record. Entries of release 0.4.0 end with `membership`.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Table {
@@ -264,6 +275,9 @@ pub struct Table {
     /// As [`About::hashes`], which the proof of a row lacks.
     #[serde(default, skip_serializing_if = "is_default")]
     pub hashes: bool,
+    /// With hashes, the identity of the rows in the last snapshot, if a migration has changed it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub former: Option<Former>,
 }
 
 impl Table {

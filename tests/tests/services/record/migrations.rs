@@ -81,17 +81,36 @@ async fn a_migration_that_changes_values_is_named_and_no_later_one_hides_that() 
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
 async fn a_new_key_needs_no_acceptance_and_hides_no_change() {
-    let (record, _source) = Record::of_two_tables("").await;
+    for flags in ["", "--hashes"] {
+        let (record, _source) = Record::of_two_tables(flags).await;
+        record.server.execute(
+            "alter table t replica identity default, drop constraint t_pkey, add primary key (id, v); \
+             update t set w = 0; delete from t where id = 1; insert into t values (1, 'new', 0); \
+             alter table log add id serial primary key; update log set line = 'c' where id = 1",
+        );
+        record.report("--strict", 0);
+        record.server.execute(
+            "alter table t drop constraint t_pkey, add primary key (id), alter w type int using id / 5",
+        );
+        assert_eq!(named(&record.report("", 1)), "changed t 5/value 5");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn with_hashes_a_table_without_a_key_gets_a_column_and_hides_no_change() {
+    let (record, _source) = Record::of_two_tables("--hashes").await;
     record.server.execute(
-        "alter table t replica identity default, drop constraint t_pkey, add primary key (id, v); \
-         update t set w = 0; delete from t where id = 1; insert into t values (1, 'new', 0); \
-         alter table log add id serial primary key; update log set line = 'c' where id = 1",
+        "alter table log add n int default 5; update log set line = 'c' where line = 'b'; insert into log values ('d')",
     );
     record.report("--strict", 0);
-    record.server.execute(
-        "alter table t drop constraint t_pkey, add primary key (id), alter w type int using id / 5",
+    record
+        .server
+        .execute("alter table log alter n type bigint using case line when 'd' then 6 else n end");
+    assert_eq!(
+        named(&record.report("", 1)),
+        r#"added log {"line":"d","n":6}, deleted log {"line":"d","n":5}"#
     );
-    assert_eq!(named(&record.report("", 1)), "changed t 5/value 5");
 }
 
 #[tokio::test]

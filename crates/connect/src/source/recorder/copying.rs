@@ -159,7 +159,7 @@ impl Recorder<'_> {
             let mut table = Table::clone(&self.tables[name]);
             table.columns.iter_mut().for_each(|column| column.stale = false);
             let (state, reshaped) = (TableState::Recorded, Reshaped::default());
-            self.change_table(Table { state, reshaped, ..table }, None);
+            self.change_table(Table { state, reshaped, former: None, ..table }, None);
         } else if self.is_between() {
             self.commit(Vec::new());
         }
