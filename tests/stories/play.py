@@ -84,12 +84,20 @@ class Play:
         self.quorate("group", "create", "--name", "shop", "--consensus", "bft", "--block-format", "5")
         self.anchor = until("an anchor", lambda: self.node.client.text("group", "anchor", "shop")).strip()
         self.catch_up()
+        self.guard()
         if self.setting.hashes:
             self.sql(
                 "postgres",
                 "grant usage on schema quorate to auditor, app; grant select on quorate.salts to auditor, app",
             )
         self.start()
+
+    def guard(self) -> None:
+        """Follows the source's advice to run it once as a superuser."""
+        if self.setting.guarded and self.program == self.node.client:
+            where = ["shop", self.server.url("postgres", "shop")]
+            self.quorate("source", "postgres", *where, *self.flags, "--once", "--timeout", "60")
+            self.stop()
 
     def reconnect(self) -> None:
         """pgbouncer learns only from an error that the server has ended a connection."""
@@ -168,6 +176,7 @@ class Play:
             # The earlier release has not recorded which partitions belong to which table.
             if "partition by" in self.story.schema:
                 self.catch_up()
+            self.guard()
             self.start()
         else:
             {"stop": self.stop, "start": self.start, "check": self.check}[step.kind]()
@@ -222,6 +231,8 @@ class Play:
             if not self.setting.begins_old:
                 self.both(f"select string_agg(it::text, ' ') from ({IDENTITIES}) it")
             self.both("select count(*) from pg_publication")
+            if self.setting.superuser:
+                self.both("select count(*) from pg_event_trigger")
         finally:
             if self.source:
                 self.source.kill()

@@ -21,6 +21,8 @@ class Setting:
     publication: str
     """`own` for --table, `given` for one of the user's, `root` if that publishes through the root."""
     superuser: bool
+    guarded: bool
+    """Whether a superuser has run the source with --table, at least once."""
     pooler: bool
     begins_old: bool
     """Whether an earlier release begins the record."""
@@ -52,6 +54,7 @@ class Table:
     months: list[int] = field(default_factory=lambda: [0, 1])
     victims: list[int] = field(default_factory=list)
     has_secret: bool = False
+    is_rekeyed: bool = False
 
     @property
     def first_name(self) -> str:
@@ -79,10 +82,13 @@ class Author:
             hashes=self.chance(0.5),
             publication=self.random.choice(["own", "own", "given", "root"]),
             superuser=self.chance(0.4),
+            guarded=self.chance(0.5),
             pooler=self.chance(0.4),
             # Release 0.4.0 makes updates fail on PostgreSQL 18.
             begins_old=self.chance(0.3) and has_old and release < 18,
         )
+        guarded = self.setting.publication == "own" and (self.setting.superuser or self.setting.guarded)
+        self.setting = replace(self.setting, guarded=guarded)
         if self.setting.hashes and self.setting.publication != "own":
             # For this it demands REPLICA IDENTITY FULL.
             self.setting = replace(self.setting, begins_old=False)
@@ -110,8 +116,8 @@ class Author:
         if key == "index" and self.setting.begins_old and self.setting.hashes:
             # Release 0.4.0 replaces such an identity, and so leaves the table without a key.
             key = "id"
-        # Release 0.4.0 publishes such a table as a whole.
-        is_partitioned &= key != "index" and not (self.setting.begins_old and not key)
+        # Release 0.4.0 publishes such a table as a whole, so only the trigger can prepare its next partition.
+        is_partitioned &= key != "index" and not (self.setting.begins_old and not key and not self.setting.guarded)
         table = Table(f"t{self.number()}", key, is_partitioned, key != "index" and self.chance(0.3))
         self.tables.append(table)
         name, month = table.name, ", month" if is_partitioned else ""
@@ -137,13 +143,15 @@ class Author:
         value = f"{self.random.randrange(100)}::{table.amount_type}"
         rows = ", ".join(f"({self.number()}, {month}, {value}, {LARGE if self.chance(0.4) else 'null'})" for _ in "abc")
         other = f"{self.random.choice(table.others)} = '{self.number()}'" if table.others else "body = 'short'"
+        # Under REPLICA IDENTITY FULL the stream does not show when a key begins or ends, and so the number of events.
+        moved = "id" if table.is_rekeyed else f"-id - 1000 * {self.number()}"
         sql, events = self.random.choice(
             [
                 (f"insert into {name} (id, month, {amount}, body) values {rows}", 1),
                 (f"insert into {name} (id, month, {amount}, body) values {rows}", 1),
                 (f"update {name} set {amount} = {value} where {some}", 1),
                 (f"update {name} set {other} where {some}", 1),
-                (f"update {name} set id = -id - 1000 * {self.number()} where id > 0 and {some}", 2 if table.key else 1),
+                (f"update {name} set id = {moved} where id > 0 and {some}", 1 + (bool(table.key) and moved != "id")),
                 (f"delete from {name} where {some}", 1),
             ]
         )
@@ -151,16 +159,27 @@ class Author:
 
     def family(self, table: Table) -> str:
         is_late = table.is_partitioned and not table.key and self.setting.publication == "own"
-        return table.first_name if is_late else ""
+        return table.first_name if is_late and not self.setting.guarded else ""
+
+    def rekey(self, table: Table) -> str:
+        alter, key = f"alter table {table.name}", f"{table.first_name}_key"
+        drop, add = f"{alter} drop constraint {key}", f"{alter} add constraint {key} primary key (id, month)"
+        choices = [f"{drop}; {add}", f"{alter} replica identity full; {drop}"] if table.key else [add]
+        if table.key and self.setting.guarded:
+            update = f"update {table.name} set body = 'moved' where id < {VICTIMS}"
+            choices += [f"{drop}; {update}", f"{drop}; {update}; {add}"]
+        sql = self.random.choice(choices)
+        table.key, table.is_rekeyed = "id, month" if sql.endswith(add) else "", True
+        return sql
 
     def migration(self, table: Table) -> list[Step]:
         alter, fresh = f"alter table {table.name}", f"c{self.number()}"
-        # One hash covers a row without a key, so the manual promises less there.
-        is_comparable = bool(table.key) or not self.setting.hashes
+        # One hash covers a row without a key, so no part of it can be compared after another part has gone.
+        is_comparable = not self.setting.hashes or (bool(table.key) and not table.is_rekeyed)
 
         def add() -> str:
             table.others.append(fresh)
-            defaults = ["", " default 'x'", " default random()::text"] if is_comparable else [""]
+            defaults = ["", " default 'x'", " default random()::text"]
             return f"{alter} add {fresh} text{self.random.choice(defaults)}"
 
         def rename_amount() -> str:
@@ -175,7 +194,7 @@ class Author:
             return f"{alter} rename to {table.name}"
 
         def retype() -> str:
-            table.amount_type = self.random.choice(TYPES)
+            table.amount_type = self.random.choice(TYPES if is_comparable else TYPES[:2])
             return f"{alter} alter {table.amount} type {table.amount_type} using {table.amount}::numeric"
 
         def new_partition() -> str:
@@ -192,7 +211,7 @@ class Author:
 
         choices: list[Callable[[], str]] = [add, add, rename_amount, rename_key, rename]
         choices.append(lambda: f"vacuum full {table.name}")
-        if is_comparable:
+        if is_comparable or table.amount_type in TYPES[:2]:
             choices += [retype, retype]
         if is_comparable and table.others:
             choices.append(lambda: f"{alter} drop {table.others.pop(self.random.randrange(len(table.others)))}")
@@ -202,9 +221,8 @@ class Author:
             choices += [end_partition, end_partition, lambda: f"truncate {table.partition(table.months[1])}"]
         if not table.has_secret:
             choices.append(truncate)
-        if table.key == "id" and not (self.setting.hashes or table.is_partitioned) and self.chance(0.3):
-            table.key, key = "id, month", f"{table.first_name}_key"
-            return [Step("migrate", f"{alter} drop constraint {key}, add constraint {key} primary key (id, month)")]
+        if table.key in ("id", "") and not (table.is_rekeyed or table.is_partitioned) and self.chance(0.2):
+            return [Step("migrate", self.rekey(table))]
         sql = self.random.choice(choices)()
         removes_rows = sql.startswith(("drop table", "truncate")) or "detach" in sql
         return [Step("migrate", sql, family=self.family(table) if removes_rows else "")]
