@@ -4,12 +4,14 @@ use std::path::Path;
 
 use quorate_ledger::proofs::ProofError;
 use quorate_node::memory::ScratchError;
-use serde_json::{Map, Value, json};
+use serde::Serialize;
+use serde_json::{Map, Value};
 
 const NAME_TMPDIR: &str = "set TMPDIR to a directory that you can write and that has enough room";
 
 /// Kinds of failure, each with an exit code of its own.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub enum ErrorKind {
     /// A check failed, or a wait timed out (1).
     Failed,
@@ -35,17 +37,6 @@ impl ErrorKind {
             Self::Refused => 4,
             Self::Behind => 5,
             Self::Interrupted => 130,
-        }
-    }
-
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Failed => "failed",
-            Self::Usage => "usage",
-            Self::Unreachable => "unreachable",
-            Self::Refused => "refused",
-            Self::Behind => "behind",
-            Self::Interrupted => "interrupted",
         }
     }
 }
@@ -104,8 +95,8 @@ impl CliError {
 
     /// Adds the fields of a JSON object as partial results.
     #[must_use]
-    pub fn with(mut self, partial: Value) -> Self {
-        if let Value::Object(map) = partial {
+    pub fn with(mut self, partial: impl serde::Serialize) -> Self {
+        if let Value::Object(map) = crate::output::to_json(&partial) {
             self.partial.extend(map);
         }
         self
@@ -113,13 +104,22 @@ impl CliError {
 
     /// The JSON object of the error.
     pub fn to_json(&self) -> Value {
-        let mut object = self.partial.clone();
-        let mut error = json!({ "code": self.kind.name(), "message": self.message });
-        if let Some(hint) = &self.hint {
-            error["hint"] = json!(hint);
+        #[derive(Serialize)]
+        struct Failure<'a> {
+            #[serde(flatten)]
+            partial: &'a Map<String, Value>,
+            error: Described<'a>,
         }
-        object.insert("error".into(), error);
-        Value::Object(object)
+        #[derive(Serialize)]
+        struct Described<'a> {
+            code: ErrorKind,
+            message: &'a str,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            hint: Option<&'a str>,
+        }
+        let Self { kind, message, hint, partial } = self;
+        let error = Described { code: *kind, message, hint: hint.as_deref() };
+        crate::output::to_json(&Failure { partial, error })
     }
 }
 

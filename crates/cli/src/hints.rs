@@ -3,9 +3,9 @@
 use quorate_client::answers::error::{Cause, see};
 use quorate_client::stream::FollowError;
 use quorate_client::{ApiError, tls};
-use serde_json::json;
 
 use crate::error::{CliError, ErrorKind};
+use crate::output::Detail;
 
 impl From<quorate_connect::Error> for CliError {
     fn from(error: quorate_connect::Error) -> Self {
@@ -29,7 +29,7 @@ impl From<FollowError> for CliError {
             FollowError::Api(error) => error.into(),
             FollowError::Interrupted(_) => Self::new(ErrorKind::Unreachable, message)
                 .hint("run the command again when the node is ready"),
-            FollowError::Failed(_) => Self::failed(message),
+            FollowError::Failed(_) | FollowError::NeedsSeed(_) => Self::failed(message),
             FollowError::OtherGroup(_) => Self::usage(message),
             FollowError::Unsigned => Self::usage(format!("--seed does not apply: {message}"))
                 .hint("`quorate tx receipt` proves its transactions"),
@@ -52,7 +52,7 @@ impl From<ApiError> for CliError {
         let dropped = error.is_dropped();
         match error {
             ApiError::Refused { code, hint, .. } if dropped => {
-                Self::failed(message).with(json!({ "reason": code })).hint(hint)
+                Self::failed(message).with(Detail::Reason(&code)).hint(hint)
             }
             ApiError::Unreachable { reason, .. } => {
                 let usual = "start a node with `quorate node run`, or name a running one with --api URL or \
@@ -62,7 +62,8 @@ impl From<ApiError> for CliError {
             }
             ApiError::Refused { status, code, cause, hint, .. } => {
                 let error = Self::new(ErrorKind::Refused, message)
-                    .with(json!({ "status": status, "reason": code }));
+                    .with(Detail::Status(status))
+                    .with(Detail::Reason(&code));
                 match cause.map_or_else(|| hint_for_code(status, &code), hint_for_cause) {
                     Some(hint) => error.hint(hint),
                     None if ["", see::FIELDS, see::INSTEAD, see::CODE].contains(&&*hint) => error,
@@ -154,7 +155,11 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write as _;
+
+    use quorate_client::Api;
     use quorate_client::http::refusal;
+    use serde_json::json;
 
     use super::*;
 
@@ -171,5 +176,22 @@ mod tests {
         assert!(hint(401, "unauthorized", "").contains("--token"));
         assert!(hint(400, "not_owner", "of_a_later_release").contains("--api"));
         assert!(hint(400, "invalid_request", "user_not_announced").contains("--as user"));
+    }
+
+    #[tokio::test]
+    async fn a_follower_waits_for_a_lost_connection_but_not_for_a_server_without_tls() {
+        for (answer, may_pass) in [("", true), ("HTTP/1.1 400 Bad Request\r\n\r\n", false)] {
+            let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+            let url = format!("https://{}", listener.local_addr().expect("an address"));
+            std::thread::spawn(move || {
+                let (mut client, _) = listener.accept()?;
+                client.write_all(answer.as_bytes())?;
+                client.shutdown(std::net::Shutdown::Write)?;
+                // Closing with unread bytes would reset the connection.
+                std::io::copy(&mut client, &mut std::io::sink())
+            });
+            let error = Api::new(&url, None).groups().await.map(drop).expect_err("it is no node");
+            assert_eq!(FollowError::Api(error.clone()).may_pass(), may_pass, "{error}");
+        }
     }
 }

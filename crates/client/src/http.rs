@@ -22,6 +22,8 @@ pub enum ApiError {
         url: String,
         /// The underlying error.
         reason: String,
+        /// Whether the TLS handshake has failed for a reason that waiting does not remove.
+        is_lasting: bool,
     },
     /// The node refused.
     #[error("{message}")]
@@ -50,6 +52,11 @@ pub enum ApiError {
 }
 
 impl ApiError {
+    /// A connection that has ended or is silent, and may work again.
+    pub(crate) fn lost(url: &str, reason: impl Into<String>) -> Self {
+        Self::Unreachable { url: url.to_owned(), reason: reason.into(), is_lasting: false }
+    }
+
     pub(crate) fn of_body(status: u16, body: ErrorBody) -> Self {
         let ErrorBody { code, message, hint, cause, details, .. } = body;
         Self::Refused { status, message, code, cause, hint, details: details.map(Box::new) }
@@ -230,7 +237,8 @@ impl Api {
     }
 
     pub(crate) fn unreachable(&self, error: &reqwest::Error) -> ApiError {
-        ApiError::Unreachable { url: self.base.clone(), reason: innermost(error) }
+        let (reason, is_lasting) = (innermost(error), tls::is_lasting(error));
+        ApiError::Unreachable { url: self.base.clone(), reason, is_lasting }
     }
 
     /// Sends a request with the token, and returns when the response headers have arrived.
@@ -247,10 +255,9 @@ impl Api {
         limit: Duration,
         step: impl Future<Output = T>,
     ) -> Result<T, ApiError> {
-        tokio::time::timeout(limit, step).await.map_err(|_| ApiError::Unreachable {
-            url: self.base.clone(),
-            reason: "operation timed out".to_owned(),
-        })
+        tokio::time::timeout(limit, step)
+            .await
+            .map_err(|_| ApiError::lost(&self.base, "operation timed out"))
     }
 
     /// Begins a GET request whose body the caller reads part by part. `limit` is for the headers.

@@ -162,6 +162,35 @@ impl ServerCertVerifier for CertificateVerifier {
     }
 }
 
+/// Whether an error has a failed handshake among its causes that will fail again.
+pub(crate) fn is_lasting(error: &(dyn std::error::Error + 'static)) -> bool {
+    use rustls::AlertDescription as Alert;
+    // The `source` of an I/O error skips the error that it wraps.
+    let mut causes =
+        std::iter::successors(Some(error), |error| match error.downcast_ref::<std::io::Error>() {
+            Some(error) => error.get_ref().map(|inner| inner as _),
+            None => error.source(),
+        });
+    matches!(
+        causes.find_map(|cause| cause.downcast_ref::<Error>()),
+        Some(
+            Error::InvalidCertificate(_)
+                | Error::PeerIncompatible(_)
+                | Error::InvalidMessage(_)
+                | Error::AlertReceived(
+                    Alert::BadCertificate
+                        | Alert::CertificateExpired
+                        | Alert::CertificateRequired
+                        | Alert::CertificateRevoked
+                        | Alert::CertificateUnknown
+                        | Alert::UnknownCA
+                        | Alert::HandshakeFailure
+                        | Alert::ProtocolVersion
+                )
+        )
+    )
+}
+
 /// Advice for a failed handshake; `None` unless `reason` is a permanent TLS error. `option` is how
 /// the user names trusted certificates. Clients wrap the errors of rustls in several ways, so this
 /// matches their text.

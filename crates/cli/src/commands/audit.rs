@@ -28,7 +28,7 @@ pub async fn run(api: &Api, command: AuditCommand, format: Format) -> Result<Rep
         name,
         url,
         ca,
-        anchor: trust.anchor.as_deref().map(input::anchor).transpose()?,
+        anchor: trust.anchor.as_deref().map(input::anchor_flag).transpose()?,
         seed: trust.seed.as_deref().map(input::seed).transpose()?,
         allow_takeover: trust.allow_takeover,
         accept,
@@ -89,7 +89,7 @@ fn failure(error: audit::Error) -> CliError {
             "nothing was compared. Start `quorate source postgres`, ask another node with --api URL, or wait longer with \
              --timeout SECONDS",
         ),
-        audit::Error::Stream(_) if message.contains("only the seed verifies") => CliError::usage(message).hint(NEEDS_SEED),
+        audit::Error::Stream(quorate_client::stream::FollowError::NeedsSeed(_)) => CliError::usage(message).hint(NEEDS_SEED),
         audit::Error::Stream(error) => error.into(),
         audit::Error::Head(group::Error::Node(error)) => error.into(),
         audit::Error::Head(group::Error::Seed(_)) => CliError::usage(message),

@@ -170,13 +170,13 @@ impl GroupDiagnosis {
     }
 }
 
-/// Checks the stored states against their certified blocks. Returns the blocks of those that are proved.
+/// Checks the stored states against their certified blocks.
 fn check_states(
     stored: &StoredStates<'_, RealDisk>,
     group: &StoredGroup,
     problems: &mut Vec<Problem>,
-) -> Result<Vec<u64>> {
-    let mut proved = Vec::new();
+) -> Result<CheckedStates> {
+    let (mut proved, mut wrong) = (Vec::new(), Vec::new());
     for &id in &stored.blocks {
         let read = |id: BlockId| stored.certified(id.0);
         let scratch = Scratch::new();
@@ -206,6 +206,7 @@ fn check_states(
                 continue;
             }
             Ok(Err(error @ AuditError::State(StateError::Wrong(_)))) => {
+                wrong.push(id);
                 (error.to_string(), WRONG_STATE)
             }
             Ok(Err(error)) => (error.to_string(), WRONG_PROOF),
@@ -213,7 +214,15 @@ fn check_states(
         };
         problems.push(Problem::of_state(id, what, hint));
     }
-    Ok(proved)
+    Ok(CheckedStates { proved, wrong })
+}
+
+/// The blocks of stored states.
+#[derive(Default)]
+struct CheckedStates {
+    proved: Vec<u64>,
+    /// These states differ from their blocks.
+    wrong: Vec<u64>,
 }
 
 fn examine(
@@ -233,17 +242,17 @@ fn examine(
         if report.problems.is_empty() {
             report.problems.extend(check_entries(disk, places()).map_err(failed)?);
         }
-        let proved = match descriptor {
+        let states = match descriptor {
             Some(group) if report.problems.is_empty() => check_states(
                 &StoredStates::read(disk).map_err(failed)?,
                 group,
                 &mut report.problems,
             )?,
-            _ => Vec::new(),
+            _ => CheckedStates::default(),
         };
-        Ok((report, proved))
+        Ok((report, states))
     };
-    let (report, proved_states) = check(&disk)?;
+    let (report, CheckedStates { proved: proved_states, wrong }) = check(&disk)?;
     let mut group = GroupDiagnosis {
         name: name.to_owned(),
         files: report.files,
@@ -255,12 +264,7 @@ fn examine(
         amnesia: false,
     };
     if mend && group.left > 0 {
-        for id in group
-            .problems
-            .iter()
-            .filter(|problem| problem.hint == WRONG_STATE)
-            .filter_map(|problem| problem.id)
-        {
+        for id in wrong {
             group.actions.extend(put_state_aside(&mut disk, id).map_err(failed)?);
         }
         let repaired = repair(&mut disk).map_err(failed)?;

@@ -142,10 +142,10 @@ pub fn status(status: &GroupStatus, health: &Health, absent: &[KnownMember]) -> 
     if let Some((leader, blocks)) = status.leader.as_ref().zip(status.blocks()) {
         lines += &format!("\nleader: {leader}, regency {}", or_blank(blocks.regency));
     }
-    // A finding may say the same.
+    // A finding already reports a failed admission, and so does that of a join.
     let admission = status.blocks().and_then(|blocks| blocks.admission.as_ref());
     let admission = admission.filter(|admission| {
-        !health.findings.iter().any(|finding| finding.message.contains(&admission.message))
+        !admission.failed && !health.findings.iter().any(|finding| finding.code == "joining")
     });
     lines.extend(admission.map(|admission| format!("\n{}", inline(&admission.message))));
     lines.extend(status.membership.as_ref().map(|own| membership(own, group_id)));

@@ -358,12 +358,8 @@ pub struct KeyRange<'a> {
     pub to: Option<&'a str>,
 }
 
-/// Nodes before release 0.4.0 tell a missing key from a missing group only by this message.
-const NO_KEY_WITHOUT_CAUSE: &str = "the map has no such key";
-
-pub(super) fn is_no_key(error: &ApiError) -> bool {
-    let ApiError::Refused { cause, message, .. } = error else { return false };
-    *cause == Some(Cause::NoSuchKey) || message == NO_KEY_WITHOUT_CAUSE
+pub(super) const fn is_no_key(error: &ApiError) -> bool {
+    matches!(error, ApiError::Refused { cause: Some(Cause::NoSuchKey), .. })
 }
 
 /// The path of a page of a map.

@@ -4,7 +4,7 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::proofs::ProofError;
 
 use super::OffsetError;
-use crate::{ApiError, group, tls};
+use crate::{ApiError, group};
 
 /// An error of a [`Follower`](super::Follower).
 #[derive(Debug, thiserror::Error)]
@@ -33,6 +33,9 @@ pub enum FollowError {
     /// The node has sent a block without its writes.
     #[error("the node does not know what block {0} has written")]
     WritesUnknown(BlockId),
+    /// The follower has only an anchor, which does not verify this block.
+    #[error("block {0}: only the seed verifies the writes of a block before format 5")]
+    NeedsSeed(BlockId),
 }
 
 impl From<group::Error> for FollowError {
@@ -55,7 +58,7 @@ impl FollowError {
     #[must_use]
     pub fn may_pass(&self) -> bool {
         match self {
-            Self::Api(ApiError::Unreachable { reason, .. }) => tls::advice(reason, "").is_none(),
+            Self::Api(ApiError::Unreachable { is_lasting, .. }) => !is_lasting,
             Self::Api(error) => matches!(error.status(), Some(429 | 502..=504)),
             other => matches!(other, Self::Interrupted(_)),
         }

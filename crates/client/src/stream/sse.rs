@@ -58,7 +58,7 @@ impl Api {
         let base = self.url().to_owned();
         match tokio::time::timeout(SILENCE, self.download(path, Duration::MAX)).await {
             Ok(response) => Ok(Events { response: response?, read: Vec::new(), base }),
-            Err(_) => Err(ApiError::Unreachable { url: base, reason: "it is silent".to_owned() }),
+            Err(_) => Err(ApiError::lost(&base, "it is silent")),
         }
     }
 }
@@ -86,7 +86,7 @@ impl Events {
                 });
             }
             looked = self.read.len();
-            let lost = |reason: String| ApiError::Unreachable { url: self.base.clone(), reason };
+            let lost = |reason: String| ApiError::lost(&self.base, reason);
             if looked > MAX_EVENT {
                 return Err(lost("an event is too long".to_owned()));
             }

@@ -289,10 +289,7 @@ impl BlockVerifier {
             }
             self.roll.reach(api, &mut self.trail, (header.id, &whole.writes)).await?;
         } else if self.trail.trust().group.is_none() {
-            return Err(wrong(
-                header.id,
-                "only the seed verifies the writes of a block before format 5",
-            ));
+            return Err(FollowError::NeedsSeed(header.id));
         }
         if self.views.is_some() && !header.format().has_history() && !self.trail.has_history() {
             self.certify(api, &whole).await?;
