@@ -160,6 +160,15 @@ async fn a_command_takes_the_only_group_and_lists_several() {
     for named in [format!("--token {}", token.trim()), format!("--anchor {}", anchor.trim())] {
         assert_eq!(shown(&api, &format!("kv get m k {named}")), "shop");
     }
+    for named in ["--group shop", &format!("--group {}", &shop[..8])] {
+        assert_eq!(object(&api, &format!("group status {named}"))["group_id"], shop);
+    }
+    let (block, anchor) = (net.dir().join("block.json").display().to_string(), anchor.trim());
+    shown(&api, &format!("block get 1 --bundle {block} --anchor {anchor}"));
+    let proof = std::fs::read(&block).expect("the command has written it");
+    let checked = fed(&api, &format!("verify - --anchor {anchor}"), &proof).succeeded();
+    assert!(checked.printed().starts_with(&format!("block 1 of group {shop} holds")));
+    assert!(checked.errors().starts_with("checking standard input as a proof of a block"));
     let named =
         quorate_with(&["group", "anchor", "--api", api.url()], &[("QUORATE_GROUP", "shop")]);
     assert!(named.succeeded().printed().starts_with("qa1_"));

@@ -7,12 +7,12 @@ mod cft;
 mod committee;
 mod consortium;
 mod group;
+mod help;
 mod import;
 mod incident;
 mod kv;
 mod ledger;
 mod node;
-mod omitted;
 mod para;
 mod peer;
 mod proof;
@@ -24,6 +24,7 @@ mod source;
 mod stream;
 mod token;
 mod verify;
+mod which_group;
 mod witness;
 mod writers;
 
@@ -56,7 +57,6 @@ pub use self::ledger::{LedgerCommand, ShowArgs};
 pub use self::node::{
     BootstrapCommand, DoctorArgs, KeysCommand, KeystoreArgs, NodeCommand, RunArgs,
 };
-pub use self::omitted::OMITTED;
 pub use self::para::{
     ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream,
     ParaSubject,
@@ -72,16 +72,16 @@ pub use self::stream::{FollowFlags, HistoryArgs, Selection, StreamArgs, WatchArg
 pub use self::token::{
     CreateTokenArgs, ResumeTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace,
 };
-pub use self::verify::{TrustArgs, VerifyArgs, VerifyCommand, WrittenArgs};
+pub use self::verify::{AnyFile, TrustArgs, Verify, VerifyArgs, VerifyCommand, WrittenArgs};
+pub use self::which_group::OMITTED;
 pub use self::witness::{VerifyHistoryArgs, WitnessCommand, WitnessPair};
 pub use self::writers::{RuleArgs, WritersCommand};
 
 /// A ledger that several parties share and no single party controls.
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version = quorate_node::release::version_line(), propagate_version = true, max_term_width = 100)]
-#[command(mut_subcommands = omitted::describe)]
 #[command(
-    after_help = "Pages that messages name (docs/...) are in share/doc/quorate of the archive or the installation."
+    after_help = "The pages that messages name (docs/...) are installed in share/doc/quorate."
 )]
 pub struct Cli {
     /// Flags of every command.
@@ -90,16 +90,21 @@ pub struct Cli {
     /// What to do.
     #[command(subcommand)]
     pub command: Command,
+    /// The command's `--anchor` as the line has it. The anchor names the group, if the line does not.
+    #[arg(skip)]
+    pub anchor: Option<String>,
 }
 
-/// Flags of every command.
+/// Flags of every command. Its help lists them after its own.
 #[derive(Args, Clone, Debug)]
+#[command(next_display_order = 900)]
 pub struct Global {
-    /// Format of the result on standard output.
+    /// Print the result as `human` or `json`.
     #[arg(
         long,
         global = true,
         value_enum,
+        value_name = "FORM",
         default_value_t = Format::Human,
         env = "QUORATE_OUTPUT"
     )]
@@ -130,10 +135,10 @@ pub enum Format {
     Json,
 }
 
-/// The commands.
+/// The commands. `help.rs` has their place in `quorate --help`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run a node.
+    /// Run a node, and see whether it works.
     #[command(subcommand)]
     Node(NodeCommand),
     /// Run a bootstrap node, where nodes find each other.
@@ -142,7 +147,7 @@ pub enum Command {
     /// List, add and remove the peers of a node.
     #[command(subcommand)]
     Peer(PeerCommand),
-    /// Create, join, show and leave groups; their members and owners.
+    /// Create and join groups; invite members; print a group's anchor.
     #[command(subcommand)]
     Group(GroupCommand),
     /// Read and approve what the owners of a group propose.
@@ -180,7 +185,7 @@ pub enum Command {
     /// Show and change the nodes of a cft group.
     #[command(subcommand)]
     Member(MemberCommand),
-    /// Write and read the key-value maps of a group.
+    /// Write, read and prove keys and values; set rules for them.
     #[command(subcommand)]
     Kv(KvCommand),
     /// Get the status of a key-value write, and its receipt in a cft group.
@@ -193,16 +198,15 @@ pub enum Command {
     /// Manage the keystore of a node, and make keys that belong to none.
     #[command(subcommand)]
     Keys(KeysCommand),
-    /// Give other machines and web pages access to a node, and see what they have done.
+    /// Give other machines access to a node, and see what they have done.
     #[command(subcommand)]
     Token(TokenCommand),
     /// Inspect seed URLs.
     #[command(subcommand)]
     Seed(SeedCommand),
-    /// Verify blocks, proofs, receipts and ledgers offline.
-    #[command(subcommand)]
-    Verify(VerifyCommand),
-    /// Show the heads of a group to other groups or to servers, so that an auditor notices a rewrite.
+    /// Check a proof, a receipt or a ledger without any node.
+    Verify(Verify),
+    /// Let others record a group's heads, so that a rewrite shows.
     #[command(subcommand)]
     Witness(WitnessCommand),
     /// Back up a node into one encrypted file. The node may keep running.
@@ -217,7 +221,7 @@ pub enum Command {
     Incident(IncidentArgs),
     /// Show the turns in an incident file, or run them again and compare.
     Replay(ReplayArgs),
-    /// Start a network on this machine and demonstrate a group from start to end.
+    /// Watch a tour on a network that runs on this machine.
     Dev(DevArgs),
     /// Run the protocol in a simulated network with faults.
     Sim(SimArgs),
@@ -268,14 +272,4 @@ pub struct JanitorArgs {
     /// The directory to remove.
     #[arg(long)]
     pub dir: PathBuf,
-}
-
-#[cfg(test)]
-mod tests {
-    use clap::CommandFactory as _;
-
-    #[test]
-    fn the_command_line_is_consistent() {
-        super::Cli::command().debug_assert();
-    }
 }

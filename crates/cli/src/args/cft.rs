@@ -100,7 +100,7 @@ pub struct RecoverArgs {
     #[arg(long, value_name = "DIR", default_value = "data")]
     pub data_dir: PathBuf,
     /// Id or name of the group; not needed if the node has one cft group only.
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "GROUP")]
     pub group: Option<String>,
     /// Show what would be kept and dropped, and change nothing.
     #[arg(long, conflicts_with = "yes")]

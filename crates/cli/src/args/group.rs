@@ -105,7 +105,7 @@ pub enum GroupCommand {
         #[arg(long, value_name = "BLOCK")]
         blank_up_to: Option<u64>,
     },
-    /// Write the latest stored state of a `poa` or `bft` group to a file for `quorate verify state`.
+    /// Write the latest stored state of a `poa` or `bft` group to a file for `quorate verify`.
     Checkpoint {
         /// Id or name of the group.
         group: String,
@@ -188,7 +188,7 @@ pub enum TrxCommand {
         group: String,
         /// Trx id.
         trx: String,
-        /// Write the trx's receipt to a file for `quorate verify receipt`.
+        /// Write the trx's receipt to a file for `quorate verify`.
         #[arg(long, value_name = "FILE", group = "proof_file")]
         receipt: Option<PathBuf>,
         /// For whom the proof is.
@@ -233,7 +233,7 @@ pub enum BlockCommand {
         group: String,
         /// Number of the block; 0 is the genesis block.
         block: u64,
-        /// Write the block's proof to a file for `quorate verify block`. From block format 5 on it has the
+        /// Write the block's proof to a file for `quorate verify`. From block format 5 on it has the
         /// trxs only for holders of the seed, and not with --anchor or in a closed group.
         #[arg(long, value_name = "FILE", group = "proof_file")]
         bundle: Option<PathBuf>,
@@ -278,7 +278,7 @@ pub enum ConsensusCommand {
         group: String,
         /// Request id; without it the last one.
         req_id: Option<String>,
-        /// Write the proof to a file for `quorate verify proof`.
+        /// Write the proof to a file for `quorate verify`.
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },

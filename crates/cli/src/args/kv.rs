@@ -31,8 +31,8 @@ fn consistency() -> impl TypedValueParser<Value = Consistency> {
 /// The flag that selects a group.
 #[derive(Args, Clone, Debug)]
 pub struct GroupFlag {
-    /// Id or name of the group. Default: the node's only group, or its main service if it has cft groups.
-    #[arg(long, value_name = "GROUP", env = "QUORATE_GROUP")]
+    /// Id or name of the group. `None` leaves the choice to the node, which takes its main cft group.
+    #[arg(long, value_name = "GROUP")]
     pub group: Option<String>,
 }
 
@@ -66,7 +66,7 @@ pub enum KvCommand {
         /// Print the value's version in its place, for `--if-version`. `--output json` has both.
         #[arg(long, conflicts_with = "prove")]
         show_version: bool,
-        /// Also write a proof of the value, or of its absence, for `quorate verify value`.
+        /// Also write a proof of the value, or of its absence, for `quorate verify`.
         #[arg(long, value_name = "FILE", group = "proof_file")]
         prove: Option<PathBuf>,
         /// When, and whom to trust.

@@ -130,7 +130,7 @@ pub enum ParaCommand {
         #[command(flatten)]
         end: ParaEnd,
     },
-    /// Write a proof that a height is final, for `quorate verify final`.
+    /// Write a proof that a height is final, for `quorate verify`.
     Proof {
         /// Id or name of the group.
         group: String,

@@ -13,7 +13,7 @@ use crate::input::time;
 pub enum SourceCommand {
     /// Record the rows of PostgreSQL tables, and then each committed transaction, once and in order.
     Postgres(RecordArgs),
-    /// Write the proof of one row's history, for `quorate verify row`. It discloses no other row.
+    /// Write the proof of one row's history, for `quorate verify`. It discloses no other row.
     Prove(ProveRowArgs),
     /// Print the recorded changes in the database's order, with Debezium's field names.
     Events(EventsArgs),

@@ -101,7 +101,7 @@ pub struct HistoryArgs {
     /// Go on after the owners have ended a view of two or three producers. They and one producer can then forge.
     #[arg(long, requires = "anchor", conflicts_with = "prove")]
     pub allow_takeover: bool,
-    /// Write a proof of the latest 1000 writes at most, for `quorate verify value`. Needs block format 5.
+    /// Write a proof of the latest 1000 writes at most, for `quorate verify`. Needs block format 5.
     #[arg(long, value_name = "FILE")]
     pub prove: Option<PathBuf>,
     /// Which group.

@@ -1,8 +1,11 @@
 //! Commands that verify files offline.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Subcommand, value_parser};
 use quorate_ledger::tlog::VerifierKey;
 
 use super::VerifyHistoryArgs;
@@ -10,6 +13,108 @@ use super::witness::witness_key;
 use crate::input::time;
 
 /// `quorate verify`.
+#[derive(Debug)]
+pub enum Verify {
+    /// The line names the kind of file.
+    Named(VerifyCommand),
+    /// The file's content must tell its kind.
+    Any(AnyFile),
+}
+
+/// `quorate verify FILE`. Its flags stay words until the file's kind is known, because that kind's command parses them.
+#[derive(Debug)]
+pub struct AnyFile {
+    /// One file; or two with anchors, or the directories of one ledger.
+    pub paths: Vec<PathBuf>,
+    /// The name of each flag on the line, and the flag as one word.
+    pub flags: Vec<(String, OsString)>,
+}
+
+/// The id of the argument FILE.
+const PATHS: &str = "paths";
+
+impl VerifyCommand {
+    /// The parser of these commands alone.
+    #[must_use]
+    pub fn parser() -> Command {
+        Self::augment_subcommands(Command::new("verify"))
+    }
+}
+
+impl AnyFile {
+    /// The flags of all commands that check files.
+    fn all_flags() -> Vec<Arg> {
+        let (parser, mut flags) = (VerifyCommand::parser(), Vec::<Arg>::new());
+        // `history` compares the data directories of two groups.
+        let commands = parser.get_subcommands().filter(|command| command.get_name() != "history");
+        for flag in commands.flat_map(Command::get_arguments).filter(|arg| !arg.is_positional()) {
+            if flags.iter().all(|known| known.get_id() != flag.get_id()) {
+                flags.push(flag.clone().display_order(flags.len()));
+            }
+        }
+        flags
+    }
+
+    fn of(matches: &ArgMatches) -> Self {
+        let mut flags = Vec::new();
+        for flag in Self::all_flags() {
+            let (id, name) = (flag.get_id().as_str(), flag.get_long().unwrap_or_default());
+            if matches.value_source(id) != Some(ValueSource::CommandLine) {
+                continue;
+            }
+            for value in matches.get_raw(id).into_iter().flatten() {
+                let mut word = OsString::from(format!("--{name}"));
+                if flag.get_action().takes_values() {
+                    word.extend(["=".as_ref(), value]);
+                }
+                flags.push((name.to_owned(), word));
+            }
+        }
+        Self { paths: matches.get_many(PATHS).into_iter().flatten().cloned().collect(), flags }
+    }
+}
+
+impl Args for Verify {
+    fn augment_args(command: Command) -> Command {
+        let paths = Arg::new(PATHS).value_name("FILE").value_parser(value_parser!(PathBuf)).help(
+            "A file or a ledger's directory. The command finds its kind, names it, and checks it as the command of that \
+             kind does. Write ./state for a file that has a command's name",
+        );
+        VerifyCommand::augment_subcommands(command)
+            .override_usage("quorate verify [OPTIONS] <FILE>...\n       quorate verify <COMMAND> [OPTIONS] <FILE>")
+            .arg(paths.num_args(1..).required(true))
+            .args(AnyFile::all_flags())
+            .subcommand_negates_reqs(true)
+            .arg_required_else_help(true)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for Verify {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let any = AnyFile::of(matches);
+        match matches.subcommand_name() {
+            None => Ok(Self::Any(any)),
+            Some(_) if any.paths.is_empty() && any.flags.is_empty() => {
+                VerifyCommand::from_arg_matches(matches).map(Self::Named)
+            }
+            // Clap's `args_conflicts_with_subcommands` would also refuse `verify --output json value FILE`.
+            Some(name) => Err(clap::Error::raw(
+                ErrorKind::ArgumentConflict,
+                format!("the file and the flags of `verify {name}` must follow the word `{name}`"),
+            )),
+        }
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|parsed| *self = parsed)
+    }
+}
+
+/// The commands of `quorate verify` that name a kind of file.
 #[derive(Debug, Subcommand)]
 pub enum VerifyCommand {
     /// Check a block written by `block get --bundle`.
@@ -21,7 +126,7 @@ pub enum VerifyCommand {
         /// The file, and what to trust.
         #[command(flatten)]
         args: VerifyArgs,
-        /// Certificate of the service (PEM), which checks a cft receipt.
+        /// Certificate of the service (PEM), which checks the file of a cft group.
         #[arg(long, value_name = "FILE")]
         service_cert: Option<PathBuf>,
         /// What the transaction must have written.

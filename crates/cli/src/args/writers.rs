@@ -12,8 +12,8 @@ pub struct RuleArgs {
     /// Only the keys that begin with this text. The rule with the longest prefix decides.
     #[arg(long, value_name = "TEXT")]
     pub prefix: Option<String>,
-    /// Id or name of the group. Default: the node's only group.
-    #[arg(long, value_name = "GROUP", env = "QUORATE_GROUP", default_value = OMITTED, hide_default_value = true)]
+    /// Id or name of the group.
+    #[arg(long, value_name = "GROUP", default_value = OMITTED, hide_default_value = true)]
     pub group: String,
     /// The command always waits for the block of a direct change.
     #[command(flatten)]
@@ -26,8 +26,8 @@ pub struct RuleArgs {
 pub enum WritersCommand {
     /// Show the rules, and the open votes about them.
     List {
-        /// Id or name of the group. Default: the node's only group.
-        #[arg(long, value_name = "GROUP", env = "QUORATE_GROUP", default_value = OMITTED, hide_default_value = true)]
+        /// Id or name of the group.
+        #[arg(long, value_name = "GROUP", default_value = OMITTED, hide_default_value = true)]
         group: String,
     },
     /// Name all writers of a map or prefix: as an owner, or by the vote of a producer of a bft group.

@@ -77,7 +77,7 @@ fn decode(file: &mut dyn Read, path: &Path, most: u64, decoder: &mut StateDecode
     }
 }
 
-fn read_proof(file: &mut dyn Read, path: &Path) -> Result<StateProof> {
+pub(super) fn read_proof(file: &mut dyn Read, path: &Path) -> Result<StateProof> {
     let (mut length, mut proof) = (Vec::new(), Vec::new());
     read(file, path, 4, &mut length)?;
     let length = length.first_chunk().map_or(0, |length| u32::from_be_bytes(*length));

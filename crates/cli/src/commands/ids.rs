@@ -25,14 +25,15 @@ const PEER: usize = 52;
 /// Number of recent posts that are searched for a trx id prefix: the most that one request returns.
 const NEWEST_POSTS: usize = 1000;
 
-/// Completes the ids of a command, and returns that of its group.
+/// Completes the ids of a command, and returns that of its group. The anchor or the token may imply the group.
 ///
 /// # Errors
 /// If a prefix is ambiguous, or the node does not answer.
 pub async fn complete(
     api: &Api,
-    token: Option<&str>,
     command: &mut Command,
+    anchor: Option<&str>,
+    token: Option<&str>,
 ) -> Result<Option<String>> {
     if let Command::Peer(PeerCommand::Remove { peer }) = command
         && (SHORTEST..PEER).contains(&peer.len())
@@ -40,8 +41,8 @@ pub async fn complete(
         let peers = api.peers().await?.answer.peers;
         one_of("peers", peer, peers.iter().filter_map(|one| one.reach.peer_id.as_deref()))?;
     }
-    groups::complete_stored(command)?;
-    default_group::complete(api, token, command).await?;
+    groups::complete_stored(command, anchor)?;
+    default_group::complete(api, command, anchor, token).await?;
     let is_source = matches!(command, Command::Source(SourceCommand::Postgres(_)));
     let mut named = groups_of(command);
     groups::complete(api, &mut named, is_source.then_some(CREATE_GROUP)).await?;

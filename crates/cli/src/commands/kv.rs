@@ -335,7 +335,7 @@ fn proven(
         }
         let is_write = answer.proof["receipt"].is_object();
         let trust = if is_write { "--service-cert FILE" } else { "--anchor ANCHOR" };
-        eprintln!("wrote {0}; check it with `quorate verify value {0} {trust}`", file.display());
+        eprintln!("wrote {0}; check it with `quorate verify {0} {trust}`", file.display());
         if is_write {
             eprintln!("it proves this write to the key, but not that no later one exists");
         }

@@ -54,7 +54,7 @@ mod writers;
 use quorate_client::Api;
 use quorate_node::NodeKind;
 
-use crate::args::{Cli, Command, LedgerCommand};
+use crate::args::{Cli, Command, LedgerCommand, Verify};
 use crate::error::Result;
 use crate::output::Report;
 use crate::{cluster, dev, programs};
@@ -65,7 +65,8 @@ use crate::{cluster, dev, programs};
 /// The command's error, whose kind sets the exit code.
 pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
     let api = Api::new(&cli.global.api, cli.global.token.clone());
-    let group = ids::complete(&api, cli.global.token.as_deref(), &mut cli.command).await?;
+    let (anchor, token) = (cli.anchor.as_deref(), cli.global.token.as_deref());
+    let group = ids::complete(&api, &mut cli.command, anchor, token).await?;
     match (dispatch(api.clone(), cli).await, group) {
         (Err(error), Some(group)) => {
             let error = join::invited::explain(&api, &group, error).await;
@@ -117,7 +118,8 @@ async fn dispatch(api: Api, cli: Cli) -> Result<Option<Report>> {
         Command::Keys(command) => keys::run(command)?,
         Command::Token(command) => token::run(&api, command).await?,
         Command::Seed(command) => seed::run(command)?,
-        Command::Verify(command) => verify::run(command).await?,
+        Command::Verify(Verify::Named(command)) => verify::run(command).await?,
+        Command::Verify(Verify::Any(file)) => verify::run_any(file).await?,
         Command::Witness(command) => witness::run(&api, command).await?,
         Command::Backup(args) if args.is_piped() => {
             backup::pipe(&api, &args).await?;

@@ -290,7 +290,7 @@ fn save(file: &Path, json: &Value, demand: &str) -> Result<()> {
     proof_file::write(file, json)?;
     let name = file.display();
     print_note(&format!(
-        "wrote {name}; check it with `quorate verify value {name} --anchor ANCHOR{demand}`"
+        "wrote {name}; check it with `quorate verify {name} --anchor ANCHOR{demand}`"
     ));
     Ok(())
 }

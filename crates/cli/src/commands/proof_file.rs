@@ -12,13 +12,13 @@ use quorate_client::calls::ledger::{Claimed, ProofRequest};
 use quorate_client::{Api, ApiError};
 use quorate_ledger::proofs::proof::{Claim, Proof};
 use quorate_ledger::state::entry::Opened;
-use serde::Serialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::trx::write_json;
 use crate::args::ProofFlags;
 use crate::error::{CliError, Result};
-use crate::output::print_note;
+use crate::output::{print_note, to_json};
 
 /// Asks for a claim with the flags of a command.
 pub fn request(claim: Claimed<'_>, flags: ProofFlags) -> ProofRequest<'_> {
@@ -46,7 +46,7 @@ pub async fn fetch<T: Serialize>(
 ) -> Result<Value> {
     Ok(match api.prove(group, &request(claim, flags)).await {
         Ok(Received::<ServedProof> { json, .. }) => json,
-        Err(error) if is_older(&error) && !flags.cosigned => json!(older().await?),
+        Err(error) if is_older(&error) && !flags.cosigned => to_json(&older().await?),
         Err(error) => return Err(error.into()),
     })
 }
@@ -61,7 +61,7 @@ pub async fn save_map(
 ) -> Result<Listed> {
     let group = group.ok_or_else(|| {
         CliError::usage("only a poa or bft group proves a whole map")
-            .hint("name one with --group ID")
+            .hint("name one with --group GROUP")
     })?;
     let served = api.prove(&group, &request(Claimed::Map(map), flags)).await?;
     let entries = entries(&served.file.proof.decode("proof")?, map).ok_or_else(|| {
@@ -70,7 +70,7 @@ pub async fn save_map(
     })?;
     write(path, &served.json)?;
     print_note(&format!(
-        "wrote {0}; check it with `quorate verify value {0} --anchor ANCHOR`",
+        "wrote {0}; check it with `quorate verify {0} --anchor ANCHOR`",
         path.display()
     ));
     Ok(Listed { entries, ..Listed::default() })
@@ -84,7 +84,8 @@ pub async fn value(
     flags: ProofFlags,
 ) -> Result<ProvedValue> {
     let group = group.ok_or_else(|| {
-        CliError::usage("only a poa or bft group has cosignatures").hint("name one with --group ID")
+        CliError::usage("only a poa or bft group has cosignatures")
+            .hint("name one with --group GROUP")
     })?;
     let served = api.prove(&group, &request(Claimed::Value(map, key.as_bytes()), flags)).await?;
     let Proof { basis, claim } = served.file.proof.decode("proof")?;
@@ -129,15 +130,23 @@ fn is_older(error: &ApiError) -> bool {
         || error.status() == Some(404)
 }
 
-/// Writes a proof, and warns if it has the view chain, which contains the group's key.
+/// What the files of block formats 1 to 4 have in common. The view chain contains the group's key.
+#[derive(Deserialize)]
+struct WithViews<'a> {
+    group_id: Option<&'a str>,
+    #[serde(rename = "views")]
+    _views: &'a str,
+}
+
+/// Writes a proof, and warns if it contains the group's key.
 pub fn write(path: &Path, file: &Value) -> Result<()> {
     write_json(path, file)?;
-    if has_key(file) {
-        let group = file["group_id"].as_str().unwrap_or("GROUP");
+    if let Ok(WithViews { group_id, .. }) = WithViews::deserialize(file) {
         print_note(&format!(
             "warning: {} contains the group's key, so whoever gets it can join the group, read and write. After \
-             `quorate group upgrade {group}` on the owner's node, proofs disclose only what they prove",
-            path.display()
+             `quorate group upgrade {}` on the owner's node, proofs disclose only what they prove",
+            path.display(),
+            group_id.unwrap_or("GROUP")
         ));
     }
     Ok(())
@@ -145,5 +154,5 @@ pub fn write(path: &Path, file: &Value) -> Result<()> {
 
 /// Whether a proof contains the group's key.
 pub fn has_key(file: &Value) -> bool {
-    file["views"].is_string()
+    WithViews::deserialize(file).is_ok()
 }

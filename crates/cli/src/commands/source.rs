@@ -163,11 +163,11 @@ impl InNode {
             IpAddr::V6(Ipv6Addr::UNSPECIFIED) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
             _ => {}
         }
-        let (api, mut said) = (Api::new(&address.to_string(), token.clone()), None);
+        let (api, mut said) = (Api::new(&address.to_string(), token), None);
         loop {
             // The group may not exist yet.
             let mut command = Command::Source(SourceCommand::Postgres(args.clone()));
-            let completed = super::ids::complete(&api, token.as_deref(), &mut command).await;
+            let completed = super::ids::complete(&api, &mut command, None, None).await;
             let error = match (completed, command) {
                 (Ok(_), Command::Source(command)) => run(&api, command, Format::Human).await.err(),
                 (completed, _) => completed.err(),

@@ -7,6 +7,7 @@ mod contents;
 mod footing;
 mod fork;
 mod history;
+mod kind;
 mod past;
 mod receipt;
 mod row;
@@ -20,20 +21,27 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::change::Answers;
+use quorate_ledger::format::Format;
+use quorate_ledger::ids::{BlockId, Epoch, GroupId, ViewNumber};
 use quorate_ledger::proofs::proof::{Facts, ProvedClaim};
 use quorate_ledger::proofs::{
     BlockFile, CftFinalFile, ChangeFile, FinalFile, FinalHeight, ProofFile, ProvedBlock,
     ProvedChange, ProvedFinal, ProvedItem, Reliance, Trust, ViewsFile,
 };
 use quorate_ledger::view::View;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use self::contents::describe;
+use self::contents::{ShownTrx, describe};
 pub(super) use self::footing::Footing;
 use self::footing::Origin;
+use self::kind::Marks;
+pub use self::kind::run_any;
 pub(super) use self::row::prove as prove_row;
 pub(super) use self::value::show as show_content;
 use super::{cft_ledger, sealed_block};
@@ -79,7 +87,7 @@ pub async fn run(command: VerifyCommand) -> Result<Report> {
 
 /// Checks a proof of block format 5; `None` if the file is of another kind.
 fn claim_of(file: &Value, trust: &Trust) -> Result<Option<ProvedClaim>> {
-    if file["kind"] != ProofFile::KIND {
+    if !Marks::of(file).is(ProofFile::KIND) {
         return Ok(None);
     }
     Ok(Some(typed::<ProofFile>(file.clone())?.check(trust)?))
@@ -142,15 +150,22 @@ fn name_of(bytes: &[u8]) -> String {
     }
 }
 
+#[derive(Serialize)]
+#[serde(tag = "kind", rename = "block")]
+struct BlockReport {
+    trxs: u32,
+    /// `None` if the file has only the block's header.
+    transactions: Option<Vec<ShownTrx>>,
+}
+
 fn block(trust: &Trust, file: Value) -> Result<Report> {
-    let report = |footing: &Footing<'_>, trxs: &str, transactions: Value| {
+    let report = |footing: &Footing<'_>, trxs: &str, transactions| {
         let block = footing.block;
         let items = block.commitments().map_or(block.trx_count, |named| named.items);
-        let value = json!({ "kind": "block", "trxs": items, "transactions": transactions });
         let (id, group, hash, count) =
             (block.id, block.group, block.hash(), output::count(items.into(), "trx"));
-        footing.finish(Report::new(
-            value,
+        footing.finish(Report::of(
+            &BlockReport { trxs: items, transactions },
             format!("block {id} of group {group} holds\n  hash {hash}\n  {count}, {trxs}"),
         ))
     };
@@ -160,8 +175,8 @@ fn block(trust: &Trust, file: Value) -> Result<Report> {
             let (value, lines) = describe(&item, footing.origin.genesis());
             (value, format!("\n\ntrx {} of {}\n{lines}", item.trx.trx_id, item.trx.sender_pubkey))
         });
-        let (transactions, lines): (Vec<Value>, String) = described.unzip();
-        let mut report = report(footing, trxs, transactions.into());
+        let (transactions, lines): (Vec<_>, String) = described.unzip();
+        let mut report = report(footing, trxs, Some(transactions));
         report.human += &lines;
         report
     };
@@ -171,8 +186,8 @@ fn block(trust: &Trust, file: Value) -> Result<Report> {
             (Some(block), Some(group)) => {
                 with_trxs(&footing, &block, &group.cipher_key, "as the block has them")
             }
-            _ if sealed_block::is_in(&file) => report(&footing, "which --seed shows", Value::Null),
-            _ => report(&footing, "of which this command shows none", Value::Null),
+            _ if sealed_block::is_in(&file) => report(&footing, "which --seed shows", None),
+            _ => report(&footing, "of which this command shows none", None),
         });
     }
     let ProvedBlock { views, block, certificate, standing } =
@@ -181,26 +196,37 @@ fn block(trust: &Trust, file: Value) -> Result<Report> {
     Ok(with_trxs(&footing, &block, &views.cipher_key, "each signed by its sender"))
 }
 
+#[derive(Serialize)]
+#[serde(tag = "kind", rename = "final")]
+struct FinalReport<'a> {
+    ok: bool,
+    title: &'a str,
+    height: u64,
+    hash: Digest,
+    agreed: usize,
+    members: usize,
+}
+
+/// Where a `cft` group has recorded a final height.
+#[derive(Serialize)]
+struct FinalInService<'a> {
+    group_id: Option<&'a str>,
+    transaction_id: &'a str,
+    unproved: &'a [&'a str],
+}
+
 fn settled(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Report> {
     let report = |FinalHeight { title, height, record }: &FinalHeight,
                   group: &str,
                   recorder: String| {
         let (hash, agreed, members) =
             (record.outcome.hash, record.agreed.len(), record.members.len());
-        let value = json!({
-            "ok": true,
-            "kind": "final",
-            "title": title.as_str(),
-            "height": height,
-            "hash": hash,
-            "agreed": agreed,
-            "members": members,
-        });
         let human = format!(
             "height {height} of the parallel chain {title}{group} is final\n  hash {hash}\n  {agreed} of {members} \
              members agreed; {recorder} records it"
         );
-        Report::new(value, human)
+        let (title, height) = (title.as_str(), *height);
+        Report::of(&FinalReport { ok: true, title, height, hash, agreed, members }, human)
     };
     let in_block = |footing: Footing<'_>, height: &FinalHeight| {
         let (group, id) = (footing.block.group, footing.block.id);
@@ -212,12 +238,10 @@ fn settled(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Report> {
         let file = typed::<CftFinalFile>(file)?;
         let (found, entry) = file.check(&trust)?;
         let id = entry.proven.id.map(|id| id.to_string()).unwrap_or_default();
-        let mut report = report(&found, "", format!("transaction {id} of the service"));
+        let report = report(&found, "", format!("transaction {id} of the service"));
         let unproved: &[&str] = if trust.anchor.is_some() { &[] } else { &["group_id"] };
-        (report.value["group_id"], report.value["unproved"]) =
-            (json!(file.group_id), json!(unproved));
-        report.value["transaction_id"] = json!(id);
-        return Ok(report);
+        let group_id = file.group_id.as_deref();
+        return Ok(report.with(&FinalInService { group_id, transaction_id: &id, unproved }));
     }
     let trust = trust::of_blocks(args, certificate)?;
     if let Some(proved) = claim_of(&file, &trust)? {
@@ -233,7 +257,7 @@ fn settled(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Report> {
 
 fn chain(trust: &Trust, file: Value) -> Result<Report> {
     let file = sealed_block::open(&file, trust)?.unwrap_or(file);
-    if file["kind"] == ProofFile::KIND {
+    if Marks::of(&file).is(ProofFile::KIND) {
         return Err(CliError::usage("this proof of block format 5 shows no view chain").hint(
             "write the file with `quorate block get --bundle` and without --anchor, and give --seed here. \
              In a closed group, `quorate consensus history` lists the changes",
@@ -259,45 +283,85 @@ fn chain(trust: &Trust, file: Value) -> Result<Report> {
         human += &format!("\n  the views before the anchor's view {view} {earlier}");
     }
     human += "\n  the file does not show whether its last view has ended";
-    let list = Value::from_iter(shown.into_iter().map(view_json));
-    let value = json!({ "kind": "chain", "group_id": views.genesis.group, "views": list });
-    Ok(Origin::of(&views).finish(&standing, Report::new(value, human)))
+    let report = ChainReport {
+        group_id: views.genesis.group,
+        views: shown.into_iter().map(ShownView::of).collect(),
+    };
+    Ok(Origin::of(&views).finish(&standing, Report::of(&report, human)))
 }
 
-fn view_json(view: &View) -> Value {
-    let producers: Vec<String> = view.producers.iter().map(|p| p.member.to_string()).collect();
-    json!({
-        "view": view.number,
-        "protocol": view.protocol.name(),
-        "block_format": view.format,
-        "producers": producers,
-        "interval_ms": view.interval_ms,
-        "start_epoch": view.start_epoch,
-        "parent_block": view.parent.0,
-        "req_id": view.req_id,
-        "nonce": view.nonce,
-        "proof_trx_id": view.proof_trx_id,
-    })
+#[derive(Serialize)]
+#[serde(tag = "kind", rename = "chain")]
+struct ChainReport<'a> {
+    group_id: GroupId,
+    views: Vec<ShownView<'a>>,
+}
+
+#[derive(Serialize)]
+struct ShownView<'a> {
+    view: ViewNumber,
+    protocol: &'static str,
+    block_format: Format,
+    producers: Vec<String>,
+    interval_ms: u64,
+    start_epoch: Epoch,
+    parent_block: BlockId,
+    req_id: &'a str,
+    nonce: u64,
+    proof_trx_id: &'a str,
+}
+
+impl<'a> ShownView<'a> {
+    fn of(view: &'a View) -> Self {
+        Self {
+            view: view.number,
+            protocol: view.protocol.name(),
+            block_format: view.format,
+            producers: view.producers.iter().map(|one| one.member.to_string()).collect(),
+            interval_ms: view.interval_ms,
+            start_epoch: view.start_epoch,
+            parent_block: view.parent.0,
+            req_id: &view.req_id,
+            nonce: view.nonce,
+            proof_trx_id: &view.proof_trx_id,
+        }
+    }
+}
+
+#[derive(Serialize)]
+#[serde(tag = "kind", rename = "proof")]
+struct ChangeReport<'a> {
+    ok: bool,
+    group_id: GroupId,
+    req_id: String,
+    nonce: u64,
+    result: &'a str,
+    owner: MemberPublicKey,
+    producers: &'a [MemberPublicKey],
+    answered: &'a [MemberPublicKey],
+    key_material: bool,
+    anchored: bool,
+    rests_on: [&'static str; 1],
+    unproved: [&'static str; 1],
 }
 
 fn proof(trust: &Trust, file: Value) -> Result<Report> {
     let ProvedChange { answers, has_key_material } = typed::<ChangeFile>(file)?.check(trust)?;
     let Answers { result, request, responders } = answers;
-    let value = json!({
-        "ok": true,
-        "kind": "proof",
-        "group_id": request.group,
-        "req_id": request.req_id.to_string(),
-        "nonce": request.nonce,
-        "result": result.as_str(),
-        "owner": request.owner,
-        "producers": request.producers,
-        "answered": responders,
-        "key_material": has_key_material,
-        "anchored": trust.group.is_some(),
-        "rests_on": [Reliance::Owner.name()],
-        "unproved": ["result"],
-    });
+    let report = ChangeReport {
+        ok: true,
+        group_id: request.group,
+        req_id: request.req_id.to_string(),
+        nonce: request.nonce,
+        result: result.as_str(),
+        owner: request.owner,
+        producers: &request.producers,
+        answered: &responders,
+        key_material: has_key_material,
+        anchored: trust.group.is_some(),
+        rests_on: [Reliance::Owner.name()],
+        unproved: ["result"],
+    };
     let human = format!(
         "proof {} (nonce {}) holds\n  warning: this check rests on the owner's key alone, and no anchor changes that\n  \
          requested by {}\n  {} producers listed, {} participants \
@@ -312,7 +376,7 @@ fn proof(trust: &Trust, file: Value) -> Result<Report> {
         result.as_str(),
         if trust.group.is_some() { "" } else { UNANCHORED },
     );
-    Ok(Report::new(value, human))
+    Ok(Report::of(&report, human))
 }
 
 const UNANCHORED: &str = "\n  no seed was given: compare owner and group with what you know";

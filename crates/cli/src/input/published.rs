@@ -24,7 +24,7 @@ pub fn anchor(argument: &str) -> Result<Anchor> {
 }
 
 /// [`anchor`] as the parser of a flag. It reads an argument once, because a command line without its group is parsed
-/// again, and a pipe would be empty then.
+/// again and takes the anchor's group, and a pipe would be empty then.
 pub fn anchor_flag(argument: &str) -> Result<Anchor> {
     static LAST: Mutex<Option<(String, Anchor)>> = Mutex::new(None);
     let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);

@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use quorate_ledger::anchor::Anchor;
-
 use crate::args::{
     AnnounceArgs, ApplicationCommand, AuditArgs, AuditCommand, BlockCommand, ChangeArgs,
     ChangeFlags, CloseArgs, Command, CommitteeCommand, CommitteeSettings, ConsensusCommand,
@@ -14,8 +12,8 @@ use crate::args::{
     ProposalCommand, ProveRowArgs, RecordArgs, RecoverArgs, RestoreArgs, RevokeTokenArgs, RuleArgs,
     RuleTestArgs, RulesCommand, ShowArgs, SinkArgs, SinkCommand, SourceArgs, SourceCommand,
     StreamArgs, TakeoverArgs, TokenCommand, TokenPlace, TrxCommand, TrxListArgs, TxCommand,
-    UserArgs, UserCommand, VerifyCommand, VerifyHistoryArgs, VoteArgs, WatchArgs, WitnessCommand,
-    WitnessPair, WriteFlags, WritersCommand,
+    UserArgs, UserCommand, Verify, VerifyCommand, VerifyHistoryArgs, VoteArgs, WatchArgs,
+    WitnessCommand, WitnessPair, WriteFlags, WritersCommand,
 };
 
 /// The groups that a command names at a running node. Only `token create` and `witness` can have several.
@@ -195,15 +193,6 @@ pub const fn flag_of(command: &mut Command) -> Option<&mut GroupFlag> {
     }
 }
 
-/// The anchor of a command of `quorate kv`. It names the group.
-pub const fn anchor_of(command: &Command) -> Option<Anchor> {
-    match command {
-        Command::Kv(KvCommand::Get { flags, .. } | KvCommand::List { flags, .. }) => flags.anchor,
-        Command::Kv(KvCommand::History(args)) => args.anchor,
-        _ => None,
-    }
-}
-
 /// The groups that a command names in a data directory, each with that directory.
 pub fn stored_groups_of(command: &mut Command) -> Vec<(&mut String, &Path)> {
     match command {
@@ -219,7 +208,7 @@ pub fn stored_groups_of(command: &mut Command) -> Vec<(&mut String, &Path)> {
             place: TokenPlace { data_dir: Some(dir), .. },
             ..
         })) => groups.iter_mut().map(|group| (group, dir.as_path())).collect(),
-        Command::Verify(VerifyCommand::History(args)) => {
+        Command::Verify(Verify::Named(VerifyCommand::History(args))) => {
             let VerifyHistoryArgs { group, witness, dir, witness_dir, .. } = args;
             let mut both =
                 vec![(group, dir.as_path()), (witness, witness_dir.as_deref().unwrap_or(dir))];
@@ -283,56 +272,4 @@ pub fn keys_of(command: &mut Command) -> Vec<&mut String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use clap::{CommandFactory as _, Parser as _};
-
-    use super::{groups_of, stored_groups_of};
-    use crate::args::Cli;
-
-    /// Command lines for all commands below `command` that take a group, which they call `trade`.
-    fn lines(command: &clap::Command, before: &[String]) -> Vec<Vec<String>> {
-        let mut line = [before, &[command.get_name().to_owned()]].concat();
-        let mut found =
-            Vec::from_iter(command.get_subcommands().flat_map(|below| lines(below, &line)));
-        let is_group = |arg: &clap::Arg| arg.get_id() == "group";
-        for arg in command.get_arguments().filter(|arg| arg.is_required_set() || is_group(arg)) {
-            line.extend(arg.get_long().map(|flag| format!("--{flag}")));
-            line.push(match arg.get_possible_values().first() {
-                Some(value) => value.get_name().to_owned(),
-                None => if is_group(arg) { "trade" } else { "1" }.to_owned(),
-            });
-        }
-        found.extend(command.get_arguments().any(is_group).then_some(line));
-        found
-    }
-
-    #[test]
-    fn every_command_with_a_group_takes_its_name() {
-        // Some commands need one of several flags or values.
-        let further: [&[&str]; 7] = [
-            &[],
-            &["--everyone"],
-            &["--in", "1"],
-            &["--expected", "1"],
-            &["--producers"],
-            &["--key-file", "1"],
-            &["1"],
-        ];
-        let lines = lines(&Cli::command(), &[]);
-        assert!(lines.len() > 60);
-        for line in lines {
-            let parsed = |more: &&[&str]| {
-                Cli::try_parse_from(line.iter().map(String::as_str).chain(more.iter().copied()))
-                    .ok()
-            };
-            let mut command = further
-                .iter()
-                .find_map(parsed)
-                .unwrap_or_else(|| panic!("{line:?} lacks a flag"))
-                .command;
-            let found = groups_of(&mut command).iter().any(|group| *group == "trade")
-                || stored_groups_of(&mut command).iter().any(|(group, _)| *group == "trade");
-            assert!(found, "{line:?}");
-        }
-    }
-}
+mod tests;

@@ -5,29 +5,41 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use quorate_client::{Api, ApiError};
 use quorate_node::tokens::Claims;
 
-use super::arguments::{anchor_of, flag_of, groups_of};
+use super::arguments::{flag_of, groups_of};
 use super::groups::{Known, known, listing, unlisted};
 use crate::args::{Command, OMITTED};
 use crate::error::{CliError, ErrorKind, Result};
+use crate::input;
 
-/// Fills in the group of `--group`, or of a first argument that was left out.
-pub async fn complete(api: &Api, token: Option<&str>, command: &mut Command) -> Result<()> {
-    let implied = anchor_of(command).map(|anchor| anchor.group.to_string());
-    let implied = implied.or_else(|| token.and_then(of_token));
+/// Fills in the group that the line leaves out.
+pub async fn complete(
+    api: &Api,
+    command: &mut Command,
+    anchor: Option<&str>,
+    token: Option<&str>,
+) -> Result<()> {
     if let Some(flag) = flag_of(command).filter(|flag| flag.group.is_none()) {
-        flag.group = if implied.is_some() { implied } else { for_flag(api).await? };
+        flag.group = match implied(anchor, token)? {
+            None => main_or_only(api).await?,
+            group => group,
+        };
     } else if let Some(group) = groups_of(command).into_iter().find(|group| *group == OMITTED) {
-        *group = match of_environment().or(implied) {
+        *group = match implied(anchor, token)? {
+            None => only(&known(api.groups().await.map_err(unlisted)?.answer))?,
             Some(group) => group,
-            None => only(&known(api.groups().await.map_err(unlisted)?.answer), "name one")?,
         };
     }
     Ok(())
 }
 
-/// The group that `QUORATE_GROUP` names.
-pub fn of_environment() -> Option<String> {
-    std::env::var("QUORATE_GROUP").ok().filter(|group| !group.is_empty())
+/// The group of `QUORATE_GROUP`, or else of the anchor, or else of the token.
+pub fn implied(anchor: Option<&str>, token: Option<&str>) -> Result<Option<String>> {
+    let of_environment = std::env::var("QUORATE_GROUP").ok().filter(|group| !group.is_empty());
+    Ok(match (of_environment, anchor) {
+        (Some(group), _) => Some(group),
+        (None, Some(anchor)) => Some(input::anchor_flag(anchor)?.group.to_string()),
+        (None, None) => token.and_then(of_token),
+    })
 }
 
 /// The only group of a token. Such a token cannot list groups. The node checks its signature.
@@ -39,7 +51,7 @@ fn of_token(token: &str) -> Option<String> {
 }
 
 /// `None` leaves the choice to the node, which takes its main service or says why it has none.
-async fn for_flag(api: &Api) -> Result<Option<String>> {
+async fn main_or_only(api: &Api) -> Result<Option<String>> {
     let groups = match api.groups().await {
         Ok(groups) => groups.answer,
         Err(error @ ApiError::Unreachable { .. }) => return Err(error.into()),
@@ -51,17 +63,17 @@ async fn for_flag(api: &Api) -> Result<Option<String>> {
     {
         return Ok(None);
     }
-    only(&known(groups), "name one with --group").map(Some)
+    only(&known(groups)).map(Some)
 }
 
-/// The id of the only group. `advice` says how to choose among several.
-pub fn only(known: &[Known], advice: &str) -> Result<String> {
+/// The id of the only group.
+pub fn only(known: &[Known]) -> Result<String> {
     match known {
         [(id, _)] => Ok(id.clone()),
         [] => Err(CliError::new(ErrorKind::Refused, "the node is in no group").hint(
             "`quorate group create --name NAME` makes a group, and `quorate group join SEED` joins one",
         )),
         several => Err(CliError::usage(format!("the node is in several groups:{}", listing(several)))
-            .hint(format!("{advice}, or set QUORATE_GROUP"))),
+            .hint("name one with --group, or set QUORATE_GROUP")),
     }
 }

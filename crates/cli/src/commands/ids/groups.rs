@@ -4,13 +4,12 @@ use quorate_client::answers::quorum::Groups;
 use quorate_client::{Api, ApiError};
 use quorate_ledger::ids::GroupId;
 use quorate_node::data_dir::stored_groups;
-use serde_json::json;
 
 use super::arguments::stored_groups_of;
 use super::{default_group, is_beginning_of_uuid};
 use crate::args::{Command, OMITTED};
 use crate::error::{CliError, ErrorKind, Result};
-use crate::output::inline;
+use crate::output::{Detail, inline};
 
 /// A group's id and name.
 pub type Known = (String, String);
@@ -59,20 +58,21 @@ fn not_found(given: &str, create: Option<&str>) -> CliError {
     };
     let create = create.map(|command| format!(", and `{command}` makes one")).unwrap_or_default();
     CliError::new(ErrorKind::Refused, message)
-        .with(json!({ "status": 400, "reason": "group_not_found" }))
+        .with(Detail::Status(400))
+        .with(Detail::Reason("group_not_found"))
         .hint(format!("`quorate group list` shows the groups of the node{create}"))
 }
 
 /// Completes the groups that a command names in a data directory. The command itself refuses an unknown one.
-pub fn complete_stored(command: &mut Command) -> Result<()> {
+pub fn complete_stored(command: &mut Command, anchor: Option<&str>) -> Result<()> {
     for (given, dir) in
         stored_groups_of(command).into_iter().filter(|(given, _)| needs_search(given))
     {
         let groups = stored_groups(dir, None).into_iter().map(|group| group.descriptor);
         let known: Vec<Known> = groups.map(|group| (group.id.to_string(), group.name)).collect();
         if given == OMITTED {
-            *given = default_group::of_environment()
-                .map_or_else(|| default_group::only(&known, "name one"), Ok)?;
+            *given = default_group::implied(anchor, None)?
+                .map_or_else(|| default_group::only(&known), Ok)?;
         }
         if let Some(id) = find(given, &known)? {
             *given = id;

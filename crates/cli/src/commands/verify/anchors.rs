@@ -2,14 +2,24 @@
 
 use std::path::Path;
 
+use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::proofs::ProofFile;
 use quorate_ledger::proofs::proof::Relation;
-use serde_json::json;
+use serde::Serialize;
 
 use super::{read, typed};
 use crate::error::{CliError, Result};
 use crate::input;
 use crate::output::Report;
+
+#[derive(Serialize)]
+#[serde(tag = "kind", rename = "anchors")]
+struct Compared {
+    ok: bool,
+    group_id: GroupId,
+    heads: [BlockId; 2],
+    result: Relation,
+}
 
 /// Succeeds if the later anchor continues the earlier one.
 pub(super) fn run([one, other]: [&str; 2], file: Option<&Path>) -> Result<Report> {
@@ -26,16 +36,16 @@ pub(super) fn run([one, other]: [&str; 2], file: Option<&Path>) -> Result<Report
         ))
     })?;
     let holds = relation == Relation::OneHistory;
-    let value = json!({ "ok": holds, "kind": "anchors", "group_id": group, "heads": [first, last], "result": relation });
+    let compared = Compared { ok: holds, group_id: group, heads: [first, last], result: relation };
     if !holds {
         let message = format!(
             "group {group} has two histories: no ledger has both anchors, of blocks {first} and {last}"
         );
         let hint = "nothing signs an anchor, so ask who has given you each; `quorate witness fork` has signed evidence";
-        return Err(CliError::failed(message).hint(hint).with(value));
+        return Err(CliError::failed(message).hint(hint).with(compared));
     }
-    Ok(Report::new(
-        value,
+    Ok(Report::of(
+        &compared,
         format!(
             "the anchors are of one history: block {last} of group {group} continues block {first}"
         ),

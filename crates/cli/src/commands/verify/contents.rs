@@ -3,29 +3,119 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::recipient_count;
 use quorate_ledger::codec::{Canonical as _, decode_message};
 use quorate_ledger::genesis::GenesisBlock;
-use quorate_ledger::govern;
+use quorate_ledger::govern::{self, Verdict};
+use quorate_ledger::ids::TrxId;
 use quorate_ledger::proofs::ProvedItem;
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AnnounceType, AppConfigItem, AppConfigType, ChainConfigItem,
     ChainConfigType, ChangeConsensusResultBundle, CommitteeAction, CommitteeItem, MapWrite,
     ParallelAction, ParallelItem, Trx, TrxType, UpdGroupUserItem, WritersItem,
 };
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::result::{BreachCause, TrxResult};
 use quorate_ledger::trx;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use super::name_of;
-use crate::output::{self, one_line, utc};
+use crate::output::{self, one_line, to_json, utc};
+
+/// A verified trx.
+#[derive(Serialize)]
+pub struct ShownTrx {
+    trx_id: String,
+    r#type: &'static str,
+    sender: String,
+    sender_time: String,
+    result: Option<TrxResult>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    batch: Option<InBatch>,
+    #[serde(flatten)]
+    body: Body,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refusal: Option<Refusal>,
+}
+
+#[derive(Serialize)]
+struct InBatch {
+    id: TrxId,
+    index: u16,
+    items: u16,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Body {
+    /// A string keeps the numbers and escapes that a JSON value would change.
+    Post {
+        content: Option<String>,
+        content_base64: String,
+    },
+    Other {
+        payload: Value,
+    },
+    Closed {
+        unreadable: bool,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        recipients: Option<usize>,
+    },
+}
+
+/// The write that a rule has refused.
+#[derive(Serialize)]
+struct Refusal {
+    map: String,
+    key: String,
+    rule: Option<Covered>,
+    cause: BreachCause,
+}
+
+#[derive(Serialize)]
+struct Covered {
+    map: String,
+    prefix: String,
+}
+
+/// The payloads that a report shows otherwise than their protobuf messages.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Payload<'a> {
+    Writes(Vec<ShownWrite<'a>>),
+    Consensus { result: &'a str, nonce: u64, producers: &'a [String] },
+    Writers { map: &'a str, prefix: &'a str, writers: Vec<String>, everyone: bool, remove: bool },
+    Propose { proposal_id: Digest, acts: Vec<String>, votes: Vec<(MemberPublicKey, Verdict)> },
+    Vote { proposal_id: Digest, votes: [(MemberPublicKey, Verdict); 1] },
+    Join { joins: MemberPublicKey, invitation: MemberPublicKey },
+    Register { registers: MemberPublicKey, name: &'a str },
+    Holds { holds_generation: u32 },
+    Unregister { removes: String },
+}
+
+#[derive(Serialize)]
+struct ShownWrite<'a> {
+    op: &'static str,
+    map: &'a str,
+    key: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    amount: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    if_version: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    unreadable: bool,
+}
 
 /// Replaces the number of an enumeration's member by its name. An item's JSON omits the number 0, so
 /// that an approval would not say that it is one. An unknown number stays.
 fn name<E: TryFrom<i32>>(field: &mut Value, as_str_name: fn(E) -> &'static str) {
     let number = i32::try_from(field.as_i64().unwrap_or_default()).ok();
     if let Some(member) = number.and_then(|number| E::try_from(number).ok()) {
-        *field = json!(as_str_name(member));
+        *field = as_str_name(member).into();
     }
 }
 
@@ -41,66 +131,61 @@ fn became(kind: Option<TrxType>, result: Option<TrxResult>) -> String {
     }
 }
 
-/// A trx as a JSON object, and as indented lines for the terminal. `genesis` names the owner, if something vouches for it.
-pub fn describe(proved: &ProvedItem, genesis: Option<&GenesisBlock>) -> (Value, String) {
+/// A trx for JSON, and as indented lines for the terminal. `genesis` names the owner, if something vouches for it.
+pub fn describe(proved: &ProvedItem, genesis: Option<&GenesisBlock>) -> (ShownTrx, String) {
     let (trx, result) = (&proved.trx, proved.result);
     let kind = trx.trx_type();
     let (name, time) = (kind.map_or("UNKNOWN", |kind| kind.as_str_name()), utc(trx.time_stamp));
-    let mut value = json!({
-        "trx_id": trx.trx_id,
-        "type": name,
-        "sender": trx.sender_pubkey,
-        "sender_time": time,
-        "result": result,
-    });
     let mut lines = vec![format!("{name}, sent at {time} by its sender's clock")];
-    if let Some((head, index)) = &proved.batch {
-        let (id, count) = (head.id(proved.block().group), head.count);
-        value["batch"] = json!({ "id": id, "index": index, "items": count });
-        let items = output::count(count.into(), "item");
+    let batch = proved.batch.as_ref().map(|(head, index)| {
+        let items = output::count(head.count.into(), "item");
         lines.push(format!("at index {index} of a batch of {items}, which has one signature"));
-    }
-    match (proved.plaintext.as_deref(), kind) {
+        InBatch { id: head.id(proved.block().group), index: *index, items: head.count }
+    });
+    let body = match (proved.plaintext.as_deref(), kind) {
         (Some(post), Some(TrxType::Post)) => {
-            // A string keeps the numbers and escapes that a JSON value would change.
-            value["content"] = json!(std::str::from_utf8(post).ok());
-            value["content_base64"] = json!(STANDARD.encode(post));
             // Both forms take one line, so a post cannot imitate the lines of the report.
             lines.push(match quorate_ledger::post::json(post) {
                 Some(json) => format!("content: {}", one_line(json.get())),
                 None => format!("content: {:?}", name_of(post)),
             });
+            let content = str::from_utf8(post).ok().map(str::to_owned);
+            Body::Post { content, content_base64: STANDARD.encode(post) }
         }
         (Some(payload), kind) => {
             let item = kind.and_then(|kind| item(proved, kind, payload));
-            value["payload"] = item.unwrap_or_else(|| json!(name_of(payload)));
-            lines.push(format!("payload: {}", one_line(&value["payload"].to_string())));
+            let payload = item.unwrap_or_else(|| name_of(payload).into());
+            lines.push(format!("payload: {}", one_line(&payload.to_string())));
+            Body::Other { payload }
         }
         (None, _) => {
-            value["unreadable"] = json!(true);
-            if let Some(keys) = recipient_count(&trx.data) {
-                value["recipients"] = json!(keys);
-                lines.extend(readers(trx, keys, genesis));
-            } else {
-                lines.push(
+            let recipients = recipient_count(&trx.data);
+            match recipients {
+                Some(keys) => lines.extend(readers(trx, keys, genesis)),
+                None => lines.push(
                     "the file does not open it: give the owner's seed with --seed, or if the group has had a new key \
                      since, ask a member for a proof"
                         .to_owned(),
-                );
+                ),
             }
+            Body::Closed { unreadable: true, recipients }
         }
-    }
-    match proved.refusal() {
-        Some(refusal) => {
-            let rule =
-                refusal.rule.as_ref().map(|it| json!({ "map": it.map, "prefix": it.prefix }));
-            let (map, key, cause) = (&refusal.map, name_of(&refusal.key), refusal.cause);
-            value["refusal"] = json!({ "map": map, "key": key, "rule": rule, "cause": cause });
-            lines.push(format!("it has changed nothing: {refusal}"));
-        }
-        None => lines.push(became(kind, result)),
-    }
-    (value, format!("  {}", lines.join("\n  ")))
+    };
+    let refusal = proved.refusal();
+    lines.push(match &refusal {
+        Some(refusal) => format!("it has changed nothing: {refusal}"),
+        None => became(kind, result),
+    });
+    let refusal = refusal.map(|refusal| Refusal {
+        key: name_of(&refusal.key),
+        map: refusal.map,
+        rule: refusal.rule.map(|rule| Covered { map: rule.map, prefix: rule.prefix }),
+        cause: refusal.cause,
+    });
+    let (trx_id, sender) = (trx.trx_id.clone(), trx.sender_pubkey.clone());
+    let shown =
+        ShownTrx { trx_id, r#type: name, sender, sender_time: time, result, batch, body, refusal };
+    (shown, format!("  {}", lines.join("\n  ")))
 }
 
 /// Who could read a private post that is encrypted to this many keys.
@@ -123,22 +208,24 @@ fn readers(trx: &Trx, keys: usize, genesis: Option<&GenesisBlock>) -> Vec<String
 fn item(proved: &ProvedItem, kind: TrxType, payload: &[u8]) -> Option<Value> {
     macro_rules! decoded {
         ($message:ty, $($field:literal: $choices:ty),+) => {{
-            let mut item = json!(decode_message::<$message>("item", payload, payload.len()).ok()?);
+            let mut item = to_json(&decode_message::<$message>("item", payload, payload.len()).ok()?);
             $(name(&mut item[$field], <$choices>::as_str_name);)+
             item
         }};
     }
     Some(match kind {
-        TrxType::MapWrite => trx::read_map_writes(payload)
-            .ok()?
-            .entries
-            .iter()
-            .map(|write| map_write(proved, write))
-            .collect(),
+        TrxType::MapWrite => {
+            let writes = trx::read_map_writes(payload).ok()?.entries;
+            to_json(&Payload::Writes(writes.iter().map(|write| map_write(proved, write)).collect()))
+        }
         TrxType::Consensus => {
             let bundle = ChangeConsensusResultBundle::read(payload).ok()?;
             let (result, req) = (bundle.result().as_str_name(), bundle.req?);
-            json!({ "result": result, "nonce": req.nonce, "producers": req.producer_pubkey_list })
+            to_json(&Payload::Consensus {
+                result,
+                nonce: req.nonce,
+                producers: &req.producer_pubkey_list,
+            })
         }
         TrxType::Announce => {
             let mut item = decoded!(AnnounceItem, "Action": ActionType);
@@ -156,52 +243,54 @@ fn item(proved: &ProvedItem, kind: TrxType, payload: &[u8]) -> Option<Value> {
         TrxType::Parallel => decoded!(ParallelItem, "Action": ParallelAction),
         TrxType::Writers => {
             let rule: WritersItem = decode_message("item", payload, payload.len()).ok()?;
-            json!({
-                "map": rule.map,
-                "prefix": rule.prefix,
-                "writers": Value::from_iter(rule.writers.iter().map(|key| URL_SAFE_NO_PAD.encode(key))),
-                "everyone": rule.everyone,
-                "remove": rule.remove,
+            let writers = rule.writers.iter().map(|key| URL_SAFE_NO_PAD.encode(key)).collect();
+            let (everyone, remove) = (rule.everyone, rule.remove);
+            to_json(&Payload::Writers {
+                map: &rule.map,
+                prefix: &rule.prefix,
+                writers,
+                everyone,
+                remove,
             })
         }
-        TrxType::Govern => match govern::Message::from_bytes(payload).ok()? {
-            govern::Message::Propose { proposal, votes } => {
-                let acts = govern::words(&proposal, &govern::Names::Claimed(&Default::default()));
-                let votes = votes.iter().map(|vote| json!([vote.key, vote.verdict]));
-                json!({ "proposal_id": proposal.digest(), "acts": acts, "votes": Value::from_iter(votes) })
-            }
-            govern::Message::Vote { proposal, vote } => {
-                json!({ "proposal_id": proposal, "votes": [[vote.key, vote.verdict]] })
-            }
-            govern::Message::Join(join) => {
-                json!({ "joins": join.key, "invitation": join.invitation })
-            }
-            govern::Message::Register(new) => {
-                json!({ "registers": new.key, "name": new.name.as_str() })
-            }
-            govern::Message::Holds(generation) => json!({ "holds_generation": generation }),
-            govern::Message::Unregister(address) => {
-                json!({ "removes": format!("0x{}", hex::encode(address)) })
-            }
-        },
+        TrxType::Govern => to_json(&act(&govern::Message::from_bytes(payload).ok()?)),
         TrxType::Post | TrxType::ReqBlock | TrxType::ReqBlockResp => return None,
     })
 }
 
-fn map_write(proved: &ProvedItem, write: &MapWrite) -> Value {
-    let mut shown =
-        json!({ "op": write.op().as_str_name(), "map": write.map, "key": name_of(&write.key) });
-    if let Some(amount) = write.amount() {
-        shown["amount"] = json!(amount.to_string());
-    }
-    if let Some(version) = write.expected_version() {
-        shown["if_version"] = json!(version.to_string());
-    }
-    if write.has_value() {
-        match proved.value(&write.map, &write.key, &write.value).plain() {
-            Some(value) => shown["value"] = json!(name_of(value)),
-            None => shown["unreadable"] = json!(true),
+fn act(message: &govern::Message) -> Payload<'_> {
+    match message {
+        govern::Message::Propose { proposal, votes } => Payload::Propose {
+            proposal_id: proposal.digest(),
+            acts: govern::words(proposal, &govern::Names::Claimed(&Default::default())),
+            votes: votes.iter().map(|vote| (vote.key, vote.verdict)).collect(),
+        },
+        govern::Message::Vote { proposal, vote } => {
+            Payload::Vote { proposal_id: *proposal, votes: [(vote.key, vote.verdict)] }
+        }
+        govern::Message::Join(join) => {
+            Payload::Join { joins: join.key, invitation: join.invitation }
+        }
+        govern::Message::Register(new) => {
+            Payload::Register { registers: new.key, name: new.name.as_str() }
+        }
+        govern::Message::Holds(generation) => Payload::Holds { holds_generation: *generation },
+        govern::Message::Unregister(address) => {
+            Payload::Unregister { removes: format!("0x{}", hex::encode(address)) }
         }
     }
-    shown
+}
+
+fn map_write<'a>(proved: &ProvedItem, write: &'a MapWrite) -> ShownWrite<'a> {
+    let content = write.has_value().then(|| proved.value(&write.map, &write.key, &write.value));
+    let value = content.as_ref().and_then(|content| content.plain()).map(name_of);
+    ShownWrite {
+        op: write.op().as_str_name(),
+        map: &write.map,
+        key: name_of(&write.key),
+        amount: write.amount().map(|amount| amount.to_string()),
+        if_version: write.expected_version().map(|version| version.to_string()),
+        unreadable: content.is_some() && value.is_none(),
+        value,
+    }
 }

@@ -1,16 +1,56 @@
 //! The part of a report that says how far a block can be believed. It is the same for all files.
 
 use quorate_client::at::format_time;
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::anchor::Anchor;
 use quorate_ledger::block::BlockHeader;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::genesis::GenesisBlock;
+use quorate_ledger::ids::{BlockId, GroupId, ViewNumber};
 use quorate_ledger::proofs::proof::ProvedClaim;
-use quorate_ledger::proofs::{Level, Standing, Trust, VerifiedViews};
+use quorate_ledger::proofs::{Level, Standing, TakenOver, Trust, VerifiedViews};
 use quorate_ledger::tlog::Cosigner;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::output::{Report, utc};
+
+/// What a result rests on.
+#[derive(Serialize)]
+struct Basis<'a> {
+    ok: bool,
+    level: Level,
+    rests_on: Vec<&'static str>,
+    takeovers: &'a [TakenOver],
+    cosigners: &'a [Cosigner],
+    anchor: Trusted,
+    warnings: &'a [String],
+}
+
+/// What the verifier has trusted.
+#[derive(Serialize)]
+struct Trusted {
+    owner: Option<MemberPublicKey>,
+    genesis_hash: Option<Digest>,
+    seed_given: bool,
+    text: Option<Anchor>,
+}
+
+/// The block of a result, and who has signed for it.
+#[derive(Serialize)]
+struct SignedBlock<'a> {
+    group_id: GroupId,
+    block_id: BlockId,
+    block_hash: Digest,
+    block_time: String,
+    block_time_exact: String,
+    view: ViewNumber,
+    certified_block_id: BlockId,
+    signatures: usize,
+    signers: &'a [MemberPublicKey],
+    producers: usize,
+    next_anchor: Option<Anchor>,
+}
 
 /// What a check has started from.
 #[derive(Clone, Copy)]
@@ -36,8 +76,7 @@ impl<'a> Origin<'a> {
     }
 
     /// Adds the origin and the standing to a report. The warnings follow its first line.
-    pub fn finish(&self, standing: &Standing, report: Report) -> Report {
-        let Report { mut value, human, .. } = report;
+    pub fn finish(&self, standing: &Standing, mut report: Report) -> Report {
         let mut warnings = Vec::from_iter(standing.rests_on.iter().map(ToString::to_string));
         warnings.extend(standing.takeovers.iter().map(|taken| {
             let owners = Vec::from_iter(taken.owners.iter().map(ToString::to_string)).join(", ");
@@ -50,22 +89,10 @@ impl<'a> Origin<'a> {
                     .to_owned(),
             );
         }
-        value["ok"] = json!(true);
-        value["level"] = json!(standing.level);
-        value["rests_on"] =
-            Value::from_iter(standing.rests_on.iter().map(|reliance| reliance.name()));
-        value["takeovers"] = json!(standing.takeovers);
-        value["cosigners"] = json!(standing.cosigners);
-        value["anchor"] = json!({
-            "owner": self.genesis.map(|genesis| genesis.owner),
-            "genesis_hash": self.genesis.map(GenesisBlock::hash),
-            "seed_given": self.trust.group.is_some(),
-            "text": self.trust.anchor,
-        });
+        let human = &report.human;
         let (first, rest) = human.split_at(human.find('\n').unwrap_or(human.len()));
         let lines =
             String::from_iter(warnings.iter().map(|warning| format!("\n  warning: {warning}")));
-        value["warnings"] = json!(warnings);
         let cosigners =
             String::from_iter(standing.cosigners.iter().map(|Cosigner { name, time }| {
                 let time =
@@ -73,7 +100,21 @@ impl<'a> Origin<'a> {
                 format!("\n  witness {name} cosigned a history with the block at {time}")
             }));
         let level = self.level(standing.level);
-        Report::new(value, format!("{first}{lines}{rest}{cosigners}\n  {level}"))
+        report.human = format!("{first}{lines}{rest}{cosigners}\n  {level}");
+        report.with(&Basis {
+            ok: true,
+            level: standing.level,
+            rests_on: standing.rests_on.iter().map(|reliance| reliance.name()).collect(),
+            takeovers: &standing.takeovers,
+            cosigners: &standing.cosigners,
+            anchor: Trusted {
+                owner: self.genesis.map(|genesis| genesis.owner),
+                genesis_hash: self.genesis.map(GenesisBlock::hash),
+                seed_given: self.trust.group.is_some(),
+                text: self.trust.anchor,
+            },
+            warnings: &warnings,
+        })
     }
 
     fn level(&self, level: Level) -> String {
@@ -130,38 +171,32 @@ impl<'a> Footing<'a> {
     }
 
     /// Adds the block, its time and its signers to a report.
-    pub fn finish(&self, report: Report) -> Report {
+    pub fn finish(&self, mut report: Report) -> Report {
         let Self { block, certified, standing, .. } = *self;
-        let Report { mut value, mut human, .. } = report;
         let time = format_time(block.timestamp);
-        human += &format!("\n  the block's time is {time}");
+        report.human += &format!("\n  the block's time is {time}");
         if !standing.signers.is_empty() {
             let what = match certified.id == block.id {
                 true => "the block".to_owned(),
                 false => format!("block {}, whose history has this block", certified.id),
             };
             let (signed, producers) = (standing.signers.len(), standing.producers);
-            human += &format!("\n  {signed} of {producers} producers signed {what}");
-            human.extend(standing.signers.iter().map(|signer| format!("\n    {signer}")));
+            report.human += &format!("\n  {signed} of {producers} producers signed {what}");
+            report.human.extend(standing.signers.iter().map(|signer| format!("\n    {signer}")));
         }
-        let fields = json!({
-            "group_id": block.group,
-            "block_id": block.id,
-            "block_hash": block.hash(),
-            "block_time": crate::output::utc(block.timestamp),
-            "block_time_exact": time,
-            "view": block.view,
-            "certified_block_id": certified.id,
-            "signatures": self.signatures,
-            "signers": standing.signers,
-            "producers": standing.producers,
-            "next_anchor": self.next,
-        });
-        fields
-            .as_object()
-            .into_iter()
-            .flatten()
-            .for_each(|(name, field)| value[name] = field.clone());
-        self.origin.finish(standing, Report::new(value, human))
+        let block = SignedBlock {
+            group_id: block.group,
+            block_id: block.id,
+            block_hash: block.hash(),
+            block_time: utc(block.timestamp),
+            block_time_exact: time,
+            view: block.view,
+            certified_block_id: certified.id,
+            signatures: self.signatures,
+            signers: &standing.signers,
+            producers: standing.producers,
+            next_anchor: self.next,
+        };
+        self.origin.finish(standing, report.with(&block))
     }
 }

@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use quorate_ledger::cft::root::RootError;
-use quorate_ledger::proofs::{Fork, ForkError, Side, Trust};
-use serde_json::json;
+use quorate_ledger::ids::GroupId;
+use quorate_ledger::proofs::{Finding, Fork, ForkError, Side, Trust};
+use serde::Serialize;
 
 use super::bytes_of;
 use super::footing::Origin;
@@ -13,6 +14,14 @@ use crate::args::TrustArgs;
 use crate::error::{CliError, Result};
 use crate::input;
 use crate::output::Report;
+
+#[derive(Serialize)]
+#[serde(tag = "kind", rename = "fork")]
+struct ForkReport<'a> {
+    ok: bool,
+    group_id: GroupId,
+    finding: &'a Finding,
+}
 
 /// Checks a file. Success means that the fork is proved.
 pub(super) fn run(
@@ -39,9 +48,8 @@ pub(super) fn run(
             _ => failed,
         }
     })?;
-    let value =
-        json!({ "ok": true, "kind": "fork", "group_id": fork.group_id, "finding": fork.finding });
-    let report = Report::new(value, format!("the proof holds: {}", describe(&fork)));
+    let found = ForkReport { ok: true, group_id: fork.group_id, finding: &fork.finding };
+    let report = Report::of(&found, format!("the proof holds: {}", describe(&fork)));
     Ok(match (&trust.service, &trust.anchor) {
         (Some(_), None) => report,
         _ => Origin::new(&trust, None).finish(&standing, report),

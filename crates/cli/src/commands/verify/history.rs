@@ -10,11 +10,11 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::signature::is_signature;
 use quorate_ledger::cft::stamp::Stamp;
 use quorate_ledger::group::Encryption;
-use quorate_ledger::proofs::Fork;
+use quorate_ledger::ids::GroupId;
+use quorate_ledger::proofs::{Finding, Fork};
 use quorate_ledger::proto::TrxType;
 use quorate_ledger::witness::{RECORDS, Record};
 use serde::Serialize;
-use serde_json::{Value, json};
 
 use self::ledger::{Claim, Ledger, Verdict};
 use self::source::{Passage, Source};
@@ -53,6 +53,39 @@ struct Counts {
     beyond_the_end: u64,
     before_the_beginning: u64,
     invalid: u64,
+}
+
+/// What the comparison has found, whether it succeeds or fails.
+#[derive(Serialize)]
+#[serde(tag = "kind", rename = "history")]
+struct Compared<'a> {
+    ok: bool,
+    group_id: GroupId,
+    witness_id: GroupId,
+    first: u64,
+    last: u64,
+    heads: &'a Counts,
+    fixed: &'a [Witnessed],
+    anchored: bool,
+}
+
+/// The field `result`, with the fields that explain it.
+#[derive(Serialize)]
+#[serde(tag = "result", rename_all = "lowercase")]
+enum Outcome<'a> {
+    Fixed { without_anchor: &'a [GroupId] },
+    Unwitnessed,
+    Rewritten { missing: &'a Witnessed },
+    Truncated { missing: &'a Witnessed },
+}
+
+/// The evidence of a fork.
+#[derive(Serialize)]
+struct Evidence<'a> {
+    finding: &'a Finding,
+    /// The file, unless it could not be written.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    proof: Option<String>,
 }
 
 /// The result of comparing all records.
@@ -169,7 +202,7 @@ fn keys_in(file: &Path) -> Result<GroupKeys> {
 pub(super) async fn run(args: &VerifyHistoryArgs) -> Result<Report> {
     let password = args.password_file.as_deref();
     let mut group = Source::find(&args.group, &args.dir, args.service_cert.as_deref(), password)?;
-    group.anchor = args.anchor.as_deref().map(input::anchor).transpose()?.or(group.anchor);
+    group.anchor = args.anchor.as_deref().map(input::anchor_flag).transpose()?.or(group.anchor);
     let witness_dir = args.witness_dir.as_ref().unwrap_or(&args.dir);
     let mut witness =
         Source::find(&args.witness, witness_dir, args.witness_service_cert.as_deref(), password)?;
@@ -187,24 +220,23 @@ pub(super) async fn run(args: &VerifyHistoryArgs) -> Result<Report> {
     let ledger = Ledger::read(&group).await?;
     let (found, witness_passage) = Comparison::of(&group, &ledger, &witness).await?;
     let anchored = group.anchored && witness.anchored;
-    let mut value = json!({
-        "ok": false,
-        "kind": "history",
-        "group_id": id,
-        "witness_id": witness_id,
-        "first": ledger.first,
-        "last": ledger.last,
-        "heads": found.counts,
-        "fixed": found.fixed,
-        "anchored": anchored,
-    });
+    let compared = Compared {
+        ok: false,
+        group_id: id,
+        witness_id,
+        first: ledger.first,
+        last: ledger.last,
+        heads: &found.counts,
+        fixed: &found.fixed,
+        anchored,
+    };
     let unit = if group.is_service() { "entry" } else { "block" };
     if found.missing.iter().any(|missing| !missing.is_empty()) {
         let claims = Vec::from_iter(found.missing.iter().flatten().map(|(claim, _)| claim));
         // Only a `cft` ledger can contradict a head beyond its end.
         let may_prove = group.is_service() || found.counts.differ > 0;
         let fork = if may_prove { ledger.disprove(&claims).await? } else { None };
-        return Err(broken(&found, &ledger, fork, (unit, args.out.clone()), value));
+        return Err(broken(&found, &ledger, fork, (unit, args.out.clone())).with(compared));
     }
     let passes = [ledger.passage.clone()?, witness_passage?];
     if args.anchor.is_some() && !passes[0] {
@@ -219,10 +251,10 @@ pub(super) async fn run(args: &VerifyHistoryArgs) -> Result<Report> {
             "group {witness_id} has no record that fixes group {id}{}",
             found.left_out(&ledger)
         );
-        value["result"] = json!("unwitnessed");
         return Err(CliError::failed(message)
             .hint("`quorate witness add GROUP --in OTHER` makes records")
-            .with(value));
+            .with(compared)
+            .with(Outcome::Unwitnessed));
     };
     let mut human = format!("the history of group {id} agrees with its witness {witness_id}");
     let by_owner = [&group, &witness].into_iter().zip(passes).filter(|(_, passes)| !passes);
@@ -232,7 +264,6 @@ pub(super) async fn run(args: &VerifyHistoryArgs) -> Result<Report> {
             "\n  warning: no anchor vouches for the ledger of group {id}, so it rests on the owner's key alone"
         );
     }
-    value["without_anchor"] = json!(by_owner);
     for head in [first, last].into_iter().take(found.fixed.len()) {
         human += &format!("\n  fixed up to {unit} {} since {}", head.height, head.since());
     }
@@ -247,8 +278,8 @@ pub(super) async fn run(args: &VerifyHistoryArgs) -> Result<Report> {
     if !anchored {
         human += "\n  the seeds are from the data directory: give seed URLs that you know instead of ids";
     }
-    (value["ok"], value["result"]) = (json!(true), json!("fixed"));
-    Ok(Report::new(value, human))
+    let outcome = Outcome::Fixed { without_anchor: &by_owner };
+    Ok(Report::of(&Compared { ok: true, ..compared }, human).with(&outcome))
 }
 
 /// The error for a ledger that lacks a recorded head. It writes the proof to `out`, if there is one.
@@ -257,16 +288,16 @@ fn broken(
     ledger: &Ledger<'_>,
     fork: Option<Fork>,
     (unit, out): (&str, Option<PathBuf>),
-    mut value: Value,
 ) -> CliError {
     let (_, head) = found.missing.iter().flatten().next().expect("a head is missing");
     let is_rewritten = found.counts.differ > 0 || fork.is_some();
-    let (result, has) = match found.counts.differ {
-        0 => (
-            if is_rewritten { "rewritten" } else { "truncated" },
-            format!("ends at {unit} {}", ledger.last),
-        ),
-        _ => ("rewritten", "has something else there".to_owned()),
+    let (result, outcome) = match is_rewritten {
+        true => ("rewritten", Outcome::Rewritten { missing: head }),
+        false => ("truncated", Outcome::Truncated { missing: head }),
+    };
+    let has = match found.counts.differ {
+        0 => format!("ends at {unit} {}", ledger.last),
+        _ => "has something else there".to_owned(),
     };
     let mut message = format!(
         "the history is {result}: the witness has {unit} {} since {}, and this ledger {has}",
@@ -279,18 +310,17 @@ fn broken(
     for recovery in &ledger.recoveries {
         message += &format!("\n  the service was recovered at {recovery}");
     }
-    (value["result"], value["missing"]) = (json!(result), json!(head));
-    let hint = match fork {
+    let mut evidence = None;
+    let hint = match &fork {
         Some(fork) => {
             let name = || format!("fork-{}-{}.json", fork.group_id, fork.finding.height).into();
             let out: PathBuf = out.unwrap_or_else(name);
-            message += &format!("\n{}", describe(&fork));
-            value["finding"] = json!(fork.finding);
-            match std::fs::write(&out, fork.to_json()) {
-                Ok(()) => {
-                    value["proof"] = json!(out.display().to_string());
-                    format!("anybody can check the proof: quorate verify fork {} --anchor ANCHOR", out.display())
-                }
+            message += &format!("\n{}", describe(fork));
+            let written = std::fs::write(&out, fork.to_json());
+            let proof = written.is_ok().then(|| out.display().to_string());
+            evidence = Some(Evidence { finding: &fork.finding, proof });
+            match written {
+                Ok(()) => format!("anybody can check the proof: quorate verify fork {} --anchor ANCHOR", out.display()),
                 Err(error) => format!("the proof cannot be written to {}: {error}; choose another --out", out.display()),
             }
         }
@@ -299,5 +329,5 @@ fn broken(
             .to_owned(),
         None => "if this copy is only older than the witness's, take a newer one".to_owned(),
     };
-    CliError::failed(message).hint(hint).with(value)
+    CliError::failed(message).hint(hint).with(outcome).with(evidence)
 }

@@ -6,14 +6,14 @@ use quorate_client::at::format_time;
 use quorate_client::group::older;
 use quorate_ledger::block::BlockHeader;
 use quorate_ledger::proofs::proof::{Facts, HistoryFacts};
-use serde_json::json;
+use serde::Serialize;
 
 use super::footing::Footing;
 use super::{bytes_named, name_of};
 use crate::args::WrittenArgs;
 use crate::commands::past::revisions;
 use crate::error::{CliError, Result};
-use crate::output::{Report, count};
+use crate::output::{Report, count, to_json};
 
 /// Checks that a file has what keys had at the point of `--at`. `block` is that of its answer.
 pub(super) fn require_at(at: At, facts: &Facts, block: &BlockHeader) -> Result<()> {
@@ -43,6 +43,15 @@ pub(super) fn require_at(at: At, facts: &Facts, block: &BlockHeader) -> Result<(
     }
 }
 
+#[derive(Serialize)]
+#[serde(tag = "kind", rename = "history")]
+struct KeyHistory<'a> {
+    map: &'a str,
+    key: Option<&'a str>,
+    proves_latest: bool,
+    complete: bool,
+}
+
 /// Reports a page of a history. `--value` is about the key's latest value.
 pub(super) fn history(
     footing: &Footing<'_>,
@@ -65,14 +74,9 @@ pub(super) fn history(
     {
         return Err(CliError::failed(format!("the file proves something else: {headline}")));
     }
-    let fields = json!({
-        "kind": "history",
-        "map": map,
-        "key": std::str::from_utf8(key).ok(),
-        "proves_latest": is_latest,
-        "complete": is_complete,
-    });
-    let Report { value, human, .. } = revisions(writes, next, fields);
+    let key = str::from_utf8(key).ok();
+    let fields = KeyHistory { map, key, proves_latest: *is_latest, complete: is_complete };
+    let Report { value, human, .. } = revisions(writes, next, to_json(&fields));
     let (id, group) = (footing.block.id, footing.block.group);
     let end = match is_latest {
         true => format!("no later write up to block {id} of group {group}"),

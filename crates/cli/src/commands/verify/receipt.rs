@@ -3,20 +3,65 @@
 use std::path::Path;
 
 use quorate_client::at::format_time;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::ccf::NodeId;
 use quorate_ledger::ccf::entry::PUBLIC;
 use quorate_ledger::proofs::proof::Facts;
 use quorate_ledger::proofs::{CftReceiptFile, Content, ProvedEntry, ProvedItem, ReceiptFile};
 use quorate_ledger::receipt::NoWrites;
-use serde_json::json;
+use quorate_ledger::result::TrxResult;
+use serde::Serialize;
 
-use super::contents::describe;
+use super::contents::{ShownTrx, describe};
 use super::footing::Footing;
-use super::value::{got, show};
+use super::value::{ShownValue, got};
 use super::{bytes_named, bytes_of, claim_of, json_of, name_of, other_claim, trust, typed};
 use crate::args::{VerifyArgs, WrittenArgs};
 use crate::error::{CliError, Result};
 use crate::input;
 use crate::output::Report;
+
+#[derive(Serialize)]
+#[serde(tag = "kind", rename = "receipt")]
+struct TrxReport<'a> {
+    transaction: ShownTrx,
+    trx_id: &'a str,
+    sender: &'a str,
+    result: Option<TrxResult>,
+}
+
+/// A transaction of a `cft` group.
+#[derive(Serialize)]
+#[serde(tag = "kind", rename = "signed-receipt")]
+struct EntryReport {
+    ok: bool,
+    form: &'static str,
+    transaction_id: Option<String>,
+    write_set_digest: Option<String>,
+    claims_digest: String,
+    root: Digest,
+    level: &'static str,
+    node_id: Option<NodeId>,
+    time: Option<String>,
+    sender: Option<String>,
+    caller: Option<String>,
+}
+
+/// What `--map` and `--key` add to a report.
+#[derive(Serialize)]
+struct WithWrite<'a> {
+    written: Written<'a>,
+}
+
+#[derive(Serialize)]
+struct Written<'a> {
+    map: &'a str,
+    key: &'a str,
+    deleted: bool,
+    #[serde(flatten)]
+    value: ShownValue<'a>,
+    unreadable: bool,
+}
 
 /// Checks a receipt of any kind of group.
 pub(super) fn run(
@@ -67,20 +112,19 @@ pub(super) fn entry_report(entry: &ProvedEntry) -> Report {
     let (root, node) = (proven.root, entry.node);
     let form = if node.is_some() { "JSON" } else { "COSE" };
     let stamp = entry.stamp();
-    let value = json!({
-        "ok": true,
-        "kind": "signed-receipt",
-        "form": form,
-        "transaction_id": proven.id.map(|id| id.to_string()),
-        "write_set_digest": proven.write_set.map(hex::encode),
-        "claims_digest": hex::encode(proven.claims),
-        "root": root,
-        "level": "signed",
-        "node_id": node,
-        "time": stamp.as_ref().map(|stamp| format_time(stamp.time_ns())),
-        "sender": stamp.as_ref().map(|stamp| hex::encode(stamp.node)),
-        "caller": stamp.as_ref().and_then(|stamp| stamp.caller.text()),
-    });
+    let report = EntryReport {
+        ok: true,
+        form,
+        transaction_id: proven.id.map(|id| id.to_string()),
+        write_set_digest: proven.write_set.map(hex::encode),
+        claims_digest: hex::encode(proven.claims),
+        root,
+        level: "signed",
+        node_id: node,
+        time: stamp.as_ref().map(|stamp| format_time(stamp.time_ns())),
+        sender: stamp.as_ref().map(|stamp| hex::encode(stamp.node)),
+        caller: stamp.as_ref().and_then(|stamp| stamp.caller.text()),
+    };
     let stamp = stamp.map_or_else(String::new, |stamp| {
         let caller =
             stamp.caller.text().map(|caller| format!(" for {caller:?}")).unwrap_or_default();
@@ -92,22 +136,16 @@ pub(super) fn entry_report(entry: &ProvedEntry) -> Report {
         "{what} is in the ledger of that service ({form}){stamp}\n  Merkle root {root}\n  signed by \
          {signer}\n  trust: crash faults only; the nodes are believed, no quorum of signatures"
     );
-    Report::new(value, human)
+    Report::of(&report, human)
 }
 
 fn of_item(footing: &Footing<'_>, item: &ProvedItem, claim: &WrittenArgs) -> Result<Report> {
     let (transaction, lines) = describe(item, footing.origin.genesis());
     let (id, sender, block) = (&item.trx.trx_id, &item.trx.sender_pubkey, footing.block);
-    let value = json!({
-        "kind": "receipt",
-        "transaction": transaction,
-        "trx_id": id,
-        "sender": sender,
-        "result": item.result,
-    });
+    let report = TrxReport { transaction, trx_id: id, sender, result: item.result };
     let human =
         format!("trx {id} of {sender} is in block {} of group {}\n{lines}", block.id, block.group);
-    proves(footing.finish(Report::new(value, human)), claim, |map, key| {
+    proves(footing.finish(Report::of(&report, human)), claim, |map, key| {
         if let Some(refusal) = item.refusal() {
             return Err(CliError::failed(format!("the trx has written nothing: {refusal}")));
         }
@@ -129,7 +167,7 @@ fn no_writes(why: NoWrites) -> CliError {
 
 /// If `claim` names a key, checks the transaction's write to it and adds that to the report of a valid receipt.
 fn proves(
-    report: Report,
+    mut report: Report,
     claim: &WrittenArgs,
     written: impl FnOnce(&str, &[u8]) -> Result<Option<Content>>,
 ) -> Result<Report> {
@@ -144,13 +182,8 @@ fn proves(
         let message = format!("{key} of {map} {got}; the receipt does not prove {wanted:?}");
         return Err(CliError::failed(message));
     }
-    let mut value = report.value;
-    value["written"] = json!({
-        "map": map,
-        "key": key,
-        "deleted": content == Content::Absent,
-        "unreadable": content == Content::Unreadable,
-    });
-    show(&content, &mut value["written"]);
-    Ok(Report::new(value, format!("{}\n{key} of {map} {got}", report.human)))
+    report.human += &format!("\n{key} of {map} {got}");
+    let (deleted, unreadable) = (content == Content::Absent, content == Content::Unreadable);
+    let written = Written { map, key, deleted, value: ShownValue::of(&content), unreadable };
+    Ok(report.with(&WithWrite { written }))
 }

@@ -1,17 +1,20 @@
 //! `quorate source prove` and `quorate verify row`: the history of one row of a recorded database.
 
+use std::path::Path;
 use std::time::Duration;
 
 use quorate_client::at::format_time;
 use quorate_client::{Api, group};
 use quorate_connect::source::database::Database;
-use quorate_connect::source::event::Op;
+use quorate_connect::source::event::{Event, Op};
 use quorate_connect::source::prove::{self, ProvedRow, Request, Revision, RowFile};
-use quorate_connect::source::record::TableState;
+use quorate_connect::source::record::{Gap, TableState};
+use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proofs::Trust;
-use serde_json::json;
+use serde::Serialize;
 
 use super::footing::Footing;
+use super::kind::Marks;
 use super::{read, trust, typed};
 use crate::args::{ProveRowArgs, VerifyArgs};
 use crate::commands::audit::{of_database, values};
@@ -22,6 +25,36 @@ use crate::output::{Report, count, inline, print_note, utc};
 
 /// Timeout for the database, which looks up one row.
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Serialize)]
+struct WrittenFile<'a> {
+    file: &'a Path,
+    table: &'a str,
+    key: &'a str,
+    events: u64,
+}
+
+#[derive(Serialize)]
+#[serde(tag = "kind", rename = "row")]
+struct RowReport<'a> {
+    source: &'a str,
+    table: &'a str,
+    key: &'a str,
+    events: Vec<RecordedEvent<'a>>,
+    complete: bool,
+    salted: bool,
+    swept: bool,
+    state: &'a TableState,
+    gaps: &'a [Gap],
+}
+
+#[derive(Serialize)]
+struct RecordedEvent<'a> {
+    block: Option<BlockId>,
+    time: String,
+    trx_id: TrxId,
+    event: Option<&'a Event>,
+}
 
 /// `quorate source prove`.
 pub async fn prove(api: &Api, args: &ProveRowArgs) -> Result<Report> {
@@ -48,16 +81,16 @@ pub async fn prove(api: &Api, args: &ProveRowArgs) -> Result<Report> {
     // Whether a takeover is acceptable is the verifier's decision.
     let trust = Trust { anchor: args.proof.anchor, allow_takeover: true, ..Trust::NOTHING };
     let events = file.check(&trust).map_err(failure)?.revisions.len() as u64;
-    write_json(&args.out, &json!(file))?;
+    write_json(&args.out, &file)?;
     let (path, number) = (args.out.display(), count(events, "event"));
     let mut text = format!(
-        "wrote {path} with {number}; check it with `quorate verify row {path} --anchor ANCHOR`"
+        "wrote {path} with {number}; check it with `quorate verify {path} --anchor ANCHOR`"
     );
     if file.salt.is_some() {
         text += "\nthe file has the row's salt, so erasing the row does not erase it for those who keep the file";
     }
-    Ok(Report::new(
-        json!({ "file": args.out, "table": file.table, "key": file.key, "events": events }),
+    Ok(Report::of(
+        &WrittenFile { file: &args.out, table: &file.table, key: &file.key, events },
         text,
     ))
 }
@@ -77,7 +110,7 @@ fn failure(error: impl Into<prove::Error>) -> CliError {
 /// `quorate verify row`.
 pub(super) fn check(args: &VerifyArgs) -> Result<Report> {
     let (trust, file) = (trust::of_blocks(args, None)?, read(&args.file)?);
-    if file["kind"] != RowFile::KIND {
+    if !Marks::of(&file).is(RowFile::KIND) {
         return Err(CliError::usage("the file is no history of a row")
             .hint("write it with `quorate source prove`"));
     }
@@ -115,23 +148,22 @@ pub(super) fn check(args: &VerifyArgs) -> Result<Report> {
     }));
     let events = revisions.iter().map(|Revision { write, event }| {
         let block = write.entry.version.map(|version| version.block);
-        json!({ "block": block, "time": crate::output::utc(write.time), "trx_id": write.item, "event": event })
+        RecordedEvent { block, time: utc(write.time), trx_id: write.item, event: event.as_ref() }
     });
-    let value = json!({
-        "kind": "row",
-        "source": source,
-        "table": name,
-        "key": key,
-        "events": Vec::from_iter(events),
+    let report = RowReport {
+        source,
+        table: name,
+        key,
+        events: events.collect(),
         // A file of release 0.4.0, whose entry lacks `hashes`, keeps its result.
-        "complete": !has_earlier && !table.hashes,
-        "salted": is_salted,
-        "swept": is_swept,
-        "state": table.state,
-        "gaps": gaps,
-    });
+        complete: !has_earlier && !table.hashes,
+        salted: is_salted,
+        swept: is_swept,
+        state: &table.state,
+        gaps: &gaps,
+    };
     let text = Vec::from_iter(lines.iter().map(|line| inline(line))).join("\n  ");
-    Ok(Footing::of_claim(&trust, &claim).finish(Report::new(value, text)))
+    Ok(Footing::of_claim(&trust, &claim).finish(Report::of(&report, text)))
 }
 
 fn describe(Revision { write, event }: &Revision) -> String {

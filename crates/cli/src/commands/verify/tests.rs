@@ -1,19 +1,15 @@
 //! Runs the command on the genuine and forged files of `vectors/forged`.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::Parser;
 use quorate_ledger::proofs::{CftReceiptFile, ProofError, ValueFile, WriteFile};
+use serde_json::json;
 
 use super::*;
+use crate::args::Verify;
 use crate::commands::seed;
 use crate::error::ErrorKind;
-
-#[derive(Parser)]
-struct Line {
-    #[command(subcommand)]
-    command: VerifyCommand,
-}
 
 struct Vector {
     name: String,
@@ -45,6 +41,19 @@ fn bytes(base64: &Value) -> Vec<u8> {
     STANDARD.decode(base64.as_str().expect("a text")).expect("base64")
 }
 
+/// Runs `quorate verify` with these words.
+fn verify(words: &[impl AsRef<str>]) -> Result<Report> {
+    use clap::{Args as _, FromArgMatches as _};
+    let line = ["verify"].into_iter().chain(words.iter().map(AsRef::as_ref)).map(OsString::from);
+    let matches = Verify::augment_args(clap::Command::new("verify")).try_get_matches_from(line);
+    let parsed = matches.and_then(|matches| Verify::from_arg_matches(&matches));
+    let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+    match parsed.map_err(|error| CliError::usage(error.to_string()))? {
+        Verify::Named(command) => runtime.block_on(run(command)),
+        Verify::Any(file) => runtime.block_on(run_any(file)),
+    }
+}
+
 impl Vector {
     /// Runs the command on a file, with the anchors that `anchors` has.
     fn run_with(&self, file: &Value, anchors: &Value, flags: &[&str]) -> Result<Report> {
@@ -54,14 +63,15 @@ impl Vector {
             dir.path().join(name).display().to_string()
         };
         let path = match file {
-            Value::Object(files) if check == "ledger" => {
+            Value::Object(files) if self.name.starts_with("cft-ledger") => {
                 files.iter().for_each(|(name, file)| drop(write(name, &bytes(file))));
                 dir.path().display().to_string()
             }
             Value::String(_) => write("file", &bytes(file)),
             _ => write("file", file.to_string().as_bytes()),
         };
-        let mut words = vec!["verify".to_owned(), output::text(&self.all, "check").into(), path];
+        // A vector without a check leaves the kind to the command.
+        let mut words = Vec::from_iter(check.as_str().map(str::to_owned).into_iter().chain([path]));
         if let Some(seed) = anchors["seed"].as_str() {
             words.extend(["--seed".to_owned(), seed.to_owned()]);
         }
@@ -69,9 +79,14 @@ impl Vector {
             words.extend(["--service-cert".to_owned(), write("service.pem", pem.as_bytes())]);
         }
         words.extend(flags.iter().map(ToString::to_string));
-        let line = Line::try_parse_from(words).map_err(|e| CliError::usage(e.to_string()))?;
-        let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
-        runtime.block_on(run(line.command))
+        verify(&words)
+    }
+
+    /// The same vector for `quorate verify FILE`.
+    fn of_any_kind(&self) -> Self {
+        let mut all = self.all.clone();
+        all["check"].take();
+        Self { name: self.name.clone(), all }
     }
 
     fn run(&self, file: &Value) -> Result<Report> {
@@ -164,7 +179,7 @@ fn every_field_of_every_file_has_a_forgery() {
 #[test]
 fn every_command_that_reads_one_ledger_has_a_vector() {
     let checks = Vec::from_iter(vectors().into_iter().map(|vector| vector.all["check"].clone()));
-    let line = <Line as clap::CommandFactory>::command();
+    let line = VerifyCommand::parser();
     let names = line.get_subcommands().map(clap::Command::get_name);
     // The file of `row` bundles proofs of format 5, whose forgeries are in `vectors/proofs-5.json`.
     // `tests/tests/services/record/hashes.rs` forges the bundle.
@@ -205,10 +220,11 @@ fn an_anchor_that_does_not_apply_is_refused() {
     }
 }
 
-/// Runs `verify COMMAND` on a case of `vectors/proofs-5.json`.
+/// Runs `verify COMMAND` on a case of `vectors/proofs-5.json`. The command may be empty.
 fn of_case(command: &str, name: &str, flags: &[&str]) -> Result<Report> {
     let all = read(&folder().join("../proofs-5.json")).expect("the vectors");
     let case = items(&all["cases"]).iter().find(|case| case["name"] == name).expect("a case");
+    let command = Some(command).filter(|command| !command.is_empty());
     let anchor = case["anchor"].as_str().into_iter().flat_map(|anchor| ["--anchor", anchor]);
     let vector = Vector { name: name.to_owned(), all: json!({ "check": command }) };
     vector.run_with(&case["file"], case, &Vec::from_iter(anchor.chain(flags.iter().copied())))
@@ -399,4 +415,73 @@ fn a_seed_of_another_text_is_refused() {
     let url = vectors["seed_url"]["input"].as_str().expect("there is a seed");
     assert!(seed::verified(url).is_ok());
     assert!(seed::verified("rum://seed?v=1").is_err());
+}
+
+/// All that a user sees of a check.
+fn seen(outcome: Result<Report>) -> Result<(Value, String), (ErrorKind, Value)> {
+    outcome.map(|it| (it.value, it.human)).map_err(|error| (error.kind, error.to_json()))
+}
+
+#[test]
+fn a_file_alone_is_checked_as_by_the_command_of_its_kind() {
+    for vector in vectors() {
+        let any = vector.of_any_kind();
+        assert_eq!(seen(Ok(any.genuine())), seen(Ok(vector.genuine())), "{}", vector.name);
+    }
+    for (command, name, flags) in [
+        ("value", "a whole map", "--map orders --key 1002 --value shipped"),
+        ("value", "a whole map", "--map orders --key 1003 --value lost"),
+        ("value", "a write", "--max-age 1h"),
+        ("value", "a value after an earlier block", "--at 2"),
+        ("value", "history: all writes", ""),
+        ("value", "cft: after a handover", ""),
+        ("receipt", "a post", ""),
+        ("receipt", "private: writes", "--map bids --key north --value 48250"),
+        ("block", "a takeover that is allowed", "--allow-takeover"),
+        ("block", "a takeover that is allowed", ""),
+    ] {
+        let flags = Vec::from_iter(flags.split_whitespace());
+        // The age of a block differs from run to run.
+        let of = |command| seen(of_case(command, name, &flags)).map_err(|(kind, _)| kind);
+        assert_eq!(of(""), of(command), "{name}: {flags:?}");
+    }
+}
+
+#[test]
+fn a_file_of_another_kind_does_not_pass_by_ignoring_a_flag() {
+    let anchor = of_case("", "a whole map", &[]).expect("it holds").value["anchor"]["text"].take();
+    for (name, flags) in [
+        ("block", &["--map", "orders", "--key", "1001", "--value", "paid"][..]),
+        ("fork", &["--map", "orders"]),
+        ("fork", &["--max-age", "60"]),
+        ("receipt", &["--at", "1"]),
+        ("cft-ledger", &["--allow-takeover"]),
+        ("cft-receipt", &["--allow-takeover"]),
+        ("change", &["--anchor", anchor.as_str().expect("an anchor")]),
+        ("value", &["--proof", "file"]),
+    ] {
+        let any = vector(name).of_any_kind();
+        let error = any.run_with(&any.all["file"], &any.all, flags).expect_err(name);
+        assert_eq!(error.kind, ErrorKind::Usage, "{name}");
+        assert!(error.message.starts_with(&format!("{} does not apply", flags[0])), "{error}");
+    }
+    let error = verify(&["--max-age", "1", "value", "file"]).expect_err("the flag has no command");
+    assert!(error.message.contains("must follow"), "{error}");
+}
+
+#[test]
+fn a_file_of_no_known_kind_is_refused() {
+    let any = vector("value").of_any_kind();
+    let text = |text: &str| json!(STANDARD.encode(text));
+    for (file, says) in [
+        (json!({}), "is no proof"),
+        (json!(["quorate.block.v1", null, null]), "is no proof"),
+        (text(""), "is no proof"),
+        (text("hello"), "is no proof"),
+        (text("{\"kind\": "), "is not JSON"),
+        (json!({ "kind": "quorate.proof.v6" }), "quorate.proof.v6"),
+    ] {
+        let error = any.run(&file).expect_err(says);
+        assert!(error.kind == ErrorKind::Usage && error.message.contains(says), "{file}: {error}");
+    }
 }

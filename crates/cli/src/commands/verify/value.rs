@@ -6,17 +6,77 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::At;
 use quorate_client::at::format_time;
+use quorate_ledger::ids::TrxId;
 use quorate_ledger::proofs::proof::{Facts, KeyFact};
 use quorate_ledger::proofs::{Content, ProvedValue, ProvedWrite, ValueFile, WriteFile};
 use quorate_ledger::state::entry::Version;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use super::footing::Footing;
+use super::kind::Marks;
 use super::receipt::entry_report;
 use super::{bytes_named, claim_of, name_of, other_claim, past, read, trust, typed};
 use crate::args::{VerifyArgs, WrittenArgs};
 use crate::error::{CliError, Result};
 use crate::output::{Report, count};
+
+/// A value in base64, and as text if it is UTF-8.
+#[derive(Serialize)]
+pub(super) struct ShownValue<'a> {
+    value: Option<&'a str>,
+    value_base64: Option<String>,
+}
+
+impl<'a> ShownValue<'a> {
+    pub fn of(content: &'a Content) -> Self {
+        let value = content.plain().and_then(|value| str::from_utf8(value).ok());
+        Self { value, value_base64: content.plain().map(|value| STANDARD.encode(value)) }
+    }
+}
+
+#[derive(Serialize)]
+struct ShownKey<'a> {
+    map: &'a str,
+    key: Option<&'a str>,
+    key_base64: String,
+    present: bool,
+    unreadable: bool,
+    version: Option<String>,
+    #[serde(flatten)]
+    value: ShownValue<'a>,
+}
+
+impl<'a> ShownKey<'a> {
+    fn of(fact: &'a KeyFact) -> Self {
+        Self {
+            map: &fact.map,
+            key: str::from_utf8(&fact.key).ok(),
+            key_base64: STANDARD.encode(&fact.key),
+            present: fact.content != Content::Absent,
+            unreadable: fact.content == Content::Unreadable,
+            version: fact.version.map(|version| version.to_string()),
+            value: ShownValue::of(&fact.content),
+        }
+    }
+}
+
+#[derive(Serialize)]
+#[serde(tag = "kind", rename_all = "lowercase")]
+enum KeysReport<'a> {
+    Value(ShownKey<'a>),
+    Values { whole_map: Option<&'a str>, entries: Vec<ShownKey<'a>> },
+}
+
+/// The fields that say when the keys had these values.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum When {
+    Block { time: String },
+    Write { trx_id: TrxId, replaced: Option<String> },
+    Past { until: Option<String> },
+    Once { proves_latest: bool },
+}
 
 /// Checks the file, and compares what it proves with `expected`.
 pub(super) fn run(
@@ -25,7 +85,7 @@ pub(super) fn run(
     (expected, at): (&WrittenArgs, Option<At>),
 ) -> Result<Report> {
     let file = read(&args.file)?;
-    if file["receipt"].is_object() {
+    if Marks::of(&file).has_service_receipt() {
         if at.is_some() {
             return Err(CliError::failed(
                 "the file proves one write of a cft group, and not what a key had at some point",
@@ -68,27 +128,30 @@ fn of_block(
         Facts::Past(past) if past.is_whole => Some(past.map.as_str()),
         _ => None,
     };
-    let Report { mut value, mut human, .. } = keys(facts.keys(), whole, says, expected)?;
     let block = footing.block;
-    value["time"] = json!(format_time(block.timestamp));
-    human += &format!("\n  {place} block {} of group {}", block.id, block.group);
+    let mut report = keys(facts.keys(), whole, says, expected)?
+        .with(&When::Block { time: format_time(block.timestamp) });
+    report.human += &format!("\n  {place} block {} of group {}", block.id, block.group);
     if let Facts::Write { replaced, item, .. } = facts {
         let replaced = (*replaced != Version::NONE).then(|| replaced.to_string());
-        human += &format!(
+        report.human += &format!(
             "\n  by trx {item}, in place of version {}",
             replaced.as_deref().unwrap_or("none")
         );
-        (value["trx_id"], value["replaced"]) = (json!(item), json!(replaced));
+        report = report.with(&When::Write { trx_id: *item, replaced });
     }
     if let Facts::Past(past) = facts {
         let until = past.until.map(format_time);
-        human.extend(until.iter().map(|until| format!("\n  and until the next block, of {until}")));
-        value["until"] = json!(until);
+        report
+            .human
+            .extend(until.iter().map(|until| format!("\n  and until the next block, of {until}")));
+        report = report.with(&When::Past { until });
     }
     if limit == NOT_LATEST {
-        value["proves_latest"] = json!(false);
+        report = report.with(&When::Once { proves_latest: false });
     }
-    Ok(footing.finish(Report::new(value, format!("{human}\n  {limit}"))))
+    report.human += &format!("\n  {limit}");
+    Ok(footing.finish(report))
 }
 
 const NOT_LATEST: &str = "the proof does not show that this is the latest write to the key";
@@ -96,15 +159,10 @@ const NOT_LATEST: &str = "the proof does not show that this is the latest write 
 fn of_service(proved: ProvedWrite, expected: &WrittenArgs) -> Result<Report> {
     let ProvedWrite { entry, map, key, content } = proved;
     let written = keys(&[KeyFact::unversioned(&map, &key, content)], None, got, expected)?;
-    let Report { mut value, human, .. } = entry_report(&entry);
-    written
-        .value
-        .as_object()
-        .into_iter()
-        .flatten()
-        .for_each(|(name, field)| value[name] = field.clone());
-    value["proves_latest"] = json!(false);
-    Ok(Report::new(value, format!("{}\n  {NOT_LATEST}\n  {human}", written.human)))
+    let mut report =
+        entry_report(&entry).with(&written.value).with(&When::Once { proves_latest: false });
+    report.human = format!("{}\n  {NOT_LATEST}\n  {}", written.human, report.human);
+    Ok(report)
 }
 
 /// Words for a content, whose subject is its key.
@@ -131,26 +189,12 @@ pub(super) fn got(content: &Content) -> String {
 
 /// Adds the fields that show a value to a JSON object.
 pub(in crate::commands) fn show(content: &Content, object: &mut Value) {
-    object["value"] = json!(content.plain().and_then(|value| std::str::from_utf8(value).ok()));
-    object["value_base64"] = json!(content.plain().map(|value| STANDARD.encode(value)));
+    *object = Report::of(object, "").with(&ShownValue::of(content)).value;
 }
 
 /// The quotes escape line breaks, so a key cannot add lines to the report.
 fn sentence(fact: &KeyFact, says: Verb) -> String {
     format!("key {:?} of map {:?} {}", name_of(&fact.key), fact.map, says(&fact.content))
-}
-
-fn fields(fact: &KeyFact) -> Value {
-    let mut value = json!({
-        "map": fact.map,
-        "key": std::str::from_utf8(&fact.key).ok(),
-        "key_base64": STANDARD.encode(&fact.key),
-        "present": fact.content != Content::Absent,
-        "unreadable": fact.content == Content::Unreadable,
-        "version": fact.version.map(|version| version.to_string()),
-    });
-    show(&fact.content, &mut value);
-    value
 }
 
 /// Reports the key that `expected` names, or else all. `whole` is the map of which these are all keys.
@@ -186,14 +230,15 @@ fn keys(
     let Some(fact) = one else {
         let lines =
             String::from_iter(all.iter().map(|fact| format!("\n  {}", sentence(fact, says))));
-        let value = json!({ "kind": "values", "whole_map": whole, "entries": Value::from_iter(all.iter().map(fields)) });
-        return Ok(Report::new(value, headline + &lines));
+        let entries = all.iter().map(ShownKey::of).collect();
+        return Ok(Report::of(
+            &KeysReport::Values { whole_map: whole, entries },
+            headline + &lines,
+        ));
     };
     if bytes(&expected.value)?.is_some_and(|wanted| fact.content.plain() != Some(wanted.as_slice()))
     {
         return Err(other(&sentence(&fact, says)));
     }
-    let mut value = fields(&fact);
-    value["kind"] = json!("value");
-    Ok(Report::new(value, sentence(&fact, says)))
+    Ok(Report::of(&KeysReport::Value(ShownKey::of(&fact)), sentence(&fact, says)))
 }
