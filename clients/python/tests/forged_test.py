@@ -12,12 +12,12 @@ from quorate._blocks import BlockLedger
 from quorate._ledger import Frame
 from quorate._service import ServiceLedger
 from quorate._waits import THREADS
-from quorate.verify.block import Certificate, Header, read_block, read_writes
+from quorate.verify._legacy.block import Certificate, read_any_header, read_block, read_writes
+from quorate.verify._legacy.views import certify, read_chain
 from quorate.verify.codec import Reader, binary
 from quorate.verify.seed import read_seed
 from quorate.verify.service import Entry, check_receipt
 from quorate.verify.trust import Trust
-from quorate.verify.views import certify, read_chain
 
 FOLDER = Path(__file__).resolve().parents[3] / "vectors" / "forged"
 NOT_READ = {"change", "fork", "state", "cft-cose", "cft-fork", "cft-final"}
@@ -101,7 +101,7 @@ def value(vector, file):
 
 def final(vector, file):
     reader = Reader(binary(file, "written"), "the proof", 2)
-    header, certificate = Header(reader), Certificate(reader)
+    header, certificate = read_any_header(reader), Certificate(reader)
     rows = read_writes(reader, header)
     certify(read_chain(binary(file, "views"), read_seed(vector["seed"])).views, header, certificate)
     return {"block_id": header.id, "rows": rows}

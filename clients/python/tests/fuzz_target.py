@@ -12,21 +12,28 @@ from pathlib import Path
 
 from quorate import VerificationFailed, check_proof
 from quorate._options import demanding, trust_in
+from quorate.verify._legacy.block import (
+    Certificate,
+    read_any_header,
+    read_block,
+    read_certificate,
+    read_receipt,
+    read_writes,
+)
+from quorate.verify._legacy.joint_key import joint_key
+from quorate.verify._legacy.value import ValueProof
+from quorate.verify._legacy.views import Change, certify, read_chain
 from quorate.verify.anchor import read_anchor
-from quorate.verify.block import Certificate, Header, read_block, read_certificate, read_receipt, read_writes
 from quorate.verify.codec import Reader, binary
 from quorate.verify.cosignatures import cosigners, read_witness
 from quorate.verify.items import read_items, read_records
-from quorate.verify.joint_key import joint_key
 from quorate.verify.keyring import Keyring
 from quorate.verify.maps import open_value, writes_of
 from quorate.verify.proof import KIND, read_proof
 from quorate.verify.proto import Message
-from quorate.verify.seed import read_seed
+from quorate.verify.seed import GENESIS, read_seed
 from quorate.verify.service import Entry, check_receipt
 from quorate.verify.trx import Trx, decrypt
-from quorate.verify.value import ValueProof
-from quorate.verify.views import GENESIS, Change, certify, read_chain
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -69,7 +76,7 @@ def receipt(data):
 def written(data):
     def read(data):
         reader = Reader(data, "the proof", 2)
-        header, certificate = Header(reader), Certificate(reader)
+        header, certificate = read_any_header(reader), Certificate(reader)
         rows = read_writes(reader, header)
         certify(views("para/final"), header, certificate)
         return rows

@@ -13,7 +13,7 @@ from quorate._keys import GroupKeys
 from quorate._ledger import Frame
 from quorate._prover import Prover
 from quorate._sent import payload_of, signed_request
-from quorate.verify.block import Header, reader_with_history
+from quorate.verify.block import read_header, reader_with_history
 from quorate.verify.codec import binary, uuid_bytes, with_length
 from quorate.verify.hashes import merkle_root, sha256
 from quorate.verify.items import Item
@@ -23,11 +23,11 @@ from quorate.verify.proto import field
 from quorate.verify.state import Stored
 from quorate.verify.trust import Trust
 from quorate.verify.trx import MAP_WRITE, Trx
-from quorate.verify.view import View
+from quorate.verify.view import Summary
 
 GROUP, GENESIS, CIPHER = "cdcdcdcd-cdcd-4dcd-8dcd-cdcdcdcdcdcd", bytes([7] * 32), bytes([9] * 32)
 KEY = Ed25519PrivateKey.generate()
-VIEW = View(GROUP, 0, "bft", 5, [(Signer.generate().key, KEY.public_key().public_bytes_raw())], (0, GENESIS), 0, CIPHER)
+VIEW = Summary(GROUP, 0, "bft", 5, [(Signer.generate().key, KEY.public_key().public_bytes_raw())], (0, GENESIS), CIPHER)
 
 
 def encoded(data):
@@ -40,7 +40,7 @@ class Block:
     def __init__(self, before, previous=None):
         place = uuid_bytes(GROUP) + len(before).to_bytes(8) + bytes(16) + (previous or before[-1]) + bytes(8)
         self.encoded = (place + merkle_root(before)).ljust(368, b"\0")
-        self.header = Header(reader_with_history(b"\5" + self.encoded, "the header"))
+        self.header = read_header(reader_with_history(b"\5" + self.encoded, "the header"))
         self.hash = self.header.hash
         self.votes = b"\0" + (1).to_bytes(4) + bytes(2) + KEY.sign(b"\x15quorate.block-vote.v1" + self.hash)
 

@@ -7,8 +7,9 @@ from unittest import mock
 
 import quorate
 from quorate._options import demanding, trust_in
-from quorate.verify import basis, g2
-from quorate.verify.blake3 import blake3
+from quorate.verify import basis
+from quorate.verify._legacy import g2
+from quorate.verify._legacy.blake3 import blake3
 from quorate.verify.hashes import Frontier, merkle_root
 from quorate.verify.proof import KIND, read_proof
 from vectors_test import vectors

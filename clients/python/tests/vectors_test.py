@@ -11,7 +11,16 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from quorate import VerificationFailed
-from quorate.verify.block import Certificate, Header, read_block, read_certificate, read_receipt, read_writes
+from quorate.verify._legacy.block import (
+    Certificate,
+    read_any_header,
+    read_block,
+    read_certificate,
+    read_receipt,
+    read_writes,
+)
+from quorate.verify._legacy.value import ValueProof
+from quorate.verify._legacy.views import Change, certify, read_chain
 from quorate.verify.codec import Reader, binary
 from quorate.verify.keys import member_signed, view_signed
 from quorate.verify.maps import MapWrite, open_value, writes_of
@@ -19,8 +28,6 @@ from quorate.verify.proto import field
 from quorate.verify.seed import read_seed
 from quorate.verify.service import Entry, check_receipt
 from quorate.verify.trx import MAP_WRITE, Trx, decrypt
-from quorate.verify.value import ValueProof
-from quorate.verify.views import Change, certify, read_chain
 
 ROOT = Path(__file__).resolve().parents[3]
 FILES = ROOT / "web" / "tests" / "files"
@@ -48,7 +55,7 @@ def check(parts, views):
         header, certificate = receipt.header, receipt.certificate
     else:
         reader = Reader(parts["written"], "the proof", 2)
-        header, certificate = Header(reader), Certificate(reader)
+        header, certificate = read_any_header(reader), Certificate(reader)
         read_writes(reader, header)
     certify(views, header, certificate)
 

@@ -10,8 +10,9 @@ from ._proved import change_of, place_of_write
 from ._prover import Prover
 from .errors import QuorateError, VerificationFailed
 from .results import Post
+from .verify._legacy.upgraded import header_in
 from .verify.basis import Basis, weaknesses
-from .verify.block import ZEROS, Header, reader_of_any_format, reader_with_history
+from .verify.block import ZEROS, Header, reader_with_history
 from .verify.codec import binary, require
 from .verify.hashes import Frontier
 from .verify.items import Item
@@ -52,7 +53,7 @@ def _linked(header: Header, frame: Frame) -> list[Header]:
     linked = [header]
     for later in frame.batch[next((at + 1 for at, one in enumerate(frame.batch) if one is frame), 0) :]:
         try:
-            found = Header(reader_of_any_format(binary(later.block, "block"), "the block"))
+            found = header_in(binary(later.block, "block"), "the block", is_whole=False)
         except VerificationFailed:
             break
         if (found.id, found.previous) != (linked[-1].id + 1, linked[-1].hash):

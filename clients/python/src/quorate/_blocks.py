@@ -1,18 +1,15 @@
-"""Verified answers of `poa` and `bft` groups: by the view chain in block formats 1 to 4, and by proofs in format 5."""
+"""Verified answers of `poa` and `bft` groups. Proofs verify them in block format 5, and `_legacy` in formats 1 to 4."""
 
 import math
 import re
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any
 from uuid import UUID
 from weakref import WeakValueDictionary
 
+from . import _legacy
 from ._block_stream import BlockStream, events_of, in_batches
-from ._changes import old_step
-from ._committees import Committees
 from ._http import Http, Query, may_pass
 from ._keys import GroupKeys
 from ._ledger import E, Frame, Ledger, Meanwhile, Step
@@ -28,28 +25,18 @@ from .errors import InvalidInput, MissingHistory, NodeError, NotFinal, StaleAnsw
 from .results import Post, Receipt, Value
 from .signer import Signer
 from .verify.anchor import Anchor, Kind
-from .verify.basis import Basis, weaknesses
+from .verify.basis import Basis
 from .verify.batch import batch_and_index
-from .verify.block import (
-    FORMAT_WITH_HISTORY,
-    Certificate,
-    Header,
-    Row,
-    read_block,
-    read_certificate,
-    read_receipt,
-)
-from .verify.claim import Claim, opened
+from .verify.block import Header, is_legacy
+from .verify.claim import Claim
 from .verify.codec import binary, from_base64url, member, require
 from .verify.hashes import hash_fields
 from .verify.items import Item, read_items, read_records
 from .verify.keyring import Keyring
 from .verify.maps import MapWrite, is_encrypted
-from .verify.proof import KIND, Proof, read_proof
+from .verify.proof import Proof, read_proof
 from .verify.state import Stored
 from .verify.trust import Trust
-from .verify.trx import Trx
-from .verify.value import FORMAT_WITH_ROOT, ValueProof
 from .verify.version import Version
 
 _HIDDEN_POSTS = (
@@ -57,12 +44,12 @@ _HIDDEN_POSTS = (
 )
 
 
-def _has_history(encoded: bytes) -> bool:
-    return encoded[:1] == bytes([FORMAT_WITH_HISTORY])
-
-
 def _needs_proofs(anchor: Anchor | None) -> bool:
     return bool(anchor and anchor.kind in (Kind.BEFORE_HISTORY, Kind.HISTORY))
+
+
+def _require_key(proof: Proof, map: str, key: bytes) -> None:
+    require([one[:2] for one in proof.claim.values] == [(map, key)], "the proof is of another key")
 
 
 class BlockLedger(Ledger):
@@ -86,7 +73,7 @@ class BlockLedger(Ledger):
     def _begin(self, anchors: list[Anchor]) -> None:
         """Trusts the latest of the caller's anchors. The heads of the others must be in its history."""
         self._anchors, seed = anchors, self.trust.seed
-        self._chain = Committees(self.http, seed, anchors) if seed else None
+        self._chain = _legacy.Committees(self.http, seed, anchors) if seed else None
         if not anchors:
             return
         latest = max(anchors, key=lambda anchor: (anchor.head, anchor.kind))
@@ -98,23 +85,17 @@ class BlockLedger(Ledger):
             self.unmatched = {old for old in self.unmatched if (old.block, old.hash) != (latest.head, latest.head_hash)}
 
     @property
-    def _committees(self) -> Committees:
+    def _committees(self) -> _legacy.Committees:
         assert self._chain, "a client without a seed has a prover"
         return self._chain
 
     def prover(self) -> Prover | None:
         """None while the client knows only views of formats 1 to 4."""
-        if not self._prover:
-            chain = self._committees
-            chain.reach(chain.anchors)
-            if (views := chain.views)[-1].has_history:
-                first = max((anchor.view for anchor in chain.anchors), default=0)
-                way, by_owner = views[first:-1] or views, not chain.anchors
-                inherited = Basis("signed", warnings=weaknesses(way, views[-1].parent_signers, by_owner))
-                with self.lock():
-                    if not self._prover:
-                        self._prover = Prover(self.http, self.trust, self.keys, views[-1].anchor(), inherited)
-                        self.unmatched = self.unmatched | ({self.seen} if self.seen.block else set())
+        if not self._prover and (upgrade := self._committees.upgrade()):
+            with self.lock():
+                if not self._prover:
+                    self._prover = Prover(self.http, self.trust, self.keys, *upgrade)
+                    self.unmatched = self.unmatched | ({self.seen} if self.seen.block else set())
         return self._prover
 
     def _upgraded(self) -> Prover:
@@ -188,7 +169,7 @@ class BlockLedger(Ledger):
 
     def system_entry(self, map: str, key: bytes) -> tuple[Stored, int]:
         proof = self._upgraded().prove({"map": map, "key_hex": key.hex()}, is_present=True)
-        require([one[:2] for one in proof.claim.values] == [(map, key)], "the proof is of another key")
+        _require_key(proof, map, key)
         return proof.claim.values[0], proof.block.id
 
     def named(self, event: E) -> E:
@@ -228,31 +209,15 @@ class BlockLedger(Ledger):
             self._committees.pass_through(anchor)
         return position
 
-    def _certify(self, header: Header, certificate: Certificate, trxs: Sequence[Trx] = ()) -> tuple[Position, Basis]:
-        self.trust.require_no_witnesses()
-        at, basis = self._committees.place(header, certificate, trxs)
-        return self.note(at, header.previous), basis
-
     def _noted(self, proof: Proof) -> Position:
         assert self._prover
         return self.note(self._prover.position(proof.block), proof.block.previous)
 
-    def _certified(self, block: int) -> tuple[Header, Certificate, list[Trx]] | None:
-        """None if the block has format 5."""
-        answer = self.http.get(f"{self.path}/certified/{block}")
-        if _has_history(data := binary(answer, "block")):
-            return None
-        found = read_block(data)
-        return found.header, read_certificate(binary(answer, "certificate")), found.trxs
-
     def place_of(self, old: Position) -> Position:
-        if not self.prover() and (certified := self._certified(old.block)):
-            return self._committees.place(*certified)[0]
+        if not self.prover() and (found := _legacy.place_of(self, self._committees, old.block)):
+            return found
         prover = self._upgraded()
         return prover.position(prover.block(old.block).block)
-
-    def _file(self, kind: str, **parts: str) -> dict[str, str]:
-        return {"kind": kind, "group_id": self.trust.group, **parts, "views": self._committees.encoded}
 
     def is_hidden(self, map: str) -> bool:
         return self.is_private and is_encrypted(map)
@@ -282,65 +247,12 @@ class BlockLedger(Ledger):
             raise StaleAnswer(f"the answer is of block {proof.block.id}, but block {floor} was verified before")
         return proof, self._noted(proof)
 
-    def _proved(self, map: str, key: bytes, floor: int, **options: str) -> Any:
-        """The node's answer with a proof; None if it says that its last block has no state root."""
-        # With this header an honest node that is behind waits until it has the block.
-        session = {"x-quorate-session": str(floor)} if floor else {}
-        query: Query = {"map": map, "key": key, "prove": "true", "views": len(self._committees.views), **options}
-        try:
-            return self.http.get(f"{self.path}/app/kv", query, session)
-        except NodeError as error:
-            # 403: the token may not order the block of a linearizable read.
-            if error.status != 409 and not (options and error.status == 403):
-                raise
-            return None
-
     def value(self, map: str, key: bytes) -> Value:
-        if not self.prover() and (found := self._value_by_views(map, key)):
+        if not self.prover() and (found := _legacy.value(self, self._committees, map, key, self.prover)):
             return found
         proof, at = self.latest({"map": map, "key_hex": key.hex()})
-        require([one[:2] for one in proof.claim.values] == [(map, key)], "the proof is of another key")
+        _require_key(proof, map, key)
         return values_of(proof, at)[0]
-
-    def _value_by_views(self, map: str, key: bytes) -> Value | None:
-        """None if the group has been upgraded."""
-        began, floor, chain = time.time_ns(), self.seen.block, self._committees
-        answer = self._proved(map, key, floor)
-        if answer is None:
-            chain.fetch()
-            if self.prover():
-                return None
-            rooted = next((view for view in chain.views if view.format >= FORMAT_WITH_ROOT), None)
-            require(not rooted or floor <= rooted.parent[0], "the node withholds a proof that the group's blocks allow")
-            # A new or just upgraded group has no block with a root yet. An older node orders one only for this read.
-            answer = self._proved(map, key, floor, consistency="linearizable") if rooted else None
-            if answer is None:
-                remedy = "write something to the group first" if rooted else UPGRADE
-                self.unverifiable("the node has no block of format 4, so it proves no values", remedy)
-                return self.claimed_value(map, key)
-        file = member(answer, "proof", dict)
-        if file.get("kind") == KIND:
-            return None
-        if file.get("views") is not None:
-            chain.take(member(file, "views", str))
-        proof = ValueProof(binary(file, "proof"))
-        require((proof.map, proof.key) == (map, key), "the proof is of another key")
-        at, basis = self._certify(proof.header, proof.certificate)
-        if at.block < floor:
-            raise StaleAnswer(f"the value is of block {at.block}, but block {floor} was verified before")
-        self.trust.require_recent(at.block, proof.header.time, began)
-        value, verified = opened(Row(map, key, proof.value), self.trust.cipher).value, True
-        said = None if answer.get("value") is None else binary(answer, "value")
-        if proof.value is None or value is not None:
-            require(said == value, "the value differs from its proof")
-        elif self.is_hidden(map):
-            self.hidden_map()
-            value, verified = said, False
-        unreadable, kept = (
-            value is None and proof.value is not None,
-            self._file("quorate.value.v1", proof=file["proof"]),
-        )
-        return Value(map, key, value, at.block, str(at), kept, unreadable, verified, proof.header.time, basis)
 
     def whole_map(self, map: str) -> list[Value]:
         proof, at = self.latest({"map": map})
@@ -380,17 +292,8 @@ class BlockLedger(Ledger):
         return proof, at
 
     def _receipt(self, trx_id: str) -> tuple[Receipt, Item] | None:
-        if not self.prover():
-            encoded = member(self.http.get(f"{self.path}/receipt/{trx_id}"), "encoded", str)
-            if not _has_history(data := binary({"encoded": encoded}, "encoded")):
-                found = read_receipt(data)
-                require(found.trx.id == trx_id, "the receipt is of another transaction")
-                at, basis = self._certify(found.header, found.certificate, [found.trx])
-                file, trx = self._file("quorate.receipt.v1", trx_id=trx_id, receipt=encoded), found.trx
-                receipt = Receipt(
-                    trx_id, at.block, str(at), found.header.time, trx.sender, found.status, file, basis=basis
-                )
-                return receipt, Item(trx, found.status, self.trust.cipher)
+        if not self.prover() and (found := _legacy.receipt(self, self._committees, trx_id)):
+            return found
         place = batch_and_index(trx_id)
         if place and (shared := self._shared.get(place[0])):
             proved = shared.proof(place[1], lambda: self._proof_of(trx_id))
@@ -475,12 +378,10 @@ class BlockLedger(Ledger):
                 )
 
     def proves_conditions(self) -> bool:
-        if self.prover() or self._committees.views[-1].format > 1:
+        if self.prover() or self._committees.records_results():
             return True
-        self._committees.fetch()
-        if self._committees.views[-1].format == 1:
-            self._no_results()
-        return self._committees.views[-1].format > 1
+        self._no_results()
+        return False
 
     def _no_results(self) -> None:
         self.unverifiable("blocks of format 1 do not prove whether a condition has held", UPGRADE)
@@ -502,23 +403,11 @@ class BlockLedger(Ledger):
             if item.may_be_disclosed:
                 return replace(post, data=item.content, verified=True)
         self.unverifiable(_HIDDEN_POSTS)
-        query = {"start_trx": post.trx_id, "include_start_trx": "true", "num": "1"}
-        found = self.http.get(f"/app/api/v1/group/{self.trust.group}/content", query)
-        require(
-            isinstance(found, list) and found and member(found[0], "TrxId", str) == post.trx_id,
-            "the node shows another post",
-        )
-        return replace(post, data=None if found[0].get("Unreadable") else binary({"Data": ""} | found[0], "Data"))
+        return _legacy.claimed_post(self, post)
 
     def head(self) -> Position:
-        if not self.prover():
-            began, head = time.time_ns(), self.claimed_head()
-            if not head:
-                return replace(self.genesis, anchor=self._committees.views[0].anchor())
-            if certified := self._certified(head):
-                at, _ = self._certify(*certified)
-                self.trust.require_recent(at.block, certified[0].time, began)
-                return at
+        if not self.prover() and (found := _legacy.head(self, self._committees)):
+            return found
         proof, at = self.latest({})
         require(proof.claim == Claim(), "the proof is not of the node's head")
         return at
@@ -540,8 +429,8 @@ class BlockLedger(Ledger):
 
         def step(frame: Frame) -> Step:
             data, keys = binary(frame.block, "block"), self.keys
-            if not _has_history(data):
-                return self._old_step(frame, data, place)
+            if is_legacy(data):
+                return _legacy.step(self, frame, data, place if self.prover() else self._committees)
             header, items = keys.opening(lambda: read_items(data, keys.ring))
             lacks_writes = frame.block.get("writes") is None
             records = (
@@ -556,12 +445,3 @@ class BlockLedger(Ledger):
             return whole
 
         return step
-
-    def _old_step(self, frame: Frame, data: bytes, place: Callable[[Header, Frame], tuple[Position, Basis]]) -> Step:
-        block = read_block(data)
-        header = block.header
-        if self.prover():
-            at, basis = place(header, frame)
-        else:
-            at, basis = self._certify(header, read_certificate(binary(frame.block, "certificate")), block.trxs)
-        return old_step(self, block, frame, at, basis)

@@ -18,10 +18,11 @@ from .group import Group
 from .signer import Signer
 from .verify.anchor import Kind
 from .verify.codec import member, require
+from .verify.formats import NEWEST
 from .verify.seed import read_seed
 from .verify.trust import Trust
 
-_DEFAULT_FORMAT = 5
+_DEFAULT_FORMAT = NEWEST
 """The client names it, because a node of 0.4.0 would take format 4."""
 
 

@@ -14,7 +14,8 @@ from ._position import Position
 from ._proved import change_in, post_of, receipt_of, values_of
 from .errors import InvalidInput, VerificationFailed
 from .results import Change, Proved, ProvedHistory, Value
-from .verify import old_files, proof
+from .verify import proof, service_file
+from .verify._legacy import files as legacy_files
 from .verify.codec import member, require
 from .verify.proof import Proof
 from .verify.service import version_of
@@ -62,7 +63,7 @@ def _of_block(found: Proof, trust: Trust) -> Proved:
 
 
 def _of_service(file: dict[str, Any], trust: Trust, certificate: str | None) -> Proved:
-    entry, (map, key, value), basis = old_files.read_write(file, trust, certificate)
+    entry, (map, key, value), basis = service_file.read_write(file, trust, certificate)
     position = str(Position(entry.view, entry.seqno, entry.leaf))
     version = version_of(value)
     change = Change(map, key, value, entry.id, None, entry.seqno, entry.time, position, basis=basis, version=version)
@@ -101,9 +102,9 @@ def check_proof(
     kind = member(content, "kind", str)
     if kind == proof.KIND:
         proved = _of_block(proof.read_proof(content, trust), trust)
-    elif kind in old_files.WITH_VIEWS:
-        proved = _of_block(old_files.read_with_views(content, trust), trust)
-    elif kind == old_files.WRITE:
+    elif kind in legacy_files.KINDS:
+        proved = _of_block(legacy_files.read_with_views(content, trust), trust)
+    elif kind == service_file.KIND:
         proved = _of_service(content, trust, service_certificate)
     else:
         raise VerificationFailed(f"this client does not check files of kind {kind[:40]!r}", "use `quorate verify`")

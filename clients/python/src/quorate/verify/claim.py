@@ -2,16 +2,16 @@
 
 from dataclasses import dataclass, field
 
-from .block import FORMAT_WITH_HISTORY, Certificate, Header, Row, read_receipt, read_writes
+from ._legacy import upgraded
+from .block import Header
 from .codec import Reader, require
+from .formats import has_entries
 from .items import Item, read_item
 from .keyring import Keyring
-from .maps import open_value
 from .past import History, Past, ProvedWrite, read_history, read_past, read_write
 from .state import StatePart, Stored
-from .value import ValueProof
 
-_VALUES, _MAP, _ITEM, _WRITE, _OLD_RECEIPT, _OLD_VALUE, _OLD_WRITTEN, _BLOCK, _PAST, _HISTORY = range(10)
+_VALUES, _MAP, _ITEM, _WRITE, _BLOCK, _PAST, _HISTORY = _KINDS = 0, 1, 2, 3, 7, 8, 9
 
 
 @dataclass(frozen=True)
@@ -30,34 +30,17 @@ class Claim:
     history: History | None = None
 
 
-def opened(row: Row, cipher: bytes) -> Stored:
-    """A value of format 1 to 4."""
-    value = None if row.value is None else open_value(cipher, row.map, row.key, row.value)
-    return Stored(row.map, row.key, value, value is None and row.value is not None)
-
-
-def _read_old(kind: int, data: bytes, cipher: bytes) -> tuple[Header, Claim]:
-    if kind == _OLD_RECEIPT:
-        receipt = read_receipt(data)
-        return receipt.header, Claim(item=Item(receipt.trx, receipt.status, cipher))
-    if kind == _OLD_VALUE:
-        proof = ValueProof(data)
-        return proof.header, Claim([opened(Row(proof.map, proof.key, proof.value), cipher)])
-    reader = Reader(data, "the proof", 2)
-    header, _ = Header(reader), Certificate(reader)
-    return header, Claim(written=[opened(row, cipher) for row in read_writes(reader, header)])
-
-
 def read_claim(reader: Reader, block: Header, keys: Keyring) -> Claim:
-    kind, otherwise = reader.tag("a claim", *range(10)), "the claim is about another block, or one of another format"
+    kind = reader.tag("a claim", *_KINDS, *upgraded.CLAIMS)
+    otherwise = "the claim is about another block, or one of another format"
     if kind == _BLOCK:
         return Claim()
-    if _OLD_RECEIPT <= kind <= _OLD_WRITTEN:
-        header, claim = _read_old(kind, reader.string(), keys.first)
-        require(header.hash == block.hash, otherwise)
-        return claim
+    if kind in upgraded.CLAIMS:
+        old = upgraded.read_claim(kind, reader.string(), keys.first)
+        require(old.header.hash == block.hash, otherwise)
+        return Claim(old.values, item=old.item, written=old.written)
     # The roots of other formats mean other things: a value of format 4 could pass for an entry.
-    require(block.format == FORMAT_WITH_HISTORY, otherwise)
+    require(has_entries(block.format), otherwise)
     if kind == _VALUES:
         names = reader.many(lambda: (reader.text(), reader.string()))
         reader.require(names, "it names no key")

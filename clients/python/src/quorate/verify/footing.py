@@ -4,20 +4,20 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from ..errors import VerificationFailed
+from ._legacy import upgraded
 from .anchor import Anchor, Kind
 from .basis import TAKEOVER, Basis, weaknesses
-from .block import ZEROS, Header, block_hash, reader_of_any_format
+from .block import ZEROS, Header, block_hash, read_header
 from .codec import Reader, from_base64url, require
 from .hashes import Frontier, hash_in, path_root
 from .keys import SIGNATURE, key_signed
-from .link import Link, Signatures, read_signatures, require_may_end
+from .link import Link, Signatures, read_link, read_signatures
 from .seal import commitment
-from .seed import PROTOCOLS, Seed
+from .seed import GENESIS, PROTOCOLS, Seed
 from .trust import Trust
-from .view import View, read_summary, read_view, require_passes
-from .views import GENESIS, first_view, unchecked_seed
+from .view import View, read_summary, require_may_end, require_passes
 
-_SUMMARY, _OLD_VIEW, _GENESIS_LINK, _CHARTER = range(4)
+_SUMMARY, _CHARTER = 0, 3
 _CHARTER_FIELDS = GENESIS + 66
 
 
@@ -58,10 +58,7 @@ class _Tie(NamedTuple):
 
 
 def read_earlier(reader: Reader) -> Earlier:
-    inner = reader_of_any_format(reader.string(), "a header")
-    header = Header(inner)
-    inner.finish()
-    return Earlier(header, reader.many(reader.digest))
+    return Earlier(upgraded.header_in(reader.string(), "a header", is_whole=True), reader.many(reader.digest))
 
 
 def _check_charter(charter: bytes, signature: bytes, view: View, seed: Seed) -> None:
@@ -83,9 +80,9 @@ def _check_charter(charter: bytes, signature: bytes, view: View, seed: Seed) -> 
 
 def _read_start(reader: Reader, trust: Trust) -> View:
     """Without an anchor it checks that the founder vouches for the view."""
-    kind = reader.tag("a start", _SUMMARY, _OLD_VIEW, _GENESIS_LINK, _CHARTER)
+    kind = reader.tag("a start", _SUMMARY, _CHARTER, *upgraded.STARTS)
     seed = None if trust.anchor else trust.seed
-    if seed and kind in (_SUMMARY, _OLD_VIEW):
+    if seed and kind in (_SUMMARY, upgraded.WHOLE_VIEW):
         raise VerificationFailed("the proof begins at an anchor", "pass the anchor for which the proof was made")
     if kind == _SUMMARY:
         return read_summary(reader)
@@ -94,14 +91,7 @@ def _read_start(reader: Reader, trust: Trust) -> View:
         if seed:
             _check_charter(charter, signature, view, seed)
         return view
-    old = Reader(reader.string(), "the proof's first view", 2 if kind == _OLD_VIEW else 1)
-    if kind == _OLD_VIEW:
-        view = read_view(old)
-    else:
-        genesis = old.raw(GENESIS)
-        view = first_view(genesis, old.string(), seed or unchecked_seed(genesis, b""))
-    old.finish()
-    return view
+    return upgraded.read_start(kind, reader.string(), seed)
 
 
 def _anchored(view: View, links: list[Link], anchor: Anchor) -> tuple[View, list[Link]]:
@@ -146,8 +136,8 @@ def _certify(view: View, links: list[Link], header: Header, signatures: Signatur
 
 
 def _read_certified(reader: Reader, trust: Trust) -> Footing:
-    start, links = _read_start(reader, trust), reader.many(lambda: Link(reader))
-    header, signatures = Header(reader), read_signatures(reader)
+    start, links = _read_start(reader, trust), reader.many(lambda: read_link(reader))
+    header, signatures = read_header(reader), read_signatures(reader)
     tie = reader.optional(lambda: _Tie(reader.number(8), reader.digest(), reader.many(reader.digest)))
     earlier, anchor = reader.optional(lambda: read_earlier(reader)), trust.anchor
     require(header.group == trust.group, f"block {header.id} belongs to another group")

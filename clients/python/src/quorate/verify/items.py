@@ -7,8 +7,9 @@ from typing import NamedTuple
 
 from .age import open_file
 from .batch import ENVELOPE, Batch, read_stored
-from .block import ZEROS, Breach, Header, Status, read_result, reader_with_history, refusal_in
+from .block import ZEROS, Breach, Header, Status, read_header, read_result, reader_with_history, refusal_in
 from .codec import Reader, require
+from .formats import has_results
 from .hashes import mac, merkle_root, path_root, sha256
 from .keyring import Keyring
 from .maps import FOR_READERS, MapWrite, is_encrypted, open_for_readers, open_value, own_writes, read_writes_in
@@ -73,7 +74,7 @@ class Item:
     def written(self, block_format: int) -> list[Stored]:
         """The last write to each key that a MAP_WRITE transaction has made. A sum is closed: only its record has it."""
         writes = read_writes_in(self.content or b"") if self.trx.type == MAP_WRITE else []
-        if self.status != "done" and (block_format > 1 or any(write.is_conditional for write in writes)):
+        if self.status != "done" and (has_results(block_format) or any(write.is_conditional for write in writes)):
             return []
         found = {}
         for write in writes:
@@ -239,7 +240,7 @@ def _read_entries(reader: Reader, header: Header) -> dict[int, _Entry]:
 def read_items(data: bytes, keys: Keyring) -> tuple[Header, list[Item]]:
     """Reads a whole block. Its items are in the order of their places."""
     reader = reader_with_history(data, "the block")
-    header = Header(reader)
+    header = read_header(reader)
     secret, entries = reader.digest(), _read_entries(reader, header)
     failed = dict(listed := reader.many(lambda: (reader.number(4), read_result(reader))))
     reader.finish()

@@ -4,29 +4,22 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ..errors import VerificationFailed
-from .anchor import Anchor
-from .block import Certificate, Header, Votes, read_votes
+from ._legacy import upgraded
+from .block import Header, Votes, read_header, read_votes
 from .codec import Reader, require, to_base64url
 from .hashes import hash_in
 from .keys import SIGNATURE, key_signed
 from .trust import Trust
-from .view import View, read_summary, read_view, require_passes
-from .views import OwnersLink
+from .view import View, read_summary, require_may_end
 
-_SUMMARY, _ANNOUNCED, _BY_OWNER = range(3)
-
-
-def require_may_end(header: Header, anchor: Anchor | None) -> None:
-    """The anchor's view is in force at least up to the anchor's head."""
-    require(not anchor or header.id >= anchor.head, f"block {header.id} ends a view in another history than the anchor")
-    require_passes(header, anchor)
+_SUMMARY = 0
 
 
 class _Takeover:
     """The owners' signatures, which replace the votes of a silent producer."""
 
     def __init__(self, reader: Reader) -> None:
-        self._base, self._base_votes, start = Header(reader), read_votes(reader), reader.at
+        self._base, self._base_votes, start = read_header(reader), read_votes(reader), reader.at
         self._threshold, self._owners = reader.number(2), reader.many(lambda: reader.raw(33))
         self._record = reader.since(start)
         self._signatures = reader.many(lambda: (reader.number(2), reader.raw(SIGNATURE)))
@@ -65,43 +58,29 @@ def read_signatures(reader: Reader) -> Signatures:
     return Signatures(read_votes(reader), _Takeover(reader) if is_takeover else None)
 
 
-class Link:
+class SummaryLink:
+    """The last header of a view, its certificate, and the view that it names."""
+
     def __init__(self, reader: Reader) -> None:
-        self._certificate: Signatures | Certificate
-        self._made: View | OwnersLink
-        kind = reader.tag("a link", _SUMMARY, _ANNOUNCED, _BY_OWNER)
-        if kind == _SUMMARY:
-            self.header, self._certificate, self._made = Header(reader), read_signatures(reader), read_summary(reader)
-            return
-        old = Reader(reader.string(), "a link", 2)
-        if kind == _ANNOUNCED:
-            self.header, self._certificate, self._made = Header(old), Certificate(old), read_view(old)
-        else:
-            self._made = OwnersLink(old)
-            self.header = self._made.header
-        old.require((self.header.format >= 3) == (kind == _ANNOUNCED), "its kind is not that of its block format")
-        old.finish()
+        self.header, self._signatures, self._made = read_header(reader), read_signatures(reader), read_summary(reader)
 
     def view(self, before: View) -> View:
         """The view that the link makes, not checked."""
-        return self._made if isinstance(self._made, View) else self._made.view(before)
+        return self._made
 
     def follow(self, before: View, trust: Trust) -> tuple[View, tuple[str, ...]]:
         """The next view, and the owners that have signed if the link is a takeover."""
-        header, owners = self.header, tuple[str, ...]()
+        header, (votes, takeover) = self.header, self._signatures
         require_may_end(header, trust.anchor)
-        if isinstance(self._made, OwnersLink):
-            if not trust.seed:
-                raise VerificationFailed(
-                    f"view {before.number} has block format 1 or 2, and only the seed can check its end",
-                    "pass the seed, or a later anchor",
-                )
-            return self._made.checked(before, trust.seed), owners
-        if isinstance(self._certificate, Certificate):
-            signers = before.certify(header, self._certificate)
-        else:
-            votes, takeover = self._certificate
-            owners = takeover.owners(header, before, trust) if takeover else ()
-            signers = before.voters(header, votes, 1 if takeover else None)
+        owners = takeover.owners(header, before, trust) if takeover else ()
+        signers = before.voters(header, votes, 1 if takeover else None)
         self._made.require_made_by(header, before)
         return replace(self._made, parent_signers=len(signers)), owners
+
+
+Link = SummaryLink | upgraded.Link
+
+
+def read_link(reader: Reader) -> Link:
+    kind = reader.tag("a link", _SUMMARY, *upgraded.LINKS)
+    return SummaryLink(reader) if kind == _SUMMARY else upgraded.read_link(kind, reader.string())

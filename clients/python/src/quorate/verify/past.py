@@ -5,9 +5,10 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import NamedTuple
 
-from .block import FORMAT_WITH_HISTORY, Header
+from .block import Header
 from .codec import Reader, require
 from .footing import read_earlier
+from .formats import has_entries
 from .hashes import path_root
 from .keyring import Keyring
 from .state import COUNTS, RECORD, Record, StatePart, Stored, count_in, key_hash, read_record
@@ -65,7 +66,7 @@ def _read_known(reader: Reader, own: Header) -> dict[int, Header]:
     for one in earlier:
         require(one.history(own.id) == own.history, f"block {own.id} does not have this block {one.header.id}")
         # The roots of other formats mean other things.
-        require(one.header.format == FORMAT_WITH_HISTORY, f"block {one.header.id} has no write records")
+        require(has_entries(one.header.format), f"block {one.header.id} has no write records")
     reader.require(all(a.header.id < b.header.id for a, b in pairwise(earlier)), "its blocks are out of order")
     return {one.header.id: one.header for one in earlier} | {own.id: own}
 

@@ -12,6 +12,8 @@ from .keys import SIGNATURE, member_signed
 
 _PREFIX = "rum://seed?"
 PROTOCOLS = {0: "poa", 2: "bft", 3: "cft"}
+GENESIS = 122
+"""Bytes of the genesis block."""
 
 
 @dataclass(frozen=True)

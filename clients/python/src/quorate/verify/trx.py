@@ -6,6 +6,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from .codec import require
+from .formats import shares_signatures
 from .hashes import hash_fields, path_root, sha256
 from .keys import SIGNATURE, member_signed
 from .proto import Message
@@ -13,7 +14,6 @@ from .proto import Message
 POST, CONSENSUS, MAP_WRITE, PARALLEL, GOVERN = 0, 2, 16, 18, 20
 VERSION = "2.0.0"
 _MAX_BATCH = 64
-_FORMAT_WITH_BATCHES = 4
 
 
 @dataclass(eq=False)
@@ -44,7 +44,7 @@ class Trx(TrxFields):
         """Checks that the sender has signed the transaction for this group, alone or in a batch."""
         require(self.group == group, "the transaction belongs to another group")
         digest, sign = sha256(self._message.without(11)), self._message.data(11)
-        if len(sign) > SIGNATURE + 2 and block_format >= _FORMAT_WITH_BATCHES:
+        if len(sign) > SIGNATURE + 2 and shares_signatures(block_format):
             index, count, path = sign[SIGNATURE], sign[SIGNATURE + 1], sign[SIGNATURE + 2 :]
             root = path_root(digest, index, count, [path[at : at + 32] for at in range(0, len(path), 32)])
             if root and len(path) % 32 == 0 and 2 <= count <= _MAX_BATCH:

@@ -1,33 +1,25 @@
 """A view: one committee, the digests that name it, and the headers that it certifies."""
 
-from collections.abc import Callable
+from abc import ABC, abstractmethod
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import NamedTuple
 
 from .anchor import Anchor, Kind
-from .block import FORMAT_WITH_HISTORY, ZEROS, Certificate, Header, Votes
-from .codec import Reader, from_base64url, require, to_base64url, uuid_bytes, with_length
-from .hashes import hash_fields, hash_in
-from .keys import member_signed, view_signed
+from .block import ZEROS, Header, Votes
+from .codec import Reader, from_base64url, require, to_base64url, uuid_bytes
+from .formats import WITH_HISTORY, has_full_quorum, proves_history
+from .hashes import hash_in
+from .keys import view_signed
 from .seed import PROTOCOLS
 
 _NUMBERS = {name: number for number, name in PROTOCOLS.items()}
 NO_PARENT = (0, ZEROS)
 
 
-class Details(NamedTuple):
-    """The fields of a view that only its digest needs."""
-
-    key_material: Callable[[], bytes]
-    interval: int
-    first_epoch: int
-    request: bytes
-    trx: bytes
-
-
 @dataclass(frozen=True)
-class View:
+class View(ABC):
+    """Proofs have a `Summary` of each view. Only older forms have the whole one."""
+
     group: str
     number: int
     protocol: str
@@ -36,10 +28,7 @@ class View:
     """Member and view key of each producer, in committee order."""
     parent: tuple[int, bytes]
     """Number and hash of the block that ended the view before."""
-    nonce: int
-    details: Details | bytes = field(compare=False, repr=False)
-    """A summary has only `announcement` in their place."""
-    parent_signers: int = field(default=0, compare=False)
+    parent_signers: int = field(default=0, compare=False, kw_only=True)
     """How many producers have signed the link that made this view."""
 
     def _encoded(self, parent: tuple[int, bytes], block_format: bytes = b"", middle: bytes = b"") -> bytes:
@@ -47,18 +36,10 @@ class View:
         keys = b"".join(from_base64url(member, "a producer's key") + key for member, key in self.producers)
         return name + len(self.producers).to_bytes(4) + keys + middle + parent[0].to_bytes(8) + parent[1]
 
-    def _whole_digest(self, parent: tuple[int, bytes]) -> bytes:
-        assert isinstance(self.details, Details)
-        key_material, interval, first_epoch, request, trx = self.details
-        version, block_format = (b"\1", b"") if self.format == 1 else (b"\2", bytes([self.format]))
-        middle = with_length(key_material()) + interval.to_bytes(8) + first_epoch.to_bytes(8)
-        end = with_length(request) + self.nonce.to_bytes(8) + with_length(trx)
-        return hash_fields("quorate.view.v1", version + self._encoded(parent, block_format, middle) + end)
-
-    @cached_property
+    @property
+    @abstractmethod
     def announcement(self) -> bytes:
         """The digest of the whole view without its parent."""
-        return self.details if isinstance(self.details, bytes) else self._whole_digest(NO_PARENT)
 
     def _summary_digest(self, parent: tuple[int, bytes]) -> bytes:
         return hash_in("view", self._encoded(parent) + self.announcement)
@@ -66,37 +47,37 @@ class View:
     @cached_property
     def digest(self) -> bytes:
         """What an anchor has of the view."""
-        return (self._summary_digest if self.has_history else self._whole_digest)(self.parent)
+        return self._summary_digest(self.parent)
 
     @property
-    def has_history(self) -> bool:
-        return self.format >= FORMAT_WITH_HISTORY
+    def proves_history(self) -> bool:
+        return proves_history(self.format)
 
     @property
     def quorum(self) -> int:
-        """Signatures in a certificate: n - f, or before format 5 only 2f + 1."""
+        """Signatures in a certificate."""
         faulty = (len(self.producers) - 1) // 3
-        return len(self.producers) - faulty if self.has_history else 2 * faulty + 1
+        return len(self.producers) - faulty if has_full_quorum(self.format) else 2 * faulty + 1
 
     def is_named_by(self, anchor: Anchor) -> bool:
         fits = (anchor.group, anchor.view, anchor.kind != Kind.WHOLE_VIEW) == (
             self.group,
             self.number,
-            self.has_history,
+            self.proves_history,
         )
         has_begun = anchor.head > self.parent[0] or (anchor.head, anchor.head_hash) == self.parent
         return fits and has_begun and anchor.view_digest == self.digest
 
     def anchor(self, head: Header | None = None) -> Anchor:
         """The anchor of a block after which this view is in force; by default of its parent, if that is no header."""
-        kind = Kind.BEFORE_HISTORY if self.has_history else Kind.WHOLE_VIEW
-        if head and head.format == FORMAT_WITH_HISTORY:
+        kind = Kind.BEFORE_HISTORY if self.proves_history else Kind.WHOLE_VIEW
+        if head and proves_history(head.format):
             kind = Kind.HISTORY
         return Anchor(kind, self.group, self.number, self.digest, *((head.id, head.hash) if head else self.parent))
 
     def require_made_by(self, header: Header, before: "View") -> None:
         """Checks that a header of the view before announces this one."""
-        announced = self._summary_digest(NO_PARENT) if before.has_history else self.announcement
+        announced = self._summary_digest(NO_PARENT) if before.proves_history else self.announcement
         require(header.next_view == announced, f"block {header.id} announces another view")
         follows = (self.group, self.number, self.parent) == (before.group, before.number + 1, (header.id, header.hash))
         require(follows and self.format >= before.format, f"view {before.number} cannot have made the next")
@@ -125,15 +106,14 @@ class View:
             require(signed, f"block {header.id}: the signature of producer {member} is wrong")
         return members
 
-    def certify(self, header: Header, certificate: Certificate) -> tuple[str, ...]:
-        """As `voters`, for a certificate as nodes store it."""
-        self.require_own(header)
-        same = (certificate.view, certificate.id, certificate.hash) == (header.view, header.id, header.hash)
-        require(same, f"block {header.id}: the certificate is of another block")
-        members = self.voters(header, certificate.votes)
-        signed = member_signed(members[0], header.hash, certificate.producer_sign)
-        require(signed, f"block {header.id}: the member signature of its first signer is wrong")
-        return members
+
+@dataclass(frozen=True)
+class Summary(View):
+    details: bytes = field(compare=False, repr=False)
+
+    @property
+    def announcement(self) -> bytes:
+        return self.details
 
 
 def require_passes(header: Header, anchor: Anchor | None) -> None:
@@ -143,26 +123,21 @@ def require_passes(header: Header, anchor: Anchor | None) -> None:
         require(named == anchor.head_hash, f"block {header.id} is of another history than the anchor")
 
 
-def _read_front(reader: Reader) -> tuple[str, int, str]:
+def require_may_end(header: Header, anchor: Anchor | None) -> None:
+    """The anchor's view is in force at least up to the anchor's head."""
+    require(not anchor or header.id >= anchor.head, f"block {header.id} ends a view in another history than the anchor")
+    require_passes(header, anchor)
+
+
+def read_front(reader: Reader) -> tuple[str, int, str]:
     return reader.uuid(), reader.number(8), PROTOCOLS[reader.tag("a protocol", _NUMBERS["poa"], _NUMBERS["bft"])]
 
 
-def _read_producers(reader: Reader) -> list[tuple[str, bytes]]:
+def read_producers(reader: Reader) -> list[tuple[str, bytes]]:
     return reader.many(lambda: (to_base64url(reader.raw(33)), reader.digest()))
 
 
-def read_view(reader: Reader) -> View:
-    group, number, protocol = _read_front(reader)
-    block_format = reader.number(1) if reader.version > 1 else 1
-    reader.require(1 <= block_format <= FORMAT_WITH_HISTORY, f"this client does not know block format {block_format}")
-    producers, key_material = _read_producers(reader), reader.string()
-    interval, first_epoch, parent = reader.number(8), reader.number(8), (reader.number(8), reader.digest())
-    request, nonce, trx = reader.string(), reader.number(8), reader.string()
-    details = Details(lambda: key_material, interval, first_epoch, request, trx)
-    return View(group, number, protocol, block_format, producers, parent, nonce, details)
-
-
-def read_summary(reader: Reader) -> View:
-    (group, number, protocol), producers = _read_front(reader), _read_producers(reader)
+def read_summary(reader: Reader) -> Summary:
+    (group, number, protocol), producers = read_front(reader), read_producers(reader)
     parent, details = (reader.number(8), reader.digest()), reader.digest()
-    return View(group, number, protocol, FORMAT_WITH_HISTORY, producers, parent, 0, details)
+    return Summary(group, number, protocol, WITH_HISTORY, producers, parent, details)

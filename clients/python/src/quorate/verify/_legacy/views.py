@@ -6,31 +6,32 @@ from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
-from .anchor import Anchor
-from .basis import FORMER_COMMITTEE, Basis, Level, weaknesses
-from .block import FORMAT_WITH_HISTORY, ZEROS, Certificate, Header, Inclusion
-from .codec import Reader, require, to_base64url, to_text, uuid_bytes
-from .hashes import hash_fields, sha256
+from ..anchor import Anchor
+from ..basis import FORMER_COMMITTEE, Basis, Level, weaknesses
+from ..block import ENCODING, ZEROS, Header
+from ..codec import Reader, require, to_base64url, to_text, uuid_bytes
+from ..formats import FIRST, NEWEST, WITH_NEXT_VIEW, announces_views
+from ..hashes import hash_fields, sha256
+from ..keyring import Keyring
+from ..keys import is_view_key, member_signed
+from ..proto import Message, Payload
+from ..seed import GENESIS, Seed, hash_of_genesis
+from ..trx import CONSENSUS, Trx, decrypt
+from ..view import View, require_passes
+from .block import Certificate, Inclusion, read_any_header
 from .joint_key import joint_key
-from .keyring import Keyring
-from .keys import is_view_key, member_signed
 from .member_receipt import MemberReceipt
-from .proto import Message, Payload
-from .seed import Seed, hash_of_genesis
-from .trx import CONSENSUS, Trx, decrypt
-from .view import Details, View, read_view, require_passes
+from .view import Details, WholeView, read_view, signers_in
 
 _SUCCESS = 0
-_FIRST_FORMAT = {"poa": 1, "bft": 3}
+_FIRST_FORMAT = {"poa": FIRST, "bft": WITH_NEXT_VIEW}
 _WITH_SUCCESSIONS = 3
-GENESIS = 122
-"""Bytes of the genesis block."""
 
 
-def certify(views: list[View], header: Header, certificate: Certificate) -> tuple[str, ...]:
+def certify(views: Sequence[View], header: Header, certificate: Certificate) -> tuple[str, ...]:
     """The signers of a header, by the view that made it. A view certifies no block after its last one."""
     require(header.view < len(views), f"the view chain has no view {header.view}, which made the block")
-    signers = views[header.view].certify(header, certificate)
+    signers = signers_in(views[header.view], header, certificate)
     if header.view + 1 < len(views):
         last = views[header.view + 1].parent
         require(
@@ -42,7 +43,7 @@ def certify(views: list[View], header: Header, certificate: Certificate) -> tupl
 
 def ends_view(header: Header, trxs: Sequence[Trx], seed: Seed) -> bool:
     """Whether a certified block is the last of its view. Before format 3, only the owner's change in it shows that."""
-    if header.format >= 3:
+    if announces_views(header.format):
         return header.next_view != ZEROS
     bundles = (decrypt(seed.cipher, trx.data) for trx in trxs if trx.type == CONSENSUS)
     return any(bundle and Payload(bundle).choice(1) == _SUCCESS for bundle in bundles)
@@ -78,12 +79,12 @@ class Change:
             _check_signed(response, sender, hash_field=5, sign_field=6)
             self.view_keys[sender], self._logs[sender] = response.message(16).data(1), response.message(16).data(2)
             # The first byte of a UUID of version 8 is the newest format that the participant knows.
-            self.known_format = min(self.known_format, max(identifier[0], 1) if identifier[6] >> 4 == 8 else 1)
+            self.known_format = min(self.known_format, max(identifier[0], FIRST) if identifier[6] >> 4 == 8 else FIRST)
         require(set(self.view_keys) == {*self.members, owner}, "a participant of a change has not answered")
         answering = [member.encode() for member in self.view_keys]
         require(answering == bundle.repeated(5), "a change names others than those who have answered")
 
-    def view(self, before: View | None, parent: tuple[int, bytes], trx_id: str = "") -> View:
+    def view(self, before: View | None, parent: tuple[int, bytes], trx_id: str = "") -> WholeView:
         """The view that the change makes."""
         producers = [(member, self.view_keys[member]) for member in self.members]
         keys = {key for _, key in producers if is_view_key(key)}
@@ -94,13 +95,13 @@ class Change:
         else:
             wanted = self.asked_format
         block_format, request = max(wanted, _FIRST_FORMAT[protocol]), self._request
-        require(block_format <= FORMAT_WITH_HISTORY, f"this client does not know block format {block_format}")
+        require(block_format <= NEWEST, f"this client does not know block format {block_format}")
         require(max(request.number(8), request.number(9), self.nonce) < 2**64, "a change has a number that is too long")
         context = hash_fields("quorate.keygen.v1", uuid_bytes(self.group), request.data(12))
         key_material = partial(joint_key, context, tuple((key, self._logs[member]) for member, key in producers))
         details = Details(key_material, request.number(9), request.number(8), request.data(1), trx_id.encode())
         number = before.number + 1 if before else 0
-        return View(self.group, number, protocol, block_format, producers, parent, self.nonce, details)
+        return WholeView(self.group, number, protocol, block_format, producers, parent, self.nonce, details)
 
 
 class OwnersLink:
@@ -108,41 +109,43 @@ class OwnersLink:
 
     def __init__(self, reader: Reader) -> None:
         self._bundle = reader.string()
-        self._receipt = MemberReceipt(reader, Keyring()) if reader.version == FORMAT_WITH_HISTORY else Inclusion(reader)
+        self._receipt = MemberReceipt(reader, Keyring()) if reader.version == ENCODING else Inclusion(reader)
         self.header = self._receipt.header
 
-    def view(self, before: View) -> View:
+    def view(self, before: View) -> WholeView:
         """The view that it makes, not yet checked."""
         header, trx = self.header, self._receipt.trx
         view = Change(self._bundle, before.group, trx.sender).view(before, (header.id, header.hash), trx.id)
         return replace(view, parent_signers=len(self._receipt.certificate.votes))
 
-    def checked(self, before: View, seed: Seed) -> View:
+    def checked(self, before: View, seed: Seed) -> WholeView:
         header, trx = self.header, self._receipt.trx
-        before.certify(header, self._receipt.certificate)
+        signers_in(before, header, self._receipt.certificate)
         # In format 5 the header names the whole view. Any member can have sent it, under a key that no seed has.
-        is_named = before.format == header.format == FORMAT_WITH_HISTORY
+        is_named = before.proves_history
         carries = is_named or (trx.sender == seed.owner and decrypt(seed.cipher, trx.data) == self._bundle)
         require(
             trx.type == CONSENSUS and carries, "the transaction of a link is not the owner's change of the consensus"
         )
         view = self.view(before)
-        require(view.nonce > before.nonce, "a change is older than the view before it")
-        if header.format >= 3:
+        require(
+            isinstance(before, WholeView) and view.nonce > before.nonce, "a change is older than the view before it"
+        )
+        if announces_views(header.format):
             view.require_made_by(header, before)
         return view
 
 
-def _after_succession(reader: Reader, before: View) -> View:
-    header = Header(reader)
-    signers, view = before.certify(header, Certificate(reader)), read_view(reader)
+def _after_succession(reader: Reader, before: WholeView) -> WholeView:
+    header = read_any_header(reader)
+    signers, view = signers_in(before, header, Certificate(reader)), read_view(reader)
     view.require_made_by(header, before)
     follows = view.nonce == before.nonce and before.protocol == view.protocol == "bft"
     require(follows, f"view {before.number} cannot have made the next")
     return replace(view, parent_signers=len(signers))
 
 
-def _after_link(reader: Reader, before: View, seed: Seed) -> View:
+def _after_link(reader: Reader, before: WholeView, seed: Seed) -> WholeView:
     is_succession = reader.version >= _WITH_SUCCESSIONS and reader.tag("a link", 0, 1)
     return _after_succession(reader, before) if is_succession else OwnersLink(reader).checked(before, seed)
 
@@ -154,7 +157,7 @@ def unchecked_seed(genesis: bytes, cipher: bytes) -> Seed:
     return Seed(group, "", owner, "", False, genesis, hash_of_genesis(group, owner, time), cipher)
 
 
-def first_view(genesis: bytes, proof: bytes, seed: Seed) -> View:
+def first_view(genesis: bytes, proof: bytes, seed: Seed) -> WholeView:
     require(genesis == seed.genesis, "the view chain belongs to another group")
     first = Change(proof, seed.group, seed.owner)
     require(first.members == [seed.owner] and not first.nonce, "the genesis proof does not make the owner the producer")
@@ -162,7 +165,7 @@ def first_view(genesis: bytes, proof: bytes, seed: Seed) -> View:
 
 
 class Chain(NamedTuple):
-    views: list[View]
+    views: list[WholeView]
     version: int
     links: bytes
     cipher: bytes
@@ -173,7 +176,7 @@ def read_chain(data: bytes, seed: Seed | None, known: Chain | None = None, *, is
 
     It skips the known links.
     """
-    reader = Reader(data, "the view chain", FORMAT_WITH_HISTORY)
+    reader = Reader(data, "the view chain", ENCODING)
     reader.require(reader.version != 4, "this client does not know encoding 4")
     genesis, proof, cipher = reader.raw(GENESIS), reader.string(), reader.digest()
     seed = seed or unchecked_seed(genesis, cipher)
@@ -183,11 +186,9 @@ def read_chain(data: bytes, seed: Seed | None, known: Chain | None = None, *, is
     if known and (known.version, known.views[0]) == (reader.version, views[0]) and data.startswith(known.links, start):
         views = list(known.views)
         reader.require(count >= len(views) - 1 and reader.raw(len(known.links)) == known.links, "its count is wrong")
-    while len(views) <= count and (is_whole or not views[-1].has_history):
-        if reader.version == FORMAT_WITH_HISTORY:
-            link = Reader(
-                reader.string(), "a link", FORMAT_WITH_HISTORY if views[-1].has_history else _WITH_SUCCESSIONS
-            )
+    while len(views) <= count and (is_whole or not views[-1].proves_history):
+        if reader.version == ENCODING:
+            link = Reader(reader.string(), "a link", ENCODING if views[-1].proves_history else _WITH_SUCCESSIONS)
             views.append(_after_link(link, views[-1], seed))
             link.finish()
         else:
@@ -197,7 +198,7 @@ def read_chain(data: bytes, seed: Seed | None, known: Chain | None = None, *, is
     return Chain(views, reader.version, reader.since(start), cipher)
 
 
-def require_anchor(views: list[View], anchor: Anchor) -> None:
+def require_anchor(views: Sequence[View], anchor: Anchor) -> None:
     """Checks that a chain passes through an anchor."""
     has_view = anchor.view < len(views) and views[anchor.view].is_named_by(anchor)
     require(has_view, f"the view chain is of another history than the anchor: it lacks that view {anchor.view}")
@@ -207,7 +208,7 @@ def require_anchor(views: list[View], anchor: Anchor) -> None:
         require(goes_on, f"view {anchor.view} ends before the anchor's head, so the chain is of another history")
 
 
-def basis_of(views: list[View], header: Header, signers: tuple[str, ...], anchors: Sequence[Anchor]) -> Basis:
+def basis_of(views: Sequence[View], header: Header, signers: tuple[str, ...], anchors: Sequence[Anchor]) -> Basis:
     """What a certified header rests on. The chain passes through the anchors.
 
     Whoever has the founder's key can make up the views before an anchor's.

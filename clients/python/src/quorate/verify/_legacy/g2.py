@@ -1,6 +1,6 @@
 """Sums of public points in the group G2 of BLS12-381; see `joint_key`. Nothing here is safe for secrets."""
 
-from .codec import require
+from ..codec import require
 
 _P = 0x1A0111EA397FE69A4B1BA7B6434BACD764774B84F38512BF6730D2A0F6B0F6241EABFFFEB153FFFFB9FEFFFFFFFFAAAB
 _HALF = (_P + 1) // 2

@@ -7,16 +7,17 @@ overwritten, follow from its transactions and their results.
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from ._ledger import Event, Frame, Ledger, Step, claimed
-from ._position import Position
-from .results import Change, Post
-from .verify.basis import Basis
-from .verify.block import Block, Row, read_writes
-from .verify.codec import Reader, binary, member
-from .verify.maps import open_value, own_writes
-from .verify.trx import POST, Trx, decrypt
+from .._ledger import Event, Frame, Ledger, Step, claimed
+from .._position import Position
+from ..results import Change, Post
+from ..verify._legacy.block import Block, read_writes
+from ..verify.basis import Basis
+from ..verify.block import Row
+from ..verify.codec import Reader, binary, member
+from ..verify.formats import has_atomic_writes
+from ..verify.maps import open_value, own_writes
+from ..verify.trx import POST, Trx, decrypt
 
-_FORMAT_WITH_WAITING = 4
 Key = tuple[str, bytes]
 
 
@@ -34,7 +35,7 @@ def _versions(block: Block, cipher: bytes) -> dict[Key, list[Version]]:
     for place, trx in enumerate(block.trxs):
         if block.results and block.results[place] != "done":
             continue
-        writes = own_writes(trx, decrypt(cipher, trx.data), at_once=block.header.format >= _FORMAT_WITH_WAITING)
+        writes = own_writes(trx, decrypt(cipher, trx.data), at_once=has_atomic_writes(block.header.format))
         may_have_failed = not block.results and any(write.is_conditional for write in writes)
         for key, value in {(write.map, write.key): write.value for write in writes}.items():
             found.setdefault(key, []).append(Version(value, trx, may_have_failed))
@@ -83,7 +84,7 @@ def _changes(
             yield Event(place, change, place.back > 0)
 
 
-def old_step(ledger: Ledger, block: Block, frame: Frame, at: Position, basis: Basis) -> Step:
+def step_of(ledger: Ledger, block: Block, frame: Frame, at: Position, basis: Basis) -> Step:
     """The posts and changes of a block whose header is verified."""
     header, is_private, events = block.header, ledger.is_private, list[Event]()
     for trx in block.trxs:

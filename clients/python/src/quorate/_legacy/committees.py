@@ -3,18 +3,20 @@
 import threading
 from collections.abc import Sequence
 
-from ._http import Http
-from ._position import Position
-from ._process import PerProcess
-from .errors import NodeError, StaleAnswer
-from .verify import views
-from .verify.anchor import Anchor
-from .verify.basis import Basis
-from .verify.block import Certificate, Header
-from .verify.codec import binary, member, require
-from .verify.seed import Seed
-from .verify.trx import Trx
-from .verify.view import View
+from .._http import Http
+from .._position import Position
+from .._process import PerProcess
+from ..errors import NodeError, StaleAnswer
+from ..verify._legacy import views
+from ..verify._legacy.block import Certificate
+from ..verify.anchor import Anchor
+from ..verify.basis import Basis, weaknesses
+from ..verify.block import Header
+from ..verify.codec import binary, member, require
+from ..verify.formats import has_results
+from ..verify.seed import Seed
+from ..verify.trx import Trx
+from ..verify.view import View
 
 
 class Committees:
@@ -28,7 +30,7 @@ class Committees:
         self._lock = PerProcess(threading.Lock)
 
     @property
-    def views(self) -> list[View]:
+    def views(self) -> Sequence[View]:
         """Up to the first one of format 5."""
         return self._chain.views if self._chain else []
 
@@ -39,7 +41,7 @@ class Committees:
         chain = views.read_chain(binary({"views": encoded}, "views"), self._seed, self._chain)
         found = chain.views
         for anchor in self.anchors:
-            if anchor.view < len(found) or found[-1].has_history:
+            if anchor.view < len(found) or found[-1].proves_history:
                 views.require_anchor(found, anchor)
         with self._lock():
             require(found[: len(self.views)] == self.views[: len(found)], "the view chain contradicts an earlier one")
@@ -73,6 +75,21 @@ class Committees:
             )
             head = member(self._http.get(f"{self._path}/status"), "head", int)
         raise StaleAnswer(f"the node's ledger ends with block {head}, before the anchor's view")
+
+    def upgrade(self) -> tuple[Anchor, Basis] | None:
+        """The anchor of the first view of format 5, and what that rests on. None if the known chain has none."""
+        self.reach(self.anchors)
+        if not (known := self.views)[-1].proves_history:
+            return None
+        first = max((anchor.view for anchor in self.anchors), default=0)
+        warnings = weaknesses(known[first:-1] or known, known[-1].parent_signers, by_owner=not self.anchors)
+        return known[-1].anchor(), Basis("signed", warnings=warnings)
+
+    def records_results(self) -> bool:
+        """Whether the group's blocks record results by now."""
+        if not has_results(self.views[-1].format):
+            self.fetch()
+        return has_results(self.views[-1].format)
 
     def pass_through(self, anchor: Anchor) -> None:
         self.reach([anchor])

@@ -1,12 +1,20 @@
 """Proofs that a key has a value, or none, in the state after a block of format 4."""
 
-from .block import Certificate, Header
-from .codec import Reader, require
-from .hashes import sha256
-from .state import BITS, EMPTY, key_hash, leaf_hash, node_hash
+from ..block import Row
+from ..codec import Reader, require
+from ..formats import has_state_root
+from ..hashes import sha256
+from ..maps import open_value
+from ..state import BITS, EMPTY, Stored, key_hash, leaf_hash, node_hash
+from .block import Certificate, read_any_header
 
-FORMAT_WITH_ROOT = 4
 _NO_LEAF, _OWN_LEAF, _OTHER_LEAF = range(3)
+
+
+def opened(row: Row, cipher: bytes) -> Stored:
+    """A value of format 1 to 4."""
+    value = None if row.value is None else open_value(cipher, row.map, row.key, row.value)
+    return Stored(row.map, row.key, value, value is None and row.value is not None)
 
 
 class ValueProof:
@@ -14,8 +22,8 @@ class ValueProof:
 
     def __init__(self, data: bytes) -> None:
         reader = Reader(data, "the proof", 2)
-        self.header, self.certificate = Header(reader), Certificate(reader)
-        require(self.header.format >= FORMAT_WITH_ROOT, f"block {self.header.id} has no state root")
+        self.header, self.certificate = read_any_header(reader), Certificate(reader)
+        require(has_state_root(self.header.format), f"block {self.header.id} has no state root")
         self.map, self.key = reader.text(), reader.string()
         self.value: bytes | None = None
         own = found = key_hash(self.map, self.key)
@@ -37,3 +45,6 @@ class ValueProof:
         for height, sibling in enumerate(siblings):
             node = node_hash(sibling, node) if turns >> height & 1 else node_hash(node, sibling)
         require(node == self.header.state_root, f"the value is not in the state of block {self.header.id}")
+
+    def opened(self, cipher: bytes) -> Stored:
+        return opened(Row(self.map, self.key, self.value), cipher)

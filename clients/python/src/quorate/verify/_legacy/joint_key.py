@@ -7,12 +7,12 @@ only make a true anchor fail, and this module checks just what decides which log
 from functools import lru_cache, reduce
 from itertools import islice
 
+from ..codec import Reader, require
+from ..hashes import hash_fields
+from ..keys import view_signed
+from ..proto import read_varint, varint
 from . import g2
 from .blake3 import blake3
-from .codec import Reader, require
-from .hashes import hash_fields
-from .keys import view_signed
-from .proto import read_varint, varint
 
 _NAMESPACE = b"_COMMONWARE_CRYPTOGRAPHY_BLS12381_DKG"
 _NEW, _RESUMED, _FORKED = b"\0", b"\1", b"\2"

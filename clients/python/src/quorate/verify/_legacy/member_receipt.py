@@ -1,9 +1,10 @@
 """Receipts of block format 5 in the form for members, which a view chain certifies."""
 
-from .block import Certificate, Header, read_result
-from .codec import Reader, with_length
-from .items import read_item
-from .keyring import Keyring
+from ..block import read_header, read_result
+from ..codec import Reader, with_length
+from ..items import read_item
+from ..keyring import Keyring
+from .block import Certificate
 
 _EMPTY = bytes(4)
 """No bytes, or a list without elements."""
@@ -21,7 +22,7 @@ class MemberReceipt:
     def __init__(self, reader: Reader, keys: Keyring) -> None:
         trx = reader.string()
         index, path = (reader.raw(4), _path(reader)) if trx else (b"", b"")
-        self.header, self.certificate = Header(reader), Certificate(reader)
+        self.header, self.certificate = read_header(reader), Certificate(reader)
         if trx:
             (_, result), run_path, content = read_result(reader), _path(reader), reader.digest()
             leaf, run = b"\0" + index + with_length(trx) + content, reader.raw(4 + 16 + 4 + 4) + result + run_path

@@ -1,0 +1,9 @@
+"""How the client reads blocks of formats 1 to 4, and how a seed without an anchor leads to its first proof.
+
+Only `BlockLedger` uses this package. A client that has an anchor of a group that began with format 5 needs none of it.
+"""
+
+from .committees import Committees
+from .reads import claimed_post, head, place_of, receipt, step, value
+
+__all__ = ["Committees", "claimed_post", "head", "place_of", "receipt", "step", "value"]
