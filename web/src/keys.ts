@@ -7,7 +7,7 @@ import type { Header } from "./verify/block";
 import { plaintextAt, readBlock } from "./verify/body";
 import { fromBase64, fromHex } from "./verify/bytes";
 import { readWholeCertificate } from "./verify/certificate";
-import { openedItem } from "./verify/claim";
+import { openedItem } from "./verify/item";
 import { contentOf, trxReport, type Content, type TrxReport } from "./verify/content";
 import { Keyring } from "./verify/keyring";
 import { refuse } from "./verify/refused";

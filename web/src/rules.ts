@@ -3,8 +3,8 @@ import type { Status } from "./answers";
 import { get, path, type Problem } from "./api";
 import { startsWith, versionOf, type Place } from "./maps";
 import { useLive, type Polled } from "./use";
-import { FORMAT_WITH_HISTORY } from "./verify/block";
 import { utf8ToBytes } from "./verify/bytes";
+import { hasGovernance, NEWEST_FORMAT } from "./verify/formats";
 import { ALL_MAPS, type Coverage } from "./verify/rules";
 
 export interface Rule extends Coverage {
@@ -20,7 +20,7 @@ export interface RuleCheck {
 
 /** A `cft` group has no block format. */
 export const canHaveRules = ({ block_format: format }: Status): boolean =>
-  (format ?? FORMAT_WITH_HISTORY) >= FORMAT_WITH_HISTORY;
+  hasGovernance(format ?? NEWEST_FORMAT);
 
 export function useRules(status: Status): Polled<Rule[]> {
   const from = path`api/v1/group/${status.group_id}/rules`;

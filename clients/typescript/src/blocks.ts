@@ -1,55 +1,39 @@
-/** Verified answers of `poa` and `bft` groups. The view chain proves them in formats 1 to 4, and the anchor in format 5. */
-import { KIND, namesSummary, type Anchor } from "#verify/anchor";
-import { FORMAT_WITH_HISTORY, readHeader, type Header } from "#verify/block";
+/** Verified answers of `poa` and `bft` groups. The anchor proves them in format 5, and `legacy` in formats 1 to 4. */
+import { namesSummary, type Anchor } from "#verify/anchor";
+import type { Header } from "#verify/block";
 import { checkSenders, plaintextAt, readBlock, type Block } from "#verify/body";
 import { fromBase64Url, same, toHex, toUuid, utf8ToBytes } from "#verify/bytes";
-import { certifies, readWholeCertificate } from "#verify/certificate";
-import { itemOf, type Item } from "#verify/claim";
+import { readWholeCertificate } from "#verify/certificate";
 import { Reader, VERSION } from "#verify/codec";
 import { MAP_WRITE, POST, refusalIn, type Value as Opened } from "#verify/content";
 import { hashFields } from "#verify/hash";
+import type { Item } from "#verify/item";
 import { Keyring } from "#verify/keyring";
-import { PROOF_KIND } from "#verify/proof";
+import { readAnyHeader } from "#verify/legacy/block";
 import type { Trx } from "#verify/proto";
-import { checkReceipt, readWholeReceipt } from "#verify/receipt";
 import { readWholeRecords } from "#verify/records";
-import { isEncrypted, openValue } from "#verify/sealed";
+import { isEncrypted } from "#verify/sealed";
 import type { Trust } from "#verify/trust";
-import { openPayload } from "#verify/trx";
-import { checkValueProof, readValueProof } from "#verify/value";
 import { versionText } from "#verify/version";
-import { endsView } from "#verify/view";
-import { readWriteSet } from "#verify/written";
 
-import { ensure, equal, verifying, type Answer } from "./answer.js";
-import { basisOf, verified, type Verified } from "./basis.js";
+import { ensure, verifying, type Answer } from "./answer.js";
+import type { Verified } from "./basis.js";
 import { except, type Call } from "./call.js";
-import { ViewChain, type Certified } from "./chain.js";
-import { changesOfSet } from "./changes.js";
-import { InvalidInput, NotFinal, StaleAnswer, Unverifiable } from "./errors.js";
+import { InvalidInput, NotFinal, Unverifiable } from "./errors.js";
 import type { Headers, Http, Query } from "./http.js";
 import { KeptBlocks } from "./kept.js";
 import { GroupKeys, type SystemReader } from "./keys.js";
-import {
-  Ledger,
-  nameOf,
-  UPGRADE,
-  type AskedWrite,
-  type Confirmed,
-  type Frame,
-  type Step,
-  type Verifier,
-} from "./ledger.js";
+import { Ledger, nameOf, type AskedWrite, type Confirmed, type Frame, type Step, type Verifier } from "./ledger.js";
+import { LegacyReads } from "./legacy/reads.js";
 import { Members, systemValue } from "./members.js";
 import { asOpen, isOpen } from "./open-keys.js";
-import { placed, positionAt, textOf, type Position } from "./position.js";
+import { placed, positionAt, type Position } from "./position.js";
 import { Prover, type Proved } from "./prover.js";
-import { changesIn, factIn, itemOf as provedItem, keyValueOf } from "./records.js";
+import { changesIn, earlierThan, factIn, itemOf, keyValueOf } from "./records.js";
 import { NodeMember } from "./sender.js";
 import { spelledOut } from "./signed.js";
 import type { Change, GroupOptions, KeyValue, Post, Receipt, Value } from "./types.js";
 
-const FORMAT_WITH_ROOT = 4;
 export const UPGRADE_TO_HISTORY = "let the owner run `quorate group upgrade GROUP`, which gives block format 5";
 
 /** A final transaction. */
@@ -69,7 +53,7 @@ const isSameValue = (one: Opened | undefined, other: Opened | undefined): boolea
   one instanceof Uint8Array && other instanceof Uint8Array ? same(one, other) : one === other;
 
 const headerIn = (frame: Answer): Header =>
-  verifying(() => readHeader(Reader.versioned(frame.bytes("block"), "the block", VERSION.history)));
+  verifying(() => readAnyHeader(Reader.versioned(frame.bytes("block"), "the block", VERSION.history)));
 
 export function receiptOf(
   { trx, place, result, content }: Item,
@@ -112,7 +96,7 @@ export class BlockLedger extends Ledger {
   readonly members: Members;
   readonly kept = new KeptBlocks(this.path);
   readonly nodeMember = new NodeMember(this.path);
-  readonly #chain: ViewChain;
+  readonly #legacy: LegacyReads;
 
   constructor(http: Http, given: Trust, options: GroupOptions) {
     super(http, given, options);
@@ -121,7 +105,7 @@ export class BlockLedger extends Ledger {
     this.keys = new GroupKeys(new Keyring(this.seed?.cipher, true), this.id, read, options.signer);
     this.prover = new Prover(this.path, { ...this.trust, keys: this.keys.ring }, pins, options.maxAge, this.keys);
     this.members = new Members(this.prover);
-    this.#chain = new ViewChain(this.path, this.trust, this.anchors);
+    this.#legacy = new LegacyReads(this, this.anchors);
     this.#catchUp();
     this.isSeenConfirmed = this.seen.block === 0;
   }
@@ -166,11 +150,10 @@ export class BlockLedger extends Ledger {
   }
 
   async anchor(call: Call): Promise<void> {
-    if (!this.hasHistory) await this.#chain.fetch(call);
-    const isUpgraded = (this.#chain.views.at(-1)?.format ?? 0) >= FORMAT_WITH_HISTORY;
+    if (!this.hasHistory) await this.#legacy.chain.fetch(call);
     // A stored position without an anchor fixes no block, but the prover must compare it before the first write.
     const hasSeen = namesSummary(this.prover.anchor) && this.seen.block > 0;
-    if (this.fixedUpTo > 0 || hasSeen || (isUpgraded && !this.hasHistory)) await this.prover.ask(call, {});
+    if (this.fixedUpTo > 0 || hasSeen || (this.#legacy.isUpgraded && !this.hasHistory)) await this.prover.ask(call, {});
   }
 
   override async beforeWrite(call: Call): Promise<void> {
@@ -181,24 +164,7 @@ export class BlockLedger extends Ledger {
 
   async pass(call: Call, anchor: Anchor): Promise<void> {
     if (this.hasHistory || namesSummary(anchor)) await this.prover.pass(call, anchor);
-    else await this.#chain.require(call, Number(anchor.view), anchor);
-  }
-
-  /** Verifies a block of formats 1 to 4 by the view chain. */
-  async #certify(call: Call, certified: Certified): Promise<Verified> {
-    const { header } = certified;
-    ensure(!this.trust.witnesses, "blocks before format 5 have no cosigned checkpoints, which you demand");
-    const newest = Math.max(this.newest.view, Number(this.prover.anchor?.view ?? 0));
-    const { anchor, standing } = await this.#chain.certify(call, certified, newest);
-    const at = { view: Number(header.view), block: Number(header.id), hash: toHex(header.hash), anchor };
-    await this.note(call, at, toHex(header.previous));
-    // A call that overlaps may have crossed the upgrade.
-    if (this.prover.anchor?.kind !== KIND.history) this.prover.move(anchor, standing);
-    return verified(header, at, basisOf(standing, this.trust.anchor));
-  }
-
-  #file(kind: string, parts: Record<string, string>): Record<string, unknown> {
-    return { kind, group_id: this.id, ...parts, views: this.#chain.encoded };
+    else await this.#legacy.chain.require(call, Number(anchor.view), anchor);
   }
 
   /** Generation 0 of the group's key. */
@@ -260,14 +226,6 @@ export class BlockLedger extends Ledger {
     await super.requireOpenMap(call, map);
   }
 
-  /** Decrypts a proved value of formats 1 to 4. If only nodes can, it takes what the node has `said`. */
-  #open(map: string, key: Uint8Array, stored: Uint8Array | undefined, said: Uint8Array | null): KeyValue {
-    const opened = stored ? openValue(this.cipher, map, key, stored) : null;
-    const verified = opened !== undefined || !this.seed?.isPrivate;
-    const value = verified ? (opened ?? null) : said;
-    return { map, key, value, unreadable: stored !== undefined && !value, verified };
-  }
-
   /** A digest as a UUID of version 4. Applications with keys of their own cannot take each other's ids. */
   idOf(idempotencyKey: string): string {
     const sender = this.options.signer ? [fromBase64Url(this.options.signer.key, "the key")] : [];
@@ -282,55 +240,13 @@ export class BlockLedger extends Ledger {
   }
 
   async value(call: Call, map: string, key: Uint8Array): Promise<Value> {
-    return this.hasHistory ? this.#anchoredValue(call, map, key) : this.#chainedValue(call, map, key);
-  }
-
-  async #anchoredValue(call: Call, map: string, key: Uint8Array): Promise<Value> {
+    const old = this.hasHistory ? undefined : await this.#legacy.value(call, map, key);
+    if (old) return old;
     const proved = await this.latest(call, { map, key });
     ensure(!proved || proved.claim.kind === "values", "the proof is of another key");
     if (proved) return valueIn(keyValueOf(factIn(proved, map, key)), proved);
-    this.unverifiable("the node has no block that proves values", "write something first");
+    this.noValues();
     return this.claimedValue(call, map, key);
-  }
-
-  async #chainedValue(call: Call, map: string, key: Uint8Array): Promise<Value> {
-    const [floor, { anchor }] = [this.newest.block, this.prover];
-    const known = { views: String(this.#chain.views.length), ...(anchor && { anchor: textOf(anchor) }) };
-    const ask = (more = {}): Promise<Answer> =>
-      call.get(`${this.path}/app/kv`, { map, key, prove: "true", ...known, ...more }, this.session());
-    let answer = await ask().catch(except(409));
-    if (!answer) {
-      // The node says that its last block has no root of the state.
-      await this.#chain.fetch(call);
-      const rooted = this.#chain.views.find((view) => view.format >= FORMAT_WITH_ROOT);
-      if (this.#chain.views.at(-1)?.format === FORMAT_WITH_HISTORY) return this.#anchoredValue(call, map, key);
-      ensure(!rooted || floor <= rooted.parent.id, "the node withholds a proof that the group's blocks allow");
-      // A linearizable read orders an empty block, which then has a root.
-      answer = rooted && (await ask({ consistency: "linearizable" }).catch(except(403, 409)));
-      if (!answer) {
-        if (rooted) this.unverifiable("the node has no block that proves values", "write something first");
-        else this.unverifiable("blocks before format 4 prove no values", UPGRADE);
-        return this.claimedValue(call, map, key);
-      }
-    }
-    const [file, said] = [answer.object("proof"), answer.bytesOrNull("value")];
-    if (file.json["kind"] === PROOF_KIND) return this.#anchoredValue(call, map, key);
-    const proof = verifying(() => readValueProof(file.bytes("proof")));
-    const { header, certificate } = proof;
-    ensure(proof.map === map && same(proof.key, key), "the proof is of another key");
-    if (file.has("views") && header.view >= this.#chain.views.length) this.#chain.take(file.text("views"));
-    const { at, time, basis } = await this.#certify(call, {
-      ...{ header, certificate, endsView: endsView(header, [], this.cipher) },
-      check: (view) => checkValueProof(proof, view, undefined),
-    });
-    if (at.block < floor)
-      throw new StaleAnswer(`the value is of block ${at.block}, but block ${floor} was verified before`);
-    this.requireRecent(time);
-    const found = this.#open(map, key, proof.end.kind === "value" ? proof.end.stored : undefined, said);
-    ensure(equal(found.value, said), "the value differs from its proof");
-    if (!found.verified) this.hiddenMap();
-    const saved = this.#file("quorate.value.v1", { proof: file.text("proof") });
-    return { ...found, ...placed(at), time, basis: found.verified ? basis : null, proof: saved };
   }
 
   /** `meanwhile` runs whenever no block has the transaction yet. */
@@ -347,30 +263,14 @@ export class BlockLedger extends Ledger {
   }
 
   async #receipt(call: Call, trxId: string): Promise<Final> {
-    const answer = this.hasHistory ? undefined : await call.get(`${this.path}/receipt/${trxId}`);
-    if (!answer || answer.bytes("encoded")[0] === VERSION.history) {
-      const proved = await provedItem(this.prover, call, trxId);
-      const discloses = proved.block.commitments !== undefined;
-      return {
-        receipt: receiptOf(proved.claim, proved, proved.file, discloses),
-        item: proved.claim,
-        block: proved,
-        discloses,
-        proved,
-      };
+    const old = this.hasHistory ? undefined : await this.#legacy.receipt(call, trxId);
+    if (old) {
+      const { item, block, file } = old;
+      return { receipt: receiptOf(item, block, file, false), item, block, discloses: false };
     }
-    const found = verifying(() => readWholeReceipt(answer.bytes("encoded")));
-    const { trx, header, certificate, index, result } = found;
-    ensure(trx.trxId === trxId, "the receipt is of another transaction");
-    // Before format 3 only the last transaction of a block shows whether it ends the view.
-    const shows = header.nextView !== undefined || index === header.trxCount - 1;
-    const block = await this.#certify(call, {
-      ...{ header, certificate, endsView: shows ? verifying(() => endsView(header, [trx], this.cipher)) : undefined },
-      check: (view) => checkReceipt(found, view),
-    });
-    const item = itemOf(trx, index, result, this.cipher);
-    const file = this.#file("quorate.receipt.v1", { trx_id: trxId, receipt: answer.text("encoded") });
-    return { receipt: receiptOf(item, block, file, false), item, block, discloses: false };
+    const proved = await itemOf(this.prover, call, trxId);
+    const [item, discloses] = [proved.claim, proved.block.commitments !== undefined];
+    return { receipt: receiptOf(item, proved, proved.file, discloses), item, block: proved, discloses, proved };
   }
 
   /** Refuses a transaction in which another key has signed what the application has sent. */
@@ -431,10 +331,7 @@ export class BlockLedger extends Ledger {
   }
 
   async provesConditions(call: Call): Promise<boolean> {
-    const hasResults = (): boolean => this.hasHistory || this.#chain.views.at(-1)?.format !== 1;
-    if (!hasResults()) await this.#chain.fetch(call);
-    if (!hasResults()) this.noResults();
-    return hasResults();
+    return this.hasHistory || this.#legacy.provesConditions(call);
   }
 
   /** A transaction as a post. Without the group's keys, and in a private group, only its receipt can open it. */
@@ -451,13 +348,10 @@ export class BlockLedger extends Ledger {
     proved: Map<string, Verified>,
   ): Promise<Block & Verified> {
     const block = verifying(() => readBlock(answer.bytes("block")));
-    const { header, trxs } = block;
+    const { header } = block;
     const certificate = verifying(() => readWholeCertificate(answer.bytes("certificate")));
-    if (!this.hasHistory && !header.commitments) {
-      const check: Certified["check"] = (view) => certifies(certificate, header, view);
-      const ends = verifying(() => endsView(header, trxs, this.cipher));
-      return { ...block, ...(await this.#certify(call, { header, certificate, check, endsView: ends })) };
-    }
+    if (!this.hasHistory && !header.commitments)
+      return { ...block, ...(await this.#legacy.block(call, block, certificate)) };
     const known = proved.get(toHex(header.hash)) ?? this.prover.follows(header, certificate);
     if (known) return { ...block, ...known };
     // The proof of a later block also holds for those that it names by `previous`. But producers can make these
@@ -469,13 +363,11 @@ export class BlockLedger extends Ledger {
       run.push((last = next));
     }
     for (const one of run) this.prover.requireBeside(one);
-    const { at, basis, block: shown } = await this.prover.ask(call, { block_id: String(last.id) });
-    ensure(same(shown.hash, last.hash), `block ${last.id} is of another history than the client's anchor`);
-    const place = (one: Header): Verified =>
-      verified(one, { ...at, view: Number(one.view), block: Number(one.id), hash: toHex(one.hash) }, basis);
+    const shown = await this.prover.ask(call, { block_id: String(last.id) });
+    ensure(same(shown.block.hash, last.hash), `block ${last.id} is of another history than the client's anchor`);
     proved.clear();
-    for (const one of run) proved.set(toHex(one.hash), place(one));
-    return { ...block, ...place(header) };
+    for (const one of run) proved.set(toHex(one.hash), earlierThan(shown, one));
+    return { ...block, ...earlierThan(shown, header) };
   }
 
   protected placeOf(block: Answer): Position {
@@ -497,40 +389,37 @@ export class BlockLedger extends Ledger {
     return proved?.at ?? this.newest;
   }
 
+  /** The posts of a verified block, numbered by the places of its items, and the changes in its write records. */
+  async #events(
+    call: Call,
+    block: Block & Verified,
+    writes: Uint8Array | null,
+    overwritten: boolean,
+  ): Promise<Step["events"]> {
+    const [{ header, trxs }, { keys }] = [block, this];
+    const plaintexts = await keys.opening(call, () => trxs.map((_, place) => plaintextAt(block, place, keys.ring)));
+    const posts = trxs.flatMap((trx, place) =>
+      trx.type === POST ? [this.post({ trx, plaintext: plaintexts[place] }, block, place + 1)] : [],
+    );
+    if (!writes) return posts;
+    const changes = await keys.opening(call, () =>
+      changesIn(block, readWholeRecords(writes, header), { keys: keys.ring, plaintexts, overwritten }),
+    );
+    return [...posts, ...changes];
+  }
+
   verifier(overwritten: boolean): Verifier {
     const proved = new Map<string, Verified>();
     return async (call, frame, later = []) => {
       const block = await this.#block(call, frame.block, later, proved);
-      const { header, trxs, at } = block;
       verifying(() => checkSenders(block));
-      const { keys } = this;
-      const plaintexts = await keys.opening(call, () => trxs.map((_, place) => plaintextAt(block, place, keys.ring)));
-      // Format 5 numbers the events by the places of the items.
-      const events: Step["events"] = [];
-      for (const [place, trx] of trxs.entries()) {
-        if (trx.type !== POST) continue;
-        const plaintext = header.commitments || this.isPrivate ? plaintexts[place] : openPayload(this.cipher, trx.data);
-        events.push(this.post({ trx, plaintext }, block, (header.commitments ? place : events.length) + 1));
-      }
-      const writes = frame.block.bytesOrNull("writes");
-      const step = { at, previous: toHex(header.previous), lacksWrites: !writes };
-      if (!writes) return { ...step, events };
-      const changes = header.commitments
-        ? await keys.opening(call, () =>
-            changesIn(block, readWholeRecords(writes, header), { keys: keys.ring, plaintexts, overwritten }),
-          )
-        : changesOfSet(
-            block,
-            verifying(() => readWriteSet(writes, header)),
-            {
-              ...{ cipher: this.cipher, overwritten, posts: events.length, claims: frame.claims },
-              isLenient: this.options.allowUnverified === true,
-              open: (map, key, stored, said) => this.#open(map, key, stored, said),
-            },
-          );
-      const whole = { ...step, events: [...events, ...changes] };
-      this.members.pass(whole);
-      return whole;
+      const [{ header, at }, writes] = [block, frame.block.bytesOrNull("writes")];
+      const events = header.commitments
+        ? await this.#events(call, block, writes, overwritten)
+        : this.#legacy.events(block, writes, overwritten, frame.claims);
+      const step = { at, previous: toHex(header.previous), lacksWrites: !writes, events };
+      if (writes) this.members.pass(step);
+      return step;
     };
   }
 }

@@ -1,6 +1,6 @@
 /** The connection to one node. */
 import { KIND } from "#verify/anchor";
-import { FORMAT_WITH_HISTORY } from "#verify/block";
+import { NEWEST_FORMAT } from "#verify/formats";
 import { readSeed } from "#verify/seed";
 
 import { ensure, verifying } from "./answer.js";
@@ -57,7 +57,7 @@ export class Client {
     const { protocol = "bft" } = options;
     if (protocol === "cft") requireNoSigner(options);
     // A node of 0.4.0 would take format 4 if the request named none.
-    const format = protocol === "cft" ? options.blockFormat : (options.blockFormat ?? FORMAT_WITH_HISTORY);
+    const format = protocol === "cft" ? options.blockFormat : (options.blockFormat ?? NEWEST_FORMAT);
     return this.#create(name, options, { block_format: format });
   }
 

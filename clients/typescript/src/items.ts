@@ -2,7 +2,7 @@
 import { batchOfId, indexOfId, isAgePost, keyOfItem } from "#verify/batch";
 import { claimAt, type Block } from "#verify/body";
 import { concatBytes, toBase64 } from "#verify/bytes";
-import { openedItem } from "#verify/claim";
+import { openedItem } from "#verify/item";
 import { openCommitted } from "#verify/sealed";
 
 import { ensure, verifying } from "./answer.js";

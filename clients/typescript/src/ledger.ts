@@ -161,7 +161,7 @@ export abstract class Ledger {
   }
 
   /** Throws unless an answer of this time is as recent as the application demands. */
-  protected requireRecent(time: Date | null): void {
+  requireRecent(time: Date | null): void {
     if (BigInt(Number(time)) * 1_000_000n >= (earliest(this.options.maxAge) ?? 0n)) return;
     throw new StaleAnswer("the answer is older than maxAge, and only block format 5 proves that no later one exists");
   }
@@ -201,7 +201,7 @@ export abstract class Ledger {
   protected abstract placeOf(block: Answer): Position | undefined;
 
   /** Compares a verified block with the newest one so far, and keeps the newer. */
-  protected async note(call: Call, found: Position, previous?: string): Promise<Position> {
+  async note(call: Call, found: Position, previous?: string): Promise<Position> {
     const isLinked = (): boolean => found.block === this.seen.block + 1 && previous !== undefined;
     if (found.block > this.seen.block && !isLinked()) await this.#confirmSeen(call);
     const { block, view, hash, anchor } = this.seen;
@@ -256,6 +256,10 @@ export abstract class Ledger {
 
   hiddenMap(): void {
     this.unverifiable("only nodes can decrypt this map, so its values have no proof", "use a map named public:...");
+  }
+
+  noValues(): void {
+    this.unverifiable("the node has no block that proves values", "write something first");
   }
 
   noResults(): void {

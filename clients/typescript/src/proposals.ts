@@ -1,6 +1,6 @@
 /** Sends acts of the owners, and reads the proposals that they make. */
 import { fromHex, same, toHex } from "#verify/bytes";
-import type { Item } from "#verify/claim";
+import type { Item } from "#verify/item";
 import { Reader, UNBOUNDED, VERSION } from "#verify/codec";
 import { hashIn } from "#verify/hash";
 import { GOVERN } from "#verify/trx";

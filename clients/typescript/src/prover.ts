@@ -4,9 +4,9 @@ import type { Header } from "#verify/block";
 import { same, toHex } from "#verify/bytes";
 import { certifies, withinView, type Certificate } from "#verify/certificate";
 import { frontierAfter, rootOfFrontier, ZEROS } from "#verify/hash";
-import type { KnownView } from "#verify/links";
 import { checkProof, type Proven } from "#verify/proof";
 import { anchorAt, checkBeside, count, standingAt, weaken, type Standing, type Trust } from "#verify/trust";
+import type { View } from "#verify/view";
 
 import { ensure, verifying, type Answer } from "./answer.js";
 import { basisOf, earliest, verified, type Verified } from "./basis.js";
@@ -47,7 +47,7 @@ function notBelow(proved: Proved, floor: number): Proved {
 export class Prover {
   #anchor: Anchor | undefined;
   /** The view in force after the anchor's head, and the frontier of that head's `history`, as far as proofs have told them. */
-  #view: KnownView | undefined;
+  #view: View | undefined;
   #frontier: Uint8Array[] | undefined;
   readonly #heads = new Map<number, string>();
   /** What the anchor rests on, beyond the blocks up to `#given` that the application has vouched for. */

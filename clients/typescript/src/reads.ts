@@ -27,7 +27,7 @@ async function wholeMap(ledger: Ledger, call: Call, map: string, moment?: Moment
   if (!(ledger instanceof BlockLedger) || isSystemMap(map)) return undefined;
   const proved = await ledger.latest(call, { map });
   if (!proved) {
-    if (ledger.hasHistory) ledger.unverifiable("the node has no block that proves values", "write something first");
+    if (ledger.hasHistory) ledger.noValues();
     return undefined;
   }
   const { claim } = proved;
@@ -114,8 +114,7 @@ export async function* historyOf(
   const proved = isChained ? await ledger.latest(call, pageOf(map, key)) : undefined;
   if (!proved || !isChained) {
     // The node's own list could lack writes.
-    if (isChained && ledger.hasHistory)
-      ledger.unverifiable("the node has no block that proves values", "write something first");
+    if (isChained && ledger.hasHistory) ledger.noValues();
     if (ledger.options.maxAge !== undefined) await ledger.head(call);
     yield* changesOf(ledger, map, key, options);
     return;

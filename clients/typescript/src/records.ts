@@ -1,8 +1,9 @@
 /** The changes of block format 5, whose blocks record each write with the version that it replaces. */
 import type { Block } from "#verify/body";
 import { same, toHex, utf8ToBytes } from "#verify/bytes";
-import type { Item } from "#verify/claim";
+import type { Item } from "#verify/item";
 import { writesIn, type StoredWrite } from "#verify/content";
+import { NEWEST_FORMAT } from "#verify/formats";
 import type { Keyring } from "#verify/keyring";
 import { factOf, type KeyFact } from "#verify/part";
 import type { ProvedWrite } from "#verify/past";
@@ -30,7 +31,8 @@ export const keyValueOf = ({ map, key, value, version }: KeyFact): KeyValue => (
 
 /** The last write to each key of a transaction that has taken effect, by `nameOf`. */
 function writesOf({ trx, result, plaintext }: Pick<Item, "trx" | "result" | "plaintext">): Map<string, StoredWrite> {
-  const writes = plaintext && result?.status === "done" ? verifying(() => writesIn(trx.type, plaintext, 5)) : [];
+  const writes =
+    plaintext && result?.status === "done" ? verifying(() => writesIn(trx.type, plaintext, NEWEST_FORMAT)) : [];
   return new Map(writes.map((write) => [nameOf(write), write]));
 }
 

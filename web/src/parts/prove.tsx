@@ -8,11 +8,11 @@ import { historyClaim } from "../history";
 import { keyPath, sameValue, type Place } from "../maps";
 import { useApi } from "../use";
 import { verify } from "../verify/ask";
-import { FORMAT_WITH_HISTORY } from "../verify/block";
 import { fromHex, toBase64, toHex, utf8ToBytes } from "../verify/bytes";
 import type { Value } from "../verify/content";
 import { requireCovered, type Shown } from "../verify/covered";
 import type { Report } from "../verify/file";
+import { provesHistory } from "../verify/formats";
 import { refuse } from "../verify/refused";
 import { Trouble } from "./basics";
 import { Proved, Says } from "./report";
@@ -23,8 +23,7 @@ type Past = { map: string; at: number } | { history: Place };
 /** The most writes in one proof of a history. */
 const HISTORY_FILE = 1000;
 
-export const provesPast = (status: Status | undefined): boolean =>
-  (status?.block_format ?? 0) >= FORMAT_WITH_HISTORY;
+export const provesPast = (status: Status | undefined): boolean => provesHistory(status?.block_format ?? 0);
 
 /** `value` is the one that the page shows. */
 type What = { block: number } | { trx: string } | { place: Place; value: Value } | Past | "views";

@@ -1,27 +1,12 @@
 /** The way from a verifier's anchor, or from the founder's key, to the block of a claim (docs: "Block format 5", "Proofs"). */
 import { KIND, type Anchor } from "./anchor";
-import {
-  blockHash,
-  readHeader,
-  readHeaderWithHistory,
-  versionOf,
-  type Header,
-  type HeaderWithHistory,
-} from "./block";
+import { blockHash, readHeader, type Header, type HeaderWithHistory } from "./block";
 import { same } from "./bytes";
 import { checkVotes, readVotes, withinView, type Votes } from "./certificate";
-import { Reader, UNBOUNDED, VERSION } from "./codec";
+import { UNBOUNDED, type Reader } from "./codec";
 import { frontierAfter, frontierBefore, inTree, readPath, rootFrom, rootOfFrontier, ZEROS } from "./hash";
-import {
-  anchoredView,
-  follow,
-  lastBlockOf,
-  readLink,
-  readStart,
-  type KnownView,
-  type Link,
-  type Start,
-} from "./links";
+import { readEarlierHeader } from "./legacy/upgraded";
+import { anchoredView, readLink, readStart, type Link, type Start } from "./links";
 import { refuse } from "./refused";
 import {
   anchorAt,
@@ -35,6 +20,9 @@ import {
   type Standing,
   type Trust,
 } from "./trust";
+import type { View } from "./view";
+
+const NEEDS_ANCHOR = "this proof is checked by an anchor: `quorate group anchor GROUP` prints one";
 
 /** What a basis shows. */
 export interface Ground {
@@ -44,7 +32,7 @@ export interface Ground {
   /** The certificate of that block, if the check has used it. */
   votes?: Votes | undefined;
   /** The view in force after the latest header, if the proof tells it. */
-  view?: KnownView | undefined;
+  view?: View | undefined;
   /** A later anchor whose history passes through the trusted one. */
   anchor?: Anchor | undefined;
   /** The frontier of the history of that anchor's head, if the proof tells it. */
@@ -71,16 +59,10 @@ interface Certified {
   votes: Votes;
 }
 
-export function readEarlier(outer: Reader): Earlier {
-  const reader = Reader.versioned(
-    outer.string("a header", UNBOUNDED),
-    "a header of the proof",
-    VERSION.history,
-  );
-  const header = readHeader(reader);
-  reader.finish(versionOf(header));
-  return { header, path: readPath(outer) };
-}
+export const readEarlier = (reader: Reader): Earlier => ({
+  header: readEarlierHeader(reader),
+  path: readPath(reader),
+});
 
 /** The history of a later block to which the path leads. */
 const historyOf = ({ header, path }: Earlier, later: bigint): Uint8Array | undefined =>
@@ -106,8 +88,7 @@ function checkFixed(reader: Reader, trust: Trust): Ground {
   const [head, digest, earlier] = [reader.u64(), reader.raw(32), readEarlier(reader)];
   const { header, path } = earlier;
   checkGroup(trust, header.group);
-  const anchor =
-    trust.anchor ?? refuse("this proof is checked by an anchor: `quorate group anchor GROUP` prints one");
+  const anchor = trust.anchor ?? refuse(NEEDS_ANCHOR);
   if (anchor.kind !== KIND.history || anchor.head !== head) {
     refuse(
       `the proof is for an anchor of block ${head}, and yours is of block ${anchor.head}: ask for it with your anchor`,
@@ -146,22 +127,19 @@ function certify({ start, links: all, header, votes }: Certified, trust: Trust):
     return { block: header, standing: standingAt("fixed"), view: anchoredView(anchor, start, all)[0] };
   }
   const last = all.at(-1);
-  const own = last && same(lastBlockOf(last).header.hash, header.hash) ? last : undefined;
+  const own = last && same(last.header.hash, header.hash) ? last : undefined;
   const before = own ? all.slice(0, -1) : all;
-  const founded =
-    start.founded ??
-    (() => refuse("this proof is checked by an anchor: `quorate group anchor GROUP` prints one"));
+  const founded = start.founded ?? (() => refuse(NEEDS_ANCHOR));
   const owner = anchor ? undefined : founded(trust).owner;
   const [first, links] = anchor ? anchoredView(anchor, start, before) : [start.view(), before];
-  const followed = (link: Link, before: KnownView): KnownView =>
-    follow(link, before, seed?.genesis.owner ?? owner, seed?.cipher ?? trust.cipher);
+  const followed = (link: Link, before: View): View =>
+    link.follow(before, seed?.genesis.owner ?? owner, seed?.cipher ?? trust.cipher);
   const standing = standingAt(anchor ? "signed" : "owner");
   let view = first;
   for (const link of links) {
-    const end = lastBlockOf(link);
-    checkEnd(trust, end.header, end.certificate);
+    checkEnd(trust, link.header, link.certificate);
     const next = followed(link, view);
-    count(standing, end.header, end.certificate, view);
+    count(standing, link.header, link.certificate, view);
     view = next;
   }
   checkVotes(votes, header, view);
@@ -170,7 +148,7 @@ function certify({ start, links: all, header, votes }: Certified, trust: Trust):
   const continues = same(header.nextView, ZEROS);
   if (continues) checkBeside(anchor, header);
   else checkEnd(trust, header, votes);
-  if (own && lastBlockOf(own).certificate.takeover) refuse(`block ${header.id} was made by a takeover`);
+  if (own && own.certificate.takeover) refuse(`block ${header.id} was made by a takeover`);
   return {
     block: header,
     standing,
@@ -182,7 +160,7 @@ function certify({ start, links: all, header, votes }: Certified, trust: Trust):
 
 function checkCertified(reader: Reader, trust: Trust): Ground {
   const [start, links] = [readStart(reader), reader.list("links", UNBOUNDED, () => readLink(reader))];
-  const [header, votes] = [readHeaderWithHistory(reader), readVotes(reader)];
+  const [header, votes] = [readHeader(reader), readVotes(reader)];
   const tie = reader.optional("the tie", () => ({
     head: reader.u64(),
     digest: reader.raw(32),

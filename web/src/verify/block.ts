@@ -1,12 +1,10 @@
 /** The headers of blocks, and the results of transactions. */
 import { toUuid } from "./bytes";
-import { VERSION, type Reader } from "./codec";
-import { hashFields, hashIn, sha256 } from "./hash";
+import type { Reader } from "./codec";
+import { FORMAT } from "./formats";
+import { hashIn, sha256 } from "./hash";
 import REASONS from "./reasons.json";
 import { describeRefusal, readBreach, type Breach, type Refusal } from "./rules";
-
-/** The first block format whose headers fix all earlier blocks, and whose proofs need no secret. */
-export const FORMAT_WITH_HISTORY = 5;
 
 export interface Header {
   group: string;
@@ -49,7 +47,8 @@ export type HeaderWithHistory = Header & Required<Header>;
 export const blockHash = (id: bigint, history: Uint8Array, digest: Uint8Array): Uint8Array =>
   hashIn("block", id, history, digest);
 
-export function readHeaderWithHistory(reader: Reader): HeaderWithHistory {
+/** Reads a header of format 5. */
+export function readHeader(reader: Reader): HeaderWithHistory {
   const start = reader.position;
   const hash = (): Uint8Array => reader.raw(32);
   const [group, id, epoch, view] = [toUuid(reader.raw(16)), reader.u64(), reader.u64(), reader.u64()];
@@ -63,55 +62,12 @@ export function readHeaderWithHistory(reader: Reader): HeaderWithHistory {
   reader.raw(16);
   const digest = sha256(reader.since(start));
   return {
-    ...{ group, id, epoch, view, previous, timestamp, format: FORMAT_WITH_HISTORY },
+    ...{ group, id, epoch, view, previous, timestamp, format: FORMAT.withHistory },
     ...{ trxRoot, trxCount, resultRoot, writeSet, stateRoot, nextView },
     commitments: { history, digest, items, runs, writes, owners },
     hash: blockHash(id, history, digest),
   };
 }
-
-export function readHeader(reader: Reader): Header {
-  if (reader.version === VERSION.history) return readHeaderWithHistory(reader);
-  const group = reader.raw(16);
-  const [id, epoch, view] = [reader.u64(), reader.u64(), reader.u64()];
-  const [previous, trxRoot, trxCount, writeSet] = [
-    reader.raw(32),
-    reader.raw(32),
-    reader.u32(),
-    reader.raw(32),
-  ];
-  const [lastCheckpoint, lastViewChange, timestamp] = [reader.u64(), reader.u64(), reader.i64()];
-  const fields = [
-    group,
-    id,
-    epoch,
-    view,
-    previous,
-    trxRoot,
-    trxCount,
-    writeSet,
-    lastCheckpoint,
-    lastViewChange,
-  ];
-  const format = reader.version >= VERSION.formats ? reader.u8() : 1;
-  if (format < 1 || format > 4) reader.wrong(`block format ${format} is not known to this page`);
-  const roots: Uint8Array[] = [];
-  // Result root, checkpoint root, and from format 3 on the next view.
-  for (let left = format === 1 ? 0 : Math.min(format, 3); left > 0; left -= 1) roots.push(reader.raw(32));
-  const header: Header = {
-    ...{ group: toUuid(group), id, epoch, view, previous, trxRoot, trxCount, writeSet, timestamp, format },
-    hash: hashFields(`quorate.block.v${format}`, [...fields, timestamp, ...roots]),
-  };
-  const [resultRoot, stateRoot, nextView] = roots;
-  if (resultRoot) header.resultRoot = resultRoot;
-  if (stateRoot && format >= 4) header.stateRoot = stateRoot;
-  if (nextView) header.nextView = nextView;
-  return header;
-}
-
-/** The version that an encoding with this header needs. */
-export const versionOf = (header: Header): number =>
-  header.commitments ? VERSION.history : header.format === 1 ? VERSION.first : VERSION.formats;
 
 /** Milliseconds since 1970. */
 export const timeOf = ({ timestamp }: Header): number => Number(timestamp / 1_000_000n);

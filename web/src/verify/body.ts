@@ -10,18 +10,17 @@ import {
   type Batch,
   type LedgerTrx,
 } from "./batch";
-import { readHeader, readResult, versionOf, type Header, type TrxResult } from "./block";
+import { readHeader, readResult, type Header, type TrxResult } from "./block";
 import { concatBytes, same } from "./bytes";
 import { Reader, string, u16, u32, VERSION } from "./codec";
 import { POST } from "./content";
 import { leafHash, mac, merkleLevels, pathIn, rootOf, type Tree } from "./hash";
 import type { ContentHash, Keyring } from "./keyring";
+import { readOldBlock } from "./legacy/block";
 import { refuse } from "./refused";
-import { MAX_TRX, readTrx } from "./trx";
+import { MAX_CONTENT, MAX_TRX, MAX_TRXS, readTrx } from "./trx";
 
-const MAX_TRXS = 8192;
 const MAX_ITEMS = 16_384;
-const MAX_CONTENT = 900 * 1024;
 const POST_BYTES_PER_CONTENT = 4;
 
 /** Reads the tag of a transaction of format 5. */
@@ -63,15 +62,15 @@ export interface Block extends UncheckedBlock {
 }
 
 /** Reads the list of transactions, and returns the least that they take of a block's content. */
-function readTrxs(reader: Reader, block: UncheckedBlock, secret: Uint8Array | undefined): number {
+function readTrxs(reader: Reader, block: UncheckedBlock, secret: Uint8Array): number {
   const { header, trxs, leaves, contents, batches } = block;
   const sizes = reader.list("trxs", MAX_TRXS, () => {
     const place = trxs.length;
-    if (!secret || !readIsBatch(reader)) {
-      const [trx, hash] = [reader.string("trx", MAX_TRX), secret && reader.raw(32)];
+    if (!readIsBatch(reader)) {
+      const [trx, hash] = [reader.string("trx", MAX_TRX), reader.raw(32)];
       trxs.push(readTrx(trx));
-      leaves.push(hash ? trxLeaf(place, trx, hash) : trx);
-      if (secret && hash) contents[place] = { hash, secret, place };
+      leaves.push(trxLeaf(place, trx, hash));
+      contents[place] = { hash, secret, place };
       return trx.length;
     }
     const start = reader.position;
@@ -112,20 +111,16 @@ function readRuns(reader: Reader, block: UncheckedBlock, secret: Uint8Array): vo
 /** Takes a block apart without hashing its transactions. */
 export function readUncheckedBlock(bytes: Uint8Array): UncheckedBlock {
   const reader = Reader.versioned(bytes, "the block", VERSION.history);
-  const header = readHeader(reader);
-  const secret = header.commitments && reader.raw(32);
+  if (reader.version !== VERSION.history) return readOldBlock(reader);
+  const [header, secret] = [readHeader(reader), reader.raw(32)];
   const block: UncheckedBlock = {
     ...{ header, trxs: [], results: [], contents: [] },
     ...{ leaves: [], runs: [], runAt: [], batches: new Map() },
   };
   if (readTrxs(reader, block, secret) > MAX_CONTENT || block.trxs.length > MAX_ITEMS)
     reader.wrong("too long");
-  if (secret) readRuns(reader, block, secret);
-  else if (header.resultRoot) {
-    const results = reader.list("results", MAX_TRXS, () => readResult(reader));
-    [block.results, block.runs] = [results, results.map(({ leaf }) => leaf)];
-  }
-  reader.finish(versionOf(header));
+  readRuns(reader, block, secret);
+  reader.finish(VERSION.history);
   return block;
 }
 

@@ -1,8 +1,9 @@
 /** The certificates by which a committee agrees to a block, and the takeovers by which owners end a view. */
-import { FORMAT_WITH_HISTORY, readHeaderWithHistory, type Header, type HeaderWithHistory } from "./block";
+import { readHeader, type Header, type HeaderWithHistory } from "./block";
 import { compare, fromBase64Url, same } from "./bytes";
 import { Reader, VERSION } from "./codec";
 import { quorum } from "./faults";
+import { provesHistory } from "./formats";
 import { hashIn } from "./hash";
 import { memberKey, readMember, SIGNATURE, signedBy, strictlySignedBy, viewSigned } from "./keys";
 import { refuse } from "./refused";
@@ -64,7 +65,7 @@ const readSigned = (reader: Reader, most = MAX_COMMITTEE, length = 64): Signed[]
   readByPlace(reader, most, () => ({ signature: reader.raw(length) }));
 
 function readTakeover(reader: Reader): Takeover {
-  const [base, baseVotes, start] = [readHeaderWithHistory(reader), readSigned(reader), reader.position];
+  const [base, baseVotes, start] = [readHeader(reader), readSigned(reader), reader.position];
   const [threshold, owners] = [reader.u16(), reader.list("owners", MAX_OWNERS, () => readMember(reader))];
   const keys = owners.map((owner) => fromBase64Url(owner, "an owner"));
   const ascends = keys.every((key, at) => compare(keys[at - 1] ?? new Uint8Array(), key) < 0);
@@ -157,7 +158,7 @@ export function certifies(certificate: Certificate, header: Header, view: Commit
   if (certificate.view !== view.number) {
     refuse(`${block}: the certificate is of view ${certificate.view}, not ${view.number}`);
   }
-  if (header.id !== certificate.id || certificate.hasHistory !== (header.format === FORMAT_WITH_HISTORY)) {
+  if (header.id !== certificate.id || certificate.hasHistory !== provesHistory(header.format)) {
     refuse(`${block}: the certificate is of another block`);
   }
   if (!same(header.hash, certificate.hash)) {

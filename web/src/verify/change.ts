@@ -1,11 +1,10 @@
-/** Changes of the consensus: the owner's request, the answers of all who take part, and the view that they make. */
+/** Changes of the consensus: the owner's request, and the answers of all who take part. */
 import { fromUuid, same } from "./bytes";
-import { hashFields, sha256 } from "./hash";
-import { jointKey } from "./keygen";
+import { FORMAT } from "./formats";
+import { sha256 } from "./hash";
 import { isViewKey, memberKey, signedBy } from "./keys";
 import { REQUEST, RESPONSE, encode, type Bundle, type Request, type Response } from "./proto";
 import { refuse } from "./refused";
-import type { Protocol, View } from "./view";
 
 const MAX_PRODUCERS = 50;
 const MAX_DEALER_LOG = 128 * 1024;
@@ -13,7 +12,7 @@ const WEEK_MS = 604_800_000n;
 export const RESULTS = ["SUCCESS", "FAILED", "TIMEOUT"] as const;
 
 const EMPTY = new Uint8Array();
-const wrong = (why: string): never => refuse(`consensus change: ${why}`);
+export const wrong = (why: string): never => refuse(`consensus change: ${why}`);
 
 export interface Change {
   result: (typeof RESULTS)[number];
@@ -80,7 +79,7 @@ function checkResponse(response: Response, request: Request, participants: reado
 /** What a participant knows: the first byte of a UUID of version 8; any other means the first format. */
 function knownFormat(response: Response): number {
   const id = fromUuid(response.respId, "the id of an answer");
-  return (id[6] ?? 0) >> 4 === 8 ? Math.max(id[0] ?? 1, 1) : 1;
+  return (id[6] ?? 0) >> 4 === 8 ? Math.max(id[0] ?? 0, FORMAT.first) : FORMAT.first;
 }
 
 /**
@@ -106,7 +105,7 @@ export function checkBundle(bundle: Bundle, owner: string, group: string, keys =
   }));
   const newest = known.reduce(
     (one, other) => (other.format < one.format ? other : one),
-    known[0] ?? { format: 1, member: "" },
+    known[0] ?? { format: FORMAT.first, member: "" },
   );
   const change: Change = { result, request, hash, responders, viewKeys: [], dealerLogs: [], newest };
   if (result !== "SUCCESS" || !keys) return change;
@@ -127,55 +126,4 @@ export function checkBundle(bundle: Bundle, owner: string, group: string, keys =
     }
   }
   return change;
-}
-
-/** Protocols that a change can choose. */
-const ELIGIBLE: readonly string[] = ["poa", "bft"];
-const firstFormat = (protocol: Protocol): number => (protocol === "bft" ? 3 : 1);
-
-/** The block format that the request names, if any. */
-function askedFormat(change: Change): number | undefined {
-  const text = change.request.contract?.version ?? "";
-  const asked = /^\+?\d+$/.test(text) ? Number(text) : 0;
-  return asked >= 1 && asked <= 255 ? asked : undefined;
-}
-
-function formatAfter(change: Change, protocol: Protocol | undefined, inForce: number): number {
-  const oldest = Math.max(inForce, protocol ? firstFormat(protocol) : 1);
-  const { format, member } = change.newest;
-  if (format < oldest) wrong(`${member} runs a release that does not know block format ${oldest}`);
-  return Math.max(Math.min(format, askedFormat(change) ?? format), oldest);
-}
-
-/** Derives the view that a successful change makes after `previous`, whose last block is `parent`. */
-export function nextView(
-  change: Change,
-  previous: View | undefined,
-  parent: View["parent"],
-  proofTrxId: string,
-): View {
-  if (change.result !== "SUCCESS") wrong(`its result is ${change.result}`);
-  const { request } = change;
-  const named = request.contract?.contract ?? "";
-  const asked = ELIGIBLE.includes(named) ? (named as Protocol) : undefined;
-  const protocol = asked ?? previous?.protocol ?? "poa";
-  const genesisFormat = Math.max(askedFormat(change) ?? 1, firstFormat(protocol));
-  const context = hashFields("quorate.keygen.v1", [fromUuid(request.groupId, "the group id"), change.hash]);
-  return {
-    group: request.groupId,
-    number: previous ? previous.number + 1n : 0n,
-    protocol,
-    format: previous ? formatAfter(change, asked, previous.format) : genesisFormat,
-    producers: request.producerPubkeyList.map((member, place) => ({
-      member,
-      viewKey: change.viewKeys[place] ?? EMPTY,
-    })),
-    keyMaterial: jointKey(context, change.viewKeys, change.dealerLogs),
-    intervalMs: request.trxEpochTickLenInMs,
-    startEpoch: request.startFromEpoch,
-    parent,
-    reqId: request.reqId,
-    nonce: request.nonce,
-    proofTrxId,
-  };
 }

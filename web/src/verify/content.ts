@@ -1,6 +1,8 @@
 /** What a transaction contains, as far as the group's cipher key opens it or a proof discloses it. */
+import { INTRO } from "./age";
 import type { TrxResult } from "./block";
 import { Reader } from "./codec";
+import { hasAtomicWrites } from "./formats";
 import { decodePayload, MAP_WRITES, PARALLEL_WRITES, type Message, type Trx } from "./proto";
 import { Refused, refuse } from "./refused";
 import { refusalOf, type Refusal } from "./rules";
@@ -11,9 +13,8 @@ import { readVersion, versionText } from "./version";
 const EMPTY = new Uint8Array();
 export const POST = 0;
 export const MAP_WRITE = 16;
-const PARALLEL = 18;
+export const PARALLEL = 18;
 const WRITE_ACTION = 0;
-const FORMAT_WITH_WAITING = 4;
 export const DELETE = 1;
 export const COMPARE_AND_SET = 2;
 export const ADD = 3;
@@ -60,7 +61,7 @@ export interface TrxReport {
 /** Counts the recipients in the header of an age file; `undefined` for other bytes. */
 function recipientsOf(data: Uint8Array): number | undefined {
   const [header = ""] = new TextDecoder("latin1").decode(data).split("\n---", 1);
-  return header.startsWith("age-encryption.org/v1\n") ? header.split("\n-> X25519 ").length - 1 : undefined;
+  return header.startsWith(INTRO) ? header.split("\n-> X25519 ").length - 1 : undefined;
 }
 
 /** A write with its values as the ledger stores them. */
@@ -93,16 +94,6 @@ export const canFail = (write: {
   amount?: unknown;
 }): boolean => [write.expected, write.expectedVersion, write.amount].some((part) => part !== undefined);
 
-/** What a transaction of a certified block writes to the group's maps in that block, if it takes effect. */
-export function immediateWrites(
-  { type, data }: Pick<Trx, "type" | "data">,
-  cipher: Uint8Array,
-  format: number,
-): StoredWrite[] {
-  const payload = type === MAP_WRITE || type === PARALLEL ? openPayload(cipher, data) : undefined;
-  return payload ? writesIn(type, payload, format) : [];
-}
-
 /** The writes of a plaintext by the title of their chain; `undefined` if it is none that writes. */
 function partsIn(type: number, payload: Uint8Array): { title: string; writes: StoredWrite[] }[] | undefined {
   if (type === MAP_WRITE) return [{ title: "", writes: storedWrites(decodePayload(MAP_WRITES, payload)) }];
@@ -115,12 +106,12 @@ function partsIn(type: number, payload: Uint8Array): { title: string; writes: St
 const ownIn = <T>(parts: { title: string; writes: T[] }[]): T[] =>
   parts.find(({ title }) => title === "")?.writes ?? [];
 
-/** As `immediateWrites`, from the transaction's plaintext. */
+/** What a transaction with this plaintext writes to the group's maps in its own block, if it takes effect. */
 export function writesIn(type: number, payload: Uint8Array, format: number): StoredWrite[] {
   const parts = partsIn(type, payload) ?? [];
   // A condition in a parallel chain decides later whether the group's own part is written.
   const waits =
-    format >= FORMAT_WITH_WAITING && parts.some(({ title, writes }) => title !== "" && writes.some(canFail));
+    hasAtomicWrites(format) && parts.some(({ title, writes }) => title !== "" && writes.some(canFail));
   return waits ? [] : ownIn(parts);
 }
 

@@ -2,23 +2,22 @@
 import { itemText } from "./batch";
 import { describeResult, isoOf, timeOf, type Header } from "./block";
 import { toBase64, toHex } from "./bytes";
-import { ownersOf, type Votes } from "./certificate";
-import type { Passage } from "./chained";
+import type { Votes } from "./certificate";
 import type { Claim } from "./claim";
 import { trxReport, type TrxReport } from "./content";
 import { ofBlock, ofTrx, type Covered } from "./covered";
+import { finalIn, type Final } from "./final";
 import type { KeyFact } from "./part";
 import type { History } from "./past";
 import { warningsOf, type Level, type Standing, type Trust } from "./trust";
 import { TRX_TYPES } from "./trx";
 import { versionText } from "./version";
-import { endOf, type Origin } from "./view";
-import { finalIn, type Final } from "./written";
 
 /** One view of a checked chain, for people. */
 export interface ViewReport {
   number: number;
-  origin: Origin;
+  /** How it came to be: by the owner's request, or because the committee before chose its successors. */
+  origin: "genesis" | "change" | "succession";
   protocol: string;
   format: number;
   producers: string[];
@@ -74,28 +73,6 @@ export type Finding = Pick<
 
 export const trustedOf = ({ anchor, seed, certificate }: Trust): Report["trusted"] =>
   anchor ? "anchor" : seed ? "seed" : certificate === undefined ? "nothing" : "certificate";
-
-/** The views of a chain from the one with this number on. */
-export function viewReports({ chain, views }: Passage, first: number): ViewReport[] {
-  return views.slice(first).map((view) => {
-    const link = chain.links[Number(view.number) - 1];
-    const { header, certificate } = link ? endOf(link) : {};
-    return {
-      number: Number(view.number),
-      origin: link?.kind ?? "genesis",
-      at: Number((header ?? chain.genesis).timestamp / 1_000_000n),
-      protocol: view.protocol,
-      format: view.format,
-      producers: view.producers.map(({ member }) => member),
-      intervalMs: Number(view.intervalMs),
-      startEpoch: Number(view.startEpoch),
-      firstBlock: Number(view.parent.id) + 1,
-      reqId: view.reqId,
-      proofTrxId: view.proofTrxId,
-      takenOverBy: certificate?.takeover ? ownersOf(certificate.takeover) : [],
-    };
-  });
-}
 
 const LATER = "The proof says nothing about later blocks.";
 
@@ -236,3 +213,13 @@ export function withBlock(
     facts: [...finding.facts, ["Block hash", toHex(block.hash)], ["View", String(block.view)]],
   };
 }
+
+/** Completes a report with whose file it is, and what the reader has trusted. */
+export const withGroup = (
+  report: Finding & Pick<Report, "warnings" | "basis">,
+  { group, owner, views }: Pick<Report, "group" | "owner" | "views">,
+  trust: Trust,
+): Report => ({
+  ...{ ...report, covered: { ...report.covered, group, owner } },
+  ...{ group, owner, views, trusted: trustedOf(trust) },
+});

@@ -12,6 +12,7 @@ import {
 
 import { concatBytes, fromBase64, fromHex, same, toHex, utf8ToBytes } from "./bytes";
 import { sha256 } from "./hash";
+import type { Json } from "./json";
 import { senderSigned } from "./keys";
 import { refuse } from "./refused";
 
@@ -133,7 +134,6 @@ export interface ServiceReceipt {
   claims: string | undefined;
 }
 
-type Json = Record<string, unknown>;
 const isObject = (value: unknown): value is Json => typeof value === "object" && value !== null;
 
 function digest(value: unknown, what: string): Uint8Array {

@@ -1,14 +1,15 @@
 /** What a verifier knows from another source than the file, and what a check then rests on. */
 import { KIND, looksLikeAnchor, readAnchor, type Anchor } from "./anchor";
-import { FORMAT_WITH_HISTORY, type Header } from "./block";
+import type { Header } from "./block";
 import { same } from "./bytes";
 import { ownersOf, signersOf, type Committee, type Votes } from "./certificate";
+import { provesHistory } from "./formats";
 import type { Keyring } from "./keyring";
 import type { WitnessPolicy } from "./note";
 import { refuse } from "./refused";
 import { isOfSeed, readSeed, type Seed } from "./seed";
 import { isCertificate } from "./service";
-import { digestOf, type Genesis, type Summary, type View } from "./view";
+import { digestOf, type Genesis, type View } from "./view";
 
 export interface Trust {
   seed?: Seed | undefined;
@@ -123,11 +124,11 @@ export function checkSeed({ seed }: Trust, genesis: Genesis): void {
 export const otherHistory = (why: string): never =>
   refuse(`the proof is of another history than the anchor: ${why}`);
 
-export function checkAnchoredView(anchor: Anchor, view: View | Summary): void {
+export function checkAnchoredView(anchor: Anchor, view: View): void {
   const fits =
     view.number === anchor.view &&
     view.group === anchor.group &&
-    view.format >= FORMAT_WITH_HISTORY === (anchor.kind !== KIND.wholeView) &&
+    provesHistory(view.format) === (anchor.kind !== KIND.wholeView) &&
     same(digestOf(view), anchor.viewDigest);
   if (!fits) otherHistory(`it has another view ${anchor.view}`);
 }
@@ -153,14 +154,10 @@ export function checkEnd({ anchor, allowTakeover }: Trust, header: Header, { tak
 }
 
 /** The anchor of a block, and of the view in force after it. */
-export function anchorAt(
-  head: { id: bigint; hash: Uint8Array; format?: number },
-  view: View | Summary,
-): Anchor {
-  const hasHistory = (format = 0): boolean => format >= FORMAT_WITH_HISTORY;
-  const kind = hasHistory(head.format)
+export function anchorAt(head: Header, view: View): Anchor {
+  const kind = provesHistory(head.format)
     ? KIND.history
-    : hasHistory(view.format)
+    : provesHistory(view.format)
       ? KIND.beforeHistory
       : KIND.wholeView;
   return {

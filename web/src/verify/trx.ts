@@ -3,7 +3,7 @@ import { gcm } from "@noble/ciphers/aes.js";
 
 import { fromUuid } from "./bytes";
 import { hashFields, rootFrom, sha256 } from "./hash";
-import { memberKey, senderSigned } from "./keys";
+import { memberKey, senderSigned, SIGNATURE } from "./keys";
 import { TRX, decode, encode, type Trx } from "./proto";
 import { refuse } from "./refused";
 
@@ -11,6 +11,8 @@ const KIB = 1024;
 /** Longest payloads, encrypted: of a CONSENSUS trx, and of any other. */
 const MOST_DATA = { consensus: 768 * KIB, other: 300 * KIB };
 export const MAX_TRX = MOST_DATA.consensus + KIB;
+/** The most transactions of a block, and the most bytes that they take of its content. */
+export const [MAX_TRXS, MAX_CONTENT] = [8192, 900 * KIB];
 
 export const CONSENSUS = 2;
 export const GOVERN = 20;
@@ -32,8 +34,7 @@ export const TRX_TYPES: Readonly<Record<number, string>> = {
 export const readTrx = (bytes: Uint8Array): Trx => decode(TRX, bytes, "a trx");
 export const encodeTrx = (trx: Trx): Uint8Array => encode(TRX, trx);
 
-/** Length of a signature in bytes, and the most trxs that share one. */
-const SIGNATURE = 65;
+/** The most trxs that share one signature. */
 const MAX_BATCH = 64;
 
 /** Whether the sender has signed the trx, alone or in a batch: signature, index, count, Merkle path. */

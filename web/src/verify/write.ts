@@ -2,10 +2,9 @@
 import { fromBase64, fromHex, same, toHex } from "./bytes";
 import { readEntry } from "./entry";
 import { sha256 } from "./hash";
+import { textIn, type Json } from "./json";
 import { refuse } from "./refused";
 import { checkServiceReceipt, type ServiceReceipt } from "./service";
-
-type Json = Record<string, unknown>;
 
 /** The map with a token's name that does not fit into the stamp. */
 const TOKEN = "public:ccf.internal.quorate_token";
@@ -51,14 +50,12 @@ export const isServiceWrite = (file: Json): boolean => file["kind"] === "quorate
 
 /** Checks a file of `kv get --prove` by the certificate of the service. */
 export function checkServiceWrite(file: Json, certificate: string): ServiceWrite {
-  const text = (name: string): string =>
-    typeof file[name] === "string" ? file[name] : refuse(`the file has no "${name}"`);
   const receipt = file["receipt"];
   if (typeof receipt !== "object" || receipt === null) return refuse('the file has no "receipt"');
   const proven = checkServiceReceipt(receipt as Json, certificate);
-  const entry = fromBase64(text("entry"), "the entry");
+  const entry = fromBase64(textIn(file, "entry"), "the entry");
   if (toHex(sha256(entry)) !== proven.writeSet) refuse("the entry in the file is not that of the receipt");
-  const [map, key] = [text("map"), fromBase64(text("key"), "the key")];
+  const [map, key] = [textIn(file, "map"), fromBase64(textIn(file, "key"), "the key")];
   const value = written(entry, map, key);
   if (value === undefined) return refuse("the transaction has not written this key");
   return { ...proven, map, key, value, stamp: readStamp(proven.claims, entry) };

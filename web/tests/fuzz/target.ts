@@ -10,16 +10,16 @@ import { concatBytes, fromBase64, toBase64, toHex, utf8ToBytes } from "../../src
 import { Reader } from "../../src/verify/codec";
 import { readEntry } from "../../src/verify/entry";
 import { checkFile } from "../../src/verify/file";
-import { jointKey } from "../../src/verify/keygen";
+import { jointKey } from "../../src/verify/legacy/keygen";
 import { checkProof, PROOF_KIND } from "../../src/verify/proof";
 import { BUNDLE, decode, decodePayload, encode, MAP_WRITES, PARALLEL_WRITES } from "../../src/verify/proto";
 import { Refused } from "../../src/verify/refused";
 import { openValue } from "../../src/verify/sealed";
 import { readSeed } from "../../src/verify/seed";
 import { readTrust } from "../../src/verify/trust";
-import { checkValueProof, readValueProof } from "../../src/verify/value";
-import { checkChain, readChain } from "../../src/verify/view";
-import { checkWritten, finalHeight, readWritten } from "../../src/verify/written";
+import { checkValueProof, readValueProof } from "../../src/verify/legacy/value";
+import { checkChain, readChain } from "../../src/verify/legacy/views";
+import { checkWritten, finalHeight, readWritten } from "../../src/verify/legacy/written";
 
 type Json = Record<string, unknown>;
 

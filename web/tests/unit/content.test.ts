@@ -2,7 +2,8 @@ import { gcm } from "@noble/ciphers/aes.js";
 import { expect, test } from "vitest";
 
 import { concatBytes, fromHex, utf8ToBytes } from "../../src/verify/bytes";
-import { contentOf, immediateWrites } from "../../src/verify/content";
+import { contentOf } from "../../src/verify/content";
+import { immediateWrites } from "../../src/verify/legacy/written";
 import { check } from "./files";
 
 const CIPHER = new Uint8Array(32).fill(7);

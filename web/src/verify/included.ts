@@ -1,13 +1,11 @@
-/** Receipts: proof that a trx is in a certified block, and what became of it. */
+/** The paths which show that a trx is in a block, and what became of it. */
 import { checkBatch, checkSingle, MAX_ITEM, readBatch, trxOfItem, type LedgerTrx } from "./batch";
-import { readHeader, readResult, versionOf, type Header, type TrxResult } from "./block";
-import { readIsBatch, runLeaf, trxLeaf } from "./body";
-import { certifies, readCertificate, withinView, type Certificate } from "./certificate";
-import { Reader, UNBOUNDED, VERSION } from "./codec";
+import { readResult, type Header, type TrxResult } from "./block";
+import { readIsBatch, runLeaf } from "./body";
+import { Reader, UNBOUNDED } from "./codec";
 import { inTree, readPath } from "./hash";
 import { refuse } from "./refused";
 import { MAX_TRX, readTrx } from "./trx";
-import type { View } from "./view";
 
 /** A trx and its result, with their ways to the roots of a header. */
 export interface Included {
@@ -26,13 +24,8 @@ export interface Included {
   result?: TrxResult & { leaf: Uint8Array; index: number; path: Uint8Array[] };
 }
 
-export interface Receipt extends Included {
-  header: Header;
-  certificate: Certificate;
-}
-
 /** Reads the salt and the bounds of a run, which must contain a place. The function gives its leaf for a result. */
-function readRun(reader: Reader, place: number): (result: Uint8Array) => Uint8Array {
+export function readRun(reader: Reader, place: number): (result: Uint8Array) => Uint8Array {
   const [salt, first, last] = [reader.raw(16), reader.u32(), reader.u32()];
   if (place < first || place > last) refuse("the result is that of another transaction");
   return (result) => runLeaf(salt, first, last, result);
@@ -53,37 +46,6 @@ export function readIncluded(reader: Reader, group: string): Included {
   const [run, leafWith, result] = [reader.u32(), readRun(reader, place), readResult(reader)];
   const proven = { ...result, leaf: leafWith(result.leaf), index: run, path: readPath(reader) };
   return { ...found, place, leaf, index, path, result: proven };
-}
-
-/** The form for an item of a batch, and for a single transaction behind one. */
-function readPlacedReceipt(reader: Reader): Receipt {
-  const [header, certificate] = [readHeader(reader), readCertificate(reader)];
-  const included = readIncluded(reader, header.group);
-  if (reader.u32() > 0) reader.wrong("it discloses keys");
-  if (!included.trx.item && included.place === included.index) reader.wrong("it has the form for batches");
-  return { ...included, header, certificate };
-}
-
-export function readReceipt(reader: Reader): Receipt {
-  const leaf = reader.string("trx", MAX_TRX);
-  if (leaf.length === 0 && reader.version === VERSION.history) return readPlacedReceipt(reader);
-  const [index, path] = [reader.u32(), readPath(reader)];
-  const [header, certificate] = [readHeader(reader), readCertificate(reader)];
-  const receipt: Receipt = { trx: readTrx(leaf), place: index, leaf, index, path, header, certificate };
-  if (header.resultRoot) receipt.result = { ...readResult(reader), index, path: readPath(reader) };
-  if (header.commitments && receipt.result) {
-    receipt.leaf = trxLeaf(index, leaf, reader.raw(32));
-    receipt.result.index = reader.u32();
-    receipt.result.leaf = readRun(reader, index)(receipt.result.leaf);
-  }
-  return receipt;
-}
-
-export function readWholeReceipt(bytes: Uint8Array): Receipt {
-  const reader = Reader.versioned(bytes, "the receipt", VERSION.history);
-  const receipt = readReceipt(reader);
-  reader.finish(versionOf(receipt.header));
-  return receipt;
 }
 
 /** Checks that the sender has signed the trx, and that a header has it with this result. */
@@ -107,11 +69,4 @@ export function checkIncluded(included: Included, header: Header): void {
   ) {
     refuse("the result is not that of the block");
   }
-}
-
-/** Checks a receipt against the view that made the block. */
-export function checkReceipt(receipt: Receipt, view: View, inLink = false): void {
-  checkIncluded(receipt, receipt.header);
-  certifies(receipt.certificate, receipt.header, view, inLink);
-  withinView(receipt.header, view, undefined);
 }

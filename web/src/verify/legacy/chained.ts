@@ -1,13 +1,9 @@
-/** Files with a view chain, and what their blocks rest on (docs: "Block format 5", "Files with a view chain"). */
-import { KIND } from "./anchor";
-import type { Header } from "./block";
-import { same } from "./bytes";
-import { withinView, type Votes } from "./certificate";
-import { factIn, itemOf } from "./claim";
-import { bytesIn, type Json } from "./json";
-import type { Proven } from "./proof";
-import { checkReceipt, readWholeReceipt } from "./receipt";
-import { Refused, refuse } from "./refused";
+/** What the blocks that a view chain certifies rest on (docs: "Block format 5", "Files with a view chain"). */
+import { KIND } from "../anchor";
+import type { Header } from "../block";
+import { same } from "../bytes";
+import type { Votes } from "../certificate";
+import { Refused, refuse } from "../refused";
 import {
   checkAnchoredView,
   checkBeside,
@@ -20,17 +16,16 @@ import {
   weaken,
   type Standing,
   type Trust,
-} from "./trust";
-import { checkValueProof, readValueProof } from "./value";
-import { checkChain, endOf, readChain, type Chain, type View } from "./view";
-import { checkWritten, readWritten } from "./written";
+} from "../trust";
+import type { WholeView } from "./view";
+import { checkChain, endOf, readChain, type Chain } from "./views";
 
 export type Progress = (done: number, of: number) => void;
 
 /** A view chain that holds. The view with the number `n` stands at place `n`, and the link at that place ends it. */
 export interface Views {
   chain: Chain;
-  views: View[];
+  views: WholeView[];
 }
 
 /** A chain that passes through the trusted anchor. */
@@ -75,7 +70,10 @@ export function passageOf({ chain, views }: Views, trust: Trust): Passage {
   return { chain, views, trust, standings };
 }
 
-export function viewOf({ views }: Views, { view: number }: Header): { view: View; next: View | undefined } {
+export function viewOf(
+  { views }: Views,
+  { view: number }: Header,
+): { view: WholeView; next: WholeView | undefined } {
   const view = views[Number(number)] ?? refuse(`the view chain has no view ${number}, which made the block`);
   return { view, next: views[Number(number) + 1] };
 }
@@ -99,31 +97,4 @@ export function standingIn(passage: Passage, header: Header, votes: Votes): Stan
   if (isFormer) weaken(standing, "former_committee");
   if (isFixed) fix(standing);
   return standing;
-}
-
-export function checkValueFile(file: Json, passage: Passage): Proven {
-  const proof = readValueProof(bytesIn(file, "proof"));
-  const { header: block, certificate: votes } = proof;
-  const { view, next } = viewOf(passage, block);
-  checkValueProof(proof, view, next);
-  const entries = [factIn(proof, passage.chain.cipher)];
-  return { block, votes, standing: standingIn(passage, block, votes), claim: { kind: "values", entries } };
-}
-
-export function checkReceiptFile(file: Json, passage: Passage): Proven {
-  const receipt = readWholeReceipt(bytesIn(file, "receipt"));
-  const { header: block, certificate: votes, trx, place, result } = receipt;
-  const { view, next } = viewOf(passage, block);
-  checkReceipt(receipt, view);
-  withinView(block, view, next);
-  const named = file["trx_id"];
-  if (named !== undefined && named !== trx.trxId)
-    refuse(`the receipt is of trx ${trx.trxId}, not ${JSON.stringify(named)}`);
-  if ((file["written"] ?? null) !== null) {
-    const written = readWritten(bytesIn(file, "written"));
-    checkWritten(written, view, next);
-    if (!same(written.header.hash, block.hash)) refuse("the write set is of another block than the receipt");
-  }
-  const claim = itemOf(trx, place, result, passage.chain.cipher);
-  return { block, votes, standing: standingIn(passage, block, votes), claim };
 }

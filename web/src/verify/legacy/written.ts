@@ -1,19 +1,20 @@
 /** Proof of what a block has written, and of final heights of parallel chains, which are among it. */
-import { readHeader, versionOf, type Header } from "./block";
-import { compare, concatBytes, same, toText, utf8ToBytes } from "./bytes";
-import { certifies, readCertificate, withinView, type Certificate } from "./certificate";
-import { Reader, u64, VERSION } from "./codec";
-import { hashFields } from "./hash";
-import { readMember } from "./keys";
-import type { KeyFact } from "./part";
-import { readRecords } from "./records";
-import { refuse } from "./refused";
-import { MAX_KEY, MAX_MAP_NAME, MAX_VALUE } from "./tree";
-import type { View } from "./view";
+import type { Header } from "../block";
+import { compare, concatBytes, same, toText, utf8ToBytes } from "../bytes";
+import { certifies, readCertificate, withinView, type Certificate } from "../certificate";
+import { Reader, u64, VERSION } from "../codec";
+import { MAP_WRITE, PARALLEL, writesIn, type StoredWrite } from "../content";
+import { FINAL_MAP, readFinal, type Final } from "../final";
+import { hashFields } from "../hash";
+import type { Trx } from "../proto";
+import { readRecords } from "../records";
+import { refuse } from "../refused";
+import { MAX_KEY, MAX_MAP_NAME, MAX_VALUE } from "../tree";
+import { openPayload } from "../trx";
+import type { View } from "../view";
+import { readAnyHeader, versionOf } from "./block";
 
 const MAX_WRITES = 65_536;
-const MAX_MEMBERS = 128;
-const FINAL_MAP = "quorate.parallel.final";
 
 interface Write {
   map: string;
@@ -51,7 +52,7 @@ function readWrites(reader: Reader, header: Header): Write[] {
 /** Reads what a block has written, and checks that it is what the header names. */
 export function readWritten(bytes: Uint8Array): Written {
   const reader = Reader.versioned(bytes, "the proof", VERSION.history);
-  const [header, certificate] = [readHeader(reader), readCertificate(reader)];
+  const [header, certificate] = [readAnyHeader(reader), readCertificate(reader)];
   const writes = header.commitments
     ? readRecords(reader, header).map(({ map, key, rest, isDeleted }) => ({
         map,
@@ -87,15 +88,6 @@ export function checkWritten({ header, certificate }: Written, view: View, next:
   withinView(header, view, next);
 }
 
-export interface Final {
-  title: string;
-  height: bigint;
-  hash: Uint8Array;
-  trxs: number;
-  agreed: string[];
-  members: string[];
-}
-
 /** What a block says of a height of a parallel chain that it has made final. */
 export function finalHeight({ writes }: Written, title: string, height: bigint): Final {
   const key = concatBytes(utf8ToBytes(title), Uint8Array.of(0), u64(height));
@@ -107,22 +99,12 @@ export function finalHeight({ writes }: Written, title: string, height: bigint):
   );
 }
 
-/** The final height in a value of the state; `undefined` if it is another value, or none. */
-export function finalIn({ map, key, value }: KeyFact): Final | undefined {
-  if (map !== FINAL_MAP || !(value instanceof Uint8Array) || key.at(-9) !== 0) return undefined;
-  const height = Reader.plain(key.subarray(-8), "the height").u64();
-  return readFinal(value, toText(key.subarray(0, -9), "the title"), height);
-}
-
-function readFinal(bytes: Uint8Array, title: string, height: bigint): Final {
-  const reader = Reader.versioned(bytes, "the final height", VERSION.first);
-  if (reader.u64() !== height) reader.wrong("it is of another height");
-  reader.raw(8 + 32);
-  const [hash, trxs] = [reader.raw(32), reader.u32()];
-  if (reader.string("results", MAX_WRITES).length !== Math.ceil(trxs / 8)) reader.wrong("wrong results");
-  reader.raw(8);
-  const members = (): string[] => reader.list("members", MAX_MEMBERS, () => readMember(reader));
-  const final = { title, height, hash, trxs, agreed: members(), members: members() };
-  reader.finish();
-  return final;
+/** As `writesIn`, for a transaction that the group's cipher key opens. */
+export function immediateWrites(
+  { type, data }: Pick<Trx, "type" | "data">,
+  cipher: Uint8Array,
+  format: number,
+): StoredWrite[] {
+  const payload = type === MAP_WRITE || type === PARALLEL ? openPayload(cipher, data) : undefined;
+  return payload ? writesIn(type, payload, format) : [];
 }

@@ -8,12 +8,12 @@
 import { bls12_381 } from "@noble/curves/bls12-381.js";
 import { blake3 } from "@noble/hashes/blake3.js";
 
-import { compare, concatBytes, same, toHex, utf8ToBytes } from "./bytes";
-import { Reader, u16, u32, u64 } from "./codec";
-import { faulty } from "./faults";
-import { hashFields } from "./hash";
-import { viewSigned } from "./keys";
-import { Refused, refuse } from "./refused";
+import { compare, concatBytes, same, toHex, utf8ToBytes } from "../bytes";
+import { Reader, u16, u32, u64 } from "../codec";
+import { faulty } from "../faults";
+import { hashFields } from "../hash";
+import { viewSigned } from "../keys";
+import { Refused, refuse } from "../refused";
 
 const { Point } = bls12_381.G2;
 const { Fr } = bls12_381.fields;

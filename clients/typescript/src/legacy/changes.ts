@@ -3,14 +3,14 @@
  * transactions of the block have overwritten, follow from its transactions and their results.
  */
 import type { Block } from "#verify/body";
-import { immediateWrites } from "#verify/content";
+import { immediateWrites } from "#verify/legacy/written";
 import type { Trx } from "#verify/proto";
 
-import { equal, verifying } from "./answer.js";
-import type { Verified } from "./basis.js";
-import { nameOf, type Claim } from "./ledger.js";
-import { placed } from "./position.js";
-import type { Change, KeyValue } from "./types.js";
+import { equal, verifying } from "../answer.js";
+import type { Verified } from "../basis.js";
+import { nameOf, type Claim } from "../ledger.js";
+import { placed } from "../position.js";
+import type { Change, KeyValue } from "../types.js";
 
 /** The last write of one transaction to a key, as the ledger stores it. */
 interface Version {

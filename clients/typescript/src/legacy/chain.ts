@@ -3,22 +3,22 @@ import type { Anchor } from "#verify/anchor";
 import type { Header } from "#verify/block";
 import { fromBase64, same } from "#verify/bytes";
 import { withinView, type Votes } from "#verify/certificate";
-import { checkViews, passageOf, standingIn, type Passage, type Views } from "#verify/chained";
+import { checkViews, passageOf, standingIn, type Passage, type Views } from "#verify/legacy/chained";
+import type { WholeView } from "#verify/legacy/view";
 import { anchorAt, checkAnchoredView, type Standing, type Trust } from "#verify/trust";
-import type { View } from "#verify/view";
 
-import { ensure, verifying } from "./answer.js";
-import { except, Shared, type Call } from "./call.js";
-import { NodeError, StaleAnswer } from "./errors.js";
+import { ensure, verifying } from "../answer.js";
+import { except, Shared, type Call } from "../call.js";
+import { NodeError, StaleAnswer } from "../errors.js";
 
-const isSameView = (one: View, other: View): boolean =>
+const isSameView = (one: WholeView, other: WholeView): boolean =>
   same(one.parent.hash, other.parent.hash) && same(one.keyMaterial, other.keyMaterial);
 
 export interface Certified {
   header: Header;
   certificate: Votes;
   /** Checks the certificate. */
-  check: (view: View) => void;
+  check: (view: WholeView) => void;
   /** Whether the block is the last of its view; `undefined` if the answer does not show that. */
   endsView: boolean | undefined;
 }
@@ -38,7 +38,7 @@ export class ViewChain {
     private readonly anchors: readonly Anchor[],
   ) {}
 
-  get views(): View[] {
+  get views(): WholeView[] {
     return this.#checked?.views ?? [];
   }
 
@@ -65,7 +65,7 @@ export class ViewChain {
     if (views.length >= this.views.length) [this.#checked, this.#passage, this.encoded] = [checked, undefined, encoded];
   }
 
-  async #reach(call: Call, view: number): Promise<View | undefined> {
+  async #reach(call: Call, view: number): Promise<WholeView | undefined> {
     await this.#fetching.fetch(
       call,
       () => view >= this.views.length,

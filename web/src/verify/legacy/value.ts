@@ -1,10 +1,12 @@
 /** Proof that a key has a value, or has none, after a block (docs: "Ledger format", "The state tree"). */
-import { readHeader, versionOf, type Header } from "./block";
-import { same } from "./bytes";
-import { certifies, readCertificate, withinView, type Certificate } from "./certificate";
-import { Reader, VERSION } from "./codec";
-import { sha256 } from "./hash";
-import { refuse } from "./refused";
+import type { Header } from "../block";
+import { same } from "../bytes";
+import { certifies, readCertificate, withinView, type Certificate } from "../certificate";
+import { Reader, VERSION } from "../codec";
+import { sha256 } from "../hash";
+import type { KeyFact } from "../part";
+import { refuse } from "../refused";
+import { openValue } from "../sealed";
 import {
   EMPTY,
   hashOfKey,
@@ -15,8 +17,9 @@ import {
   MAX_MAP_NAME,
   MAX_VALUE,
   turnsRight,
-} from "./tree";
-import type { View } from "./view";
+} from "../tree";
+import type { View } from "../view";
+import { readAnyHeader, versionOf } from "./block";
 
 /** What the path of a key leads to. An empty subtree and the leaf of another key prove that it has no value. */
 type End =
@@ -45,7 +48,7 @@ function readEnd(reader: Reader): End {
 export function readValueProof(bytes: Uint8Array): ValueProof {
   const reader = Reader.versioned(bytes, "the proof", VERSION.formats);
   const proof = {
-    header: readHeader(reader),
+    header: readAnyHeader(reader),
     certificate: readCertificate(reader),
     map: reader.text("the name of the map", MAX_MAP_NAME),
     key: reader.string("key", MAX_KEY),
@@ -90,3 +93,17 @@ export function checkValueProof(proof: ValueProof, view: View, next: View | unde
   certifies(proof.certificate, proof.header, view);
   withinView(proof.header, view, next);
 }
+
+export const opened = (
+  map: string,
+  key: Uint8Array,
+  stored: Uint8Array | undefined,
+  cipher: Uint8Array | undefined,
+): KeyFact => ({
+  ...{ map, key },
+  value: stored ? (openValue(cipher, map, key, stored) ?? "unreadable") : null,
+});
+
+/** What a proof of a value of format 4 says. */
+export const factIn = ({ map, key, end }: ValueProof, cipher: Uint8Array | undefined): KeyFact =>
+  opened(map, key, end.kind === "value" ? end.stored : undefined, cipher);
